@@ -25,9 +25,10 @@ pub(crate) const MIN_CHECKPOINT_EVENTS: u64 = 400;
 /// resume.
 #[derive(Debug)]
 pub struct Checkpoints {
-    /// The reference scenario. Later scenarios are expected to match it up to some point in time.
+    /// The scenario that later ones are compared with. They are expected to be identical to it up
+    /// to some point in time.
     pub base: Scenario,
-    /// Number of events that did not have to be simulated again.
+    /// Number of events that runs skipped by resuming from a checkpoint.
     pub skipped: u64,
     saved: VecDeque<Checkpoint>,
 }
@@ -53,7 +54,7 @@ impl Checkpoints {
         saved.sort_by_key(|it| it.at);
         saved
             .into_iter()
-            .rfind(|it| it.at <= common_prefix_end(&it.scenario, scenario))?
+            .rfind(|it| it.at <= divergence_time(&it.scenario, scenario))?
             .run
             .downcast_ref()
     }
@@ -61,7 +62,7 @@ impl Checkpoints {
     /// Returns the time at which `scenario` diverges from [`Self::base`], if that is after `now`.
     /// The run should save a checkpoint then.
     pub(crate) fn next_checkpoint_time(&self, scenario: &Scenario, now: u64) -> Option<u64> {
-        Some(common_prefix_end(&self.base, scenario)).filter(|at| *at > now)
+        Some(divergence_time(&self.base, scenario)).filter(|at| *at > now)
     }
 
     /// Saves `run` as a checkpoint, evicting the oldest one if necessary.
@@ -72,7 +73,7 @@ impl Checkpoints {
 }
 
 /// Returns a time before which the two scenarios run identically, given the same seed.
-fn common_prefix_end(one: &Scenario, other: &Scenario) -> u64 {
+fn divergence_time(one: &Scenario, other: &Scenario) -> u64 {
     if initial_conditions(one) != initial_conditions(other) {
         return 0;
     }

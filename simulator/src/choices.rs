@@ -110,15 +110,15 @@ impl Choices {
 
     /// Returns the command-line options that select these choices.
     pub(crate) fn command_line_options(&self) -> String {
-        fn given<T: PartialEq + ToString>(option: &str, all: &[T]) -> String {
+        fn option_if_fixed<T: PartialEq + ToString>(option: &str, all: &[T]) -> String {
             let is_given = all.iter().all(|it| *it == all[0]);
             if is_given { format!(" --{option} {}", all[0].to_string()) } else { String::new() }
         }
         let sizes: Vec<u16> = self.systems.iter().map(|(_, nodes)| *nodes).collect();
         let given = [
-            given("nodes", &sizes),
-            given("concurrency", &self.concurrency),
-            given("rate", &self.rates),
+            option_if_fixed("nodes", &sizes),
+            option_if_fixed("concurrency", &self.concurrency),
+            option_if_fixed("rate", &self.rates),
         ];
         format!("--store {} --workload {ANY}{}", self.store, given.concat())
     }
@@ -134,16 +134,16 @@ fn pick_random<T: Clone>(all: &[T], rng: &mut ChaCha8Rng) -> T {
 
 /// Maps the values in a register script onto a small set, so that they repeat.
 fn with_repeated_values(script: &Script) -> Script {
-    fn reduce(value: &Value) -> Value {
+    fn to_small_value(value: &Value) -> Value {
         match value {
             Value::Int(number) => Value::Int(number % DISTINCT_VALUES),
-            Value::List(pair) => Value::list(pair.iter().map(reduce)),
+            Value::List(pair) => Value::list(pair.iter().map(to_small_value)),
             other => other.clone(),
         }
     }
     let mut operations: Vec<Planned> = script.operations().to_vec();
     for Planned { operation, .. } in &mut operations {
-        operation.value = reduce(&operation.value);
+        operation.value = to_small_value(&operation.value);
     }
     Script::new(operations)
 }

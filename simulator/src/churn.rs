@@ -16,7 +16,8 @@ use super::schedules;
 /// A group of related steps, with times relative to the start of the group.
 type StepBurst = Vec<Step>;
 
-/// Returns a step that injects `fault` at `hundredths` * 10 ms into its burst.
+/// Returns a step that injects `fault` at `hundredths` hundredths of a second after the start of
+/// its group of steps.
 fn step_at(hundredths: u64, fault: Fault) -> Step {
     Step::at(Duration::from_millis(hundredths * 10), fault)
 }
@@ -44,8 +45,8 @@ pub(super) fn with_churn(
     for number in 0..changes {
         let sequential = (60 + number * 300).min(latest_start);
         let at = if churn_only { sequential } else { rng.random_range(first..=last) };
-        // In an even split, each half can be a majority of a different configuration only if the
-        // initial cluster size is even.
+        // Split the cluster in half only if its initial size is even. Only then can each half be a
+        // majority of a different configuration.
         let split_evenly = churn_only && nodes.is_multiple_of(2) && rng.random_bool(0.6);
         let burst = match rng.random_range(0..16) {
             _ if split_evenly => changes_by_two_leaders(nodes, rng),
@@ -117,7 +118,8 @@ fn changes_by_two_leaders(nodes: u16, rng: &mut ChaCha8Rng) -> StepBurst {
         Step::upon_leader(armed, delay, Fault::Heal),
         Step::upon_leader(armed, delay, Fault::cut(even_split)),
         step_at(end, Fault::Heal),
-        // Restore the cluster size for the next burst.
+        // Add nodes back, so that the next group of membership changes starts from the original
+        // cluster size.
         step_at(end + 10, Fault::Add(None)),
         step_at(end + 11, Fault::Add(None)),
     ]

@@ -31,7 +31,8 @@ pub(super) struct Client {
     pub(super) worker: Worker,
     nodes: u16,
     sequence: u64,
-    /// Generation counter, used to ignore stale timers.
+    /// Counter that each of the client's timers carries. A timer with an older value is stale and
+    /// is ignored.
     pub(super) generation: u64,
     /// The pending operation.
     pub(super) operation: Option<PendingOperation>,
@@ -158,15 +159,15 @@ impl PendingOperation {
             self.returned_context = Some(context.clone());
         }
         let attempt = classify_response(response, &self.spec);
-        self.next_action(attempt, now)
+        self.next_retry_action(attempt, now)
     }
 
     /// Handles the operation's timeout and returns the next action.
     pub(super) fn on_timeout(&mut self) -> Next {
-        self.next_action(Attempt::Unsure("timeout".into()), self.deadline)
+        self.next_retry_action(Attempt::Unsure("timeout".into()), self.deadline)
     }
 
-    fn next_action(&mut self, attempt: Attempt, now: u64) -> Next {
+    fn next_retry_action(&mut self, attempt: Attempt, now: u64) -> Next {
         self.awaited = None;
         self.retry.after(attempt, Duration::from_nanos(self.deadline.saturating_sub(now)))
     }

@@ -30,7 +30,8 @@ pub(super) struct EventQueue<E> {
     events: Vec<Option<E>>,
     free_slots: Vec<u32>,
     sequence: u64,
-    /// Sequence numbers reserved for [`Self::push_reserved`].
+    /// The tie-breaking sequence numbers reserved for the steps of a fault schedule; see
+    /// [`Self::push_reserved`].
     reserved: Range<u64>,
 }
 
@@ -93,7 +94,8 @@ impl<E> EventQueue<E> {
         self.events[slot].get_or_insert(event);
     }
 
-    /// Reserves a range of sequence numbers for [`Self::push_reserved`].
+    /// Reserves a range of tie-breaking sequence numbers. An event added later with
+    /// [`Self::push_reserved`] is ordered among simultaneous events as if it had been added now.
     pub(super) fn reserve(&mut self) {
         self.reserved = self.sequence..self.sequence + RESERVED_SEQUENCE_NUMBERS;
         self.sequence = self.reserved.end;
@@ -106,7 +108,7 @@ impl<E> EventQueue<E> {
         self.heap.push(Reverse(SortKey::new(time, self.reserved.start + position, slot)));
     }
 
-    /// Removes all events that have a reserved sequence number.
+    /// Removes all events that were added with [`Self::push_reserved`].
     pub(super) fn clear_reserved(&mut self) {
         for Reverse(key) in std::mem::take(&mut self.heap) {
             match self.reserved.contains(&key.sequence()) {

@@ -126,15 +126,15 @@ pub(super) fn guarded_for_node<T>(node: NodeId, call: impl FnOnce() -> T) -> Res
 /// After a panic, any state that `call` modified is unspecified and must not be used again.
 #[inline(always)]
 pub(super) fn guarded<T>(call: impl FnOnce() -> T) -> Result<T, String> {
-    record_guard_transition();
+    record_guard_entry_or_exit();
     let result = panic::catch_unwind(AssertUnwindSafe(call));
-    record_guard_transition();
+    record_guard_entry_or_exit();
     result.map_err(|_| PANIC_MESSAGE.take().replace('\n', " "))
 }
 
 /// Records that this thread enters or leaves [`guarded`].
 #[inline]
-fn record_guard_transition() {
+fn record_guard_entry_or_exit() {
     // Only this thread writes the counter, so a load and a store suffice.
     THREAD_STATE.with(|state| {
         state.transitions.store(state.transitions.load(Ordering::Relaxed) + 1, Ordering::Relaxed);

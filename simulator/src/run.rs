@@ -53,9 +53,9 @@ pub(super) struct Run<R: Replica, W> {
     scenario: Scenario,
     profile: Profile,
     has_started: bool,
-    /// The harness state machine, which makes all decisions.
+    /// The test logic shared with live runs. It decides on operations and faults.
     run: harness::Run,
-    /// Inputs queued for the harness.
+    /// Events that are waiting to be passed to the test logic in `run`.
     inbox: VecDeque<Input>,
     world: World<R, DriverTimer>,
     clients: Vec<Client>,
@@ -207,7 +207,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             self.world.wake_at(0, DriverTimer::PollSnapshot);
         }
         self.world.reserve_fault_step_order();
-        self.feed_harness(Input::Begin)
+        self.pass_input_to_harness(Input::Begin)
     }
 
     /// Processes all events before time `end`. Returns the reason if the run is aborted for having
@@ -233,7 +233,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             match self.world.advance(self.run.pause().min(end)) {
                 Some(event) => self.handle_event(event)?,
                 None if end < self.run.pause() => break,
-                None => self.feed_harness(Input::PauseOver)?,
+                None => self.pass_input_to_harness(Input::PauseOver)?,
             }
         }
         Ok(None)
@@ -294,7 +294,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             WorldEvent::Response(id, response) if id.0 & CLIENT_MASK == ADMIN_CLIENT => {
                 self.world.log(|| format!("response to an admin request: {response:?}"));
                 let (request, reply) = (id.0 >> CLIENT_BITS, classify_admin_response(&response));
-                self.feed_harness(Input::Replied { request, reply })?;
+                self.pass_input_to_harness(Input::Replied { request, reply })?;
             }
             WorldEvent::Response(id, response) => {
                 let client = (id.0 & CLIENT_MASK) as usize;
@@ -312,7 +312,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
 
     /// Passes `input` and then any queued inputs to the harness, and executes the resulting
     /// effects.
-    fn feed_harness(&mut self, input: Input) -> Result<(), InvariantViolation> {
+    fn pass_input_to_harness(&mut self, input: Input) -> Result<(), InvariantViolation> {
         let mut next = Some(input);
         while let Some(input) = next {
             self.run.step(self.world.now(), input);
@@ -590,7 +590,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
 
     fn on_timer(&mut self, wake: DriverTimer) -> Result<(), InvariantViolation> {
         match wake {
-            DriverTimer::Alarm(alarm) => self.feed_harness(Input::Alarm(alarm)),
+            DriverTimer::Alarm(alarm) => self.pass_input_to_harness(Input::Alarm(alarm)),
             DriverTimer::Retry { client, generation } => {
                 if self.clients[client].generation == generation {
                     self.send_request(client);
@@ -624,7 +624,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         if self.converging && !self.snapshot_collector.is_busy() {
             self.converging = false;
             let convergence_result = self.convergence_result();
-            return self.feed_harness(Input::Settled(convergence_result));
+            return self.pass_input_to_harness(Input::Settled(convergence_result));
         }
         Ok(())
     }
@@ -751,7 +751,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         }
         self.log_operation(&entry);
         self.record_entry(entry);
-        self.feed_harness(Input::Ended { client: number, answer })
+        self.pass_input_to_harness(Input::Ended { client: number, answer })
     }
 
     /// Adds an invocation or a completion to the event log, if that is enabled.

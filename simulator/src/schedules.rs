@@ -15,8 +15,8 @@ const QUIET_PERIOD: Duration = Duration::from_millis(1500);
 ///
 /// - a schedule as for a live run, plus [`add_short_faults`];
 /// - a schedule as for a live run, plus [`add_fault_bursts`];
-/// - only [`long_faults`];
-/// - only [`election_faults`], or only [`long_faults`] if the store has no leader.
+/// - only [`generate_long_faults`];
+/// - only [`faults_after_elections`], or only [`generate_long_faults`] if the store has no leader.
 pub(super) fn generate_schedule(
     kinds: &FaultKinds,
     duration: Duration,
@@ -30,8 +30,8 @@ pub(super) fn generate_schedule(
     match rng.random_range(0..4) {
         0 => kinds.iter().for_each(|kind| add_short_faults(*kind, duration, rng, &mut steps)),
         1 => add_fault_bursts(&kinds, end, rng, &mut steps),
-        3 if has_leader => steps = election_faults(&kinds, end, rng),
-        _ => steps = long_faults(&kinds, end, rng),
+        3 if has_leader => steps = faults_after_elections(&kinds, end, rng),
+        _ => steps = generate_long_faults(&kinds, end, rng),
     }
     steps.retain(|step| step.at <= duration);
     Schedule::new(base.seed(), steps)
@@ -113,7 +113,7 @@ fn add_fault_bursts(
 /// An isolated leader keeps acting on stale state while a new leader makes progress, and the
 /// clients of both have time to notice. In half of the runs, brief faults of other kinds overlap
 /// the long one, such as a crash that ends before any peer detects it.
-fn long_faults(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng) -> Vec<ScheduleStep> {
+fn generate_long_faults(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng) -> Vec<ScheduleStep> {
     let mut steps = Vec::new();
     let with_brief_faults = rng.random_bool(0.5);
     let mut at = rng.random_range(200..1_000);
@@ -150,9 +150,10 @@ fn long_faults(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng) -> Vec<Sched
 ///
 /// - The leader is isolated.
 /// - The leader loses its link to one follower, which keeps starting elections.
-/// - The leader loses one link and is later isolated. With `crashes`, a random node crashes at that
-///   moment, so that the cut-off follower meets a freshly restarted node.
-/// - Responses to the leader are held before it is isolated, so they arrive after it is deposed.
+/// - The leader loses its link to one follower and is later isolated. With `crashes`, a random node
+///   crashes at that moment, so that the follower asks a freshly restarted node for its vote.
+/// - Responses to the leader are held back before it is isolated, so they arrive after it is
+///   deposed.
 fn long_partition(crashes: bool, rng: &mut ChaCha8Rng) -> Vec<(u64, Fault)> {
     let (long, short) = (1 << rng.random_range(4..10), 1 << rng.random_range(1..7));
     let isolated = || Fault::cut(Partition::both(Pick::Leader, Pick::Rest));
@@ -189,7 +190,11 @@ fn brief_fault(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
 /// The random delay places a fault before or after the leader's first entry reaches a majority, or
 /// after the leader has served briefly. This hits several leaders in a row at points that timed
 /// faults reach only by chance.
-fn election_faults(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng) -> Vec<ScheduleStep> {
+fn faults_after_elections(
+    kinds: &[FaultKind],
+    end: u64,
+    rng: &mut ChaCha8Rng,
+) -> Vec<ScheduleStep> {
     let mut steps = Vec::new();
     let mut at = 0;
     while !kinds.is_empty() && at < end {

@@ -160,7 +160,7 @@ pub fn shrink_until(
 /// A candidate scenario with at most this many operations is retried with other seeds if it does
 /// not fail. Larger ones are retried only after shrinking has stalled.
 const SMALL_SCENARIO_OPERATIONS: usize = 30;
-/// Number of other seeds to retry a candidate with.
+/// Number of other seeds with which a candidate scenario is rerun if it shows no violation.
 const EXTRA_SEEDS: usize = 7;
 
 struct Shrinker<'a> {
@@ -171,7 +171,8 @@ struct Shrinker<'a> {
     tries: usize,
     tries_max: usize,
     stop: &'a AtomicBool,
-    /// Whether large candidates are also retried with other seeds.
+    /// Whether a large candidate scenario that shows no violation is rerun with other seeds, as
+    /// small ones always are.
     retry_large: bool,
 }
 
@@ -180,12 +181,13 @@ impl Shrinker<'_> {
         self.tries >= self.tries_max || self.stop.load(Ordering::Relaxed)
     }
 
-    /// Repeats all passes until none makes progress. Returns `false` if it is stopped before that.
+    /// Repeats all shrinking passes until none makes the scenario smaller. Returns `false` if
+    /// shrinking is stopped before that.
     fn shrink_to_fixpoint(&mut self) -> bool {
         loop {
             let before = self.best.scenario.clone();
             self.reduce_time_limit();
-            self.shift_earlier();
+            self.shift_times_earlier();
             self.simplify_environment();
             self.reset_parameters();
             self.remove_chunks(steps, with_steps);
@@ -258,7 +260,7 @@ impl Shrinker<'_> {
     }
 
     /// Shifts all steps and operations earlier, to shorten the idle time at the start.
-    fn shift_earlier(&mut self) {
+    fn shift_times_earlier(&mut self) {
         let scenario = &self.best.scenario;
         let first_step = steps(scenario).first().map(|step| step.at);
         let first_operation = operations(scenario).first().map(|planned| planned.at);

@@ -270,7 +270,7 @@ fn scheduled_clock_jumps_and_disk_stalls_take_effect() {
 #[test]
 fn full_disk_stops_a_node_until_it_is_cleared() {
     let run = run_schedule("at 2s fill leader; at 5s clear");
-    let stops = log_times(&run, "finds no room");
+    let stops = log_times(&run, "stops because its disk is full");
     let [stop] = stops.as_slice() else { panic!("expected exactly one stop: {stops:?}") };
     assert!((2.0..5.0).contains(stop), "{stop}");
     assert!(log_times(&run, " starts").contains(&5.0), "{:?}", log_times(&run, " starts"));
@@ -411,7 +411,8 @@ fn correct_store_recovers_after_all_fault_kinds() {
     // With all faults enabled, a few seeds let no operation succeed.
     assert_eq!((coverage.seeds, coverage.valid + coverage.untested), (80, 80));
     assert!(coverage.valid >= 64, "{}", coverage.valid);
-    // Make sure that the runs passed because the store is correct, not because nothing was tested.
+    // Check that the runs reached these situations. Otherwise they might have passed only because
+    // they tested nothing.
     let reached = [
         coverage.overlapping,
         coverage.info,

@@ -143,8 +143,8 @@ fn check_against_plan(
         if results.verdict != VerdictKind::Violation {
             message += "; no client observed an anomaly";
             results.cause = Cause::suspecting(match violation.invariant {
-                // Many bugs violate this invariant, so suggest these two only when clients saw no
-                // anomaly that would point to a more specific bug.
+                // Many bugs violate read safety. Suggest these two read bugs as causes only if
+                // clients saw no anomaly that points to a more specific bug.
                 "read safety" => &["unconfirmed-read", "new-leader-read"],
                 _ => likely_causes(violation),
             });

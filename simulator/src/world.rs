@@ -60,8 +60,8 @@ struct SimulatedNode<R: Replica> {
     backlog: VecDeque<SlotIndex>,
     /// Total number of inputs that were ever deferred.
     deferred: u64,
-    /// For each active random fault, a starting value, such as the number of deferred inputs. It is
-    /// used to measure the fault's effect when it ends.
+    /// For each active random fault, the value of a counter (such as the number of deferred inputs)
+    /// when the fault started. The fault's effect is measured against it when the fault ends.
     active_faults: [Option<u64>; RandomFault::ALL.len()],
     /// Time that the node takes to process one input, in nanoseconds. Zero unless the CPU is slow.
     step_ns: u64,
@@ -74,7 +74,8 @@ struct SimulatedNode<R: Replica> {
     corruption: DiskCorruption,
     /// Records the node's events and takes part in distributed snapshots, if enabled.
     observer: Option<Box<Observer<R>>>,
-    /// The deadline of the observer's timer, if an event for it is queued.
+    /// The deadline of the timer that resends snapshot markers and times out snapshots, if an event
+    /// for it is queued.
     tick: Option<Time>,
     running: Option<RunningNode<R>>,
 }
@@ -399,7 +400,8 @@ impl<R: Replica, W> World<R, W> {
         self.queue.push(time.max(self.now), Event::Wake(wake));
     }
 
-    /// Reserves tie-breaking positions in the event order for [`Self::set_fault_step_timer`].
+    /// Reserves sequence numbers in the event queue for the fault schedule's timers, to fix their
+    /// order among simultaneous events; see [`Self::set_fault_step_timer`].
     pub(super) fn reserve_fault_step_order(&mut self) {
         self.queue.reserve();
     }

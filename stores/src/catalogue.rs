@@ -281,7 +281,8 @@ pub struct Mutant {
     pub wild: &'static str,
     /// Symptom of the bug.
     pub shows: BugSymptom,
-    /// Description of the fault that triggers the bug, or under which a harmless change is tested.
+    /// The conditions that trigger the bug, or under which a harmless change is tested, as a noun
+    /// phrase.
     pub fault: &'static str,
     /// Workload, faults and cluster size that expose the bug.
     pub hunt: Hunt,

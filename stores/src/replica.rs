@@ -142,7 +142,7 @@ pub enum Input<R: Replica> {
 
 /// An I/O action that a protocol asks the live node or the simulator to perform.
 #[derive(Clone, Debug)]
-// A word-sized tag makes matching and moving effects faster.
+// A word-sized enum discriminant makes matching and moving effects faster.
 #[repr(u64)]
 pub enum Effect<R: Replica> {
     /// Start an atomic batch of disk writes, and report its completion with [`Input::Stored`].
@@ -349,7 +349,7 @@ pub enum Refusal {
         member: Option<NodeId>,
     },
     /// The request is unsupported or invalid in the current state, and was not started.
-    #[error("this cannot be done: {why}")]
+    #[error("the request was rejected: {why}")]
     Inapplicable {
         /// Reason that the request cannot be executed.
         why: String,

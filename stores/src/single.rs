@@ -177,7 +177,7 @@ impl Single {
 
 fn admin_unsupported_error(admin: &Admin) -> Refusal {
     let why = match admin {
-        Admin::Transfer { .. } => "this store has no leader",
+        Admin::Transfer { .. } => "this store has no leadership to transfer",
         Admin::AddServer { .. } | Admin::RemoveServer { .. } => {
             "this store always has exactly one node"
         }

@@ -57,7 +57,7 @@ impl fmt::Display for Environment {
     /// Writes a one-line summary: message and fsync latency, followed by the faults that are
     /// enabled.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "messages take {}, fsyncs {}", self.latency, self.fsync)?;
+        write!(f, "message latency {}, fsync latency {}", self.latency, self.fsync)?;
         let chances =
             [(self.loss, "lost"), (self.duplication, "duplicated"), (self.holding, "held")];
         for (chance, label) in chances {
@@ -69,7 +69,7 @@ impl fmt::Display for Environment {
             write!(f, "; clocks up to {} ppm fast or slow", self.drift_ppm)?;
         }
         if self.uneven > 1 {
-            write!(f, "; some links up to {} times as slow", self.uneven)?;
+            write!(f, "; latency differs between links by up to {} times", self.uneven)?;
         }
         if self.power_loss != Chance::NEVER {
             write!(f, "; power is lost in {} of fsyncs", self.power_loss)?;
@@ -118,7 +118,7 @@ impl Environment {
             environment.randomise_network(rng);
         }
         if kinds.0.contains(&FaultKind::Kill) && rng.random_bool(0.5) {
-            // Roughly log-uniform between 1 in 10,000 and 1 in 5.
+            // The power loss probability is roughly log-uniform between 1 in 10,000 and 1 in 5.
             let scale = 1 << rng.random_range(0..11);
             environment.power_loss = Chance::in_10_000(scale * rng.random_range(1..=2));
         }
@@ -147,7 +147,7 @@ impl Environment {
         };
         (self.loss, self.duplication) = (chance(10), chance(10));
         self.holding = chance(20);
-        // The longest delay is about as long as an election, or much longer.
+        // The longest message delay is about as long as a leader election, or much longer.
         self.held_max = [100, 400, 2_000][rng.random_range(0..3)] * MILLISECOND;
         if rng.random_bool(0.3) {
             // A wide-area network, where a message may take as long as an election.

@@ -75,9 +75,9 @@ impl ApplyChecker {
         };
         match self.entries.get(index as usize - 1) {
             Some(agreed) if *agreed == command => Ok(()),
-            Some(agreed) => {
-                Err(format!("{id} applies {command:?} as entry {index}, another server {agreed:?}"))
-            }
+            Some(agreed) => Err(format!(
+                "{id} applies {command:?} as entry {index}, but another server applied {agreed:?}"
+            )),
             None if (self.entries.len() as Index) < index - 1 => {
                 Err(format!("{id} applies entry {index}, but no server applied the previous one"))
             }

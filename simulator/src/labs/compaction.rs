@@ -81,7 +81,9 @@ pub(super) async fn recover_after_all_crash(lab: &Lab) -> Result<(), Failure> {
         let before = lab.commit(lab.random_command(), servers, Retry::Yes).await?;
         restart_all(lab)?;
         let after = lab.commit(lab.random_command(), servers, Retry::Yes).await?;
-        lab.ensure(after > before, || format!("the index went from {before} to {after}"))?;
+        lab.ensure(after > before, || {
+            format!("a new command got index {after}, but an earlier one had index {before}")
+        })?;
     }
     Ok(())
 }

@@ -12,7 +12,9 @@ pub(super) async fn initial_election(lab: &Lab) -> Result<(), Failure> {
     lab.ensure(term >= 1, || "a leader was elected in term 0".into())?;
     lab.sleep(2 * ELECTION_TIMEOUT).await;
     let later = lab.check_terms()?;
-    lab.ensure(term == later, || format!("term {term} became {later} without a failure"))?;
+    lab.ensure(term == later, || {
+        format!("the term changed from {term} to {later} although no server failed")
+    })?;
     lab.check_one_leader().await?;
     Ok(())
 }

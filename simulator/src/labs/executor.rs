@@ -89,7 +89,7 @@ impl Lab {
         let mut context = Context::from_waker(Waker::noop());
         self.fixture().scheduler.wake(MAIN_TASK);
         loop {
-            while let Some(task) = self.next_ready() {
+            while let Some(task) = self.next_ready_task() {
                 let Some(mut future) = task else {
                     match script.as_mut().poll(&mut context) {
                         Poll::Ready(result) => return result,
@@ -104,7 +104,7 @@ impl Lab {
         }
     }
 
-    fn next_ready(&self) -> Option<Option<Task>> {
+    fn next_ready_task(&self) -> Option<Option<Task>> {
         self.fixture().scheduler.take_next_ready()
     }
 }

@@ -337,7 +337,7 @@ impl Fixture {
         Failure { at: Duration::from_nanos(self.now()), why }
     }
 
-    /// Processes the next event before time `limit`.
+    /// Processes the next simulated event, which must be due before the virtual time `limit`.
     ///
     /// # Errors
     /// If an invariant is violated or `limit` is reached.

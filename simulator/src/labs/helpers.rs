@@ -103,11 +103,11 @@ impl Lab {
         let begin = self.now();
         let mut next = 0;
         while self.now() < begin + 10_000 * MILLISECOND {
-            let Some(index) = self.submit_to_any(&mut next, &command) else {
+            let Some(index) = self.submit_to_any_server(&mut next, &command) else {
                 self.sleep(50).await;
                 continue;
             };
-            if self.applied_in_time(index, &command, servers).await {
+            if self.is_applied_before_timeout(index, &command, servers).await {
                 return Ok(index);
             }
             if retry == Retry::No {
@@ -119,7 +119,7 @@ impl Lab {
 
     /// Offers `command` to the connected servers in turn, starting after `next`, until one accepts
     /// it. Returns the command's index.
-    fn submit_to_any(&self, next: &mut usize, command: &Value) -> Option<u64> {
+    fn submit_to_any_server(&self, next: &mut usize, command: &Value) -> Option<u64> {
         for _ in 0..self.servers() {
             *next = (*next + 1) % self.servers();
             if self.is_connected(*next)
@@ -131,7 +131,7 @@ impl Lab {
         None
     }
 
-    async fn applied_in_time(&self, index: u64, command: &Value, servers: usize) -> bool {
+    async fn is_applied_before_timeout(&self, index: u64, command: &Value, servers: usize) -> bool {
         let begin = self.now();
         while self.now() < begin + 2_000 * MILLISECOND {
             let (applied, value) = self.committed(index);

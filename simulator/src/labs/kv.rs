@@ -35,12 +35,12 @@ impl KvTest {
         KvTest { clients, crashes: false, partitions: false, log_size_max: None }
     }
 
-    /// Crashes all servers at the end of each round.
+    /// Makes the test crash all servers at the end of each round of client load.
     pub(super) const fn crashes(self) -> Self {
         KvTest { crashes: true, ..self }
     }
 
-    /// Repartitions the network at random about once a second.
+    /// Makes the test partition the network at random about once a second.
     pub(super) const fn partitions(self) -> Self {
         KvTest { partitions: true, ..self }
     }
@@ -171,12 +171,14 @@ pub(super) fn check_appended_values(
     for nth in 0..appended {
         let item = append_value(client, nth);
         let Some(found) = value.find(&item) else {
-            return lab
-                .fail(format!("{item:?} was appended and is not in {}", format_last_chars(value)));
+            return lab.fail(format!(
+                "the appended item {item:?} is missing from {}",
+                format_last_chars(value)
+            ));
         };
         lab.ensure(value.rfind(&item) == Some(found), || format!("{item:?} appears twice"))?;
         lab.ensure(found >= end, || {
-            format!("{item:?} is out of order in {}", format_last_chars(value))
+            format!("the appended item {item:?} is out of order in {}", format_last_chars(value))
         })?;
         end = found + item.len();
     }

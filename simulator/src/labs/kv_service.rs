@@ -49,8 +49,12 @@ pub(super) async fn minority_partition_blocks_clients(lab: &Lab) -> Result<(), F
     let put = lab.spawn(async move { writer.put("1", "15").await });
     let get = lab.spawn(async move { reader.get("1").await });
     lab.sleep(1_000).await;
-    lab.ensure(!put.is_finished(), || "a put succeeded in a minority".into())?;
-    lab.ensure(!get.is_finished(), || "a get succeeded in a minority".into())?;
+    lab.ensure(!put.is_finished(), || {
+        "a put succeeded on the minority side of a partition".into()
+    })?;
+    lab.ensure(!get.is_finished(), || {
+        "a get succeeded on the minority side of a partition".into()
+    })?;
     majority.check("1", "14").await?;
     majority.put("1", "16").await?;
     majority.check("1", "16").await?;

@@ -87,7 +87,7 @@ pub(super) async fn figure_8(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     lab.commit(lab.random_command(), 1, Retry::Yes).await?;
     for _ in 0..1_000 {
-        let leader = submit_to_all(lab, |server| lab.is_up(server));
+        let leader = submit_to_all_servers(lab, |server| lab.is_up(server));
         random_sleep(lab).await;
         if let Some(leader) = leader {
             lab.crash(leader);
@@ -109,7 +109,7 @@ pub(super) async fn figure_8(lab: &Lab) -> Result<(), Failure> {
 }
 
 /// Submits a command to every running server. Returns the last `eligible` server that accepted one.
-fn submit_to_all(lab: &Lab, eligible: impl Fn(usize) -> bool) -> Option<usize> {
+fn submit_to_all_servers(lab: &Lab, eligible: impl Fn(usize) -> bool) -> Option<usize> {
     let mut leader = None;
     for server in 0..lab.servers() {
         let started = lab.submit(server, lab.random(10_000) as i64);
@@ -154,7 +154,7 @@ pub(super) async fn figure_8_unreliable(lab: &Lab) -> Result<(), Failure> {
         if round == 200 {
             lab.network.borrow_mut().reordering = true;
         }
-        let leader = submit_to_all(lab, |server| lab.is_connected(server));
+        let leader = submit_to_all_servers(lab, |server| lab.is_connected(server));
         random_sleep(lab).await;
         if let Some(leader) = leader
             && lab.chance(0.5)
@@ -216,7 +216,7 @@ pub(super) async fn random_crashes_under_load(lab: &Lab) -> Result<(), Failure> 
         log.extend(lab.wait_applied(index, servers, None).await?);
     }
     match seen.iter().find(|command| !log.contains(command)) {
-        Some(lost) => lab.fail(format!("a client saw {lost} committed, but it was lost")),
+        Some(lost) => lab.fail(format!("command {lost} was lost after a client saw it committed")),
         None => Ok(()),
     }
 }

@@ -52,7 +52,9 @@ pub(super) async fn follower_failure(lab: &Lab) -> Result<(), Failure> {
     })?;
     lab.sleep(2 * ELECTION_TIMEOUT).await;
     let (applied, _) = lab.committed(4);
-    lab.ensure(applied == 0, || format!("{applied} servers committed without a majority"))
+    lab.ensure(applied == 0, || {
+        format!("{applied} servers applied a command that no majority had stored")
+    })
 }
 
 /// Disconnects successive leaders, and checks that nothing commits without a majority.
@@ -71,7 +73,9 @@ pub(super) async fn leader_failure(lab: &Lab) -> Result<(), Failure> {
     }
     lab.sleep(2 * ELECTION_TIMEOUT).await;
     let (applied, _) = lab.committed(4);
-    lab.ensure(applied == 0, || format!("{applied} servers committed without a majority"))
+    lab.ensure(applied == 0, || {
+        format!("{applied} servers applied a command that no majority had stored")
+    })
 }
 
 /// Checks that a disconnected follower catches up after it reconnects.
@@ -109,7 +113,9 @@ pub(super) async fn no_agreement_without_majority(lab: &Lab) -> Result<(), Failu
     })?;
     lab.sleep(2 * ELECTION_TIMEOUT).await;
     let (applied, _) = lab.committed(2);
-    lab.ensure(applied == 0, || format!("{applied} servers committed without a majority"))?;
+    lab.ensure(applied == 0, || {
+        format!("{applied} servers applied a command that no majority had stored")
+    })?;
     lab.connect_all(disconnected);
     let leader = lab.check_one_leader().await?;
     let Some(submitted) = lab.submit(leader, 30) else {
@@ -148,7 +154,7 @@ pub(super) async fn concurrent_submissions(lab: &Lab) -> Result<(), Failure> {
         }
         return Ok(());
     }
-    lab.fail("the term changed too often")
+    lab.fail("the term changed during every attempt of the test")
 }
 
 /// Waits until all servers have applied `indexes` and returns the commands. Returns `None` if the
@@ -197,34 +203,34 @@ pub(super) async fn fast_log_backtracking(lab: &Lab) -> Result<(), Failure> {
     let near = (first + 1) % servers;
     let far = [2, 3, 4].map(|offset| (first + offset) % servers);
     lab.disconnect_all(far);
-    submit_uncommittable(lab, first);
+    submit_uncommittable_commands(lab, first);
     lab.sleep(ELECTION_TIMEOUT / 2).await;
     lab.disconnect(first);
     lab.disconnect(near);
     lab.connect_all(far);
-    commit_many(lab, majority).await?;
+    commit_many_commands(lab, majority).await?;
 
     let second = lab.check_one_leader().await?;
     let other = if second == far[0] { (second + 1) % servers } else { far[0] };
     lab.disconnect(other);
-    submit_uncommittable(lab, second);
+    submit_uncommittable_commands(lab, second);
     lab.sleep(ELECTION_TIMEOUT / 2).await;
     lab.disconnect_all(0..servers);
     lab.connect_all([first, near, other]);
-    commit_many(lab, majority).await?;
+    commit_many_commands(lab, majority).await?;
     lab.connect_all(0..servers);
     lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     Ok(())
 }
 
 /// Submits 50 commands to a leader that cannot commit them.
-fn submit_uncommittable(lab: &Lab, leader: usize) {
+fn submit_uncommittable_commands(lab: &Lab, leader: usize) {
     for _ in 0..50 {
         lab.submit(leader, lab.random_command());
     }
 }
 
-async fn commit_many(lab: &Lab, servers: usize) -> Result<(), Failure> {
+async fn commit_many_commands(lab: &Lab, servers: usize) -> Result<(), Failure> {
     for _ in 0..50 {
         lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     }
@@ -236,7 +242,7 @@ pub(super) async fn rpc_counts(lab: &Lab) -> Result<(), Failure> {
     lab.check_one_leader().await?;
     let calls = lab.rpc_count();
     lab.ensure(calls > 0, || "a leader was elected without any RPC".into())?;
-    lab.expect_at_most("calls to elect a leader", calls, 30)?;
+    lab.expect_at_most("RPCs to elect a leader", calls, 30)?;
     let mut counted = false;
     for attempt in 0..5 {
         if attempt > 0 {
@@ -247,7 +253,7 @@ pub(super) async fn rpc_counts(lab: &Lab) -> Result<(), Failure> {
             break;
         }
     }
-    lab.ensure(counted, || "the term changed too often".into())?;
+    lab.ensure(counted, || "the term changed during every attempt of the test".into())?;
     let before = lab.rpc_count();
     lab.sleep(ELECTION_TIMEOUT).await;
     lab.expect_at_most("calls while idle", lab.rpc_count() - before, 3 * 20)
@@ -279,7 +285,9 @@ async fn check_rpcs_per_command(lab: &Lab) -> Result<bool, Failure> {
         let Some(found) = lab.wait_applied(at, lab.servers(), Some(first.term)).await? else {
             return Ok(false);
         };
-        lab.ensure(found == *command, || format!("command {at} is {found}, not {command}"))?;
+        lab.ensure(found == *command, || {
+            format!("the command at index {at} is {found}, expected {command}")
+        })?;
     }
     if lab.terms().iter().any(|term| *term != first.term) {
         return Ok(false);

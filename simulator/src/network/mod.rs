@@ -22,7 +22,7 @@ use super::environment::{Chance, Environment};
 struct LatencyFactors(NodeMap<NodeMap<u64>>);
 
 impl LatencyFactors {
-    fn get_or_choose(
+    fn factor_for_link(
         &mut self,
         from: NodeId,
         to: NodeId,
@@ -32,7 +32,7 @@ impl LatencyFactors {
         if max_factor <= 1 {
             return 1;
         }
-        // Most links are fast.
+        // Skew the random latency multiplier towards low values, so that most links are fast.
         let draw =
             || if rng.random_bool(0.7) { 1 } else { rng.random_range(2..=max_factor).into() };
         *self.0.entry(from).get_or_insert_default().entry(to).get_or_insert_with(draw)
@@ -211,7 +211,7 @@ impl<M: Serialize> Network<M> {
             return Delivery::Lost;
         }
         let factor =
-            self.latency_factors.get_or_choose(from, to, environment.uneven, &mut self.rng);
+            self.latency_factors.factor_for_link(from, to, environment.uneven, &mut self.rng);
         let mut delay = environment.latency.sample(&mut self.rng) * factor + extra_delay;
         self.traffic.slowed += u64::from(extra_delay > 0);
         if happens(16, environment.holding) {

@@ -187,7 +187,7 @@ fn digests_are_equal_exactly_when_the_data_is_equal() {
 }
 
 /// Returns the settings that the bug catalogue recommends for finding the planted bug `mutant`.
-fn settings_for(mutant: &Mutant) -> Settings {
+fn settings_that_expose(mutant: &Mutant) -> Settings {
     let store = Store::Eventual(Default::default()).with_settings_for(mutant).to_string();
     let nodes = mutant.hunt.nodes;
     let settings = eventual_settings(&store, mutant.hunt.workload, mutant.hunt.nemesis);
@@ -206,7 +206,7 @@ fn violated_guarantees(run: &CheckedRun) -> Vec<&str> {
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn planted_bugs_violate_their_guarantee_and_harmless_mutations_do_not() {
     for mutant in mutants::table() {
-        let settings = settings_for(mutant);
+        let settings = settings_that_expose(mutant);
         let run = |seed: u64| {
             let scenario = Scenario::generate(seed, &settings);
             run_scenario(&StoresWithoutInvariants, scenario, RecordOptions::NOTHING)

@@ -7,7 +7,7 @@ use super::Response;
 use crate::network::Packet;
 use crate::random_faults::RandomFault;
 
-// A word-sized tag makes matching and moving events faster.
+// A word-sized enum discriminant makes matching and moving events faster.
 #[repr(u64)]
 #[derive(Clone, Debug)]
 pub(super) enum Event<R: Replica, W> {
@@ -21,8 +21,8 @@ pub(super) enum Event<R: Replica, W> {
     StartRandomFault { node: NodeId, fault: RandomFault },
     EndRandomFault { node: NodeId, fault: RandomFault },
     Strobe { node: NodeId },
-    // The next phase of a scheduled slow-CPU or clock-strobe fault. Ignored if `generation` is
-    // stale.
+    // A node with a slow-CPU or clock-strobe fault switches to its next slow or fast phase. Ignored
+    // if `generation` belongs to an earlier fault.
     NextPhase { node: NodeId, generation: u64, slow: bool },
     // A supervisor restarts the node.
     Restart { node: NodeId },

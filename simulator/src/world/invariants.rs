@@ -16,8 +16,8 @@ pub(super) enum ReadStage {
 }
 
 impl<R: Replica, W> World<R, W> {
-    /// Starts collecting the reads and the durability-dependent messages, such as votes, that
-    /// `checker` needs.
+    /// Starts recording the events that `checker` needs: client reads, and messages such as votes
+    /// that must be backed by the sender's disk.
     pub(crate) fn enable_tracking_for<T: InvariantChecker<R>>(&mut self, checker: &T) {
         self.is_promise = T::is_promise;
         self.watches_reads = checker.watches_reads();
@@ -75,10 +75,10 @@ impl<R: Replica, W> World<R, W> {
         if self.notes.is_empty() && self.promises.is_empty() && self.reads.is_empty() {
             return self.core(id).map_or(Ok(()), |core| checker.stepped(id, core));
         }
-        self.check_step_slow(id, checker)
+        self.report_step_events_to_checker(id, checker)
     }
 
-    fn check_step_slow(
+    fn report_step_events_to_checker(
         &mut self,
         id: NodeId,
         checker: &mut impl InvariantChecker<R>,

@@ -36,12 +36,12 @@ impl<R: Replica, W> World<R, W> {
         message: &R::Message,
     ) {
         if self.event_log.is_some() || self.message_recorder.is_some() {
-            self.record_message_slow(link, fate, message);
+            self.format_and_record_message(link, fate, message);
         }
     }
 
     #[cold]
-    fn record_message_slow(
+    fn format_and_record_message(
         &mut self,
         (from, to): (NodeId, NodeId),
         fate: DeliveryStatus,

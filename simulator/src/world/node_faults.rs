@@ -25,8 +25,9 @@ pub(super) struct ScheduledFaults {
     clock_rate: Percent,
     /// Duration of each fast or slow phase of a strobing clock, in nanoseconds.
     strobe: Option<u64>,
-    /// Generation counter, used to ignore stale phase events. Slow-CPU and clock-strobe faults
-    /// share one sequence of phase events, and each new injection starts a new sequence.
+    /// Number of the current slow-CPU or clock-strobe fault. These faults alternate between slow
+    /// and fast phases, driven by queued events. Each injection increments the number, so that the
+    /// events of an earlier fault are ignored.
     generation: u64,
     /// Extra duration of each fsync, in nanoseconds.
     pub(super) fsync_delay: u64,
@@ -153,7 +154,7 @@ impl<R: Replica, W> World<R, W> {
         Ok(restarted)
     }
 
-    /// Starts the next phase of a throttled node or a strobing clock.
+    /// Switches a node with a slow-CPU or clock-strobe fault to its next slow or fast phase.
     pub(super) fn start_next_fault_phase(&mut self, id: NodeId, generation: u64, slow: bool) {
         let now = self.now;
         let node = &mut self.nodes[node_index(id)];
@@ -218,13 +219,13 @@ impl<R: Replica, W> World<R, W> {
     pub(super) fn stop_on_resource_failure(&mut self, id: NodeId, part: Part) -> WorldEvent<W> {
         let faults = &mut self.nodes[node_index(id)].faults;
         faults.lacked_resource = Some(part);
-        let resource = match part {
-            Part::Disk if faults.disk_full => "room on its disk",
-            Part::Disk => "way to sync its disk",
-            Part::Process | Part::Clock => "memory",
+        let reason = match part {
+            Part::Disk if faults.disk_full => "its disk is full",
+            Part::Disk => "an fsync failed",
+            Part::Process | Part::Clock => "it is out of memory",
         };
         self.stats.disk_failures += u64::from(part == Part::Disk);
-        self.log(|| format!("{id} finds no {resource} and stops"));
+        self.log(|| format!("{id} stops because {reason}"));
         self.take_down(id);
         WorldEvent::Stopped(id)
     }

@@ -197,7 +197,7 @@ impl<R: Replica, W> World<R, W> {
             Some(failures) => {
                 *failures += 1;
                 self.stats.writes_without_room += 1;
-                self.log(|| format!("{id} finds no room on its disk and stops"));
+                self.log(|| format!("{id} stops because its disk is full"));
             }
             None => {
                 let description = format!("an fsync of {id} fails, and it stops");

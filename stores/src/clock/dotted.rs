@@ -56,7 +56,7 @@ impl Dotted {
     pub fn add(&mut self, dot: Dot) {
         if !self.contains(dot) {
             self.dots.insert(dot);
-            self.absorb_contiguous_dots();
+            self.move_contiguous_dots_into_vector();
         }
     }
 
@@ -64,7 +64,7 @@ impl Dotted {
     /// this, because it has seen all its own updates.
     pub fn learn(&mut self, dot: Dot) {
         self.vector.learn(dot.node, dot.count);
-        self.absorb_contiguous_dots();
+        self.move_contiguous_dots_into_vector();
     }
 
     /// Drops version vector entries until only the `max_nodes` nodes with the most updates remain.
@@ -75,19 +75,19 @@ impl Dotted {
         {
             self.vector.remove_node(node);
         }
-        self.absorb_contiguous_dots();
+        self.move_contiguous_dots_into_vector();
     }
 
     /// Adds all updates in `other`.
     pub fn merge(&mut self, other: &Dotted) {
         self.vector.merge(&other.vector);
         self.dots.extend(&other.dots);
-        self.absorb_contiguous_dots();
+        self.move_contiguous_dots_into_vector();
     }
 
     /// Moves each dot that directly follows its node's vector entry into the vector, so that equal
     /// sets have the same representation. Dots are visited in order, so one pass is enough.
-    fn absorb_contiguous_dots(&mut self) {
+    fn move_contiguous_dots_into_vector(&mut self) {
         let vector = &mut self.vector;
         self.dots.retain(|dot| {
             if dot.count == vector.get(dot.node) + 1 {

@@ -29,14 +29,14 @@ pub(super) struct CommandResult {
 impl CommandResult {
     /// Creates the result of a command that modified the key. The returned causal context includes
     /// this write, but not the key's other versions on this node.
-    fn after_update(output: Output, changed: LocalUpdate) -> Self {
+    fn with_updated_key(output: Output, changed: LocalUpdate) -> Self {
         let mut context = Context { seen: Dotted::default(), latest: changed.at };
         context.seen.add(changed.dot);
         CommandResult { output, context, object: Some(changed.object) }
     }
 
     /// Creates the result of a command that modified nothing, with an empty causal context.
-    fn without_update(output: Output) -> Self {
+    fn with_unchanged_key(output: Output) -> Self {
         CommandResult { output, context: Context::default(), object: None }
     }
 }
@@ -69,11 +69,11 @@ impl Eventual {
                 let applied = current == *expected;
                 let output = Output::Cas { applied, current };
                 match applied {
-                    true => CommandResult::after_update(
+                    true => CommandResult::with_updated_key(
                         output,
-                        self.replace_latest(key, &own, new.clone(), out),
+                        self.replace_latest_version(key, &own, new.clone(), out),
                     ),
-                    false => CommandResult::without_update(output),
+                    false => CommandResult::with_unchanged_key(output),
                 }
             }
             Op::Append { .. } => {
@@ -112,11 +112,11 @@ impl Eventual {
             },
             out,
         );
-        Ok(CommandResult::after_update(Output::Done, changed))
+        Ok(CommandResult::with_updated_key(Output::Done, changed))
     }
 
     /// Replaces only the latest version with `value`, for a successful compare-and-set.
-    fn replace_latest(
+    fn replace_latest_version(
         &mut self,
         key: &Key,
         own: &Object,
@@ -146,11 +146,11 @@ impl Eventual {
             return CommandResult { output: Output::Done, context, object: Some(own) };
         }
         if let Some(rejection) = check_type_mismatch(&own, element, !own.tallies.is_empty()) {
-            return CommandResult::without_update(Output::Rejected(rejection));
+            return CommandResult::with_unchanged_key(Output::Rejected(rejection));
         }
         let size: usize = own.elements.iter().map(Value::size).sum();
         if size + element.size() > APPENDED_MAX {
-            return CommandResult::without_update(Output::Rejected(Rejection::TooLarge));
+            return CommandResult::with_unchanged_key(Output::Rejected(Rejection::TooLarge));
         }
         let changed = self.apply_local_update(
             key,
@@ -159,7 +159,7 @@ impl Eventual {
             },
             out,
         );
-        CommandResult::after_update(Output::Done, changed)
+        CommandResult::with_updated_key(Output::Done, changed)
     }
 
     fn increment_counter(
@@ -171,12 +171,12 @@ impl Eventual {
     ) -> CommandResult {
         if let Some(rejection) = check_type_mismatch(own, &Value::Int(by), !own.elements.is_empty())
         {
-            return CommandResult::without_update(Output::Rejected(rejection));
+            return CommandResult::with_unchanged_key(Output::Rejected(rejection));
         }
         let mut tally = own.tallies.get(&self.id).copied().unwrap_or_default();
         let part = if by < 0 { &mut tally.taken } else { &mut tally.added };
         let Some(total) = part.checked_add(by.unsigned_abs()) else {
-            return CommandResult::without_update(Output::Rejected(Rejection::Overflow));
+            return CommandResult::with_unchanged_key(Output::Rejected(Rejection::Overflow));
         };
         *part = total;
         let changed = self.apply_local_update(
@@ -186,7 +186,7 @@ impl Eventual {
             },
             out,
         );
-        CommandResult::after_update(Output::Done, changed)
+        CommandResult::with_updated_key(Output::Done, changed)
     }
 }
 

@@ -187,8 +187,9 @@ impl Eventual {
         others + 1 >= writes || self.has_bug(Bug::SentIsStored)
     }
 
-    /// Returns `true` if a read can complete. It needs a read quorum, and either the local state
-    /// includes all updates that the client has seen (`needs`) or every replica has responded.
+    /// Returns `true` if a read can complete. A read quorum must have responded. In addition, the
+    /// local state must include the updates that the client has seen (`needs`), unless every
+    /// replica has responded.
     fn has_read_quorum(&self, key: &Key, needs: &Dotted, responses: usize) -> bool {
         let covers = self.get(key).map_or(needs.is_empty(), |own| own.seen.covers(needs));
         let reads = usize::from(self.options.settings.reads);

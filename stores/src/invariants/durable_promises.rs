@@ -182,8 +182,8 @@ impl ReportedState {
         }
         self.term = self.term.max(term);
         if index > self.last.index {
-            // If only the stored snapshot covers the entry, its term is never compared, so 0 will
-            // do.
+            // If the entry is on disk only as part of a snapshot, its term is unknown. Use 0: the
+            // check after a restart ignores the terms of compacted entries.
             self.last = EntryId { index, term: stored.unwrap_or_default() };
         }
         Ok(())

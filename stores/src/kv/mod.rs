@@ -320,15 +320,15 @@ fn evaluate_op(current: &Value, op: &Op) -> (Option<Value>, Output) {
             let applied = current == expected;
             (applied.then(|| new.clone()), Output::Cas { applied, current: current.clone() })
         }
-        Op::Append { value, .. } => to_write_and_output(appended(current.clone(), value)),
-        Op::Add { element, .. } => to_write_and_output(add_to_set(current.clone(), element)),
-        Op::Increment { by, .. } => to_write_and_output(increment_counter(current.clone(), *by)),
+        Op::Append { value, .. } => new_value_and_output(appended(current.clone(), value)),
+        Op::Add { element, .. } => new_value_and_output(add_to_set(current.clone(), element)),
+        Op::Increment { by, .. } => new_value_and_output(increment_counter(current.clone(), *by)),
     }
 }
 
 /// Turns the result of an append, add or increment into the value to store and the client's output.
 /// Rejects a value that is too large.
-fn to_write_and_output(computed: Result<Value, Rejection>) -> (Option<Value>, Output) {
+fn new_value_and_output(computed: Result<Value, Rejection>) -> (Option<Value>, Output) {
     match computed.and_then(check_size) {
         Ok(value) => (Some(value), Output::Done),
         Err(rejection) => (None, Output::Rejected(rejection)),

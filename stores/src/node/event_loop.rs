@@ -284,8 +284,8 @@ impl<R: Replica> EventLoop<R> {
         Ok(result)
     }
 
-    /// Like `observe`, for events that may start a distributed snapshot: also lets the observer
-    /// copy the node's state, and sends the snapshot markers that it queues.
+    /// Like `record_event`, for events that may start a distributed snapshot: also lets the
+    /// observer copy the node's state, and sends the snapshot markers that it queues.
     fn record_event_with_state(
         &mut self,
         report: impl FnOnce(&mut Observer<R>, Time, &dyn Fn() -> View<R, R::Message>),

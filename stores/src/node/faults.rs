@@ -195,7 +195,7 @@ enum ClockRate {
 
 impl ClockRate {
     /// Returns how far the clock advances during the real time `elapsed`.
-    fn advance_during(self, elapsed: Duration) -> Duration {
+    fn clock_advance_in(self, elapsed: Duration) -> Duration {
         match self {
             ClockRate::Constant(rate) => elapsed * rate / 100,
             ClockRate::Strobe(phase) => {
@@ -208,7 +208,7 @@ impl ClockRate {
     }
 
     /// Returns the real time that the clock needs to advance by `gain`, rounded up.
-    fn time_to_advance(self, gain: Duration) -> Duration {
+    fn real_time_to_advance_by(self, gain: Duration) -> Duration {
         let real_time = match self {
             ClockRate::Constant(rate) => gain.saturating_mul(100) / rate,
             ClockRate::Strobe(phase) => {
@@ -231,7 +231,7 @@ fn saturating_duration_from_nanos(count: u128) -> Duration {
 
 impl ClockState {
     fn time_at(self, at: Instant) -> Time {
-        self.time + self.clock_rate.advance_during(at.saturating_duration_since(self.at))
+        self.time + self.clock_rate.clock_advance_in(at.saturating_duration_since(self.at))
     }
 
     /// Applies a clock jump or rate change at the instant `at`. Ignores other faults.
@@ -250,7 +250,7 @@ impl ClockState {
 
     /// Returns the instant at which the clock will read `time`.
     fn instant_of(self, time: Time) -> Instant {
-        let remaining = self.clock_rate.time_to_advance(time.saturating_sub(self.time));
+        let remaining = self.clock_rate.real_time_to_advance_by(time.saturating_sub(self.time));
         // A deadline that overflows `Instant` is replaced by one an hour away.
         self.at.checked_add(remaining).unwrap_or(self.at + Duration::from_secs(3600))
     }

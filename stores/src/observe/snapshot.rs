@@ -204,8 +204,8 @@ struct ReceivedSequenceNumbers {
     highest: u64,
     /// Sequence numbers below `highest` that have not arrived.
     gaps: BTreeSet<u64>,
-    /// Whether the sequence numbers may give an incomplete picture, because messages were sent
-    /// before the receiver last started or before the sender last restarted.
+    /// Whether some messages on this link may be missing from the tracked sequence numbers, because
+    /// they were sent before the receiver or the sender last restarted.
     has_untracked: bool,
 }
 

@@ -210,7 +210,7 @@ impl fmt::Display for Note {
                 )
             }
             Note::Configured { configuration, anew } => {
-                let suffix = if *anew { ", and joins with empty state" } else { "" };
+                let suffix = if *anew { ", and joins the cluster with an empty state" } else { "" };
                 let nodes = |members: &Members| {
                     let names: Vec<String> =
                         members.nodes.keys().map(ToString::to_string).collect();

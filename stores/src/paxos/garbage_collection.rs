@@ -120,7 +120,7 @@ fn archive_slot(client: &Arc<str>) -> Slot {
 /// The stage of a tombstone's garbage collection.
 #[derive(Clone, Debug)]
 pub(super) enum TombstoneGcStage {
-    /// Scheduled to start at the given time.
+    /// Garbage collection of the tombstone is scheduled to start at the given time.
     Due(Time),
     /// Proposing the tombstone to all acceptors.
     Replicating,

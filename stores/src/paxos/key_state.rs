@@ -77,7 +77,7 @@ pub(super) struct KeyState {
     pub(super) wake_at: Option<Time>,
 }
 
-/// The state that this node last got chosen for a key. It is cached once a prepare quorum has
+/// The state of a key from this node's last chosen proposal. It is cached once a prepare quorum has
 /// accepted it and promised this node's next ballot, so that the next proposal can skip phase 1.
 #[derive(Clone, Debug)]
 pub(super) struct CachedChosenState {
@@ -109,7 +109,7 @@ pub(super) enum RoundPhase {
 pub(super) struct Proposal {
     /// Ballot of the state on which the proposal is based.
     pub(super) parent: Ballot,
-    /// The state before `batch` was applied.
+    /// The key's state before the proposal's requests were applied to it.
     pub(super) before: Arc<Register>,
     pub(super) state: Arc<Register>,
     /// The proposer's next ballot, for which the `Accept` request also acts as a `Prepare`.

@@ -213,7 +213,8 @@ pub struct Paxos {
     counter: u64,
     /// Exclusive upper bound on the ballot counters that this node has used.
     reserved: u64,
-    /// Sequence number of the disk write that persists `reserved`.
+    /// Sequence number of the disk write that persists the upper bound on this node's ballot
+    /// counters (`reserved`).
     reservation: Ticket,
     age: Age,
     key_states: FxHashMap<Key, KeyState>,

@@ -331,7 +331,7 @@ impl Paxos {
             out.note(Note::Chosen { key: key.clone(), ballot, accepted });
             self.on_chosen(key, batch, out);
         }
-        self.finish_round(key, ballot, out);
+        self.finish_chosen_round(key, ballot, out);
     }
 
     /// Replies to the requests of a chosen proposal.
@@ -363,7 +363,7 @@ impl Paxos {
 
     /// Ends the round of a chosen proposal once no more acceptances are needed. Caching the state
     /// needs a prepare quorum, and garbage-collecting a tombstone needs all acceptors.
-    fn finish_round(&mut self, key: &Key, ballot: Ballot, out: &mut Effects<Self>) {
+    fn finish_chosen_round(&mut self, key: &Key, ballot: Ballot, out: &mut Effects<Self>) {
         let (gc_quorum_size, configuration) = (self.gc_quorum_size(), self.configuration.clone());
         let is_gc_round = self.is_replicating_tombstone(key);
         let Some(key_state) = self.key_states.get_mut(key) else { return };

@@ -44,7 +44,7 @@ pub(super) const MEMBERSHIP_TIMER_KEY: &str = "\0change";
 pub(super) struct MembershipChange {
     request: RequestId,
     node: NodeId,
-    /// `true` to add `node`, `false` to remove it.
+    /// Whether the change adds `node` to the cluster; otherwise it removes the node.
     adds: bool,
     address: Option<Arc<str>>,
     /// Time at which the membership change is reverted if it is still incomplete.
@@ -93,7 +93,7 @@ impl Paxos {
             Admin::AddServer { node, address } => (node, true, address),
             Admin::RemoveServer { node } => (node, false, None),
             Admin::Transfer { .. } => {
-                let why = "this store has no leader".into();
+                let why = "this store has no leadership to transfer".into();
                 return out.reply_at_once(request, Err(Refusal::Inapplicable { why }));
             }
         };
@@ -120,11 +120,11 @@ impl Paxos {
             wake_at: self.now,
         });
         self.schedule_change_timer();
-        self.enter_stage(ChangeStage::Reading, out);
+        self.enter_change_stage(ChangeStage::Reading, out);
     }
 
     /// Moves the change to `stage` and sends that stage's first requests.
-    fn enter_stage(&mut self, stage: ChangeStage, out: &mut Effects<Self>) {
+    fn enter_change_stage(&mut self, stage: ChangeStage, out: &mut Effects<Self>) {
         self.steps += 1;
         let Some(change) = &mut self.change else { return };
         change.step = self.steps;
@@ -142,7 +142,7 @@ impl Paxos {
         if let Some(want) = want {
             self.submit_for_membership_change(&REGISTER.into(), want, out);
         }
-        self.advance_change(out);
+        self.advance_membership_change(out);
     }
 
     /// Queues a read or write of `key` at this node's proposer, on behalf of the membership change.
@@ -161,20 +161,19 @@ impl Paxos {
     /// `own` is `true` if this change wrote that configuration.
     pub(super) fn resume_change(&mut self, own: bool, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
-        if change.has_registered && self.is_target_reached(change) {
-            self.end_change(Ok(Output::Done), out);
+        if change.has_registered && self.is_requested_change_complete(change) {
+            self.end_membership_change(Ok(Output::Done), out);
         } else if !own && change.has_read || !self.is_member() || change.reverted {
-            let why =
-                "another change of members came first, or this one was reverted; try again".into();
-            self.end_change(Err(Refusal::Unfinished { why }), out);
+            let why = "the membership change was superseded or reverted; try again".into();
+            self.end_membership_change(Err(Refusal::Unfinished { why }), out);
         } else if change.has_read {
             self.start_next_stage(out);
         } else {
-            self.enter_stage(ChangeStage::Reading, out);
+            self.enter_change_stage(ChangeStage::Reading, out);
         }
     }
 
-    fn end_change(&mut self, reply: Reply, out: &mut Effects<Self>) {
+    fn end_membership_change(&mut self, reply: Reply, out: &mut Effects<Self>) {
         if let Some(change) = self.change.take() {
             out.reply_at_once(change.request, reply);
         }
@@ -182,7 +181,7 @@ impl Paxos {
 
     /// Returns `true` if the requested node has been added or removed, and the configuration is not
     /// a joint one.
-    fn is_target_reached(&self, change: &MembershipChange) -> bool {
+    fn is_requested_change_complete(&self, change: &MembershipChange) -> bool {
         let Configuration { next, .. } = &*self.configuration;
         next.is_none() && self.configuration.is_member(change.node) == change.adds
     }
@@ -224,14 +223,14 @@ impl Paxos {
                 change.has_registered |= own;
                 match registered {
                     Some(later) => self.adopt_and_broadcast_config(later, own, out),
-                    None => self.abort_change(out),
+                    None => self.abort_membership_change(out),
                 }
             }
             (ChangeStage::Scanning { in_flight, .. }, Ok(_)) => {
                 in_flight.remove(key);
-                self.advance_change(out);
+                self.advance_membership_change(out);
             }
-            (_, _) => self.abort_change(out),
+            (_, _) => self.abort_membership_change(out),
         }
     }
 
@@ -247,27 +246,29 @@ impl Paxos {
                     if let Some(change) = &mut self.change {
                         change.owns_joint = planned.next.is_some();
                     }
-                    self.enter_stage(ChangeStage::Registering(Box::new(planned)), out);
+                    self.enter_change_stage(ChangeStage::Registering(Box::new(planned)), out);
                 }
-                Err(why) => self.end_change(Err(Refusal::Inapplicable { why }), out),
+                Err(why) => self.end_membership_change(Err(Refusal::Inapplicable { why }), out),
             };
         };
         let reverses = current.is_member(node) == adds && next.nodes.contains_key(&node) != adds;
         if reverses {
-            self.revert_change(out);
+            self.revert_membership_change(out);
         } else if self.has_bug(Bug::NoRescan) {
             self.start_sending_sessions(out);
         } else {
             let cursors = current.members.nodes.keys().map(|node| (*node, None)).collect();
             let (done, keys) = (BTreeSet::new(), BTreeSet::new());
-            self.enter_stage(ChangeStage::Listing { cursors, done, keys }, out);
+            self.enter_change_stage(ChangeStage::Listing { cursors, done, keys }, out);
         }
     }
 
     /// Returns the configuration to propose after `current` in order to add or remove the requested
     /// node. `current` must not be a joint configuration.
     fn next_configuration(&self, current: &Configuration) -> Result<Configuration, String> {
-        let Some(change) = &self.change else { return Err("there is no request".into()) };
+        let Some(change) = &self.change else {
+            return Err("no membership change is in progress".into());
+        };
         let epoch = current.epoch + 1;
         let mut planned = Configuration { epoch, ..current.clone() };
         if current.is_member(change.node) == change.adds {
@@ -296,11 +297,11 @@ impl Paxos {
     /// once every key has been re-proposed.
     fn start_sending_sessions(&mut self, out: &mut Effects<Self>) {
         let remaining = self.configuration.joining_nodes().collect();
-        self.enter_stage(ChangeStage::SendingSessions { remaining }, out);
+        self.enter_change_stage(ChangeStage::SendingSessions { remaining }, out);
     }
 
     /// Sends the current stage's outstanding requests, or moves on if the stage is complete.
-    fn advance_change(&mut self, out: &mut Effects<Self>) {
+    fn advance_membership_change(&mut self, out: &mut Effects<Self>) {
         let Some(change) = &mut self.change else { return };
         match &mut change.stage {
             ChangeStage::Reading | ChangeStage::Registering(_) => {}
@@ -308,7 +309,7 @@ impl Paxos {
                 if self.configuration.is_prepare_quorum(done.iter()) {
                     let (remaining, in_flight) = (std::mem::take(keys), BTreeSet::new());
                     out.note(Note::Rescans { keys: remaining.len() });
-                    self.enter_stage(ChangeStage::Scanning { remaining, in_flight }, out);
+                    self.enter_change_stage(ChangeStage::Scanning { remaining, in_flight }, out);
                 } else {
                     let pages =
                         cursors.iter().map(|(node, after)| (*node, after.clone())).collect();
@@ -334,8 +335,8 @@ impl Paxos {
             ChangeStage::SendingSessions { remaining } if remaining.is_empty() => {
                 let current = self.configuration.clone();
                 let next = current.next.as_ref().unwrap_or(&current.members);
-                let configuration = config_after_joint(&current, next);
-                self.enter_stage(ChangeStage::Registering(Box::new(configuration)), out);
+                let configuration = config_ending_joint_phase(&current, next);
+                self.enter_change_stage(ChangeStage::Registering(Box::new(configuration)), out);
             }
             ChangeStage::SendingSessions { remaining } => {
                 let (nodes, epoch) = (remaining.clone(), self.configuration.epoch);
@@ -390,7 +391,7 @@ impl Paxos {
             cursors.remove(&from);
             done.insert(from);
             if self.configuration.is_prepare_quorum(done.iter()) {
-                self.advance_change(out);
+                self.advance_membership_change(out);
             }
         }
     }
@@ -418,7 +419,7 @@ impl Paxos {
         let Some(change) = &mut self.change else { return };
         let ChangeStage::SendingSessions { remaining } = &mut change.stage else { return };
         if remaining.remove(&from) && remaining.is_empty() {
-            self.advance_change(out);
+            self.advance_membership_change(out);
         }
     }
 
@@ -426,15 +427,15 @@ impl Paxos {
     pub(super) fn on_change_timer(&mut self, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
         if change.deadline <= self.now {
-            return self.abort_change(out);
+            return self.abort_membership_change(out);
         }
         match change.stage {
             ChangeStage::Reading | ChangeStage::Registering(_) => {}
-            _ if change.revert_at <= self.now => self.revert_change(out),
+            _ if change.revert_at <= self.now => self.revert_membership_change(out),
             // Nothing to resend: the proposer retries each re-proposed key by itself.
             ChangeStage::Scanning { .. } => {}
             ChangeStage::Listing { .. } | ChangeStage::SendingSessions { .. } => {
-                self.advance_change(out)
+                self.advance_membership_change(out)
             }
         }
         self.schedule_change_timer();
@@ -443,17 +444,17 @@ impl Paxos {
     /// Reverts the membership change by writing a configuration with only the old members. This is
     /// safe because every proposal in the joint configuration needed an accept quorum of the old
     /// members.
-    fn revert_change(&mut self, out: &mut Effects<Self>) {
-        let reverted = config_after_joint(&self.configuration, &self.configuration.members);
+    fn revert_membership_change(&mut self, out: &mut Effects<Self>) {
+        let reverted = config_ending_joint_phase(&self.configuration, &self.configuration.members);
         if let Some(change) = &mut self.change {
             change.reverted = change.owns_joint;
         }
-        self.enter_stage(ChangeStage::Registering(Box::new(reverted)), out);
+        self.enter_change_stage(ChangeStage::Registering(Box::new(reverted)), out);
     }
 
-    fn abort_change(&mut self, out: &mut Effects<Self>) {
-        let why = "too few nodes have answered in time".into();
-        self.end_change(Err(Refusal::Unfinished { why }), out);
+    fn abort_membership_change(&mut self, out: &mut Effects<Self>) {
+        let why = "the membership change timed out: too few nodes responded".into();
+        self.end_membership_change(Err(Refusal::Unfinished { why }), out);
     }
 
     fn schedule_change_timer(&mut self) {
@@ -466,7 +467,7 @@ impl Paxos {
 
 /// Returns the configuration that ends the joint configuration `current`, with `members` as its
 /// only member set.
-fn config_after_joint(current: &Configuration, members: &Members) -> Configuration {
+fn config_ending_joint_phase(current: &Configuration, members: &Members) -> Configuration {
     let mut addresses = current.addresses.clone();
     addresses.retain(|node, _| members.nodes.contains_key(node));
     Configuration { epoch: current.epoch + 1, members: members.clone(), next: None, addresses }

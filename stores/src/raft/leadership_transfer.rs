@@ -42,7 +42,7 @@ impl Raft {
             return out.reply_at_once(request, Err(Refusal::Busy));
         }
         if !valid_target {
-            let why = format!("{to} is not another voter");
+            let why = format!("the transfer target {to} must be a voter other than the leader");
             return out.reply_at_once(request, Err(Refusal::Inapplicable { why }));
         }
         leader.handover =
@@ -58,7 +58,7 @@ impl Raft {
         let (request, to) = (handover.request, handover.to);
         if self.now >= handover.deadline {
             leader.handover = None;
-            let why = format!("{to} did not take over in time");
+            let why = format!("the leadership transfer to {to} timed out");
             return out.reply_at_once(request, Err(Refusal::Unfinished { why }));
         }
         let matched = leader.followers.get(to).map(|progress| progress.matched);

@@ -341,7 +341,8 @@ impl Raft {
             }
         } else if elapsed > abort_after || caught_up && *rounds_left == 0 {
             leader.change = None;
-            let why = format!("{node} does not catch up; it stays a learner");
+            let why =
+                format!("{node} did not catch up with the log in time, so it stays a learner");
             out.reply_at_once(request, Err(Refusal::Unfinished { why }));
         } else if caught_up {
             (*rounds_left, *round_start, *target_index) = (*rounds_left - 1, now, last_index);

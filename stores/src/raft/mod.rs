@@ -103,8 +103,9 @@ pub struct Options {
     pub sessions_max: Option<usize>,
     /// Number of applied entries after which the log is compacted into a snapshot (§5.1).
     pub snapshot_every: u64,
-    /// Makes snapshots rarer as the state grows. After a snapshot of N bytes, the next one waits
-    /// for at least N divided by this value new entries (§5.1.3).
+    /// Number of snapshot bytes that require one more log entry before the next snapshot, so that
+    /// large states are snapshotted less often (§5.1.3). After a snapshot of N bytes, at least `N /
+    /// snapshot_bytes_per_entry` entries must be applied.
     pub snapshot_bytes_per_entry: usize,
     /// Size of the chunks in which a snapshot is sent to a follower, in bytes (§5.3).
     pub snapshot_chunk_bytes: usize,

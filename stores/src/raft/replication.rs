@@ -386,8 +386,9 @@ impl Raft {
             Some(Bug::LeaderCountsUnsynced) => self.log.last_index(),
             _ => self.durable,
         };
-        // Normally only an index above the commit index matters. During a membership change the set
-        // of voters may differ, so compute the majority's index even if it is not higher.
+        // The index stored on a majority normally matters only if it is above the commit index.
+        // During a membership change the voters may differ, so compute that index even if it is not
+        // higher.
         let is_stable = leader.change.is_none() && self.members().is_voter(self.id);
         let minimum = if is_stable { self.commit + 1 } else { 0 };
         let Some(index) = self.majority_value(minimum, own, |progress| progress.matched) else {

@@ -13,8 +13,8 @@ pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
             area: Area::Replication,
             broken: "every message is sent twice",
             wild: "at-least-once delivery",
-            shows: BugSymptom::Nothing("merging states is idempotent"),
-            fault: "any fault",
+            shows: BugSymptom::Nothing("merging the same state twice has no further effect"),
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill,link",
@@ -32,7 +32,7 @@ pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
             broken: "anti-entropy runs at a tenth of the usual rate",
             wild: "an overly conservative configuration",
             shows: BugSymptom::Nothing("replicas still converge, only later"),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",
@@ -52,7 +52,7 @@ pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
             shows: BugSymptom::Nothing(
                 "the extra read repairs only spread versions that clients really wrote",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",

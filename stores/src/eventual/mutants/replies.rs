@@ -13,7 +13,7 @@ pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
             broken: "a write is acknowledged before it is durable",
             wild: "Cassandra's commit log, which by default is synced only periodically",
             shows: BugSymptom::Broken("no-lost-writes"),
-            fault: "crash a node",
+            fault: "a node that crashes and restarts",
             hunt: Hunt { workload: "register", nemesis: "kill", nodes: 3, reads: "read-index" },
         },
     ),
@@ -26,7 +26,7 @@ pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
             broken: "the write quorum counts messages sent instead of acknowledgements",
             wild: "sloppy quorums that are mistaken for strict ones (Dynamo §4.6)",
             shows: BugSymptom::Broken("read-your-writes"),
-            fault: "isolate a node",
+            fault: "a network partition that isolates one node",
             hunt: Hunt {
                 workload: "set",
                 nemesis: "partition,kill",
@@ -44,7 +44,7 @@ pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
             broken: "a read waits for a quorum but returns only the coordinator's local value",
             wild: "quorum responses that are counted but not merged",
             shows: BugSymptom::Broken("read-your-writes"),
-            fault: "delayed messages",
+            fault: "delayed messages between nodes",
             hunt: Hunt {
                 workload: "set",
                 nemesis: "partition,kill",
@@ -62,7 +62,7 @@ pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
             broken: "reads ignore the client's session token",
             wild: "session tokens that load balancers drop",
             shows: BugSymptom::Broken("read-your-writes"),
-            fault: "a client that switches to another node",
+            fault: "a client that switches to another node between requests",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",

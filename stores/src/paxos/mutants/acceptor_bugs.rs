@@ -13,9 +13,10 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "Lamport, The Part-Time Parliament (1998), condition B3; Rystsov, \
                    CASPaxos §2.2",
             shows: BugSymptom::Anomaly(
-                "two compare-and-sets from the same value succeed: acknowledged writes are lost",
+                "two compare-and-sets that expect the same value both \
+                 succeed: acknowledged writes are lost",
             ),
-            fault: "concurrent proposals and delayed messages",
+            fault: "concurrent proposals for one key, and delayed messages",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,link,pause",
@@ -35,7 +36,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a preempted proposal is still chosen: acknowledged writes are lost",
             ),
-            fault: "crash acceptors between the phases of two competing proposals",
+            fault: "acceptors that crash between the prepare and accept phases of two competing \
+                    proposals",
             hunt: Hunt { workload: "append", nemesis: "kill,link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -64,7 +66,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "later proposals ignore acknowledged writes, which are lost",
             ),
-            fault: "none needed: two nodes writing the same key suffice",
+            fault: "two nodes that write the same key; no fault is needed",
             hunt: Hunt { workload: "append", nemesis: "link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -78,7 +80,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Invariant(
                 "a lower ballot can be accepted later; clients notice only if it is also chosen",
             ),
-            fault: "competing proposers and delayed messages",
+            fault: "concurrent proposals for one key, and delayed messages",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

@@ -13,7 +13,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "Rystsov, CASPaxos §3.1, step 2a; deleted rows that reappear in Cassandra after \
                    gc_grace_seconds",
             shows: BugSymptom::Anomaly("a deleted value comes back"),
-            fault: "isolate a node while a key is deleted",
+            fault: "a node that is isolated while a key is deleted",
             hunt: Hunt {
                 workload: "delete",
                 nemesis: "partition,kill",
@@ -30,7 +30,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a proposer keeps its cached state of a key whose tombstone is erased",
             wild: "Rystsov, CASPaxos §3.1, step 2b",
             shows: BugSymptom::Anomaly("a deleted value comes back"),
-            fault: "write a key through one node and delete it through another",
+            fault: "a key that is written through one node and deleted through another",
             hunt: Hunt { workload: "delete", nemesis: "link,pause", nodes: 3, reads: "read-index" },
         },
     ),
@@ -42,7 +42,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "an acceptor accepts proposals sent before a tombstone was garbage-collected",
             wild: "Rystsov, CASPaxos §3.1, step 2c",
             shows: BugSymptom::Anomaly("a long-delayed message resurrects a deleted value"),
-            fault: "messages delayed for seconds",
+            fault: "messages between nodes that are delayed by several seconds",
             hunt: Hunt {
                 workload: "delete",
                 nemesis: "link,partition",
@@ -61,7 +61,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "CASPaxos §3.1 does not cover client sessions; RIFL (Lee et al., SOSP 2015), \
                    §3.4: garbage collection of completion records",
             shows: BugSymptom::Anomaly("a retried command takes effect twice"),
-            fault: "a client retries an executed command after its key was deleted",
+            fault: "a client that retries an executed command after the command's key was deleted",
             hunt: Hunt { workload: "delete", nemesis: "link,pause", nodes: 5, reads: "read-index" },
         },
     ),

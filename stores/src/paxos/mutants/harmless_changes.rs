@@ -13,7 +13,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "ballot counters increase in steps of ten",
             wild: "Lamport 1998: ballot numbers need not be consecutive",
             shows: BugSymptom::Nothing("only the order of ballots matters"),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -25,7 +25,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "an acceptor sends every acknowledgement twice",
             wild: "Lamport 1998, §1.3: a message may be delivered more than once",
             shows: BugSymptom::Nothing("responses are deduplicated by sender"),
-            fault: "lost and duplicated messages",
+            fault: "lost and duplicated messages between nodes",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition",
@@ -44,7 +44,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "proposals take an extra round trip, but their results are correct",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -58,7 +58,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "requests wait longer in the queue, but their results are correct",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 3, reads: "read-index" },
         },
     ),

@@ -25,7 +25,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "Rystsov, CASPaxos §2.3: every key must be re-proposed; the README of gryadka \
                    (a CASPaxos implementation), on growing a cluster",
             shows: CHOSEN_VALUE_MISSED,
-            fault: "membership changes",
+            fault: "nodes that are added to or removed from the cluster",
             hunt: MEMBERSHIP_TEST_SETUP,
         },
     ),
@@ -38,7 +38,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "Rystsov, CASPaxos §2.3: the accept quorum grows before the prepare quorum; \
                    Raft thesis §4.3",
             shows: CHOSEN_VALUE_MISSED,
-            fault: "membership changes",
+            fault: "nodes that are added to or removed from the cluster",
             hunt: MEMBERSHIP_TEST_SETUP,
         },
     ),
@@ -52,7 +52,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Invariant(
                 "a removed node may hold the value of a key that has since been deleted",
             ),
-            fault: "remove a node while it is isolated",
+            fault: "a node that is removed from the cluster while it is isolated",
             hunt: Hunt { workload: "delete", nemesis: "all", nodes: 3, reads: "read-index" },
         },
     ),
@@ -64,7 +64,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a rejoining node keeps the stale state from its earlier membership",
             wild: "Rystsov, CASPaxos §2.3; replicas that rejoin with stale data",
             shows: BugSymptom::Invariant("a deleted key may come back"),
-            fault: "remove a node and add it again",
+            fault: "a node that is removed from the cluster and later added again",
             hunt: Hunt { workload: "delete", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -78,7 +78,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Invariant(
                 "a quorum of the new members may miss a value that the old members chose",
             ),
-            fault: "membership changes, with more than one page of keys",
+            fault: "a membership change while an acceptor has more keys than fit in one page of \
+                    its key list",
             hunt: Hunt { workload: "delete", nemesis: "all", nodes: 3, reads: "read-index" },
         },
     ),

@@ -13,7 +13,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                      highest ballot",
             wild: "Lamport 1998, condition B3; the MIT 6.824 Paxos lab",
             shows: BugSymptom::Anomaly("acknowledged writes are lost, and old values come back"),
-            fault: "make a node miss writes, for example with a partition",
+            fault: "a node that misses writes, for example because of a network partition",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,link",
@@ -33,7 +33,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "two states are proposed at the same ballot: acknowledged writes are lost",
             ),
-            fault: "two concurrent proposers",
+            fault: "two nodes that propose concurrently for the same key",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "link,pause",
@@ -47,14 +47,14 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
         Mutant {
             name: "ballot-unreserved",
             area: Area::Durability,
-            broken: "a proposer sends a ballot before persisting that the ballot is taken",
+            broken: "a proposer sends a ballot before recording on disk that it has used it",
             wild: "found in this store by simulation: a ballot was reused after a crash; Chandra \
                    et al., Paxos Made Live (2007), §5.1",
             shows: BugSymptom::Invariant(
                 "a ballot may be reused after a crash; clients notice only if both uses reach a \
                  quorum",
             ),
-            fault: "power loss",
+            fault: "a power loss on a node that is proposing",
             hunt: Hunt { workload: "delete", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
     ),
@@ -67,7 +67,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                      chosen",
             wild: "an early, later retracted bug report against CASPaxos (2017); CASSANDRA-12126",
             shows: BugSymptom::Anomaly("a read returns an older value than an earlier read"),
-            fault: "crash or isolate a proposer after it has reached only some acceptors",
+            fault: "a proposer that crashes or is isolated after its proposal has reached only \
+                    some acceptors",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill,link",
@@ -86,7 +87,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a compare-and-set succeeds on an old value: acknowledged writes are lost",
             ),
-            fault: "none needed: two nodes writing the same key suffice",
+            fault: "two nodes that write the same key; no fault is needed",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -102,7 +103,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                 "a state that only a minority has accepted counts as chosen: acknowledged writes \
                  are lost",
             ),
-            fault: "delayed messages and partitions",
+            fault: "delayed messages and network partitions",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition",
@@ -119,7 +120,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a proposal counts as chosen when one node has accepted it",
             wild: "Redis, asynchronous replication (Jepsen 2013)",
             shows: BugSymptom::Anomaly("acknowledged writes are lost"),
-            fault: "isolate or crash a node",
+            fault: "a node that crashes or is isolated",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -137,7 +138,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "Howard et al., Flexible Paxos (2016), §3: the two kinds of quorum must \
                    intersect",
             shows: BugSymptom::Anomaly("acknowledged writes are lost, reads are stale"),
-            fault: "partitions",
+            fault: "network partitions",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,link",
@@ -155,7 +156,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "scylladb issue 25602: an indeterminate lightweight transaction is reported \
                    as failed",
             shows: BugSymptom::Anomaly("a read returns the value of a failed write"),
-            fault: "concurrent proposals",
+            fault: "concurrent proposals for one key",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "link,pause",
@@ -173,7 +174,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "scylladb issue 25602; Cassandra lightweight transactions that are retried after \
                    a time-out",
             shows: BugSymptom::Anomaly("an appended element appears twice"),
-            fault: "concurrent proposals, with one node taking over from another",
+            fault: "concurrent proposals for one key, where one node completes another node's \
+                    proposal",
             hunt: Hunt { workload: "append", nemesis: "link,pause", nodes: 3, reads: "read-index" },
         },
     ),
@@ -187,7 +189,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "two states are proposed at the same ballot: replicas hold different values",
             ),
-            fault: "lost messages under load",
+            fault: "lost messages while several requests for one key are pending",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

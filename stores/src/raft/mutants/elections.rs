@@ -12,7 +12,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a node votes for more than one candidate in a term",
             wild: "Raft thesis §3.4, figure 3.1: votedFor; MIT 6.824, lab 2A",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
-            fault: "concurrent candidates, caused by leader crashes and delayed messages",
+            fault: "several candidates in one term, caused by leader crashes and delayed messages",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "kill,link,partition",
@@ -31,7 +31,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a new leader lacks committed entries: acknowledged writes are lost",
             ),
-            fault: "let a minority miss writes, then isolate the leader",
+            fault: "a minority of nodes that misses writes, followed by isolation of the leader",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -46,7 +46,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a candidate with a long but stale log wins: acknowledged writes are lost",
             ),
-            fault: "isolate a leader with pending writes, heal, then crash the next leader",
+            fault: "a leader that is isolated with pending writes and then reconnected, followed \
+                    by a crash of the next leader",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -63,7 +64,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "half of an even number of nodes counts as a majority",
             wild: "Raft thesis §3.4 requires a majority; rounding n/2 up works only for odd n",
             shows: BugSymptom::Anomaly("split brain: two halves accept writes"),
-            fault: "partition four nodes into two halves",
+            fault: "a network partition that splits a four-node cluster in half",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 4, reads: "read-index" },
         },
     ),
@@ -76,7 +77,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "Raft thesis §3.4: votes must come from a majority of distinct nodes; MIT \
                    6.824, students' guide",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
-            fault: "duplicated messages while several candidates compete",
+            fault: "duplicated messages during an election with several candidates",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition,kill",
@@ -93,7 +94,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "votes from an earlier term count in the current election",
             wild: "MIT 6.824, students' guide: replies from old terms must be dropped",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
-            fault: "delay votes until the candidate starts another election",
+            fault: "votes that are delayed until the candidate has started another election",
             hunt: Hunt { workload: "append", nemesis: "link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -107,7 +108,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "two leaders in a term: conflicting entries and lost writes",
             ),
-            fault: "isolate the leader, then heal the partition",
+            fault: "a leader that is isolated and later reconnected",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 5, reads: "read-index" },
         },
     ),
@@ -121,7 +122,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "committed entries are overwritten: acknowledged writes are lost",
             ),
-            fault: "delay the old leader's messages, or pause it",
+            fault: "a leader that is paused, or whose messages are delayed, until another leader \
+                    is elected",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,pause,link",
@@ -140,7 +142,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Invariant(
                 "a node can vote twice; clients notice only if two leaders of a term both commit",
             ),
-            fault: "vote requests that are retried after the election",
+            fault: "a vote request that is resent after another candidate has won the election",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill,link",
@@ -157,7 +159,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a candidate does not record its vote for itself",
             wild: "xraft#29",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
-            fault: "concurrent candidates",
+            fault: "several candidates in one term",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

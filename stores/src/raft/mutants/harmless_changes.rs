@@ -15,7 +15,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "commits slow down, but stay safe: a server acknowledges only entries that it has",
             ),
-            fault: "membership changes",
+            fault: "nodes that are added to or removed from the cluster",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition,kill",
@@ -34,7 +34,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "the target must still win an election, which requires an up-to-date log",
             ),
-            fault: "leadership transfers",
+            fault: "transfers of leadership to another node",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition,link",
@@ -53,7 +53,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "there are more elections, but safety does not depend on timing",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt::ANYWHERE,
         },
     ),
@@ -67,7 +67,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "terms must increase, but need not be consecutive (Raft thesis §3.3)",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt::ANYWHERE,
         },
     ),
@@ -81,7 +81,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "there are more elections, but each is safe, and reads still need a quorum",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,link,clock",
@@ -100,7 +100,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "the client session table detects the duplicate entry, so it has no effect",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -112,7 +112,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "every AppendEntries response is sent twice",
             wild: "at-least-once delivery",
             shows: BugSymptom::Nothing("responses are idempotent"),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt::ANYWHERE,
         },
     ),
@@ -124,7 +124,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "an AppendEntries request carries at most one entry",
             wild: "Raft without batching of log entries",
             shows: BugSymptom::Nothing("replication is slower, but still correct"),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt::ANYWHERE,
         },
     ),
@@ -138,7 +138,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "the leader needs more round trips to find where the logs diverge",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",
@@ -155,7 +155,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a leader sends entries only after they are durable on its own disk",
             wild: "Raft without parallel disk writes on the leader (thesis §10.2.1)",
             shows: BugSymptom::Nothing("replication is slower, but still correct"),
-            fault: "slow disks",
+            fault: "slow disks on the nodes",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "kill,disk",
@@ -175,7 +175,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                 "reads are slower, but any heartbeat round that starts after a read arrives \
                  proves that the node is still the leader",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,pause",
@@ -194,7 +194,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "a follower that needs a compacted entry gets the snapshot instead",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -208,7 +208,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "a shorter lease is safe; more reads have to wait for a heartbeat round",
             ),
-            fault: "clock faults and process pauses",
+            fault: "faulty clocks and paused processes",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,clock,pause",
@@ -228,7 +228,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "more transactions abort, but the result is stricter than snapshot isolation",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -242,7 +242,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "read-only transactions are slower and may abort, but return the same values",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -257,7 +257,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Nothing(
                 "the transaction follows those entries in the log, so it commits only if they do",
             ),
-            fault: "any fault",
+            fault: "no particular conditions; tested under all kinds of fault",
             hunt: Hunt {
                 workload: "list-append",
                 nemesis: "partition,kill,link",

@@ -3,9 +3,9 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-/// Fault schedule for `lease-forgotten`. One follower is cut off from the leader. Shortly
-/// afterwards the leader is isolated while a random node crashes and restarts, so that the first
-/// follower can win its vote before the lease expires.
+/// Fault schedule for the planted bug `lease-forgotten`. One follower is cut off from the leader.
+/// Shortly afterwards the leader is isolated, and a random node crashes and restarts. The cut-off
+/// follower can then win the restarted node's vote before the lease expires.
 pub(super) const LEASE_FORGOTTEN_SCHEDULE: &str = "\
     at 0.8s cut leader | random 1; at 0.85s cut leader | rest; at 0.85s kill random 1; \
     at 0.86s restart; at 1.8s heal; \
@@ -30,7 +30,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "clock drift, and isolate the leader",
+            fault: "clock drift between nodes while the leader is isolated",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,clock",
@@ -49,7 +49,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "isolate the leader",
+            fault: "a network partition that isolates the leader",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,pause",
@@ -69,7 +69,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "delay responses, then isolate the leader",
+            fault: "delayed heartbeat responses, followed by isolation of the leader",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "link,partition,pause",
@@ -88,7 +88,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "isolate or pause the leader",
+            fault: "a leader that is isolated or paused",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,pause",
@@ -107,7 +107,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "partition some nodes away, so that they start elections",
+            fault: "followers that are cut off from the leader and start an election",
             hunt: Hunt { workload: "register", nemesis: "partition", nodes: 3, reads: "lease" },
         },
     ),
@@ -121,7 +121,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "crash followers, and isolate the leader",
+            fault: "followers that crash and restart while the leader is isolated",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",
@@ -141,7 +141,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "isolate the leader",
+            fault: "a network partition that isolates the leader",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "lease" },
         },
     ),

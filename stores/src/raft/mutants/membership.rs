@@ -13,7 +13,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                      committed",
             wild: "Ongaro, bug in single-server membership changes (raft-dev, 2015)",
             shows: BugSymptom::Anomaly("disjoint majorities: acknowledged writes are lost"),
-            fault: "remove servers during leader changes, in a cluster of even size",
+            fault: "nodes that are removed from an even-sized cluster while the leader changes",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition",
@@ -30,7 +30,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a leader starts a membership change while an earlier one is uncommitted",
             wild: "Raft thesis §4.1: one change at a time; figure 4.3",
             shows: BugSymptom::Anomaly("disjoint majorities: acknowledged writes are lost"),
-            fault: "request several removals from a leader on the minority side",
+            fault: "several requests to remove nodes, sent to a leader on the minority side of a \
+                    partition",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition",
@@ -48,7 +49,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             wild: "Raft thesis §4.2.2: a removed leader must not count itself, and must step \
                    down",
             shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
-            fault: "remove the leader, then isolate it with another node",
+            fault: "a leader that is removed from the cluster and then isolated together with one \
+                    other node",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition",
@@ -67,7 +69,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a quorum without a majority of voters: acknowledged writes are lost",
             ),
-            fault: "add servers during a partition",
+            fault: "nodes that are added to the cluster during a network partition",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition",
@@ -84,7 +86,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a snapshot stores the initial configuration instead of the current one",
             wild: "Raft thesis §4.1 and §5.1: a snapshot must include the latest configuration",
             shows: BugSymptom::Anomaly("disjoint majorities: acknowledged writes are lost"),
-            fault: "membership changes, then crashes",
+            fault: "a membership change, followed by node crashes",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition,kill",
@@ -103,7 +105,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a new leader lacks committed entries: acknowledged writes are lost",
             ),
-            fault: "transfer leadership while messages are delayed",
+            fault: "a leadership transfer while messages are delayed",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition",
@@ -123,7 +125,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "transfer leadership while messages are lost or delayed",
+            fault: "a leadership transfer while messages are lost or delayed",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "membership,partition",

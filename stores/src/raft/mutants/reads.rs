@@ -15,7 +15,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "isolate the leader while clients stay connected to it",
+            fault: "a leader that is isolated from the other nodes but still reachable by clients",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition",
@@ -34,7 +34,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: a follower has not yet applied the latest write",
             ),
-            fault: "none needed; a partition prolongs the staleness",
+            fault: "a read from a lagging follower; no fault is needed, but a partition increases \
+                    the lag",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition",
@@ -53,7 +54,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "dirty read: a read returns a value that is never committed",
             ),
-            fault: "isolate the leader with writes pending",
+            fault: "a leader that is isolated while it has uncommitted writes",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",
@@ -70,7 +71,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a new leader serves reads before an entry of its own term is committed",
             wild: "etcd#7331; tikv#6340; Raft thesis §6.4, step 1",
             shows: BugSymptom::Anomaly("stale read right after a failover"),
-            fault: "crash or isolate the leader under load",
+            fault: "a leader that crashes or is isolated while clients are writing and reading",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "kill,partition,link",
@@ -90,7 +91,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "stale read: the leader may have been deposed since the follower responded",
             ),
-            fault: "delay messages until a new leader is active",
+            fault: "heartbeat responses that are delayed until another leader is elected",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition",
@@ -111,7 +112,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                 "a read can be stale, but only if a new leader commits a write while the \
                  heartbeats are in flight",
             ),
-            fault: "responses in flight while the leader is deposed",
+            fault: "a leader that is deposed while heartbeat responses are in flight",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

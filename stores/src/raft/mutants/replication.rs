@@ -12,7 +12,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a leader accepts AppendEntries responses from an earlier term",
             wild: "MIT 6.824, students' guide: replies from old terms must be dropped",
             shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
-            fault: "depose and re-elect a leader while responses are in flight",
+            fault: "a leader that is deposed and re-elected while AppendEntries responses are in \
+                    flight",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition",
@@ -31,7 +32,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a committed entry is overwritten: acknowledged writes are lost",
             ),
-            fault: "crash one leader after another with slow disks",
+            fault: "slow disks, and several leaders that crash one after another",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,link",
@@ -48,7 +49,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a follower skips the prevLogTerm comparison in AppendEntries",
             wild: "Raft thesis §3.5, the consistency check",
             shows: BugSymptom::Anomaly("logs diverge: different replicas have different values"),
-            fault: "isolate a leader with writes pending, then heal the partition",
+            fault: "a leader that is isolated with uncommitted writes and later reconnected",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -68,7 +69,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a delayed message truncates acknowledged entries: writes are lost",
             ),
-            fault: "reordered messages, then crash the leader",
+            fault: "reordered messages, followed by a crash of the leader",
             hunt: Hunt { workload: "append", nemesis: "link,kill", nodes: 5, reads: "read-index" },
         },
     ),
@@ -82,7 +83,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "replicas apply different commands: values differ after a failover",
             ),
-            fault: "isolate a leader with writes pending, then heal the partition",
+            fault: "a leader that is isolated with uncommitted writes and later reconnected",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -103,7 +104,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "an uncommitted entry is applied: replicas differ after a failover",
             ),
-            fault: "isolate a leader with writes pending, then heal the partition",
+            fault: "a leader that is isolated with uncommitted writes and later reconnected",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -121,7 +122,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                      arrived",
             wild: "MIT 6.824, students' guide: matchIndex is not nextIndex - 1",
             shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
-            fault: "drop messages and crash the leader",
+            fault: "lost messages and a crash of the leader",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,kill,partition",
@@ -139,7 +140,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                      checked",
             wild: "MIT 6.824, students' guide: matchIndex",
             shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
-            fault: "isolate a leader with writes pending, then heal the partition",
+            fault: "a leader that is isolated with uncommitted writes and later reconnected",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -156,7 +157,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a leader acknowledges a write before it is replicated",
             wild: "asynchronous replication as in Redis Sentinel (Jepsen, 2013)",
             shows: BugSymptom::Anomaly("acknowledged writes are lost"),
-            fault: "isolate or crash the leader",
+            fault: "a leader that crashes or is isolated",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 5, reads: "read-index" },
         },
     ),
@@ -170,7 +171,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Invariant(
                 "the commit index decreases, but no entry is applied twice",
             ),
-            fault: "reordered messages",
+            fault: "messages between nodes that arrive out of order",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 5, reads: "read-index" },
         },
     ),
@@ -184,7 +185,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "replicas apply different commands: values differ after a failover",
             ),
-            fault: "isolate a leader with one write pending, then heal the partition",
+            fault: "a leader that is isolated with one uncommitted write and later reconnected",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -198,7 +199,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Invariant(
                 "an entry is committed although no majority has stored it",
             ),
-            fault: "re-elect a former leader after its log was truncated",
+            fault: "a former leader that is re-elected after its log was truncated",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

@@ -12,7 +12,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a snapshot omits the session table",
             wild: "Raft thesis §6.3; MIT 6.824, lab 3B",
             shows: BugSymptom::Anomaly("after a restart an append takes effect twice"),
-            fault: "crash nodes while the leader has writes pending",
+            fault: "nodes that crash and restart while clients are waiting for writes",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -31,7 +31,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a node restarts with an empty state machine: reads are stale and writes are lost",
             ),
-            fault: "slow disks, and crashes during compaction",
+            fault: "slow disks, and a node that crashes during log compaction",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
     ),
@@ -43,7 +43,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a node installs a snapshot that is older than its commit index",
             wild: "Raft thesis §5.3 and §7.1; etcd has a test for this case",
             shows: BugSymptom::Anomaly("acknowledged entries are dropped: writes are lost"),
-            fault: "duplicated or delayed snapshot chunks, then elections",
+            fault: "duplicated or delayed snapshot chunks, followed by a change of leader",
             hunt: Hunt { workload: "append", nemesis: "link,kill", nodes: 3, reads: "read-index" },
         },
     ),
@@ -55,7 +55,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "compaction discards the whole log, including the entries after the snapshot",
             wild: "Raft thesis §5.1 and §5.3: entries after the snapshot are retained",
             shows: BugSymptom::Anomaly("acknowledged entries are dropped: writes are lost"),
-            fault: "crash the leader while entries are in flight",
+            fault: "a leader that crashes while log entries are being replicated",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition,kill",
@@ -74,7 +74,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "the follower misses writes, which clients notice once it becomes leader",
             ),
-            fault: "keep a follower disconnected until it needs a snapshot",
+            fault: "a follower that is disconnected for so long that it needs the leader's \
+                    snapshot",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -93,7 +94,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "one node misses a write, which clients notice once it becomes leader",
             ),
-            fault: "crash nodes",
+            fault: "nodes that crash and restart from a snapshot",
             hunt: Hunt { workload: "append", nemesis: "kill", nodes: 3, reads: "read-index" },
         },
     ),
@@ -103,11 +104,11 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             name: "snapshot-lacks-last",
             area: Area::Snapshots,
             broken: "a snapshot's state omits the last entry that it claims to cover",
-            wild: "off-by-one errors when a log is compacted",
+            wild: "a typical off-by-one error in log compaction",
             shows: BugSymptom::Anomaly(
                 "a write is lost on a node that restarts or gets the snapshot",
             ),
-            fault: "crash nodes",
+            fault: "nodes that crash and restart from a snapshot",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -118,9 +119,9 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "a leader fails to send its snapshot if the next entry that a follower needs \
                      is the last compacted one",
-            wild: "off-by-one errors when a log is compacted",
+            wild: "a typical off-by-one error in log compaction",
             shows: BugSymptom::Invariant("the leader enters an infinite loop"),
-            fault: "keep a follower disconnected while the log is compacted",
+            fault: "a follower that is disconnected while the leader compacts its log",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -134,7 +135,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a key is lost, or a read returns a value that was never written",
             ),
-            fault: "non-ASCII text, and a follower that needs a snapshot",
+            fault: "non-ASCII keys or values, and a follower that needs the leader's snapshot",
             hunt: Hunt { workload: "any", nemesis: "partition", nodes: 3, reads: "read-index" },
         },
     ),

@@ -15,9 +15,9 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             name: "transaction-twice",
             area: Area::Transactions,
             broken: "a retried transaction is executed again",
-            wild: "MongoDB 4.2.6 (Jepsen, 2020): duplicate writes, by retried transactions",
+            wild: "MongoDB 4.2.6 (Jepsen, 2020): retried transactions duplicated writes",
             shows: BugSymptom::Anomaly("an append takes effect twice"),
-            fault: "crash or isolate the leader with transactions pending",
+            fault: "a leader that crashes or is isolated while it has uncommitted transactions",
             hunt: Hunt {
                 workload: "list-append",
                 nemesis: "partition,kill",
@@ -37,7 +37,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "money disappears after a failover: half of a transfer is missing",
             ),
-            fault: "crash nodes, and let them catch up under another leader",
+            fault: "nodes that crash and then catch up under a later leader",
             hunt: Hunt {
                 workload: "bank",
                 nemesis: "partition,kill",
@@ -54,7 +54,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "the last write of a transaction goes into a separate log entry",
             wild: "an atomic batch that is written as two separate records",
             shows: BugSymptom::Anomaly("a read sees a partially applied transaction"),
-            fault: "crash the leader between the transaction's two log entries",
+            fault: "a leader that crashes between the two log entries of one transaction",
             hunt: Hunt {
                 workload: "list-append",
                 nemesis: "partition,kill,link",
@@ -71,7 +71,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a transaction executes all its reads before its writes",
             wild: "reads that bypass the write buffer",
             shows: BugSymptom::Anomaly("a transaction does not see its own append"),
-            fault: "none needed",
+            fault: "a transaction that reads a key after writing it; no fault is needed",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -83,7 +83,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "snapshot isolation does not check for write-write conflicts",
             wild: "MariaDB Galera Cluster (Jepsen, 2015), which claimed snapshot isolation",
             shows: BugSymptom::Anomaly("lost update"),
-            fault: "none needed; slow disks widen the race window",
+            fault: "concurrent transactions; no fault is needed, but slow disks make them overlap \
+                    more often",
             hunt: Hunt { workload: "rw-register", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -97,7 +98,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "lost update, if the second of two concurrent writers uses append",
             ),
-            fault: "none needed; slow disks widen the race window",
+            fault: "concurrent transactions; no fault is needed, but slow disks make them overlap \
+                    more often",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -110,7 +112,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                      reads",
             wild: "PostgreSQL 12.3 (Jepsen, 2020): conflicts over updated rows went unnoticed",
             shows: BugSymptom::Anomaly("write skew"),
-            fault: "none needed; slow disks widen the race window",
+            fault: "concurrent transactions; no fault is needed, but slow disks make them overlap \
+                    more often",
             hunt: Hunt { workload: "write-skew", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -124,7 +127,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "writes of an aborted transaction become visible after a failover",
             ),
-            fault: "crash or isolate the leader",
+            fault: "a leader that crashes or is isolated",
             hunt: Hunt {
                 workload: "list-append",
                 nemesis: "partition,kill",
@@ -143,7 +146,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "a restarted node accepts transactions that the others reject",
             ),
-            fault: "crash nodes under load",
+            fault: "nodes that crash and restart while transactions are running",
             hunt: Hunt {
                 workload: "list-append",
                 nemesis: "partition,kill",
@@ -161,7 +164,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                      read",
             wild: "a start timestamp that is fetched after the reads",
             shows: BugSymptom::Anomaly("lost update"),
-            fault: "none needed; slow disks widen the race window",
+            fault: "concurrent transactions; no fault is needed, but slow disks make them overlap \
+                    more often",
             hunt: Hunt { workload: "rw-register", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -175,7 +179,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "aborted read: writes of an aborted transaction are visible",
             ),
-            fault: "none needed; slow disks cause more conflicts",
+            fault: "conflicting transactions; no fault is needed, but slow disks cause more \
+                    conflicts",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -187,7 +192,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "the keys of one transaction snapshot are read at different times",
             wild: "Dgraph 1.0.2 (Jepsen, 2018): read skew",
             shows: BugSymptom::Anomaly("read skew: the balances of all accounts do not add up"),
-            fault: "none needed",
+            fault: "a write that commits between two reads of one transaction; no fault is needed",
             hunt: Hunt { workload: "bank", nemesis: "link", nodes: 5, reads: "read-index" },
         },
     ),
@@ -198,11 +203,11 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "a leader takes transaction snapshots without confirming its leadership with \
                      a quorum",
-            wild: "the stale-read bug, applied to transactions",
+            wild: "the planted bug stale-read, applied to transactions",
             shows: BugSymptom::Anomaly(
                 "a read-only transaction misses writes that committed before it started",
             ),
-            fault: "isolate the leader while clients stay connected to it",
+            fault: "a leader that is isolated from the other nodes but still reachable by clients",
             hunt: Hunt {
                 workload: "rw-register",
                 nemesis: "partition",
@@ -219,7 +224,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
             broken: "a transaction snapshot includes uncommitted entries from the leader's log",
             wild: "VoltDB 6.3 (Jepsen, 2016): dirty reads",
             shows: BugSymptom::Anomaly("a transaction reads a value that is never committed"),
-            fault: "isolate or crash the leader with transactions pending",
+            fault: "a leader that crashes or is isolated while it has uncommitted transactions",
             hunt: Hunt {
                 workload: "list-append",
                 nemesis: "partition,kill",
@@ -237,7 +242,8 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
                      transaction is logged, from values that may become stale",
             wild: "TiDB 2.1.7 (Jepsen, 2019): writes were retried with old reads",
             shows: BugSymptom::Anomaly("appended list elements are lost"),
-            fault: "none needed; slow disks widen the race window",
+            fault: "concurrent transactions; no fault is needed, but slow disks make them overlap \
+                    more often",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
