@@ -17,7 +17,7 @@ use crate::comparison::format_interval;
 
 /// Legend for the symbols in a campaign's table of outcomes.
 pub(crate) const LEGEND: &str =
-    "ok: valid   ✗ violation   ? unknown   ! infrastructure or a bug in rashomon\n";
+    "ok: valid   ✗ violation   ? unknown   ! setup error or a bug in rashomon\n";
 
 /// Formats the outcome counts for one combination of store, workload and faults: `48 ok  2 ✗`.
 fn format_outcome_counts(counts: &Counts) -> String {
@@ -121,7 +121,11 @@ pub fn sentence(summary: &Summary) -> String {
         }
     };
     if summary.left_out() > 0 {
-        let _ = write!(text, "; {} more were not run", count(summary.left_out() as usize));
+        let _ = write!(
+            text,
+            "; {} more runs were planned but not executed",
+            count(summary.left_out() as usize)
+        );
     }
     if !summary.missing.is_empty() {
         let missing: Vec<String> = summary.missing.iter().map(Shard::to_string).collect();
@@ -130,8 +134,8 @@ pub fn sentence(summary: &Summary) -> String {
     text
 }
 
-/// Returns the directory name for the report of the first simulated run that had this kind of
-/// violation.
+/// Returns the name of the subdirectory that holds the report for `kind`. The report is that of the
+/// first simulated run with this kind of violation.
 pub fn page_of(kind: &Kind) -> String {
     let first = &kind.first;
     RunDir::file_name(&format!(
@@ -140,8 +144,8 @@ pub fn page_of(kind: &Kind) -> String {
     ))
 }
 
-/// Sets the report link of each kind of violation to the subdirectory that [`page_of`] names, if it
-/// exists in `directory`.
+/// Links each kind of violation to its report, if `directory` contains the report's subdirectory
+/// (see [`page_of`]).
 pub fn link(summary: &mut Summary, directory: &Path) {
     for kind in summary.kinds.iter_mut().filter(|kind| kind.first.run.is_none()) {
         let name = page_of(kind);
@@ -217,11 +221,13 @@ pub(crate) fn format_past_violation(past: &Past) -> String {
     let Kind { system, signature, .. } = &past.kind;
     let now = many(past.runs_now as usize, "run");
     let status = match past.trend {
-        Trend::Untested => "not run this time".into(),
-        Trend::Gone => format!("not seen in {now} now"),
+        Trend::Untested => "not tested in this campaign".into(),
+        Trend::Gone => format!("not seen in this campaign's {now}"),
         _ => {
             let missed = (past.missed * 100.0).round();
-            format!("not seen in {now} now, but there is a {missed} % chance of missing it")
+            format!(
+                "not seen in this campaign's {now}, which had a {missed} % chance of missing it"
+            )
         }
     };
     let then = format_frequency(&past.kind);

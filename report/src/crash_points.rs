@@ -4,9 +4,9 @@
 use rashomon_harness::results::{Coverage, OperationLine};
 use rashomon_harness::run::fault_log::FaultSpan;
 
-/// Returns the last `count` crash points that were hit before the counterexample's operations,
-/// `proof`, completed. They are in time order, each with its call stack. If `proof` is empty,
-/// returns the last crash points of the run.
+/// Returns the last `count` crash points that nodes reached before the counterexample ended, in
+/// time order and with their call stacks. `proof` holds the counterexample's operations. If it is
+/// empty, returns the last crash points of the run.
 pub(crate) fn last_crash_point_hits<'a, 'p>(
     coverage: &'a Coverage,
     proof: impl IntoIterator<Item = &'p OperationLine>,

@@ -23,8 +23,8 @@ pub(crate) fn unmet_guarantee_note(guarantee: &str) -> String {
     format!("the history {verb} {guarantee}, which the store does not claim")
 }
 
-/// Returns the verdict's explanation `why` without a trailing remark about an allowed anomaly.
-/// Results that were stored by earlier releases have such a remark for valid runs.
+/// Returns the verdict's explanation `why`, without any final remark about an anomaly that the
+/// store allows. Only results stored by earlier releases contain that remark.
 pub(crate) fn verdict_sentence(verdict: VerdictKind, why: &str) -> &str {
     let with_guarantee = why.split_once(", as expected of this store: ").map(|(start, _)| start);
     match with_guarantee.and_then(|start| start.rsplit_once("; not ")) {

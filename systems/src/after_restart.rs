@@ -56,6 +56,6 @@ impl AfterRestartTasks {
         let (node, StepsTask(_, progress)) =
             self.0.iter().find(|(_, task)| !task.0.is_finished())?;
         let reason = progress.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(format!("`after_restart` has not succeeded for {node}: {reason}"))
+        Some(format!("the `after_restart` steps of {node} have not succeeded: {reason}"))
     }
 }

@@ -37,7 +37,7 @@ pub(crate) fn guarantees_for_cluster_size(nodes: u16, mut guarantees: Guarantees
 }
 
 /// Returns the outcome of a compare-and-set that failed without reporting the current value.
-pub(crate) fn mismatch() -> Attempt {
+pub(crate) fn cas_mismatch() -> Attempt {
     Attempt::Refused(format!("{MISMATCH}another one"))
 }
 
@@ -102,7 +102,7 @@ impl SharedMembership {
         endpoints.iter().filter(|endpoint| !hidden.contains(&endpoint.node)).copied().collect()
     }
 
-    /// Adds a node that is joining. Clients do not contact it until [`Self::join`] is called.
+    /// Adds a node that is joining. Clients do not contact it until [`Self::mark_joined`] is called.
     pub(crate) fn add_joining(&self, endpoint: Endpoint) {
         self.update_list(|list| {
             list.endpoints = with_endpoint(&list.endpoints, endpoint);
@@ -111,11 +111,11 @@ impl SharedMembership {
     }
 
     /// Marks `node` as a full member, which clients may contact.
-    pub(crate) fn join(&self, node: Node) {
+    pub(crate) fn mark_joined(&self, node: Node) {
         self.update_list(|list| _ = list.hidden.remove(&node));
     }
 
-    pub(crate) fn leave(&self, node: Node) {
+    pub(crate) fn remove_node(&self, node: Node) {
         self.update_list(|list| list.endpoints = without_node(&list.endpoints, node).collect());
     }
 
@@ -377,7 +377,7 @@ impl<A: DatabaseApi> ClusterHandle<A> {
     }
 
     /// Whether all nodes respond and, if the database needs a leader, one is elected.
-    pub(crate) async fn serves(&self) -> bool {
+    pub(crate) async fn is_serving(&self) -> bool {
         let statuses = self.statuses(&BTreeSet::new()).await;
         statuses.values().all(Option::is_some) && !self.lacks_leader(&statuses)
     }
@@ -424,8 +424,8 @@ impl<A: DatabaseApi> ClusterHandle<A> {
     /// are spread over the cluster.
     pub(crate) fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         let endpoints = self.members.client_endpoints();
-        // A client that performs final reads belongs to one node: `number` is that node's number
-        // minus one.
+        // A client that performs final reads is tied to one node, and its `number` is the
+        // zero-based index of that node.
         let home = match process < FINAL_READERS && !self.internal_nodes().is_empty() {
             true => endpoints[usize::from(number) % endpoints.len()],
             false => {
@@ -539,14 +539,14 @@ mod tests {
     fn requests_for_a_departed_node_go_to_the_next_node() {
         let endpoint = |node| Endpoint { node: Node(node), address: ([10, 0, 0, 1], node).into() };
         let members = SharedMembership::new([1, 2, 3].map(endpoint).into(), BTreeSet::new());
-        members.leave(Node(2));
+        members.remove_node(Node(2));
         members.add_joining(endpoint(5));
         assert_eq!(
             (members.current().len(), highest_node_number(&members.client_endpoints())),
             (3, 3),
             "not a member yet"
         );
-        members.join(Node(5));
+        members.mark_joined(Node(5));
         let endpoints = members.client_endpoints();
         let nodes = |numbers: &[u16]| -> Vec<u16> {
             numbers

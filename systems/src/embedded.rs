@@ -133,7 +133,7 @@ impl<E: Embedded> System for InProcess<E> {
             };
             cluster.start(&Node::first(plan.nodes).collect()).await?;
             // The test runner applies a timeout to this loop.
-            while !cluster.handle.serves().await {
+            while !cluster.handle.is_serving().await {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             Ok(Box::new(cluster) as Box<dyn Cluster>)
@@ -434,7 +434,7 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
     /// reads.
     fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         let leaderless = Unsettled { why: "no node is the leader".into(), state: 0 };
-        Box::pin(async { self.handle.serves().await.then_some(()).ok_or(leaderless) })
+        Box::pin(async { self.handle.is_serving().await.then_some(()).ok_or(leaderless) })
     }
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {

@@ -51,8 +51,8 @@ impl<W: Network> FaultTracker<W> {
         self.monitor.before_action(action);
         let outcome = self.injector.apply_keeping(action, kept).await?;
         self.monitor.after_action(&outcome);
-        // The monitor assumes that healing a kind of fault heals it on all nodes, so register the
-        // faults that stay active (`kept`) again.
+        // The monitor assumes that a heal action ends a kind of fault on all nodes. The faults in
+        // `kept` stay active, so register them with the monitor again.
         for (node, fault) in kept.iter() {
             let action = Action::Node(fault, [node].into());
             self.monitor.after_action(&Outcome { ailing: vec![node], ..Outcome::of(&action) });
@@ -138,8 +138,9 @@ impl<W: Network> FaultTracker<W> {
         Ok(self.apply_monitored(&Action::Restart(nodes), &KeptFaults::default()).await?.restarted)
     }
 
-    /// Returns the nodes that cannot restart because of damaged files, each only once. The test
-    /// continues without these nodes if they are a minority; otherwise none is returned.
+    /// Returns the nodes that cannot restart because their files are damaged, and that no earlier
+    /// call has returned. Returns none unless such nodes are a minority, because only then can the
+    /// test continue without them.
     fn take_unrecoverable_nodes(&mut self) -> Result<Vec<Node>, InjectError> {
         let damaged = self.monitor.nodes_affected_by(FaultCondition::DamagedFiles);
         let mut lost: Vec<Node> =

@@ -89,7 +89,9 @@ impl FirstStartCrash {
     ) -> Option<Result<BoxFuture<'static, Hit>, Unsuitable>> {
         let is_this_step = nodes.contains(&self.node) && *point == self.when.point;
         (is_this_step && !self.is_reported.swap(true, Ordering::Relaxed)).then(|| {
-            let missed = || Unsuitable("not reached in the first start".into());
+            let missed = || {
+                Unsuitable("the node did not reach the crash point during its first start".into())
+            };
             let hit = Hit::new(self.node, self.stack.clone().ok_or_else(missed)?, |_| {});
             Ok(Box::pin(async { hit }) as BoxFuture<'static, Hit>)
         })

@@ -141,8 +141,8 @@ pub(crate) trait Database: DatabaseApi {
         self.launch(node, endpoints, directory)
     }
 
-    /// Returns the user's configuration file for the database. Each node gets a private copy of the
-    /// output paths that the file names.
+    /// Returns the user's configuration file for the database. Paths that the file makes the server
+    /// write to are private to each node.
     fn configuration(&self) -> Option<&Configuration> {
         None
     }
@@ -448,7 +448,7 @@ impl<D: Database> ManagedCluster<D> {
     ) -> Result<(), SystemError> {
         let (mut started, mut is_set_up) = (Instant::now(), false);
         loop {
-            if is_set_up && (!must_serve || self.handle.serves().await) {
+            if is_set_up && (!must_serve || self.handle.is_serving().await) {
                 return Ok(());
             }
             if let Some((node, status)) = self.faults.injector.crashed()?.into_iter().next() {
@@ -730,10 +730,10 @@ impl<D: Database> Cluster for ManagedCluster<D> {
             let result = response.await;
             match (task, result) {
                 (Task::Add(_), MembershipResult::Reply(Reply::Done)) => {
-                    members.join(target.node);
+                    members.mark_joined(target.node);
                     monitor.set_member(target.node, true);
                 }
-                (_, MembershipResult::Gone) => members.leave(target.node),
+                (_, MembershipResult::Gone) => members.remove_node(target.node),
                 _ => {}
             }
             match result {
@@ -750,7 +750,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
         let injector = &mut self.faults.injector;
         injector.set_removed(node, !stays);
         if !stays {
-            self.handle.members.leave(node);
+            self.handle.members.remove_node(node);
         }
         if matches!(change, Membership::Retired(_)) {
             injector.retire(node);

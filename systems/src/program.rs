@@ -130,8 +130,8 @@ impl CommonSettings {
         files.into_iter().flatten().chain(self.stresses.iter().map(|it| it.setting().to_owned()))
     }
 
-    /// Returns whether a stress setting is on.
-    pub(crate) fn has(&self, stress: Stress) -> bool {
+    /// Returns whether `stress`, a setting such as `snapshots=frequent`, is enabled.
+    pub(crate) fn has_stress(&self, stress: Stress) -> bool {
         self.stresses.contains(&stress)
     }
 

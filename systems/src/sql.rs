@@ -131,8 +131,8 @@ pub(crate) trait Session: Sized + Send + 'static {
     /// Classifies a driver error.
     fn classify_error(error: &Self::Error) -> ServerError;
 
-    /// Returns whether the last commit, which the server rejected, is certain not to take effect.
-    /// Called only if [`ServerError::is_definite_abort`] is set.
+    /// Returns whether the commit that the server has just rejected can never take effect. Called
+    /// only if [`ServerError::is_definite_abort`] is set.
     fn is_commit_rejection_final(&mut self) -> impl Future<Output = bool> + Send {
         async { true }
     }
@@ -181,8 +181,8 @@ impl<S: Session> SqlClient<S> {
             session: None,
             connecting: PendingConnections::default(),
             stage: TransactionStage::Idle,
-            varies_statements: common.has(Stress::Statements),
-            reconnects: common.has(Stress::Connections),
+            varies_statements: common.has_stress(Stress::Statements),
+            reconnects: common.has_stress(Stress::Connections),
             rng: stress::rng(),
         }
     }

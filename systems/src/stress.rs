@@ -54,7 +54,7 @@ pub(crate) fn variants(name: &str, settings: &[&str]) -> Vec<String> {
 /// Returns the size to which written values are padded, in bytes. The workload's `value-size`
 /// option takes precedence over [`Stress::Values`].
 pub(crate) fn value_size(common: &CommonSettings, plan: &Plan) -> usize {
-    plan.workload.value_size().unwrap_or(if common.has(Stress::Values) {
+    plan.workload.value_size().unwrap_or(if common.has_stress(Stress::Values) {
         LARGE_VALUE_BYTES
     } else {
         0
@@ -63,7 +63,7 @@ pub(crate) fn value_size(common: &CommonSettings, plan: &Plan) -> usize {
 
 /// Pads `json` to `size` bytes with spaces, which parsers skip. Empty input represents a missing
 /// value, and stays empty.
-pub(crate) fn padded(json: &[u8], size: usize) -> Vec<u8> {
+pub(crate) fn pad_with_spaces(json: &[u8], size: usize) -> Vec<u8> {
     let mut padded = json.to_vec();
     if !json.is_empty() {
         padded.resize(json.len().max(size), b' ');
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn padding_keeps_the_value() {
-        assert_eq!((padded(b"57", 9).len(), padded(b"", 9).len()), (9, 0));
-        assert_eq!(serde_json::from_slice::<u8>(&padded(b"57", 9)).unwrap(), 57);
+        assert_eq!((pad_with_spaces(b"57", 9).len(), pad_with_spaces(b"", 9).len()), (9, 0));
+        assert_eq!(serde_json::from_slice::<u8>(&pad_with_spaces(b"57", 9)).unwrap(), 57);
     }
 }

@@ -90,7 +90,7 @@ impl NodeSupervisors {
                 dropped.extend(loss.dropped.iter().map(|file| format!("{node} {file}")));
                 if let Some(file) = loss.unmodelled.first() {
                     let message = format!(
-                        "the power loss of {node} could not be modelled, because a write to this file was not intercepted: {file}"
+                        "the power loss of {node} could not be simulated, because a write to the following file was not intercepted: {file}"
                     );
                     let finding = Finding::new(FindingKind::Undecided, message).named("power-loss");
                     self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).push(finding);
@@ -105,7 +105,7 @@ impl NodeSupervisors {
         }
         for ended in &mut applied.ended {
             if let Some(dropped) = self.dropped.remove(&ended.fault) {
-                ended.observed += &format!("; dropped by the disk model: {dropped}");
+                ended.observed += &format!("; unsynced data that was discarded: {dropped}");
             }
         }
         Ok(())

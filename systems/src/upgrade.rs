@@ -77,7 +77,7 @@ impl Upgrade {
             return Err(format!("{node} was upgraded already"));
         }
         replace_symlink(link, &self.new).map_err(|error| format!("{}: {error}", link.display()))?;
-        Ok(format!("its next start runs {}", self.new.display()))
+        Ok(format!("after its next restart, the node will run {}", self.new.display()))
     }
 
     fn points_to_new_binary(&self, link: &Path) -> bool {
@@ -114,7 +114,10 @@ mod tests {
             launch.program
         };
         let (first, second) = (start(1), start(2));
-        assert_eq!(upgrade.switch_to_new_binary(Node(2)).unwrap(), "its next start runs /new/db");
+        assert_eq!(
+            upgrade.switch_to_new_binary(Node(2)).unwrap(),
+            "after its next restart, the node will run /new/db"
+        );
         assert_eq!(upgrade.switch_to_new_binary(Node(2)).unwrap_err(), "n2 was upgraded already");
         let targets = [first, second, start(3)].map(|link| fs::read_link(link).unwrap());
         assert_eq!(targets, [old, new, new]);

@@ -46,7 +46,7 @@ pub(super) fn format_details(comparison: &Comparison) -> String {
     }
     let _ = writeln!(
         out,
-        "All stores got the same operations and faults (digest {}), from a pool of {} clients.",
+        "All stores got the same operations and faults (digest {}). Each had a pool of {} clients.",
         comparison.digest,
         comparison.plan.pool(),
     );

@@ -44,13 +44,13 @@ fn column_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Column>)> {
         ("latency", latency),
     ];
     // Staleness is not measured for transactions and collections.
-    if has_staleness(stores) {
+    if was_staleness_measured(stores) {
         groups.push(("stale reads", vec![("share", stale_read_share), ("max age", max_staleness)]));
     }
     groups
 }
 
-fn has_staleness(stores: &[StoreSummary]) -> bool {
+fn was_staleness_measured(stores: &[StoreSummary]) -> bool {
     stores.iter().any(|store| store.age.reads > 0)
 }
 
@@ -83,17 +83,17 @@ fn max_staleness(store: &StoreSummary) -> String {
 
 /// Formats the table. If it is wider than the terminal, the [`OPTIONAL_COLUMNS`] are left out.
 pub(super) fn format_table(comparison: &Comparison, look: &Look) -> String {
-    let full = format_table_without(comparison, &[]);
+    let full = format_table_omitting_columns(comparison, &[]);
     let is_too_wide = |width| full.lines().any(|line| line.chars().count() > width);
     if look.width.is_some_and(is_too_wide) {
-        format_table_without(comparison, &OPTIONAL_COLUMNS)
+        format_table_omitting_columns(comparison, &OPTIONAL_COLUMNS)
     } else {
         full
     }
 }
 
 /// Formats two lines of headings, then one line per store, without the columns named in `omitted`.
-fn format_table_without(comparison: &Comparison, omitted: &[&str]) -> String {
+fn format_table_omitting_columns(comparison: &Comparison, omitted: &[&str]) -> String {
     let stores = &comparison.standings;
     let mut lines = vec![String::new(); stores.len() + 2];
     let pad = |lines: &mut [String]| {
@@ -127,11 +127,11 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
         false => "availability  requests served while a fault was active\n",
     };
     out += "latency       response time without faults\n";
-    if has_staleness(stores) {
+    if was_staleness_measured(stores) {
         out += "stale reads   reads that returned a value which had already been overwritten\n";
     }
     let mut notes = String::new();
-    for (guarantees, names) in group_store_names(stores, unclaimed_and_unmet) {
+    for (guarantees, names) in group_store_names(stores, list_unmet_unclaimed_guarantees) {
         let subject = if names.len() == 1 { "it does" } else { "they do" };
         let note = format!(
             "{} did not meet guarantees that {subject} not claim: {guarantees}",
@@ -154,7 +154,7 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
 }
 
 /// Lists the guarantees that a store does not claim and that have a counterexample, if any.
-fn unclaimed_and_unmet(store: &StoreSummary) -> Option<String> {
+fn list_unmet_unclaimed_guarantees(store: &StoreSummary) -> Option<String> {
     let unmet = store.ladder.0.iter().filter(|it| !it.given && it.status() == Status::Violated);
     let names: Vec<&str> = unmet.map(|guarantee| &*guarantee.name).collect();
     (!names.is_empty()).then(|| names.join(", "))

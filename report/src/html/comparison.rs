@@ -222,15 +222,13 @@ fn write_measurements(page: &mut String, summaries: &[StoreSummary]) {
         format!("{median} / {p99} / {max}")
     });
     row("k-atomicity: each read returns one of the last k writes", &|it| writes(it.age.k));
-    row("Δ-atomicity: each read was current at most Δ earlier", &|it| {
+    row("Δ-atomicity: each read is stale by at most the time Δ", &|it| {
         it.age.delta_ns.map_or("–".into(), span)
     });
     row("Favours during a partition", &|it| trade_off_label(it.reading.partition).to_owned());
     row("Favours without faults", &|it| trade_off_label(it.reading.calm).to_owned());
     *page += "</tbody></table></div><p class=\"note\">Latencies are median / p99 / maximum. Each client \
-              has a home node, and during a partition it reaches only the nodes on that side. A request \
-              that was due while all clients of its node were busy counts as not served. The last two \
-              rows are derived from these measurements.</p></section>";
+              has a home node, and during a partition it reaches only the nodes on that side. If all clients of a node were busy when a request should have been sent, the request counts as not served. The last two rows are derived from the rows above.</p></section>";
 }
 
 type PhaseSelector = fn(&Cost) -> &RequestStats;

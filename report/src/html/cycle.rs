@@ -152,7 +152,7 @@ fn render_caption(violation: &Violation) -> String {
     for order in &violation.orders {
         let _ = write!(html, "<li>{}</li>", escape_html(&order.claim));
     }
-    html += "</ul>An arrow from A to B means that A must come before B, so a cycle is impossible to order. \
+    html += "</ul>An arrow from A to B means that A must come before B, so transactions that form a cycle have no valid order. \
              wr: B read a value that A wrote · ww: B overwrote a value that A wrote · \
              rw: B overwrote a value that A read.";
     html

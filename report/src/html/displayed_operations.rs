@@ -72,7 +72,7 @@ impl DisplayedOperation<'_> {
             Some(Role::Later) => "invoked too late",
             Some(Role::Same) => "conflicting operation",
             Some(Role::Other) => "part of the conflict",
-            Some(_) => "part of the proof",
+            Some(_) => "needed to prove the anomaly",
             None => "",
         }
     }

@@ -83,7 +83,7 @@ pub(super) struct SelectedLogs<'a> {
 }
 
 /// Returns the start of `line` without digits, so that repetitions of a message compare equal.
-fn message_template(line: &str) -> String {
+fn log_line_fingerprint(line: &str) -> String {
     line.chars().filter(|it| !it.is_ascii_digit()).take(120).collect()
 }
 
@@ -114,7 +114,7 @@ impl<'a> SelectedLogs<'a> {
                 let severity = SUSPICIOUS_WORDS
                     .iter()
                     .position(|words| words.iter().any(|it| lower.contains(it)));
-                let severity = severity.filter(|_| seen.insert(message_template(&text)));
+                let severity = severity.filter(|_| seen.insert(log_line_fingerprint(&text)));
                 lines.push(LogLine { time_ns: line.time_ns, node: node.clone(), text, severity });
             }
         }

@@ -101,7 +101,8 @@ fn violating_operations<'a>(
     if page.claims_linearizability() {
         return shown.to_vec();
     }
-    // `shown` may be a linearizability counterexample, which is not a violation for this store.
+    // `shown` may be a linearizability counterexample although the store does not claim
+    // linearizability, so use the counterexample of the violated guarantee.
     let lines = first_violated(page.guarantees).into_iter().flat_map(|row| &row.operations);
     operations_at_lines(&lines.map(|it| it.line).collect(), operations)
 }
@@ -139,7 +140,7 @@ impl ExcerptRenderer<'_> {
         for reason in self.record.gaps.values().collect::<BTreeSet<_>>().into_iter().take(5) {
             let _ = write!(
                 html,
-                " <strong>The record is incomplete: {}.</strong>",
+                " <strong>Some messages were not recorded: {}.</strong>",
                 escape_html(reason)
             );
         }
@@ -196,8 +197,8 @@ impl ExcerptRenderer<'_> {
         for (position, (&index, message)) in indices.iter().zip(&chosen).enumerate() {
             if let Some(previous) = position.checked_sub(1).map(|position| indices[position]) {
                 let skipped = index - previous - 1;
-                // Filtering by node leaves many short gaps. Do not annotate those, because the
-                // title mentions the filter.
+                // Showing only some nodes' messages leaves many short gaps. Do not add a row for
+                // each such gap, because the diagram's title already mentions the filter.
                 let is_notable = skipped > MAX_MESSAGES_PER_SIDE
                     || skipped > 0 && nodes.len() <= MAX_NODES_UNFILTERED;
                 let note = match gaps.range(previous + 1..=index).next() {

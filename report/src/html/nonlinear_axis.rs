@@ -28,7 +28,8 @@ pub(super) struct NonlinearAxis {
 
 /// Minimum gap between two points, in pixels.
 const MIN_GAP: f64 = 7.0;
-/// Pixels added to a gap for each tenfold increase in its duration.
+/// Pixels added to the distance between two events for each tenfold increase in the time between
+/// them.
 const PIXELS_PER_DECADE: f64 = 9.0;
 /// Durations up to this many nanoseconds get the minimum gap.
 const MIN_GAP_NS: f64 = 1e4;

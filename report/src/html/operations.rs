@@ -59,7 +59,7 @@ impl Operations {
         first_index: usize,
         all: impl Fn() -> All,
     ) -> Self {
-        let is_timed = all().all(|times| times.are_known());
+        let is_timed = all().all(|times| times.has_timestamps());
         Operations {
             lines,
             first_index,
@@ -120,7 +120,7 @@ impl OperationTimes {
         OperationTimes { outcome, from: operation.call_time(), to }
     }
 
-    fn are_known(self) -> bool {
+    fn has_timestamps(self) -> bool {
         self.from.is_some() && (self.to.is_some() || self.outcome == Outcome::Info)
     }
 }

@@ -68,8 +68,8 @@ impl StepRenderer<'_> {
         })
     }
 
-    /// Renders the other operations that could have followed `step`, each with the reason why it
-    /// fails.
+    /// Renders the operations that could have been linearized after `step` instead of the chosen
+    /// one, each with the reason why it leads to no valid order.
     fn render_alternatives(&self, step: &Step, all: usize) -> String {
         let other = |Alternative { operation, reaches }: &Alternative| {
             let (class, why) = match reaches {
@@ -77,9 +77,10 @@ impl StepRenderer<'_> {
                     "refused",
                     format!("but the state is <code>{}</code>", escape_html(&step.state)),
                 ),
-                Some(reaches) => {
-                    ("possible", format!("but then at most {reaches} of {all} can be ordered"))
-                }
+                Some(reaches) => (
+                    "possible",
+                    format!("but then at most {reaches} of {all} operations can be ordered"),
+                ),
             };
             let label = self.render_operation(*operation);
             format!("<li class=\"{class}\" data-op=\"{}\">{label}, {why}</li>", operation.0)

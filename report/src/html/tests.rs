@@ -234,8 +234,8 @@ fn guarantees_are_listed_with_their_counterexamples() {
         assert!(page.contains(part), "{part}");
     }
     assert!(!page.contains("<img src=x"), "hostile text is escaped");
-    // The store allows stale reads, so the page omits this one, which could be mistaken for the
-    // violation.
+    // The store allows stale reads, so the page must not show the history's stale read, which could
+    // be mistaken for the violation.
     assert!(!page.contains("id=\"allowed\""));
     results.guarantees.pop();
     results.verdict = VerdictKind::Valid;
@@ -388,8 +388,8 @@ fn elements_are_properly_nested() {
 
 #[test]
 fn text_from_a_history_is_never_interpreted_as_markup() {
-    // The harmless text must be as long as the injected markup, because figures omit labels that do
-    // not fit.
+    // Render a baseline page with harmless text in place of the injected markup. The text has the
+    // same length, because figures omit labels that do not fit.
     let (results, operations) = stale_read_run(&"x".repeat(INJECTED_MARKUP.chars().count()));
     let harmless = render(&results, &operations);
     let (results, operations) = stale_read_run(INJECTED_MARKUP);
@@ -431,7 +431,7 @@ fn verdict_and_counterexample_are_shown_without_javascript() {
         "stopped 118 messages",
         "at 14s kill random 1",
         "The longest valid order contains 2 of the 3 completed operations.",
-        "<code>write 57</code> <small>process 22</small>, but then at most 2 of 3 can be ordered",
+        "<code>write 57</code> <small>process 22</small>, but then at most 2 of 3 operations can be ordered",
         "<code>read -&gt; 41</code> <small>process 13</small>, but the state is <code>52</code>",
         ">dropped by a partition: Beat</text>",
         "read -&gt; 41 invoked</text>",

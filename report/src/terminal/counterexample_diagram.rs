@@ -15,8 +15,8 @@ use crate::client_name;
 const MAX_DIAGRAM_WIDTH: usize = 120;
 /// Maximum number of operations drawn.
 const MAX_OPERATIONS: usize = 5;
-/// Target number of rows in the diagram. Rows that operations leave free show faults and leader
-/// changes, which always get at least one row.
+/// Target number of rows in the diagram. Faults and leader changes fill the rows that operations do
+/// not need, and always get at least one row.
 const TARGET_ROWS: usize = 4;
 
 /// A point in a history: a timestamp, and the event's position in the real-time order, which orders
@@ -161,8 +161,8 @@ fn fault_and_leader_rows(shown: &[(&OperationLine, bool)], coverage: &Coverage) 
     let leaders = leaders.map(|it| {
         row(format!("term {}", it.term), it.time_ns, None, format!("{} is leader", it.node))
     });
-    // Keep the last rows. Given their order, this prefers faults to leader changes, and later
-    // events to earlier ones.
+    // Keep only the last rows. Leader changes come first and faults last, each in time order, so
+    // this prefers faults and recent events.
     let mut rows: Vec<DiagramRow> = leaders.chain(faults).collect();
     let room = TARGET_ROWS.saturating_sub(shown.len()).max(1);
     rows.split_off(rows.len().saturating_sub(room))

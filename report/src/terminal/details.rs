@@ -71,8 +71,8 @@ fn write_details(out: &mut String, results: &Results) -> fmt::Result {
     if results.verdict == VerdictKind::Violation {
         writeln!(out, "\n{}", results.why)?;
     }
-    // Print the explanation of an allowed anomaly, except for an isolation level, whose
-    // counterexample already names the anomaly.
+    // Explain a counterexample to a guarantee that the store does not claim. Isolation levels need
+    // no explanation, because their counterexamples name the anomaly.
     let allowed = results.explained().filter(|row| !row.given && row.transactions.is_none());
     if let Some(why) = allowed.and_then(|row| row.why.as_ref()) {
         writeln!(out)?;

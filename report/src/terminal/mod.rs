@@ -174,7 +174,8 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
         // Once there is a violation, findings that would only make the verdict UNKNOWN are
         // irrelevant.
         kind if is_violation => kind.verdict() == VerdictKind::Violation,
-        // Findings of these kinds usually restate a more important finding.
+        // An operation type that always failed, or a guarantee that was never exercised, is usually
+        // a consequence of a more important finding.
         FindingKind::AlwaysFailed | FindingKind::NotExercised => look.detail == Detail::Verbose,
         _ => true,
     };

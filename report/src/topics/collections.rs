@@ -7,19 +7,19 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A workload and checker in which clients transfer money between accounts and read all \
          balances. The total must never change."
     "constant-total":
-        "In a bank, every read returns balances with the same total, because transfers only move \
-         money between accounts."
+        "In the bank workload, every read returns balances with the same total, because transfers \
+         only move money between accounts."
     "no-negative-balances":
-        "In a bank, no read returns a balance below zero."
+        "In the bank workload, no read returns a balance below zero."
     "set-full":
-        "A checker for a set to which clients add elements and which they read in full. It detects \
-         elements that are lost, stale, duplicated or never added."
+        "A checker for workloads in which clients add elements to a set and read the whole set. It \
+         detects elements that are lost, stale, duplicated or never added."
     "no-lost-elements":
-        "In a set, an element whose add was acknowledged, or that a read has returned, does not \
-         disappear for good: if a later read misses it, a still later read returns it."
+        "A set never permanently loses an element whose add was acknowledged, or that a read has \
+         returned. A read may miss such an element only if a later read returns it again."
     "no-elements-from-nowhere":
-        "In a set, every element that a read returns has an add that did not fail and that was \
-         invoked before the read completed."
+        "Every element that a read of a set returns was added by some operation. That add must not \
+         have failed, and must have been invoked before the read completed."
     "no-stale-reads":
         "In a set, no read temporarily misses an element that had been added or read before the \
          read was invoked. Only set-full(linearizable) requires this."
@@ -30,8 +30,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "Every acknowledged message is eventually delivered: a queue returns it by the time it has \
          been drained, and a log returns it to consumers that read past its offset."
     "no-messages-from-nowhere":
-        "Every message that is delivered has a send or enqueue that did not fail and that was \
-         invoked before the delivery completed."
+        "Every message that a queue or log delivers was sent by some operation. That send or \
+         enqueue must not have failed, and must have been invoked before the delivery completed."
     "no-duplicates":
         "An element, message or change that was submitted once appears at most once."
     "log":
@@ -44,13 +44,13 @@ pub(super) const TOPICS: &[Topic] = topics! {
          each consumer receives increasing offsets. In a watch, the revisions of events never \
          decrease."
     "nothing-skipped":
-        "A consumer of a log omits no message between its starting offset and the last one that it \
-         receives, and is not started past an unread message. A watch receives every change to its \
-         keys within its range of revisions."
+        "A consumer of a log receives every message from its starting offset up to the last offset \
+         that it reads, and its starting offset does not skip an unread message. A watch receives \
+         every change to its keys within its range of revisions."
     "no-forgotten-commits":
-        "In a log, a consumer is never assigned an offset below one that was already committed. \
-         Otherwise messages are processed again, but none is lost, so this is reported without \
-         being a violation."
+        "A consumer of a log is never told to resume from an offset below one that was already \
+         committed. A forgotten commit makes consumers process messages again, but loses none, so \
+         it is reported without being a violation."
     "unique-ids":
         "A checker for a service that generates identifiers, which must all be distinct."
     "unique":
@@ -61,8 +61,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "same-echo":
         "Every `echo` operation returns the payload that it sent."
     "monotonic":
-        "A number never decreases: no operation returns less than an operation that completed \
-         before it was invoked. The checker of this name tests this property."
+        "The numbers that operations return, such as timestamps, never decrease: if operation A \
+         completed before operation B was invoked, B's number is at least A's. The checker \
+         `monotonic` tests this property."
     "monotonic-per-process":
         "No operation returns a smaller number than the previous operation of the same process."
     "watch":
@@ -77,16 +78,17 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A watch receives events only for the keys that it requested, and none from before its \
          start revision."
     "same-events":
-        "All watches, and the writer, agree on the value of a key at each revision."
+        "All watches report the same value for a key at a given revision, and it is the value that \
+         the client wrote at that revision."
     "no-events-from-nowhere":
-        "Every change that a watch receives, other than a deletion, corresponds to a put that did \
-         not fail and that was invoked before the watch ended."
+        "Every change that a watch receives, other than a deletion, was made by some put. That put \
+         must not have failed, and must have been invoked before the watch ended."
     "lease-ttl":
         "A checker for leases with a time to live, which clients grant, renew, revoke and query."
     "no-early-expiry":
         "Unless it is revoked, a lease stays alive for its full time to live, counted from the \
          invocation of the request that granted or last renewed it."
     "no-revived-leases":
-        "A lease is never found alive, or renewed, after it was revoked or found expired, nor \
-         without a grant that could have created it."
+        "Once a lease has been revoked or seen to be expired, no operation finds it alive or \
+         renews it. The same holds for a lease that was never granted."
 };

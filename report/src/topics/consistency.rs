@@ -5,7 +5,8 @@ use super::{Topic, topics};
 pub(super) const TOPICS: &[Topic] = topics! {
     "consistency model":
         "A guarantee that specifies which results concurrent operations on replicated data may \
-         return. One model is stronger than another if it allows only a subset of its histories."
+         return. Model A is stronger than model B if A allows only a subset of the histories that \
+         B allows."
     "linearizable, linearizability":
         "Every operation appears to take effect atomically at one instant between its invocation \
          and its completion. Equivalently, the operations have a total order that is valid for the \
@@ -17,24 +18,27 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "sequential, sequential consistency":
         "All operations have one total order that is valid for the data type and preserves the \
          order of each process's own operations. Unlike linearizability, the order need not \
-         respect real time, so reads may be stale (Lamport 1979)."
+         respect real time, so reads may be stale (Lamport 1979). For transactions, Rashomon \
+         proves it through the stronger level session-serializable."
     "causal-memory":
-        "Each process can explain its reads by a total order of all writes and its own reads that \
-         respects causal order. Different processes may order concurrent writes differently \
-         (Ahamad et al. 1995)."
+        "A form of causal consistency. For each process, there is a total order of all writes and \
+         that process's reads which respects causal order, and in which each read returns the \
+         latest write. Different processes may order concurrent writes differently (Ahamad et al. \
+         1995)."
     "causal-convergence":
         "Causal consistency in which all processes also agree on one order of concurrent writes, \
          so that replicas which have seen the same writes return the same value (Burckhardt 2014; \
          CCv in Bouajjani et al. 2017)."
     "causal, causal consistency":
-        "Every read reflects all writes that causally precede it. Causal order is the transitive \
-         closure of each process's own order and of the order from a write to the reads that \
-         return it (CC in Bouajjani et al. 2017). As an isolation level: a transaction that sees \
-         another's writes also sees everything that was visible to that transaction."
+        "Every read reflects all writes that causally precede it. An operation causally precedes \
+         the later operations of its process, a write precedes the reads that return its value, \
+         and the relation is transitive (CC in Bouajjani et al. 2017). As an isolation level: a \
+         transaction that observes a transaction T also observes everything that T observed."
     "pram":
         "Pipelined RAM, or FIFO consistency: every process observes each process's writes in the \
          order in which they were issued. Writes by different processes may be observed in \
-         different orders (Lipton and Sandberg 1988)."
+         different orders (Lipton and Sandberg 1988). For transactions, Rashomon proves it through \
+         the stronger level session-serializable."
     "coherence":
         "The operations on each key, taken alone, are sequentially consistent. Nothing is \
          guaranteed about the order of operations on different keys (Goodman 1989)."
@@ -54,8 +58,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "no-resurrection":
         "A value that an acknowledged delete removed does not reappear in the final reads."
     "no-values-from-nowhere":
-        "Every value that a read returns was written by an operation that did not fail and that \
-         was invoked before the read completed, or is the initial value."
+        "Every read returns the initial value or a value that some operation wrote. That write \
+         must not have failed, and must have been invoked before the read completed."
     "read-your-writes":
         "A session guarantee: after a process writes a value, its own reads return that value or a \
          newer one (Terry et al. 1994)."
@@ -69,8 +73,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A session guarantee: a write is ordered after every write that its process had previously \
          read (Terry et al. 1994)."
     "no-false-concurrency":
-        "In a store that returns concurrent values as siblings, a read never returns two values if \
-         the writer of one had already seen the other, and so should have replaced it."
+        "In a store that returns concurrent values as siblings, a read returns only values that \
+         really are concurrent. If a client had seen value A when it wrote value B, then B \
+         replaces A, and no read returns both."
     "writes-visible-in-order":
         "A read that sees a write also sees every write that preceded it. Jepsen's `comments` and \
          `sequential` workloads check this property."
@@ -111,7 +116,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "two-owners":
         "A lock was granted twice with no release in between, which violates mutual exclusion."
     "not-held":
-        "A lock was released successfully although no process can have held it."
+        "A release of a lock succeeded at a time when no process can have been holding the lock."
     "no-order":
         "The history is not linearizable, but the checker could not attribute this to a more \
          specific anomaly. The counterexample shows operations for which no valid order exists."
@@ -121,8 +126,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "The relation from a write to each read that returned its value. The write must be ordered \
          before the read."
     "overwritten by":
-        "The relation from an operation to a write that replaces the value which it wrote or read. \
-         The operation must be ordered before that write."
+        "The relation from an operation that wrote or read a value to the write that replaced that \
+         value. The operation must be ordered before that write."
     "real time, real-time order":
         "The order in which one operation precedes another if it completed before the other was \
          invoked."
@@ -133,14 +138,15 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A violation of causal consistency: a read returned a key's initial value although a write \
          to that key causally precedes the read (Bouajjani et al. 2017)."
     "WriteCORead":
-        "A violation of causal consistency: a read returned a write although another write to the \
-         key lies causally between the two (Bouajjani et al. 2017)."
+        "A violation of causal consistency: a read returned an overwritten value. The write of \
+         that value causally precedes a second write to the key, which causally precedes the read \
+         (Bouajjani et al. 2017)."
     "CyclicCF":
         "A violation of causal convergence: the reads require concurrent writes to be ordered in \
          contradictory ways (Bouajjani et al. 2017)."
     "WriteHBInitRead":
-        "A violation of causal memory: a process read a key's initial value although its own \
-         observations order a write to that key before the read (Bouajjani et al. 2017)."
+        "A violation of causal memory: a process read a key's initial value, although the \
+         process's reads imply that a write to that key came first (Bouajjani et al. 2017)."
     "CyclicHB":
         "A violation of causal memory: the reads of one process require writes to be ordered in a \
          cycle (Bouajjani et al. 2017)."

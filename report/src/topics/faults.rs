@@ -16,8 +16,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
          with --schedule."
     "swarm":
         "A way of generating faults in which each run enables a random subset of the fault kinds, \
-         with random weights. It finds bugs that need much of one fault and the absence of others \
-         (Groce et al. 2012)."
+         with random weights. It finds bugs that appear only when one kind of fault is frequent \
+         and others are absent (Groce et al. 2012)."
     "heal, healed":
         "To end a fault and restore normal conditions. As a schedule step, `heal` restores all \
          network links. All faults that can be undone are healed before the final reads."

@@ -9,9 +9,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
          checks invariants for the built-in stores, and so can detect a bug before any client \
          observes it. If one is violated, the verdict is VIOLATION."
     "read safety":
-        "An invariant of Raft and Paxos: a read is served from a state at least as recent as \
-         anything that any node knew to be committed when the read arrived. A violation means that \
-         a stale read is possible, even if no client observed one."
+        "An invariant of Raft and Paxos: the state from which a read is served includes every \
+         write that any node knew to be committed when the read arrived. A violation means that a \
+         stale read is possible, even if no client observed one."
     "election safety":
         "An invariant of Raft: at most one leader is elected in each term (Ongaro 2014)."
     "log matching":
@@ -41,30 +41,30 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "An invariant of Paxos: at most one value is proposed for a key at each ballot (Lamport \
          1998)."
     "kept promises":
-        "An invariant of Paxos: the ballot that an acceptor has promised never decreases, and its \
-         promises and accepted values are on its disk before it announces them and are restored \
-         after a crash."
+        "An invariant of Paxos: an acceptor's promised ballot never decreases. An acceptor writes \
+         each promise and accepted value to disk before it responds, and restores them after a \
+         crash."
     "chosen stays":
-        "An invariant of Paxos: once a state is chosen, every proposal at a higher ballot is \
-         derived from it (Lamport 1998; Rystsov 2018)."
+        "An invariant of Paxos: once a value is chosen for a key, every value that is proposed at \
+         a higher ballot is derived from the chosen value (Lamport 1998; Rystsov 2018)."
     "chosen quorum":
         "An invariant of Paxos: every acceptor that a proposer counts towards choosing a value has \
          actually reported accepting it."
     "quorums":
-        "An invariant of Paxos: a value is proposed or chosen, and a tombstone is erased, only \
-         with responses from enough acceptors of the ballot's configuration. Responses from other \
-         nodes do not count."
+        "An invariant of Paxos: a proposer needs responses from a quorum before it proposes a \
+         value, treats a value as chosen, or erases a tombstone. Only the acceptors in the \
+         ballot's membership configuration count towards that quorum."
     "one configuration":
-        "An invariant of Paxos: all nodes agree on the members of the configuration with a given \
-         number."
+        "An invariant of Paxos: membership configurations are numbered, and all nodes agree on the \
+         members of each one."
     "nothing left behind":
-        "An invariant of Paxos: after a membership change, every prepare quorum of the new \
-         configuration intersects the quorum that accepted the latest chosen state of each key, so \
-         that no chosen state can be missed."
+        "An invariant of Paxos: a membership change loses no chosen value. For each key, every \
+         prepare quorum of the new configuration includes an acceptor from the quorum that \
+         accepted the latest chosen value."
     "dots name changes":
-        "An invariant of the eventual store: a dot (a node id and a counter) identifies the same \
-         write on every replica and at all times, and a replica's causal context includes the dot \
-         of every version that it stores."
+        "An invariant of the eventual store. Each write is tagged with a dot (a node id and a \
+         counter), and no dot is ever used for two different writes. A replica's causal context \
+         (the set of dots that it has seen) includes the dot of every version that it stores."
     "told from the disk":
         "An invariant of the eventual store: a replica acknowledges a write to another node only \
          after the write is on its disk."

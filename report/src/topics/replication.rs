@@ -34,9 +34,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
          together for the client to reconcile, as in Dynamo."
     "availability, available":
         "The fraction of client requests that the store serves. `rashomon compare` measures it \
-         before, during and after faults, and on each side of a partition. A store stayed \
-         available if, on the minority side, it reached at least 95 % of its availability without \
-         faults."
+         before, during and after faults, and on each side of a partition. A store is said to have stayed available if its availability on the \
+         minority side was at least 95 % of its availability without faults."
     "majority side, majority":
         "During a network partition, the group that contains more than half of the nodes, and the \
          clients connected to it. A quorum-based store can continue to serve there."
@@ -49,7 +48,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
          of the responses arrived, and p99 the time within which 99 % did."
     "staleness":
         "How out of date a read is: the number of newer writes that had been acknowledged before \
-         the read was invoked, or how long the returned value had been overwritten by then. \
+         the read was invoked, or the time since the returned value was overwritten. \
          Rashomon reports lower bounds."
     "k-atomicity, k-atomic":
         "A bound on staleness in versions. A history is k-atomic if its operations have a total \
@@ -64,8 +63,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "PACELC":
         "A classification of replicated stores by two trade-offs: during a partition (P), between \
          availability (A) and consistency (C); else (E), between latency (L) and consistency (C) \
-         (Abadi 2012). `rashomon compare` classifies a store by its measured behaviour, and prints \
-         a dash for a half that it could not classify."
+         (Abadi 2012). `rashomon compare` classifies a store by its measured behaviour, and prints a dash for a trade-off that it could not classify."
     "PC/EC":
         "The PACELC class of a store that favours consistency throughout: during a partition it \
          rejects or delays requests on the minority side, and otherwise it accepts the latency of \

@@ -4,7 +4,7 @@ use super::{Topic, topics};
 
 pub(super) const TOPICS: &[Topic] = topics! {
     "valid":
-        "The verdict that every guarantee that the store claims was exercised and held. It covers \
+        "The verdict when every guarantee that the store claims was tested and held. It covers \
          only the recorded history, and is not a proof that the store is correct. Exit code 0."
     "violation":
         "The verdict that the store is provably incorrect: the history violates a guarantee that \
@@ -29,14 +29,15 @@ pub(super) const TOPICS: &[Topic] = topics! {
          it, or if --expect names it. Only a counterexample to a claimed guarantee makes the \
          verdict VIOLATION."
     "held, holds":
-        "The result for a guarantee to which the checker found no counterexample in the history."
+        "The status of a guarantee when the checker found no counterexample in the history."
     "violated, broken":
-        "The result for a guarantee that the store claims and to which the history contains a \
+        "The status of a guarantee when the store claims it and the history contains a \
          counterexample. The verdict is VIOLATION."
     "not met, not claimed, allowed, allowed anomaly, not guaranteed":
-        "The result for a guarantee that the store does not claim and to which the history \
-         contains a counterexample, such as a stale read in an eventually consistent store. This \
-         is permitted behaviour. It is reported for information and does not affect the verdict."
+        "The status of a guarantee when the history contains a counterexample, but the store does \
+         not claim the guarantee. An example is a stale read in an eventually consistent store. \
+         This is permitted behaviour. It is reported for information and does not affect the \
+         verdict."
     "undecided":
         "The result for a guarantee that the checker could neither confirm nor refute, usually \
          because the search reached its time or memory limit, or because the history lacks final \
@@ -51,8 +52,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A finding: a node exited although no injected fault caused it to. The verdict is \
          VIOLATION, unless the store declares that exit as expected."
     "log-pattern":
-        "A finding: a node logged a line that the store declares to indicate a bug, such as a \
-         failed assertion. The verdict is VIOLATION."
+        "A finding: a node logged a line that matches one of the store's patterns for bugs, such \
+         as a failed assertion. The verdict is VIOLATION."
     "not-recovered":
         "A finding: after all faults were healed, a node did not serve requests, or the nodes did \
          not agree, within the recovery timeout (--recovery-timeout). The verdict is VIOLATION."
@@ -68,8 +69,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
          about the final state cannot be decided. Unless there is a violation, the verdict is \
          UNKNOWN."
     "missing-shards":
-        "A finding: the results of some shards are missing. Unless another shard found a \
-         violation, the verdict is UNKNOWN."
+        "A finding: the work was split into shards (--shard), and the results of some shards are \
+         missing. Unless another shard found a violation, the verdict is UNKNOWN."
     "no-reads, no-writes":
         "A finding: no read (or no write) succeeded during the workload, so consistency was not \
          tested. Final reads do not count. Unless there is a violation, the verdict is UNKNOWN."
@@ -135,8 +136,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "counterexample":
         "A subset of a history's operations that by itself proves that a guarantee does not hold."
     "minimal counterexample, minimal history, least example":
-        "A counterexample from which no further operation can be removed. It omits most of the \
-         history, so a value that is listed as a valid result may come from an operation that is \
+        "A counterexample that stops being one if any operation is removed. It omits most of the \
+         history, so the results that the report lists as valid may come from operations that are \
          not shown."
     "cannot be linearized, marked operation, cannot be placed":
         "Marks the first operation, in order of completion, for which no valid order exists: the \
@@ -183,8 +184,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A defect that is deliberately added to a built-in store and enabled with --bug. Planted \
          bugs measure whether, and how quickly, the tests detect known kinds of mistake."
     "control":
-        "A harmless change to a built-in store, enabled with --bug like a planted bug. A violation \
-         in a run with a control is a false alarm."
+        "A harmless change to a built-in store, enabled with --bug like a planted bug. It tests \
+         for false alarms: a run with such a change must not report a violation."
     "zoo":
         "The catalogue of planted bugs. `rashomon zoo` searches for each of them in simulation."
 };

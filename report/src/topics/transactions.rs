@@ -15,12 +15,15 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "The isolation level that prohibits only dirty writes (G0): the writes of different \
          transactions do not interleave. A transaction may read uncommitted data (Adya 1999)."
     "read-committed, PL-2":
-        "The isolation level at which transactions read only committed data. It prohibits G0, G1a, \
-         G1b and G1c (Adya 1999). Rashomon's definition also requires that reads do not go back to \
-         older versions within a transaction (Biswas and Enea 2019)."
+        "The isolation level at which transactions read only committed data. It prohibits dirty \
+         writes (G0), aborted reads (G1a), intermediate reads (G1b) and circular information flow \
+         (G1c) (Adya 1999). Rashomon also prohibits non-monotonic reads within a transaction \
+         (Biswas and Enea 2019), except when the level is given as one of Maelstrom's consistency \
+         models."
     "monotonic-atomic-view":
-        "Read committed, and once a transaction has observed one write of another transaction, its \
-         later reads observe all of that transaction's writes."
+        "An isolation level that adds one rule to read committed: once a transaction has read one \
+         write of a transaction T, its later reads observe all of T's writes. Rashomon checks it \
+         as read-committed."
     "read-atomic":
         "The isolation level at which a transaction sees either all or none of another \
          transaction's writes. It prohibits fractured reads."
@@ -29,13 +32,15 @@ pub(super) const TOPICS: &[Topic] = topics! {
          one global commit order. It prohibits long forks, but allows lost updates (Biswas and \
          Enea 2019)."
     "snapshot-isolation":
-        "Every transaction reads from a consistent snapshot of committed data, and of two \
-         concurrent transactions that write the same key, at most one commits. It prohibits lost \
-         updates and read skew, but allows write skew (Berenson et al. 1995)."
+        "The isolation level at which every transaction reads from a consistent snapshot of \
+         committed data. If two concurrent transactions write the same key, at most one commits. \
+         The level prohibits lost updates and read skew, but allows write skew (Berenson et al. \
+         1995)."
     "repeatable-read, PL-2.99":
         "Serializability except for predicate reads, such as `age > 30`, which may see phantoms \
-         (Adya 1999). Rashomon treats a predicate read as a read of every key, so it gives the \
-         same result as for serializable. Some databases use this name for snapshot isolation."
+         (Adya 1999). Rashomon treats a predicate read as a read of every key, so repeatable-read \
+         and serializable always have the same result. Some databases use this name for snapshot \
+         isolation."
     "serializable, serializability, PL-3, 1SR":
         "The committed transactions have the same results as if they had run one at a time, in \
          some order. That order need not respect real time or the order of each session."
@@ -52,35 +57,44 @@ pub(super) const TOPICS: &[Topic] = topics! {
          real-time order to that level: each transaction sees all transactions that completed \
          before it was invoked. Elle calls this `strong-`."
     "cursor-stability, PL-CS":
-        "Read committed, strengthened to prevent lost updates. It is checked as the absence of G1 \
-         and of lost updates (Adya 1999)."
+        "An isolation level that adds one rule to read committed: a key that a transaction reads \
+         through a cursor and then updates cannot be changed in between (Adya 1999). Rashomon \
+         checks it as read-uncommitted with no G1 anomaly and no lost update."
     "update-atomic":
-        "Read atomic, and no lost updates: concurrent transactions that write the same key cannot \
-         both commit (Cerone et al. 2015)."
+        "An isolation level that adds one rule to read atomic: concurrent transactions that write \
+         the same key cannot both commit (Cerone et al. 2015). Rashomon checks it as read-atomic \
+         with no G1 anomaly and no lost update."
     "consistent-view, PL-2+":
-        "Every transaction observes a consistent state of the database. It prohibits G1, and \
-         cycles with exactly one anti-dependency (G-single) (Adya 1999)."
+        "The isolation level at which every transaction observes a consistent state of the \
+         database (Adya 1999). Rashomon checks it as causal with no G1 anomaly, no lost update, \
+         and no dependency cycle with exactly one anti-dependency (G-single)."
     "forward-consistent-view, PL-FCV":
-        "Snapshot isolation, except that a transaction may also see transactions that commit after \
-         it starts, provided that its view stays consistent (Adya 1999). It is checked as \
-         consistent-view."
+        "An isolation level like snapshot isolation, except that a transaction may also see writes \
+         that were committed after it started, provided that its view stays consistent (Adya \
+         1999). Rashomon applies the same check as for consistent-view."
     "parallel-snapshot-isolation":
-        "Snapshot isolation, except that different replicas may observe independent transactions \
-         in different orders, which allows long forks (Sovran et al. 2011). It is checked as \
-         consistent-view."
+        "An isolation level like snapshot isolation, except that different replicas may observe \
+         independent transactions in different orders, which allows long forks (Sovran et al. \
+         2011). Rashomon applies the same check as for consistent-view."
     "update-serializable, PL-3U":
-        "The update transactions are serializable, and each read-only transaction is serializable \
-         with them, but two read-only transactions may observe different orders (Adya 1999)."
+        "The isolation level at which the transactions that write are serializable, also together \
+         with any one read-only transaction. Two read-only transactions may observe different \
+         orders (Adya 1999). Rashomon applies the check for consistent-view, and also prohibits \
+         dependency cycles with at most one read-only transaction (G-update)."
     "monotonic-view, PL-2L":
-        "Read committed, and after a transaction observes another, it does not miss the effects of \
-         that transaction or of those on which it depends (Adya 1999). It is checked as \
-         read-committed."
+        "An isolation level that adds one rule to read committed: once a transaction has read from \
+         a transaction T, its later reads observe the writes of T and of the transactions that T \
+         depends on (Adya 1999). Rashomon checks it only as read-committed, because Elle checks \
+         this level only for G1 anomalies."
     "monotonic-snapshot-read, PL-MSR":
-        "Read committed, and each read sees a snapshot that is at least as recent as that of the \
-         transaction's previous read (Adya 1999). It is checked as read-committed."
+        "An isolation level that adds one rule to read committed: each read sees a snapshot of \
+         committed data that is at least as recent as the snapshot of the transaction's previous \
+         read (Adya 1999). Rashomon checks it only as read-committed, because Elle checks this \
+         level only for G1 anomalies."
     "view-serializable":
-        "There is a serial order of the transactions in which every read returns the same write \
-         and every key has the same final write. It is checked as serializable."
+        "The isolation level at which the transactions have a serial order in which every read \
+         returns the same write as in the history, and every key has the same final write. \
+         Rashomon checks it as serializable."
     "wr, read dependency":
         "A dependency from transaction A to transaction B in which B read a version that A wrote. \
          A must be ordered before B."
@@ -96,39 +110,40 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "aborted-read, G1a":
         "A committed transaction read a value that was written by a transaction that aborted."
     "intermediate-read, G1b":
-        "A transaction read a value that its writer overwrote before committing, and so was never \
-         a committed state."
+        "A transaction read an intermediate value of another transaction, which overwrote that \
+         value before it committed."
     "circular-information-flow, G1c":
-        "A cycle of transactions in which each read or overwrote a write of the previous one."
+        "Transactions form a cycle in which each transaction read or overwrote a value that the \
+         previous one wrote."
     "G1":
         "Adya's collective name for aborted reads (G1a), intermediate reads (G1b) and circular \
          information flow (G1c). Read committed prohibits all three."
     "dirty-update":
         "A committed version of a key is derived from a version that an aborted transaction wrote."
     "internal-inconsistency, internal":
-        "A read contradicts the earlier reads or writes of its own transaction, for example by \
-         missing the transaction's own write."
+        "A read contradicts an earlier write of its own transaction, for example by returning the \
+         value from before that write."
     "future-read":
-        "A transaction read a value that it wrote itself only later."
+        "A read returned a value that the same transaction wrote only in a later step."
     "duplicate-element":
         "A read returned a list that contains an element twice, although it was appended once. A \
          common cause is a retried request that the store executes twice."
     "lost-append":
-        "An acknowledged append is missing from a read that was invoked after it completed, and \
-         from every later read."
+        "An append was acknowledged, but its element is missing from a read that was invoked \
+         afterwards, and from every later read."
     "incompatible-order":
         "Two reads of the same append-only list disagree: neither result is a prefix of the other."
     "non-monotonic-read":
-        "A transaction read an older version of a key after it had already observed the \
-         transaction that wrote a newer version."
+        "A transaction read a value from a transaction T, and then read a version of some key that \
+         is older than the version that T wrote."
     "non-repeatable-read":
         "A transaction read the same key twice and got two different versions, without writing it \
          in between."
     "fractured-read":
         "A transaction saw some of another transaction's writes, but missed others."
     "causality-violation":
-        "A transaction saw another transaction's effects, but missed a write that causally \
-         precedes them."
+        "A transaction observed a write, but missed another write that causally precedes the \
+         first."
     "read-skew, G-single":
         "A dependency cycle with exactly one anti-dependency. Typically, a transaction read one \
          key before another transaction's update and a second key after it, and so saw a state \
@@ -144,6 +159,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
          without seeing the other's write. Snapshot isolation allows this, but serializability \
          does not. It is a case of G2-item."
     "anti-dependency-cycle, G2-item, G2":
-        "A dependency cycle that contains at least one anti-dependency, in which a transaction \
-         overwrote a version that another had read. Serializability prohibits it."
+        "A dependency cycle that contains at least one anti-dependency. (In an anti-dependency, \
+         one transaction overwrote a version that another had read.) Serializability prohibits \
+         such cycles."
 };

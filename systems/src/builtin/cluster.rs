@@ -185,7 +185,7 @@ impl LocalCluster {
                 Some(_) if self.faults.injector.is_corrupted(node) => return Ok(false),
                 Some((_, status)) => format!("the process ended with {status}"),
                 None if started.elapsed() > START_TIMEOUT => {
-                    "the process did not write its address file".into()
+                    "the process did not report its listening address in time".into()
                 }
                 None => {
                     tokio::time::sleep(POLL_INTERVAL).await;
@@ -487,9 +487,9 @@ fn monitoring_rules() -> Rules {
     Rules::with_patterns(&["^thread '.*panicked at "])
         // After a storage error, `rashomon node` exits with status 4. A user's `main` that returns
         // the error of `node::serve` exits with status 1.
-        .expecting(storage_error(4))
-        .expecting(storage_error(1))
-        .expecting(ExpectedExit::with_log_line(
+        .with_expected_exit(storage_error(4))
+        .with_expected_exit(storage_error(1))
+        .with_expected_exit(ExpectedExit::with_log_line(
             "No space left on device|Disk quota exceeded|File too large",
         ))
 }

@@ -330,7 +330,9 @@ fn parse_success_body(body: &Json, operation: &Operation) -> Attempt {
     if let Some(reads) = body.get("reads") {
         return match Vec::deserialize(reads) {
             Ok(reads) => Attempt::Done(transactions::result_value(operation, &reads)),
-            Err(error) => Attempt::Unsure(format!("reads that are no values: {error}")),
+            Err(error) => {
+                Attempt::Unsure(format!("invalid `reads` field in the response: {error}"))
+            }
         };
     }
     if operation.is_read() {
@@ -340,7 +342,7 @@ fn parse_success_body(body: &Json, operation: &Operation) -> Attempt {
                 Ok(value) => Attempt::Done(value),
                 Err(error) => Attempt::Unsure(format!("invalid value in the response: {error}")),
             },
-            None => Attempt::Unsure("an answer without a value".into()),
+            None => Attempt::Unsure("the response contains no value".into()),
         };
     }
     if operation.expected_and_new().is_none() {
@@ -352,7 +354,7 @@ fn parse_success_body(body: &Json, operation: &Operation) -> Attempt {
             let current = body.get("current").unwrap_or(&Json::Null);
             Attempt::Refused(format!("{MISMATCH}{current}"))
         }
-        None => Attempt::Unsure("an answer that does not say whether it applied".into()),
+        None => Attempt::Unsure("the response does not say whether the write was applied".into()),
     }
 }
 

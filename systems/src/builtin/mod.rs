@@ -79,16 +79,17 @@ fn make_system(text: &str) -> Result<Arc<dyn System>, String> {
 /// Fails if the store or one of its settings is unknown or invalid.
 pub fn parse_store(text: &str) -> Result<Store, UnknownName> {
     text.parse().or_else(|error| {
-        with_election_in_milliseconds(text).and_then(|text| text.parse().ok()).ok_or(error)
+        convert_election_timeouts_to_ms(text).and_then(|text| text.parse().ok()).ok_or(error)
     })
 }
 
 /// Rewrites the bounds of the `election=MIN..MAX` setting in milliseconds. Returns `None` if the
 /// setting is missing or invalid.
-fn with_election_in_milliseconds(text: &str) -> Option<String> {
+fn convert_election_timeouts_to_ms(text: &str) -> Option<String> {
     let range = text.split([':', ',']).find_map(|setting| setting.strip_prefix("election="))?;
     let (min, max) = range.split_once("..")?;
-    // A unit on one side only is ambiguous: `1..2000ms` would start at one second.
+    // Reject a range in which only one bound has a unit. It is ambiguous: in `1..2000ms`, the `1`
+    // would mean one second.
     if min.ends_with(char::is_alphabetic) != max.ends_with(char::is_alphabetic) {
         return None;
     }

@@ -40,8 +40,10 @@ impl EtcdGateway {
                 Ok(format!("compacted up to revision {revision}"))
             }
             "compact-log" => {
-                let _guard =
-                    self.compacting.try_lock().map_err(|_| "this action is already running")?;
+                let _guard = self
+                    .compacting
+                    .try_lock()
+                    .map_err(|_| "another compact-log action is still running")?;
                 // To force log truncation, write more entries than members retain for slow
                 // followers, plus the number of entries between two snapshots.
                 let retains_few_entries =

@@ -47,7 +47,9 @@ impl OperationAttempt<'_> {
                     .request_after_write("kv/range", json!({ "key": key, "serializable": true }))
                     .await?;
                 if !found["kvs"][0].is_object() {
-                    return Err(Attempt::Unsure("the lease has no key on this node".into()));
+                    return Err(Attempt::Unsure(
+                        "the key attached to the lease is not visible on this node".into(),
+                    ));
                 }
             }
             "revoke" => _ = self.request("lease/revoke", json!({ "ID": id })).await?,

@@ -171,7 +171,10 @@ impl System for Etcd {
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        upgrade::admin_actions(&admin::actions(self.common.has(Stress::Snapshots)), &self.common)
+        upgrade::admin_actions(
+            &admin::actions(self.common.has_stress(Stress::Snapshots)),
+            &self.common,
+        )
     }
 
     fn stress_variants(&self) -> Vec<String> {
@@ -231,7 +234,7 @@ impl System for Etcd {
                 let why = "the lock workload needs etcd 3.2 or newer";
                 return Err(SystemError::Missing(format!("{}: {why}", program.display())));
             }
-            let extra_settings = match self.common.has(Stress::Snapshots) {
+            let extra_settings = match self.common.has_stress(Stress::Snapshots) {
                 true => frequent_snapshot_flags(&program, self.common.upgrade.as_deref()).await,
                 false => Vec::new(),
             };
@@ -242,7 +245,7 @@ impl System for Etcd {
                 locks,
                 fences,
                 value_size,
-                requests_progress: self.common.has(Stress::Progress)
+                requests_progress: self.common.has_stress(Stress::Progress)
                     && version >= Version::FIRST_WITH_PROGRESS_REQUESTS,
                 upgrade: Upgrade::of(&program, &self.common),
                 revisions: Arc::default(),
@@ -680,7 +683,7 @@ impl EtcdGateway {
     /// JSON gateway.
     fn encode(&self, value: &Value) -> String {
         let json = serde_json::to_vec(value).expect("a value has a JSON form");
-        STANDARD.encode(stress::padded(&json, self.value_size))
+        STANDARD.encode(stress::pad_with_spaces(&json, self.value_size))
     }
 }
 

@@ -76,8 +76,8 @@ fn replica_properties(keys: &Json, hash: &Json) -> ReplicaProperties {
         let name = format!("digest of the keys and their versions at revision {revision}");
         replica.insert(name, format!("{:08x}", hasher.finish() >> 32));
     }
-    // The HashKV hash covers only the revisions since the last compaction, so put that range in the
-    // property's name.
+    // The HashKV hash covers only the revisions since the last compaction. Include that range in
+    // the hash's label, so that only hashes of the same range are compared.
     if let Some(revision) = number::<i64>(&hash["header"]["revision"])
         && let Some(compacted) = number::<i64>(&hash["compact_revision"])
     {

@@ -77,7 +77,8 @@ impl OperationAttempt<'_> {
 /// The result of a watch.
 enum WatchResult {
     Messages(Value),
-    /// No event was received because of a compaction. Holds the oldest available revision.
+    /// The watch received no events, because its start revision was compacted. Holds the oldest
+    /// available revision.
     Compacted(i64),
 }
 

@@ -266,7 +266,7 @@ impl Galera {
                 "gcache.size=32M".to_owned()
             }
         };
-        if self.common.has(Stress::Snapshots) {
+        if self.common.has_stress(Stress::Snapshots) {
             // Shrink the redo log (a repeated option overrides the earlier one) and the write-set
             // cache. A node that has missed more transactions than the cache holds gets a full
             // state transfer.
@@ -312,7 +312,7 @@ impl Database for Galera {
     /// Returns the monitoring rules. An exit is expected if the server finds no primary component,
     /// or if its state transfer is interrupted.
     fn monitoring_rules(&self) -> Rules {
-        Rules::default().expecting(ExpectedExit::with_log_line(
+        Rules::default().with_expected_exit(ExpectedExit::with_log_line(
             "failed to reach primary view|failed to open gcomm backend|Will never receive state|\
              State transfer request failed|SST failed|Failed to prepare for .* SST|restart required",
         ))
@@ -377,7 +377,7 @@ impl Database for Galera {
                     tokio::time::sleep(Duration::from_millis(200)).await;
                 }
             }
-            let is_indexed = galera.common.has(Stress::Statements);
+            let is_indexed = galera.common.has_stress(Stress::Statements);
             let created = async {
                 Session::open(endpoints[0].address, "").await?.create_table(is_indexed).await
             };

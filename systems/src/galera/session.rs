@@ -179,8 +179,7 @@ impl sql::Session for Session {
     };
 
     /// Opens a connection. `settings` is empty for a server that Rashomon has started and
-    /// configured. Otherwise it holds an isolation level and a URL, from
-    /// [`sql::pack_level_and_url`].
+    /// configured. Otherwise it holds an isolation level and a URL, from [`sql::pack_level_and_url`].
     async fn open(address: SocketAddr, settings: &str) -> Result<Self, Error> {
         let options = match sql::unpack_level_and_url(settings) {
             Some((level, url)) => OptsBuilder::from_opts(Opts::from_url(url)?)

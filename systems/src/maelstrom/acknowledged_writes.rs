@@ -57,7 +57,11 @@ impl AcknowledgedWrites {
 
     /// Describes the acknowledged messages that are missing from `result`, the result of reading a
     /// whole log.
-    pub(super) fn missing(&self, read: &Operation, result: &Value) -> Option<String> {
+    pub(super) fn describe_missing_messages(
+        &self,
+        read: &Operation,
+        result: &Value,
+    ) -> Option<String> {
         let key = read.key.as_ref()?;
         let messages = result.as_list().into_iter().flatten();
         let present = messages.filter_map(|pair| pair.as_list()?.last()).collect();
@@ -67,7 +71,7 @@ impl AcknowledgedWrites {
 
     /// Returns the distribution of propagation delays. An element's delay is the time from the
     /// acknowledgement of its `add` to the last read that did not return it.
-    pub(super) fn delays(&self) -> Option<Latency> {
+    pub(super) fn propagation_delays(&self) -> Option<Latency> {
         let delay = |element: &AcknowledgedElement| {
             let missed = element.missed?;
             Some(missed.duration_since(element.acknowledged).as_nanos())
@@ -109,7 +113,7 @@ mod tests {
             observations.record(&text.parse().expect(text), &outcome, invoked_at);
         }
         observations.record(&"read".parse().expect("a read"), &Outcome::Ok(list(&[2])), later);
-        let delays = observations.delays().expect("there are elements");
+        let delays = observations.propagation_delays().expect("there are elements");
         assert!(delays.p50_ns == 0 && delays.max_ns > 2_000_000_000, "{delays:?}");
     }
 }

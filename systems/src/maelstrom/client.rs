@@ -73,7 +73,7 @@ impl RpcClient {
 
 impl Drop for RpcClient {
     fn drop(&mut self) {
-        self.router.close(&self.name);
+        self.router.close_inbox(&self.name);
     }
 }
 
@@ -107,7 +107,7 @@ impl NodeClient {
                 indeterminate(error)
             }),
             Err(reason) => {
-                let why = self.incidents.describe(&self.address);
+                let why = self.incidents.describe_incident(&self.address);
                 let why = why.unwrap_or_else(|| format!("no response within {:?}", self.timeout));
                 if reason == NoResponse::NotSent { Outcome::Fail(why) } else { indeterminate(why) }
             }

@@ -105,8 +105,8 @@ pub const NODES_MAX: u16 = 1_000;
 /// Timeout for a node's response to `init`, as in Maelstrom.
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum time for which one call of the final check polls the `kafka` workload's logs before it
-/// returns to report progress. There may be thousands of logs.
+/// Maximum time that one check for lost messages spends polling the `kafka` workload's logs. There
+/// may be thousands of logs, so the check then reports its progress, and the next one continues.
 const MAX_POLL_TIME_PER_CHECK: Duration = Duration::from_secs(2);
 
 struct Maelstrom {
@@ -251,8 +251,8 @@ struct MaelstromCluster {
     incidents: NodeIncidents,
     /// Whether a node crash, or a failure of the test itself, has been reported.
     has_findings: AtomicBool,
-    /// Number of (node, log) pairs in which the final check has found all acknowledged messages.
-    /// These pairs are not polled again.
+    /// Number of (node, log) pairs that are known to contain all acknowledged messages. The check
+    /// for lost messages does not poll these pairs again.
     complete_logs: AtomicUsize,
     observations: Arc<Mutex<AcknowledgedWrites>>,
     /// The fraction of operations that must succeed, if any.
@@ -349,7 +349,7 @@ impl MaelstromCluster {
         while let Some(response) = responses.join_next().await {
             let (node, response, ignored) = response.expect("the request task does not panic");
             let name = self.router.name(node);
-            let problem = match (response, self.incidents.describe(&name), ignored) {
+            let problem = match (response, self.incidents.describe_incident(&name), ignored) {
                 (Ok(body), ..) if body["type"] == format!("{kind}_ok") => {
                     if let Some(warning) = self.protocol.unexpected_field(&body) {
                         self.incidents.warn(&name, warning);
@@ -396,7 +396,9 @@ impl MaelstromCluster {
         let (started, all) = (Instant::now(), names.len() * reads.len());
         for index in self.complete_logs.load(Ordering::Relaxed)..all {
             if started.elapsed() > MAX_POLL_TIME_PER_CHECK {
-                return Some(format!("the final check has polled only {index} of {all} logs"));
+                return Some(format!(
+                    "only {index} of {all} logs have been checked for lost messages so far"
+                ));
             }
             let (name, read) = (&names[index / reads.len()], &reads[index % reads.len()]);
             if let Some(missing) = self.missing_messages_at(name, read).await {
@@ -411,9 +413,11 @@ impl MaelstromCluster {
     async fn missing_messages_at(&self, name: &str, read: &Operation) -> Option<String> {
         let mut session = Session::new(&self.router, self.protocol);
         match session.perform(name, read, self.timeout).await {
-            Ok(Ok(Outcome::Ok(value))) => {
-                self.observations.lock().expect("the lock is not poisoned").missing(read, &value)
-            }
+            Ok(Ok(Outcome::Ok(value))) => self
+                .observations
+                .lock()
+                .expect("the lock is not poisoned")
+                .describe_missing_messages(read, &value),
             Ok(Ok(Outcome::Fail(why) | Outcome::Info(why)) | Err(why)) => {
                 Some(format!("failed to read its log: {why}"))
             }
@@ -432,7 +436,7 @@ impl MaelstromCluster {
         let mut figures = vec![format!(
             "{messages} messages between nodes, {per_operation:.2} for each operation"
         )];
-        if let Some(delays) = observations.delays() {
+        if let Some(delays) = observations.propagation_delays() {
             let ms = |ns: u64| ns / 1_000_000;
             let (median, p99, max) = (ms(delays.p50_ns), ms(delays.p99_ns), ms(delays.max_ns));
             figures.push(format!(
@@ -443,11 +447,12 @@ impl MaelstromCluster {
         figures.extend(self.router.overload_warning());
         figures.extend(self.incidents.warnings());
         let successes = &observations.successes;
-        // Do not blame failed operations if a crash or test failure already explains them. If the
-        // run was stopped early, an operation may not have been tried often enough to succeed.
+        // Report failed operations as a violation only if no crash or test failure explains them.
+        // If the run was stopped early, an operation may not have been tried often enough to
+        // succeed.
         let is_unexplained = !self.has_findings.load(Ordering::Relaxed);
         let is_complete = is_unexplained && Instant::now() >= self.work_ends;
-        let broken = (self.incidents.violation())
+        let broken = (self.incidents.protocol_violation())
             .or_else(|| successes.describe_unavailability(self.availability?))
             .or_else(|| successes.describe_lost_echoes().filter(|_| is_unexplained))
             .or_else(|| successes.describe_always_failed().filter(|_| is_complete));

@@ -216,7 +216,11 @@ impl NetworkState {
 
     /// Records that the receiver of message `id` no longer exists.
     fn record_receiver_gone(&self, id: u64, dest: &str) {
-        let reason = if is_client(dest) { "the client has closed" } else { "the node has exited" };
+        let reason = if is_client(dest) {
+            "the receiving client no longer exists"
+        } else {
+            "the node has exited"
+        };
         self.record(&NetworkEvent::Lost(id, reason));
     }
 
@@ -293,7 +297,7 @@ impl Router {
     }
 
     /// Registers `name`, and returns its inbox.
-    pub(super) fn open(&self, name: &str) -> mpsc::UnboundedReceiver<Message> {
+    pub(super) fn open_inbox(&self, name: &str) -> mpsc::UnboundedReceiver<Message> {
         let (sender, inbox) = mpsc::unbounded_channel();
         self.state().inboxes.insert(name.to_owned(), sender);
         inbox
@@ -307,12 +311,12 @@ impl Router {
             state.clients - 1
         };
         let name = format!("c{number}");
-        let inbox = self.open(&name);
+        let inbox = self.open_inbox(&name);
         (name, inbox)
     }
 
     /// Unregisters `name`, which closes its inbox.
-    pub(super) fn close(&self, name: &str) {
+    pub(super) fn close_inbox(&self, name: &str) {
         self.state().inboxes.remove(name);
     }
 
@@ -382,7 +386,10 @@ impl Router {
             match faults.delay(message.bytes(), rng) {
                 Some(extra) => delay += extra,
                 None => {
-                    state.record(&NetworkEvent::Lost(message.id, "the link dropped it"));
+                    state.record(&NetworkEvent::Lost(
+                        message.id,
+                        "a link fault dropped the message",
+                    ));
                     return Ok(());
                 }
             }
@@ -459,7 +466,7 @@ mod tests {
         let latency = Latency { mean_ms: 60_000, ..Latency::default() };
         let mut router = Router::new(NodeNames::numbered(3), latency, 1);
         let [from, to] = [1, 2].map(|number| router.name(Node(number)));
-        let mut inbox = router.open(&to);
+        let mut inbox = router.open_inbox(&to);
         let [one, two] = [1, 2].map(|number| BTreeSet::from([Node(number)]));
         router.strike(LinkFault::Cut, &Grudge::between(&one, &two, Direction::One)).await.unwrap();
         router.send(&from, message("c1", &to)).unwrap();
@@ -470,7 +477,7 @@ mod tests {
     #[tokio::test]
     async fn a_partition_separates_nodes_but_not_clients_or_services() {
         let mut router = Router::new(NodeNames::numbered(3), Latency::default(), 1);
-        let mut inboxes = ["n0", "n1", "lin-kv"].map(|name| router.open(name));
+        let mut inboxes = ["n0", "n1", "lin-kv"].map(|name| router.open_inbox(name));
         let (client, _responses) = router.open_client();
         let [one, zero] = [1, 3].map(|number| BTreeSet::from([Node(number)]));
         let grudge = Grudge::between(&one, &zero, Direction::One);

@@ -89,7 +89,8 @@ impl NodeIncidents {
         let incomplete = record.incomplete_record.iter();
         of_nodes
             .chain(
-                incomplete.map(|why| format!("warning: the message record is incomplete: {why}")),
+                incomplete
+                    .map(|why| format!("warning: some network messages were not recorded: {why}")),
             )
             .collect()
     }
@@ -132,7 +133,7 @@ impl NodeIncidents {
     }
 
     /// Describes the protocol violation or exit of `node`, if there is one.
-    pub(super) fn describe(&self, node: &str) -> Option<String> {
+    pub(super) fn describe_incident(&self, node: &str) -> Option<String> {
         let record = self.lock();
         let what = record.violations.get(node).or(record.exits.get(node))?;
         Some(format!("{node} {what}"))
@@ -140,7 +141,7 @@ impl NodeIncidents {
 
     /// Waits until `node` violates the protocol or exits.
     pub(super) async fn wait_for_incident(&self, node: &str) {
-        while self.describe(node).is_none() {
+        while self.describe_incident(node).is_none() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -152,7 +153,7 @@ impl NodeIncidents {
     }
 
     /// Returns a protocol violation, if there is one.
-    pub(super) fn violation(&self) -> Option<String> {
+    pub(super) fn protocol_violation(&self) -> Option<String> {
         self.lock().violations.iter().next().map(|(node, what)| format!("{node} {what}"))
     }
 
@@ -202,7 +203,7 @@ impl NodeProcesses {
         let journal = CleanupJournal::begin(&directory.leases())?;
         let names: Vec<String> = Node::first(nodes).map(|node| router.name(node)).collect();
         // Open all inboxes first, because a node may message the others as soon as it starts.
-        let inboxes: Vec<_> = names.iter().map(|name| router.open(name)).collect();
+        let inboxes: Vec<_> = names.iter().map(|name| router.open_inbox(name)).collect();
         let logs: Vec<PathBuf> =
             names.iter().map(|name| directory.node(name).join("log")).collect();
         let consumers = std::iter::once(event_queue::record(directory, incidents.clone()))
@@ -250,7 +251,7 @@ impl NodeProcesses {
 
     /// Closes the input of all nodes, and kills those that do not exit in time.
     pub(super) async fn stop(mut self, router: &Router) {
-        self.names.iter().for_each(|name| router.close(name));
+        self.names.iter().for_each(|name| router.close_inbox(name));
         let exited = async { while self.tasks.join_next().await.is_some() {} };
         if tokio::time::timeout(SHUTDOWN_TIMEOUT, exited).await.is_err() {
             self.tasks.shutdown().await;

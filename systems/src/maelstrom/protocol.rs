@@ -46,7 +46,7 @@ struct MessageShape {
     result: Option<&'static str>,
 }
 
-const fn shape(
+const fn message_shape(
     request: &'static str,
     argument: Option<&'static str>,
     result: Option<&'static str>,
@@ -119,7 +119,7 @@ impl Protocol {
             "send_ok" => Some("offset"),
             "poll_ok" => Some("msgs"),
             "list_committed_offsets_ok" => Some("offsets"),
-            _ => self.shape(kind.strip_suffix("_ok")?).result,
+            _ => self.message_shape(kind.strip_suffix("_ok")?).result,
         };
         let is_allowed =
             |name: &str| matches!(name, "type" | "msg_id" | "in_reply_to") || result == Some(name);
@@ -129,24 +129,24 @@ impl Protocol {
         ))
     }
 
-    fn shape(self, f: &str) -> MessageShape {
+    fn message_shape(self, f: &str) -> MessageShape {
         match (self, f) {
-            (Protocol::Echo, _) => shape("echo", Some("echo"), Some("echo")),
-            (Protocol::UniqueIds, _) => shape("generate", None, Some("id")),
-            (Protocol::Broadcast, "add") => shape("broadcast", Some("message"), None),
-            (Protocol::Broadcast, _) => shape("read", None, Some("messages")),
-            (Protocol::GSet, "add") => shape("add", Some("element"), None),
-            (_, "increment") => shape("add", Some("delta"), None),
-            (_, "write") => shape("write", Some("value"), None),
-            (_, "cas") => shape("cas", None, None),
-            (_, "txn") => shape("txn", Some("txn"), Some("txn")),
-            _ => shape("read", None, Some("value")),
+            (Protocol::Echo, _) => message_shape("echo", Some("echo"), Some("echo")),
+            (Protocol::UniqueIds, _) => message_shape("generate", None, Some("id")),
+            (Protocol::Broadcast, "add") => message_shape("broadcast", Some("message"), None),
+            (Protocol::Broadcast, _) => message_shape("read", None, Some("messages")),
+            (Protocol::GSet, "add") => message_shape("add", Some("element"), None),
+            (_, "increment") => message_shape("add", Some("delta"), None),
+            (_, "write") => message_shape("write", Some("value"), None),
+            (_, "cas") => message_shape("cas", None, None),
+            (_, "txn") => message_shape("txn", Some("txn"), Some("txn")),
+            _ => message_shape("read", None, Some("value")),
         }
     }
 
     /// Returns the body of the request for `operation`.
     pub(super) fn request(self, operation: &Operation) -> Json {
-        let shape = self.shape(&operation.f);
+        let shape = self.message_shape(&operation.f);
         let mut body = json!({ "type": shape.request });
         if let Some(argument) = shape.argument {
             body[argument] = match self {
@@ -178,7 +178,7 @@ impl Protocol {
         operation: &Operation,
         body: &Json,
     ) -> Result<Outcome, String> {
-        let shape = self.shape(&operation.f);
+        let shape = self.message_shape(&operation.f);
         if body["type"] == "error" {
             return Ok(error_outcome(operation, body));
         }

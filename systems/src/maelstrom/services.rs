@@ -44,7 +44,8 @@ fn spawn_service(
     incidents: &NodeIncidents,
     tasks: &mut JoinSet<()>,
 ) {
-    let (router, incidents, mut inbox) = (router.clone(), incidents.clone(), router.open(name));
+    let (router, incidents, mut inbox) =
+        (router.clone(), incidents.clone(), router.open_inbox(name));
     tasks.spawn(async move {
         while let Some(request) = inbox.recv().await {
             // Skip a body that cannot be parsed. It was already reported when the node sent it.
@@ -109,7 +110,7 @@ impl Service for LinearizableKv {
     }
 }
 
-/// Number of recent versions of the `seq-kv` store that a stale read may observe.
+/// Number of recent versions of the `seq-kv` store from which a stale read may be served.
 const MAX_STALE_VERSIONS: u64 = 32;
 
 /// The `seq-kv` service: a sequentially consistent store. Writes are totally ordered, and each

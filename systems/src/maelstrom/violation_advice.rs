@@ -101,7 +101,10 @@ fn log_advice(
         && proof.iter().any(|it| was_read(history, it))
     {
         let fix = "make a poll at any node return every acknowledged message";
-        Some(("that a message reaches every node, only that some client polls it", fix))
+        Some((
+            "that a message reaches every node; it checks only that some client polls the message",
+            fix,
+        ))
     } else {
         None
     }
@@ -164,7 +167,7 @@ fn counter_advice(
     let is_read = |it: &Operation<'_>| matches!(it.output(), Value::Int(_)) && it.f() == "read";
     history.working_operations().filter(is_read).any(|read| is_in_proof(&read)).then_some((
         "counter reads other than the final reads",
-        "count each addition once, even while it is being replicated",
+        "count each addition once, even while the addition is being replicated",
     ))
 }
 
@@ -188,7 +191,7 @@ fn transaction_advice(model: &str, violation: &Violation) -> Option<Advice> {
         ),
         _ => (
             format!("for this anomaly under {model}, although that model prohibits it"),
-            "isolate transactions as the model requires, or check a weaker one",
+            "isolate transactions as the model requires, or test against a weaker model",
         ),
     })
 }

@@ -19,13 +19,14 @@ pub(crate) enum FaultCondition {
     Partition,
     /// The process is paused or throttled.
     Pause,
-    /// The clock was changed. This never ends, because the clock keeps its offset.
+    /// The node's clock was changed. This condition is permanent, because the clock keeps its
+    /// offset.
     Clock,
     /// The disk is full, or a sync fails.
     FullDisk,
     /// The process cannot allocate memory.
     LowMemory,
-    /// Files were corrupted or rolled back. This never ends.
+    /// The node's files were corrupted or rolled back. This condition is permanent.
     DamagedFiles,
     /// The node is not a member yet, or its removal was requested.
     Membership,
@@ -33,7 +34,7 @@ pub(crate) enum FaultCondition {
     /// then.
     #[serde(skip)]
     Stopping,
-    /// A disk call of the current process was made to fail.
+    /// An I/O error was injected into a system call of the node's current process.
     #[serde(skip)]
     InjectedIoError,
 }
@@ -66,25 +67,25 @@ impl FaultConditions {
                     !matches!(it, Stopping | InjectedIoError) || !nodes.contains(node)
                 });
             }
-            Action::Heal => return self.end(|_, it| it == Partition),
+            Action::Heal => return self.mark_healed(|_, it| it == Partition),
             Action::Cure(Part::Process) => {
-                return self.end(|_, it| matches!(it, Pause | LowMemory));
+                return self.mark_healed(|_, it| matches!(it, Pause | LowMemory));
             }
-            Action::Cure(Part::Disk) => return self.end(|_, it| it == FullDisk),
+            Action::Cure(Part::Disk) => return self.mark_healed(|_, it| it == FullDisk),
             _ => return,
         };
         for node in nodes {
-            self.begin(node, condition);
+            self.mark_active(node, condition);
         }
     }
 
-    pub(crate) fn begin(&mut self, node: Node, condition: FaultCondition) {
+    pub(crate) fn mark_active(&mut self, node: Node, condition: FaultCondition) {
         self.0.insert((node, condition), None);
     }
 
     /// Marks the fault conditions that `is_selected` accepts as healed, which starts their grace
     /// period.
-    pub(crate) fn end(&mut self, is_selected: impl Fn(Node, FaultCondition) -> bool) {
+    pub(crate) fn mark_healed(&mut self, is_selected: impl Fn(Node, FaultCondition) -> bool) {
         for (_, until) in self.0.iter_mut().filter(|((node, it), _)| is_selected(*node, *it)) {
             until.get_or_insert_with(|| Instant::now() + GRACE_PERIOD);
         }

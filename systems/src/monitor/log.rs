@@ -77,7 +77,7 @@ impl LogCursor {
     }
 
     /// Moves to the end of the log without reading it.
-    pub(super) fn skip(&mut self, log: &Path) {
+    pub(super) fn skip_to_end(&mut self, log: &Path) {
         self.length = file_length(log);
         self.offset = self.length;
     }

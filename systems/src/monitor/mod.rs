@@ -80,7 +80,8 @@ struct WatchedNode {
     /// The exit status of the node's start command, if that command exited but left the server
     /// running in the background.
     detached: Option<ExitStatus>,
-    /// Whether the node made an expected exit, after which an operator would restart it.
+    /// Whether the node has exited in an expected way, and should be restarted as an operator would
+    /// restart it.
     needs_restart: bool,
 }
 
@@ -109,8 +110,9 @@ impl Monitor {
     pub(crate) fn set_member(&self, node: Node, is_member: bool) {
         let fault_conditions = &mut self.state().fault_conditions;
         match is_member {
-            true => fault_conditions.end(|of, it| (of, it) == (node, FaultCondition::Membership)),
-            false => fault_conditions.begin(node, FaultCondition::Membership),
+            true => fault_conditions
+                .mark_healed(|of, it| (of, it) == (node, FaultCondition::Membership)),
+            false => fault_conditions.mark_active(node, FaultCondition::Membership),
         }
     }
 
@@ -118,7 +120,7 @@ impl Monitor {
     /// the node is then expected, and the node is restarted afterwards.
     #[cfg(target_os = "linux")]
     pub(crate) fn expect_io_error(&self, node: Node) {
-        self.state().fault_conditions.begin(node, FaultCondition::InjectedIoError);
+        self.state().fault_conditions.mark_active(node, FaultCondition::InjectedIoError);
     }
 
     /// Suspends monitoring of the nodes that `action` targets, until [`Monitor::after_action`] is called.
@@ -228,7 +230,7 @@ impl Monitor {
             findings.extend(watched.size_limit.check(node, &watched.log));
             let fault_conditions = fault_conditions.of(*node, Instant::now());
             if rules.log_patterns.is_empty() || rules.expects_any_exit(&fault_conditions) {
-                watched.cursor.skip(&watched.log);
+                watched.cursor.skip_to_end(&watched.log);
             } else {
                 findings.extend(watched.search_log(*node, &rules.log_patterns));
             }
@@ -262,8 +264,9 @@ impl WatchedNode {
         let (text, skipped) = self.cursor.read_new(&self.log);
         let mut findings = Vec::new();
         if skipped > 0 && !std::mem::replace(&mut self.has_flooded, true) {
-            let message =
-                format!("{node} logs too fast: parts of its log were not searched for patterns");
+            let message = format!(
+                "{node} logs too fast: parts of its log were not searched for signs of bugs"
+            );
             let mut finding = Finding::new(FindingKind::Undecided, message).named("log-patterns");
             finding.waived = true;
             findings.push(finding);
@@ -301,8 +304,9 @@ impl WatchedNode {
         self.detached = None;
         let tail = log::tail(&self.log, self.start_offset);
         if rules.is_exit_expected(status, fault_conditions, &tail) {
-            // Under one of the `EXIT_CAUSING_CONDITIONS` fault conditions, no restart is needed here: either the
-            // fault injector restarts the node, or the node is meant to stay down.
+            // If a fault in `EXIT_CAUSING_CONDITIONS`, such as a full disk, explains the exit, do
+            // not request a restart: either the fault injector restarts the node, or the node is
+            // meant to stay down.
             self.needs_restart =
                 !fault_conditions.iter().any(|it| rules::EXIT_CAUSING_CONDITIONS.contains(it));
             return None;

@@ -15,8 +15,9 @@ const MIN_DIFFERENCE_DURATION: Duration = Duration::from_secs(3);
 /// Elapsed time alone is not enough, because the whole machine may have stalled.
 const MIN_OBSERVATIONS: u32 = 5;
 
-/// A replica's properties by name, such as its revision. Only properties with the same name are
-/// compared, so a name includes the context of its value, as in "message count at sequence 9".
+/// Properties of a replica's data, such as its revision, by name. Replicas are compared only on
+/// properties with the same name, so the name says at which point the value was measured, as in
+/// "message count at sequence 9".
 pub(crate) type ReplicaProperties = BTreeMap<String, String>;
 
 /// The result of comparing the replicas once.

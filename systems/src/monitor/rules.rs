@@ -42,7 +42,7 @@ impl Rules {
     }
 
     /// Adds an expected exit.
-    pub(crate) fn expecting(mut self, exit: ExpectedExit) -> Self {
+    pub(crate) fn with_expected_exit(mut self, exit: ExpectedExit) -> Self {
         self.expected_exits.push(exit);
         self
     }
@@ -222,7 +222,7 @@ mod tests {
             ("during = 'full-disk'\nstatus = 28", abort, &[FullDisk], false),
             ("during = 'full-disk'\nstatus = 28", code(28), &[], false),
         ] {
-            let rules = Rules::default().expecting(toml::from_str(rule).expect(rule));
+            let rules = Rules::default().with_expected_exit(toml::from_str(rule).expect(rule));
             let found =
                 rules.is_exit_expected(status, fault_conditions, b"starting\nlease lost\nbye\n");
             assert_eq!(found, is_expected, "{rule}: {status} in {fault_conditions:?}");

@@ -65,8 +65,10 @@ pub(super) async fn perform(
             Ok("wrote to an unused subject and purged it".into())
         }
         "compact-log" => {
-            let _guard =
-                servers.compacting.try_lock().map_err(|_| "this action is already running")?;
+            let _guard = servers
+                .compacting
+                .try_lock()
+                .map_err(|_| "another compact-log action is still running")?;
             let size = (client.server_info().max_payload / 2).clamp(1, 1 << 19);
             for _ in 0..COMPACT_LOG_BYTES.div_ceil(size) {
                 send(&client, subject.clone(), vec![b' '; size]).await?;
@@ -87,7 +89,7 @@ pub(super) async fn perform(
             let info = servers.peers.info(&client).await.unwrap_or_default();
             match info["cluster"]["leader"].as_str().filter(|it| !it.is_empty()) {
                 Some(leader) if leader == at.node.to_string() => {
-                    break Ok("the node is the stream's leader".into());
+                    break Ok("the target node now leads the stream".into());
                 }
                 Some(_) => {
                     drop(call_stream_api(&client, "LEADER.STEPDOWN", stream, Json::Null).await)

@@ -24,7 +24,7 @@ use rashomon_harness::system::BoxFuture;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use crate::api::{Connection, Endpoint, TIMEOUT, mismatch, outcome_without_response};
+use crate::api::{Connection, Endpoint, TIMEOUT, cas_mismatch, outcome_without_response};
 use crate::optimistic_transaction::{KeyValues, OptimisticTransaction};
 use crate::stress;
 
@@ -134,7 +134,7 @@ impl NatsConnection {
         let key = operation.key_name();
         if let Some(txn) = OptimisticTransaction::of(operation) {
             return match operation.key {
-                Some(_) => self.update(&key, txn).await,
+                Some(_) => self.read_modify_write(&key, txn).await,
                 None => self.transact(txn).await,
             };
         }
@@ -150,7 +150,7 @@ impl NatsConnection {
                 let new = encode(new);
                 match is_expected && self.write(&key, &new, Some(found.revision)).await? {
                     true => Ok(Attempt::Done(operation.value.clone())),
-                    false => Ok(mismatch()),
+                    false => Ok(cas_mismatch()),
                 }
             }
             (f, _) => Ok(Attempt::Refused(format!("nats has no operation `{f}`"))),
@@ -158,7 +158,7 @@ impl NatsConnection {
     }
 
     /// Performs a read-modify-write operation on one key.
-    async fn update(
+    async fn read_modify_write(
         &mut self,
         key: &str,
         txn: OptimisticTransaction<'_>,
@@ -167,7 +167,7 @@ impl NatsConnection {
         let mut state = KeyValues::from([(key.to_owned(), decode(&found.json))]);
         let (changed, output) = txn.perform(&mut state);
         let new = if changed.is_empty() { None } else { Some(encode(&state[key])) };
-        self.commit(key, &found, new, output).await
+        self.write_if_unchanged(key, &found, new, output).await
     }
 
     /// Performs a multi-key transaction as a read-modify-write of [`TRANSACTIONS_KEY`].
@@ -181,11 +181,11 @@ impl NatsConnection {
         // Remove the nil entries that reads of missing keys have added to `state`.
         state.retain(|_, value| !value.is_nil());
         let new = if changed.is_empty() { None } else { Some(encode(&state)) };
-        self.commit(TRANSACTIONS_KEY, &found, new, output).await
+        self.write_if_unchanged(TRANSACTIONS_KEY, &found, new, output).await
     }
 
     /// Writes `new`, if any, provided that the key has not changed since it was read.
-    async fn commit(
+    async fn write_if_unchanged(
         &mut self,
         key: &str,
         found: &StoredMessage,
@@ -199,7 +199,11 @@ impl NatsConnection {
         }
     }
 
-    async fn call(&mut self, subject: String, request: Request) -> Result<Message, RequestFailure> {
+    async fn send_request(
+        &mut self,
+        subject: String,
+        request: Request,
+    ) -> Result<Message, RequestFailure> {
         let Some((_, client)) = &self.client else {
             return Err(RequestFailure::Server("no connection".into()));
         };
@@ -208,7 +212,7 @@ impl NatsConnection {
                 // The write definitely had no effect: the server returns "no responders" only if no
                 // subscriber got the request (`processInboundClientMsg` in `client.go`).
                 self.is_writing = false;
-                RequestFailure::Server("no server responds for the stream".into())
+                RequestFailure::Server("no server is handling requests for the stream".into())
             }
             _ => RequestFailure::Broken(error.to_string()),
         })
@@ -221,7 +225,7 @@ impl NatsConnection {
             return Ok(self.fetch_message(STREAM, last).await?.unwrap_or(missing));
         }
         let subject = format!("$JS.API.DIRECT.GET.{STREAM}.{SUBJECT_PREFIX}.{key}");
-        let reply = self.call(subject, Request::new()).await?;
+        let reply = self.send_request(subject, Request::new()).await?;
         let revision =
             reply.headers.as_ref().and_then(|it| it.get("Nats-Sequence")?.as_str().parse().ok());
         match (reply.status.map(|status| status.as_u16()), revision) {
@@ -238,8 +242,9 @@ impl NatsConnection {
         selector: Json,
     ) -> Result<Option<StoredMessage>, RequestFailure> {
         let request = Request::new().payload(encode(&selector).into());
-        let response =
-            parse_reply(&self.call(format!("$JS.API.STREAM.MSG.GET.{stream}"), request).await?)?;
+        let response = parse_reply(
+            &self.send_request(format!("$JS.API.STREAM.MSG.GET.{stream}"), request).await?,
+        )?;
         let (message, error) = (&response["message"], &response["error"]);
         if error["err_code"] == NO_MESSAGE_CODE {
             return Ok(None);
@@ -259,9 +264,9 @@ impl NatsConnection {
         json: &[u8],
     ) -> Result<Json, RequestFailure> {
         self.is_writing = true;
-        let payload = stress::padded(json, self.value_size);
+        let payload = stress::pad_with_spaces(json, self.value_size);
         let request = Request::new().headers(headers).payload(payload.into());
-        parse_reply(&self.call(subject, request).await?)
+        parse_reply(&self.send_request(subject, request).await?)
     }
 
     /// Writes a value, or deletes the key if `json` is empty. Returns `false` if the key is not at
@@ -280,13 +285,13 @@ impl NatsConnection {
             headers.insert("KV-Operation", "DEL");
         }
         let response = self.publish(format!("{SUBJECT_PREFIX}.{key}"), headers, json).await?;
-        is_stored(&response, revision.is_some())
+        was_write_stored(&response, revision.is_some())
     }
 }
 
 /// Returns whether a write was stored, given JetStream's `response`. Returns an error if the
 /// outcome is indeterminate.
-fn is_stored(response: &Json, is_conditional: bool) -> Result<bool, RequestFailure> {
+fn was_write_stored(response: &Json, is_conditional: bool) -> Result<bool, RequestFailure> {
     let error = &response["error"];
     match error["err_code"].as_i64() {
         None if error.is_null() && response["seq"].is_u64() => Ok(true),
@@ -373,7 +378,7 @@ mod tests {
             (json!({ "error": { "code": 503 }, "seq": 0 }), true, None),
             (json!({}), true, None),
         ] {
-            assert_eq!(is_stored(&response, is_conditional).ok(), expected, "{response}");
+            assert_eq!(was_write_stored(&response, is_conditional).ok(), expected, "{response}");
         }
     }
 }

@@ -53,7 +53,7 @@ const OVERRIDDEN_SETTINGS: [&str; 39] = [
 
 /// Converts `always` or a duration to a NATS interval. Text that NATS accepts, such as `100ms` or
 /// `2m`, is returned unchanged.
-pub(super) fn interval(text: &str) -> Option<String> {
+pub(super) fn parse_sync_interval(text: &str) -> Option<String> {
     let unit = text.trim_start_matches(|it: char| it.is_ascii_digit());
     if text == "always" || text.len() > unit.len() && ["ms", "s", "m", "h"].contains(&unit) {
         return Some(text.to_owned());
@@ -62,7 +62,7 @@ pub(super) fn interval(text: &str) -> Option<String> {
 }
 
 /// Returns the configuration file of `node`.
-pub(super) fn for_node(
+pub(super) fn node_config(
     node: Node,
     endpoints: &Endpoints,
     user_config: Option<&str>,
@@ -73,7 +73,7 @@ pub(super) fn for_node(
         endpoints.iter().map(|it| format!("\"nats://{}:{ROUTE_PORT}\"", it.address.ip())).collect();
     let routes = routes.join(", ");
     let mut text = without_overridden_settings(user_config.unwrap_or_default());
-    if let Some(interval) = sync_interval.and_then(interval) {
+    if let Some(interval) = sync_interval.and_then(parse_sync_interval) {
         text += &format!("jetstream {{ sync_interval: {interval} }}\n");
     }
     text += &format!(
@@ -207,9 +207,13 @@ mod tests {
     #[test]
     fn durations_are_converted_to_nats_intervals() {
         for text in ["always", "100ms", "10s", "2m"] {
-            assert_eq!(interval(text).as_deref(), Some(text));
+            assert_eq!(parse_sync_interval(text).as_deref(), Some(text));
         }
-        assert_eq!(interval("1.5").as_deref(), Some("\"1500000000ns\""));
-        assert!(["", "s", "always }", "often"].into_iter().all(|text| interval(text).is_none()));
+        assert_eq!(parse_sync_interval("1.5").as_deref(), Some("\"1500000000ns\""));
+        assert!(
+            ["", "s", "always }", "often"]
+                .into_iter()
+                .all(|text| parse_sync_interval(text).is_none())
+        );
     }
 }

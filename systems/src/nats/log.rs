@@ -47,7 +47,9 @@ impl NatsConnection {
         let end = self.append(subject, &[]).await?;
         match self.read_after(subject, 0, usize::MAX).await? {
             (messages, last) if last >= end => Ok(messages),
-            _ => Err(RequestFailure::Server("the responding server is behind".into())),
+            _ => Err(RequestFailure::Server(
+                "the responding server lacks the latest messages of the log".into(),
+            )),
         }
     }
 

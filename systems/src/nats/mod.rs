@@ -103,7 +103,7 @@ impl FromStr for Nats {
                 Some(("reads", "direct")) => nats.leader_reads = false,
                 Some(("reads", "leader")) => nats.leader_reads = true,
                 Some(("replicas", text)) if count(text).is_some() => nats.replicas = count(text),
-                Some(("sync_interval", text)) if config::interval(text).is_some() => {
+                Some(("sync_interval", text)) if config::parse_sync_interval(text).is_some() => {
                     nats.sync_interval = Some(text.to_owned());
                 }
                 _ if nats.common.parse_setting_or_upgrade(setting, &SERVER_BINARY)? => {}
@@ -332,8 +332,10 @@ impl Database for NatsCluster {
                 && self.replicas > 1
                 && let Some(digest) = replica_digest::digest(at, name, state).await
             {
-                replica
-                    .insert(format!("readable content at sequence {}", state["last_seq"]), digest);
+                replica.insert(
+                    format!("stored messages up to sequence {}", state["last_seq"]),
+                    digest,
+                );
             }
             replica
         })
@@ -375,7 +377,7 @@ impl Database for NatsCluster {
         let file = node_dir.join("nats.conf");
         let (user_config, interval) =
             (self.config.as_ref().map(Configuration::text), self.settings.sync_interval.as_deref());
-        let config = config::for_node(node, endpoints, user_config, interval);
+        let config = config::node_config(node, endpoints, user_config, interval);
         let mut args = vec!["--config".into(), file.clone().into_os_string(), "--jetstream".into()];
         args.extend(["--store_dir".into(), data.clone().into_os_string()]);
         std::fs::write(&file, config)?;
@@ -476,7 +478,7 @@ impl NatsCluster {
             };
             return (!self.is_fully_replicated).then_some(up_to_date);
         };
-        let leads = self.is_standalone || leads(node, &stream["cluster"]);
+        let leads = self.is_standalone || is_stream_leader(node, &stream["cluster"]);
         if leads && observed.leader != Some(node) {
             (observed.leader, observed.leader_changes) = (Some(node), observed.leader_changes + 1);
         }
@@ -507,7 +509,7 @@ fn replica_properties(state: &Json, has_one_release: bool) -> ReplicaProperties 
 
 /// Whether `node` leads the stream: it reports itself as the leader, and a majority of the replicas
 /// is following it.
-fn leads(node: Node, cluster: &Json) -> bool {
+fn is_stream_leader(node: Node, cluster: &Json) -> bool {
     let others = cluster["replicas"].as_array().map_or(&[][..], Vec::as_slice);
     let follows = |other: &&Json| {
         let silent = other["active"].as_u64().map(Duration::from_nanos);
@@ -550,9 +552,9 @@ mod tests {
             let replicas = silent.map(|seconds| json!({ "active": seconds * 1_000_000_000 }));
             json!({ "leader": "n1", "replicas": replicas })
         };
-        assert!(leads(Node(1), &cluster([0, 9])));
-        assert!(!leads(Node(1), &cluster([9, 9])));
-        assert!(!leads(Node(2), &cluster([0, 0])));
-        assert!(leads(Node(1), &json!({ "leader": "n1" })), "the only replica");
+        assert!(is_stream_leader(Node(1), &cluster([0, 9])));
+        assert!(!is_stream_leader(Node(1), &cluster([9, 9])));
+        assert!(!is_stream_leader(Node(2), &cluster([0, 0])));
+        assert!(is_stream_leader(Node(1), &json!({ "leader": "n1" })), "the only replica");
     }
 }

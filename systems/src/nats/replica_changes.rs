@@ -52,15 +52,20 @@ impl StreamReplicas {
         let _guard = self.changing.try_lock().map_err(|_| "another change is in progress")?;
         let info = self.info(client).await?;
         if let Some(count) = next_replica_count(&info, self.target_count) {
-            self.scale(client, info, count).await?;
-            return Err("an earlier change was not complete".into());
+            self.set_replica_count(client, info, count).await?;
+            return Err(
+                "a replica was still missing after an earlier change, so no other was removed"
+                    .into(),
+            );
         }
         let leaving = node.map(|node| node.to_string());
         let stays = |peer: &&Json| peer["name"].as_str() != leaving.as_deref();
         if peer_count(&info) != Some(self.target_count)
             || followers(&info).iter().filter(stays).any(|peer| peer["current"] != true)
         {
-            return Err("not all other replicas are current".into());
+            return Err(
+                "cannot remove a replica while another one is missing or out of date".into()
+            );
         }
         self.was_changed.store(true, Ordering::Relaxed);
         let mut result = match &leaving {
@@ -69,7 +74,7 @@ impl StreamReplicas {
                     .await
                     .map(drop)
             }
-            None => self.scale(client, info, self.target_count - 1).await,
+            None => self.set_replica_count(client, info, self.target_count - 1).await,
         };
         loop {
             tokio::time::sleep(SETTLE_TIME).await;
@@ -79,7 +84,7 @@ impl StreamReplicas {
             match next_replica_count(&info, self.target_count) {
                 // Overwrite the result of the removal: if no spare server exists, some NATS
                 // releases return an error although they did remove the replica.
-                Some(count) => result = self.scale(client, info, count).await,
+                Some(count) => result = self.set_replica_count(client, info, count).await,
                 None if peer_count(&info).is_some() => break,
                 None => {}
             }
@@ -102,7 +107,7 @@ impl StreamReplicas {
                 let client = connect(endpoint.address).await?;
                 let info = self.info(&client).await?;
                 if let Some(count) = next_replica_count(&info, self.target_count) {
-                    self.scale(&client, info, count).await?;
+                    self.set_replica_count(&client, info, count).await?;
                     tokio::time::sleep(SETTLE_TIME).await;
                 }
                 Ok::<(), String>(())
@@ -121,7 +126,8 @@ impl StreamReplicas {
         text: String,
     ) -> Result<(), String> {
         let _guard = self.changing.try_lock().map_err(|_| "another change is in progress")?;
-        self.update(client, self.info(client).await?, "description", text.into()).await
+        self.update_stream_config(client, self.info(client).await?, "description", text.into())
+            .await
     }
 
     /// Returns the stream's configuration and state. Has a timeout, because a stream without a
@@ -131,14 +137,19 @@ impl StreamReplicas {
             STEP_TIMEOUT,
             call_stream_api(client, "INFO", self.stream, Json::Null),
         );
-        info.await.map_err(|_| "the stream does not respond")?
+        info.await.map_err(|_| "the request for the stream's state timed out")?
     }
 
-    async fn scale(&self, client: &Client, info: Json, count: u64) -> Result<(), String> {
-        self.update(client, info, "num_replicas", count.into()).await
+    async fn set_replica_count(
+        &self,
+        client: &Client,
+        info: Json,
+        count: u64,
+    ) -> Result<(), String> {
+        self.update_stream_config(client, info, "num_replicas", count.into()).await
     }
 
-    async fn update(
+    async fn update_stream_config(
         &self,
         client: &Client,
         mut info: Json,

@@ -246,8 +246,9 @@ impl Database for PatroniCluster {
     fn monitoring_rules(&self) -> Rules {
         // Patroni exits if it starts while etcd has no quorum, and relies on a service manager to
         // restart it, so that exit is expected.
-        Rules::with_patterns(postgres::BUG_LOG_PATTERNS)
-            .expecting(ExpectedExit::with_log_line("EtcdConnectionFailed: No more machines"))
+        Rules::with_patterns(postgres::BUG_LOG_PATTERNS).with_expected_exit(
+            ExpectedExit::with_log_line("EtcdConnectionFailed: No more machines"),
+        )
     }
 
     fn configuration(&self) -> Option<&Configuration> {
@@ -400,7 +401,7 @@ impl PatroniCluster {
         if self.patroni.is_synchronous {
             configuration["bootstrap"]["dcs"] = json!({ "synchronous_mode": true });
         }
-        if self.patroni.common.has(Stress::Snapshots) {
+        if self.patroni.common.has_stress(Stress::Snapshots) {
             let sizes = [("min_wal_size", "2MB"), ("max_wal_size", "2MB")];
             for (name, value) in postgres::FREQUENT_CHECKPOINTS.into_iter().chain(sizes) {
                 configuration["postgresql"]["parameters"][name] = value.into();

@@ -287,7 +287,8 @@ impl Database for Server {
         let config = config.to_string_lossy().replace('\\', "\\\\").replace('\'', "''");
         let args =
             user.into_iter().map(Into::into).chain(settings).chain([address.into(), config.into()]);
-        let frequent = FREQUENT_CHECKPOINTS.iter().filter(|_| self.common.has(Stress::Snapshots));
+        let frequent =
+            FREQUENT_CHECKPOINTS.iter().filter(|_| self.common.has_stress(Stress::Snapshots));
         let frequent: Vec<_> = frequent.map(|(name, value)| format!("-c {name}={value}")).collect();
         let args = args.chain([session::schema(&self.common).into(), frequent.join(" ").into()]);
         let log = node_dir.join("log");

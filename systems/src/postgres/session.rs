@@ -53,7 +53,7 @@ const MERGE_DIALECT: SqlDialect = SqlDialect {
 
 /// Returns the idempotent statements that create the table, on one line.
 pub(crate) fn schema(common: &CommonSettings) -> String {
-    [CREATE_TABLE, if common.has(Stress::Statements) { CREATE_INDEX } else { "" }].concat()
+    [CREATE_TABLE, if common.has_stress(Stress::Statements) { CREATE_INDEX } else { "" }].concat()
 }
 
 /// Performs the admin action `action`, which must be one of [`ADMIN_ACTIONS`]. A replica supports only
@@ -174,8 +174,8 @@ impl sql::Session for Session {
     };
 
     /// Opens a connection. `level` is either an isolation level, or an isolation level and a URL
-    /// from [`sql::pack_level_and_url`]. Without a URL, connecting to a replica fails, because its
-    /// data may be stale.
+    /// from [`sql::pack_level_and_url`]. Without a URL, connecting to a replica fails, because its data
+    /// may be stale.
     async fn open(address: SocketAddr, level: &str) -> Result<Self, Error> {
         if let Some((level, url)) = sql::unpack_level_and_url(level) {
             let session = Session::from_config(&url.parse()?).await?;

@@ -208,9 +208,10 @@ async fn await_publisher_confirm(
                 is_returned = true;
                 continue;
             }
-            PublishEvent::Confirmed if is_returned => {
-                outcome_without_response(false, "the server does not know the queue".into())
-            }
+            PublishEvent::Confirmed if is_returned => outcome_without_response(
+                false,
+                "the server could not route the message to the queue".into(),
+            ),
             PublishEvent::Confirmed => Attempt::Done(message.clone()),
             // A nack is indeterminate, because the message may have been enqueued before the error
             // occurred.

@@ -165,8 +165,8 @@ impl System for RabbitMq {
         true
     }
 
-    /// Returns the release directory, whose name contains the version. Passing `--version` to the
-    /// server script would start the server.
+    /// Returns RabbitMQ's installation directory instead of a binary, because the directory's name
+    /// contains the version. Passing `--version` to the server script would start the server.
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         let server = self.find_server_script()?;
         let server = std::fs::canonicalize(&server).unwrap_or(server);
@@ -298,7 +298,8 @@ impl Database for RabbitCluster {
     /// Returns the monitoring rules. An exit is expected if a starting server times out waiting for
     /// its peers.
     fn monitoring_rules(&self) -> Rules {
-        Rules::default().expecting(ExpectedExit::with_log_line("timeout_waiting_for_tables"))
+        Rules::default()
+            .with_expected_exit(ExpectedExit::with_log_line("timeout_waiting_for_tables"))
     }
 
     fn configuration(&self) -> Option<&Configuration> {
@@ -339,7 +340,7 @@ impl Database for RabbitCluster {
         std::fs::write(node_dir.join("inetrc"), "{lookup, [file]}.\n")?;
         let mut config =
             configuration(node, endpoints, self.config.as_ref().map(Configuration::text));
-        if self.settings.common.has(Stress::Snapshots) {
+        if self.settings.common.has_stress(Stress::Snapshots) {
             config += FREQUENT_LOG_ROTATION;
         }
         std::fs::write(node_dir.join("rabbitmq.conf"), config)?;

@@ -18,7 +18,7 @@ use redis::{Client, Cmd, FromRedisValue, RedisError, cmd};
 
 use super::{Redis, SENTINEL_PORT, SERVER_PORT};
 use crate::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, mismatch,
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, cas_mismatch,
     outcome_without_response,
 };
 use crate::optimistic_transaction::{KeyValues, OptimisticTransaction};
@@ -77,11 +77,17 @@ impl DatabaseApi for Redis {
             let queries = async {
                 let mut client = RedisConnection::new(self);
                 let master: Vec<String> = client
-                    .query(sentinel(endpoint), cmd("SENTINEL").arg("MASTER").arg("rashomon"))
+                    .query(
+                        sentinel_address(endpoint),
+                        cmd("SENTINEL").arg("MASTER").arg("rashomon"),
+                    )
                     .await?;
                 // `CKQUORUM` fails unless enough sentinels see each other for a failover.
                 let _: String = client
-                    .query(sentinel(endpoint), cmd("SENTINEL").arg("CKQUORUM").arg("rashomon"))
+                    .query(
+                        sentinel_address(endpoint),
+                        cmd("SENTINEL").arg("CKQUORUM").arg("rashomon"),
+                    )
                     .await?;
                 let replication: String =
                     client.query(endpoint.address, cmd("INFO").arg("replication")).await?;
@@ -127,7 +133,7 @@ impl DatabaseApi for Redis {
     }
 }
 
-fn sentinel(endpoint: Endpoint) -> SocketAddr {
+fn sentinel_address(endpoint: Endpoint) -> SocketAddr {
     (endpoint.address.ip(), SENTINEL_PORT).into()
 }
 
@@ -262,7 +268,7 @@ impl RedisConnection {
     ) -> Result<Attempt, RedisError> {
         let get_master = cmd("SENTINEL").arg("get-master-addr-by-name").arg("rashomon").clone();
         let (ip, _): (String, String) =
-            self.query(sentinel(endpoint), &mut get_master.clone()).await?;
+            self.query(sentinel_address(endpoint), &mut get_master.clone()).await?;
         let Ok(ip) = ip.parse() else {
             return Ok(Attempt::Elsewhere {
                 leader: None,
@@ -303,7 +309,7 @@ impl RedisConnection {
                     .compare_and_set_all(server, &[(key, encode(expected), encode(new))])
                     .await?
                 {
-                    return Ok(mismatch());
+                    return Ok(cas_mismatch());
                 }
             }
             (f, _) => return Ok(Attempt::Refused(format!("redis has no operation `{f}`"))),
@@ -373,7 +379,8 @@ impl RedisConnection {
                 wait => cmd("WAIT").arg(wait).arg(0).query_async(&mut connection).await?,
             };
             Ok::<_, RedisError>(
-                (replicas < self.wait).then(|| format!("acknowledged by only {replicas} replicas")),
+                (replicas < self.wait)
+                    .then(|| format!("only {replicas} replicas acknowledged the write")),
             )
         };
         let shortfall = shortfall.await;

@@ -143,13 +143,13 @@ impl Database for RedisCluster {
     }
 
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
-        let mut options = self.0.options();
+        let mut options = self.0.server_options();
         let mut set = |name: &str, value: &str| options.extend([name.into(), value.into()]);
         set("--cluster-enabled", "yes");
         if self.0.common.config.is_none() {
             set("--cluster-node-timeout", "1500");
         }
-        self.0.command(START_SCRIPT, options, node, endpoints, directory)
+        self.0.launch_command(START_SCRIPT, options, node, endpoints, directory)
     }
 
     fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {

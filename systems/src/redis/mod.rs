@@ -294,7 +294,7 @@ impl Database for Redis {
 
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let script = [if self.is_standalone { "" } else { SENTINEL_SCRIPT }, START_SCRIPT].concat();
-        self.command(&script, self.options(), node, endpoints, directory)
+        self.launch_command(&script, self.server_options(), node, endpoints, directory)
     }
 }
 
@@ -333,7 +333,7 @@ impl Redis {
     }
 
     /// Returns the command that starts a server with `script`.
-    fn command(
+    fn launch_command(
         &self,
         script: &str,
         options: Vec<String>,
@@ -364,7 +364,7 @@ impl Redis {
 
     /// Returns the server options for these settings. Without a user configuration, the append-only
     /// file is enabled.
-    fn options(&self) -> Vec<String> {
+    fn server_options(&self) -> Vec<String> {
         let mut options = Vec::new();
         let mut set = |name: &str, value: &str| {
             options.extend([format!("--{name}"), value.to_owned()]);
@@ -375,7 +375,7 @@ impl Redis {
         if self.common.config.is_none() || self.waitaof {
             set("appendonly", "yes");
         }
-        if self.common.has(Stress::Snapshots) {
+        if self.common.has_stress(Stress::Snapshots) {
             set("auto-aof-rewrite-min-size", "8kb");
             set("auto-aof-rewrite-percentage", "20");
             // Shrink the replication backlog, so that a replica that has missed more than 16 KB

@@ -35,7 +35,7 @@ use super::command::NodeCommandTemplate;
 use super::outcome::outcome_of_success;
 use super::smoke_test::SMOKE_TEST_KEY;
 use super::template::node_placeholder_value;
-use crate::api::{Connection, Endpoint, Endpoints, TIMEOUT, mismatch};
+use crate::api::{Connection, Endpoint, Endpoints, TIMEOUT, cas_mismatch};
 use crate::message_limits;
 use crate::process_group::ProcessGroup;
 
@@ -351,7 +351,9 @@ fn parse_response(
     let response: ResponseLine =
         serde_json::from_str(line).map_err(|error| invalid(&error.to_string()))?;
     if response.in_reply_to.is_some_and(|id| id != request_id) {
-        return Err(invalid(&format!("not a reply to message {request_id}")));
+        return Err(invalid(&format!(
+            "its in_reply_to is not {request_id}, the msg_id of the request"
+        )));
     }
     let message =
         response.error.as_ref().map(|it| it.as_str().map_or(it.to_string(), str::to_owned));
@@ -365,7 +367,7 @@ fn parse_response(
         _ if is_ok && is_misnamed => Err(invalid(r#"the field "result" should be "value""#)),
         _ if is_ok => outcome_of_success(workload, operation, response.value).map_err(invalid),
         ("fail", _) if operation.expected_and_new().is_some() && message.is_none() => {
-            Ok(mismatch())
+            Ok(cas_mismatch())
         }
         ("fail", _) => Ok(Attempt::Refused(why())),
         ("info", _) => Ok(Attempt::Unsure(why())),
@@ -379,7 +381,7 @@ fn parse_response(
         ("error", Some(20)) if workload.is_read(operation) => {
             outcome_of_success(workload, operation, Some(Value::Nil)).map_err(invalid)
         }
-        ("error", Some(22)) => Ok(mismatch()),
+        ("error", Some(22)) => Ok(cas_mismatch()),
         ("error", Some(10 | 12 | 14 | 20 | 21 | 30)) => Ok(Attempt::Refused(why())),
         ("error", _) => Ok(Attempt::Unsure(why())),
         _ => Err(invalid(r#"unknown "type""#)),
@@ -435,8 +437,8 @@ mod tests {
                 r#"{"type":"error","code":0,"text":"slow"}"#,
                 Attempt::Unsure("slow".into()),
             ),
-            ("cas x 5 6", r#"{"type":"error","code":22,"text":"no"}"#, mismatch()),
-            ("cas x 5 6", r#"{"type":"fail"}"#, mismatch()),
+            ("cas x 5 6", r#"{"type":"error","code":22,"text":"no"}"#, cas_mismatch()),
+            ("cas x 5 6", r#"{"type":"fail"}"#, cas_mismatch()),
             (
                 "write x 5",
                 r#"{"type":"elsewhere","leader":"n2","error":"ask n2"}"#,

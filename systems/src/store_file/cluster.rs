@@ -265,7 +265,7 @@ impl DatabaseApi for StoreFileCluster {
             .get()
             .is_some_and(|it| it.iter().filter(|it| self.serves_clients(it.node)).count() == 1);
         self.file.client.as_ref().is_none_or(|command| {
-            is_single_node || MemberScope::NAMES.iter().any(|name| command.has(name))
+            is_single_node || MemberScope::NAMES.iter().any(|name| command.uses_placeholder(name))
         })
     }
 

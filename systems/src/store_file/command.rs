@@ -55,7 +55,7 @@ pub(super) async fn run(
     let child = command.spawn().map_err(|error| error.to_string())?;
     let group = ProcessGroup::of(&child);
     let output = tokio::time::timeout(limit, child.wait_with_output()).await;
-    let output = output.map_err(|_| format!("it did not end within {limit:?}"))?;
+    let output = output.map_err(|_| format!("the command did not end within {limit:?}"))?;
     let output = output.map_err(|error| error.to_string())?;
     // Do not kill the process group: the script may have started a background process on purpose.
     group.release();

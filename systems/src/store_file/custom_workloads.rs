@@ -66,9 +66,8 @@ impl TryFrom<CustomOperationFields> for CustomOperation {
                 || fields.headers.is_some()
                 || fields.value.is_some()
             {
-                return Err(
-                    "without `request`, the client program performs the operation, and only `read` applies",
-                );
+                return Err("an operation without `request` is performed by the client program, \
+                     so its table may contain only the key `read`");
             }
             return Ok(CustomOperation { read: fields.read, request: None });
         };

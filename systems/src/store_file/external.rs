@@ -94,8 +94,8 @@ impl<A: DatabaseApi> ExternalCluster<A> {
             kept.iter()
                 .for_each(|(node, it)| self.ports.record_action(&Action::Node(it, [node].into())));
         }
-        let description =
-            description.unwrap_or_else(|| "skipped: `[faults]` has no command for it".to_owned());
+        let description = description
+            .unwrap_or_else(|| "skipped: `[faults]` has no command for this fault".to_owned());
         let effect = describe_closed_port(&open_before).await.filter(|_| is_injected);
         let took_effect = effect.is_some();
         if let Some(id) = fault {

@@ -120,15 +120,16 @@ impl FaultCommands {
     }
 
     /// Returns the text of every command.
-    pub(super) fn texts(&self) -> impl Iterator<Item = String> {
+    pub(super) fn command_texts(&self) -> impl Iterator<Item = String> {
         let FaultCommands { ssh, pid, kill, stop, start, pause, resume, cut, heal, dropped, logs } =
             self;
         let per_node = [ssh, pid, kill, stop, start, pause, resume, heal, dropped, logs];
         per_node.into_iter().flatten().map(Template::text).chain(cut.iter().map(Template::text))
     }
 
-    /// Returns, for each kind of fault, whether it has an inject command and a heal command, and
-    /// the error for a missing heal command.
+    /// Returns one tuple per kind of fault: the kind, whether the file has a command that injects
+    /// it, whether it has one that heals it, and the error to report if the heal command is
+    /// missing.
     fn inject_heal_pairs(&self) -> [(FaultKind, bool, bool, &'static str); 4] {
         let FaultCommands { kill, stop, start, pause, resume, cut, heal, .. } = self;
         let (starts, resumes, heals) = (start.is_some(), resume.is_some(), heal.is_some());
@@ -480,7 +481,7 @@ impl Drop for CommandFaultInjector {
                 continue;
             }
             let mut command =
-                shell(r#"for script; do /bin/sh -c "$script"; done"#, &self.directory);
+                shell_command(r#"for script; do /bin/sh -c "$script"; done"#, &self.directory);
             command.arg("sh").args(scripts).stdout(Stdio::null()).stderr(Stdio::null());
             match command.spawn() {
                 Ok(child) => children.push(child),
@@ -497,7 +498,7 @@ impl Drop for CommandFaultInjector {
 
 /// Returns a command that runs `script` in a new process group, so that Ctrl-C interrupts neither
 /// the script nor a node that the script starts.
-fn shell(script: &str, directory: &Path) -> std::process::Command {
+fn shell_command(script: &str, directory: &Path) -> std::process::Command {
     let mut command = std::process::Command::new("/bin/sh");
     command.args(["-c", script]).current_dir(directory).stdin(Stdio::null()).process_group(0);
     command
@@ -505,7 +506,7 @@ fn shell(script: &str, directory: &Path) -> std::process::Command {
 
 /// Runs `script`, and returns its standard output if it succeeds.
 async fn run_script(script: &str, directory: &Path) -> Result<Vec<u8>, String> {
-    let mut command = Command::from(shell(script, directory));
+    let mut command = Command::from(shell_command(script, directory));
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let child = child.map_err(|error| error.to_string())?;
     // Kill the process group if the command times out or is cancelled, so that it cannot inject its

@@ -239,8 +239,8 @@ pub(super) struct Request {
 
 impl Request {
     /// Whether the URL, body or headers use the placeholder `name`.
-    pub(super) fn has(&self, name: &str) -> bool {
-        let uses_name = |text: &Template<OperationScope>| text.has(name);
+    pub(super) fn uses_placeholder(&self, name: &str) -> bool {
+        let uses_name = |text: &Template<OperationScope>| text.uses_placeholder(name);
         uses_name(&self.request.target)
             || self.body.as_ref().is_some_and(uses_name)
             || self.headers.0.iter().any(|(_, it)| uses_name(it))
@@ -489,7 +489,7 @@ impl File {
     }
 
     /// Returns the requests that modify the store.
-    pub(super) fn writes(&self) -> impl Iterator<Item = &Request> {
+    pub(super) fn write_requests(&self) -> impl Iterator<Item = &Request> {
         let Self { write, delete, cas, append, add, increment, txn, .. } = self;
         let custom = self
             .operations
@@ -535,7 +535,7 @@ impl File {
     }
 
     /// Returns the `[read]` request.
-    pub(super) fn reads(&self) -> Option<&Request> {
+    pub(super) fn read_request(&self) -> Option<&Request> {
         self.read.as_ref()
     }
 
@@ -671,7 +671,7 @@ request = "PUT /{key}"
     fn settings_replace_their_placeholders() {
         let parse = |name: &str, value: &str| File::parse(STORE, &[(name.into(), value.into())]);
         let target = |file: &File| {
-            file.reads().expect("the file has [read]").request.target.fill(|_| "x".into())
+            file.read_request().expect("the file has [read]").request.target.fill(|_| "x".into())
         };
         assert_eq!(target(&file(STORE)), "/x?stale=false");
         assert_eq!(target(&parse("stale", "true").expect("a setting")), "/x?stale=true");

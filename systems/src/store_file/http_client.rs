@@ -155,7 +155,7 @@ impl HttpConnection {
         };
         let started = Instant::now();
         let mut version = String::new();
-        if request.has("version") {
+        if request.uses_placeholder("version") {
             match self.version_to_send(endpoint, operation, timeout).await {
                 Ok(found) => version = found,
                 Err(attempt) => return attempt,
@@ -195,9 +195,9 @@ impl HttpConnection {
         attempt
     }
 
-    /// Returns the key version to send with a conditional write. When the smoke test repeats a
-    /// compare-and-set with the same expected value, this returns the earlier, now stale version,
-    /// to test that the store itself rejects the write.
+    /// Returns the key version to send with a conditional write. If the smoke test repeats a
+    /// compare-and-set with the same expected value, returns the stale version of the first
+    /// attempt. That tests whether the store itself rejects the write.
     async fn version_to_send(
         &mut self,
         endpoint: Endpoint,
@@ -229,7 +229,7 @@ impl HttpConnection {
         let not_executed = |why: String| Attempt::Elsewhere { leader: None, why };
         let key = operation.key.clone().unwrap_or_default();
         let read = Operation::read("read", key);
-        let Some(request) = self.http.file.reads() else {
+        let Some(request) = self.http.file.read_request() else {
             return Err(Attempt::Refused("the store file has no [read]".into()));
         };
         let (response, _) = match self.send_once(endpoint, (&read, request), "", timeout).await {
@@ -337,7 +337,7 @@ fn classify_response(
     let mut value = request.value.value(response);
     if is_custom && !workload.is_read(operation) {
         if value.is_none() {
-            return Some(indeterminate("an operation without its `value`"));
+            return Some(indeterminate("no result at the location that `value` specifies"));
         }
         value.take_if(|it| request.value.is_whole_body() && it.as_text() == Some(""));
     }

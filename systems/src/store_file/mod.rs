@@ -165,7 +165,7 @@ impl System for StoreFileDefinition {
         let has_clients = self.file.client.is_some()
             || self.file.sql.is_some()
             || !self.file.operations.is_empty();
-        if !has_clients && self.file.reads().is_none() {
+        if !has_clients && self.file.read_request().is_none() {
             return Err(Unsuitable(format!(
                 "{}: define the read request in `[read]`, or name a client program, as in \
                  `client = \"./client.py {{address}}\"` or with --client",
@@ -243,7 +243,7 @@ impl System for StoreFileDefinition {
         inputs.files.push(split_path_and_settings(&self.name).0.into());
         inputs.programs.extend(self.file.command_texts().into_iter().flat_map(programs));
         inputs.commands.extend(self.file.command_texts());
-        inputs.commands.extend(self.file.faults.texts());
+        inputs.commands.extend(self.file.faults.command_texts());
         inputs.project = Some(self.directory.to_path_buf());
         inputs
     }
@@ -261,8 +261,10 @@ impl System for StoreFileDefinition {
             if let Some(model) = plan.workload.custom().and_then(|it| it.program.as_ref()) {
                 model.validate().map_err(|error| SystemError::Missing(error.to_string()))?;
             }
-            let sample =
-                store.generator(plan).map(|it| smoke_test::custom::sample(plan, it)).transpose()?;
+            let sample = store
+                .generator(plan)
+                .map(|it| smoke_test::custom::sample_operations(plan, it))
+                .transpose()?;
             let cluster = if self.needs_hosts() {
                 start_nodes(store, plan, directory).await?
             } else {

@@ -132,9 +132,9 @@ enum BodyCondition {
 }
 
 /// The syntax hint in the error for an invalid condition.
-const SYNTAX_HINT: &str = "write a status as in `409` or `5xx`, a field that is present as in `/error`, \
-                        absent as in `no /error`, or equal to a text as in `/error = not leader`; \
-                        `= false` compares the whole body";
+const SYNTAX_HINT: &str = "write a status as in `409` or `5xx`, or a test of the body: `/error` (the \
+    field is present), `no /error` (it is absent), `/error = not leader` (it equals the text) \
+    or `= false` (the whole body equals the text)";
 
 impl Condition {
     pub(super) fn parse(text: &str) -> Result<Self, String> {

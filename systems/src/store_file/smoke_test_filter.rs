@@ -61,7 +61,9 @@ fn is_smoke_test_key(key: &Value) -> bool {
 fn hide_smoke_test_data(f: &str, result: Value) -> Attempt {
     Attempt::Done(match (f, result.as_list()) {
         ("dequeue", _) if result == SMOKE_TEST_MESSAGE => {
-            return Attempt::Refused("the message was left by the smoke test".into());
+            return Attempt::Refused(
+                "ignored a dequeued message that the smoke test had sent".into(),
+            );
         }
         ("drain", Some(messages)) => {
             Value::list(messages.iter().filter(|it| **it != SMOKE_TEST_MESSAGE).cloned())

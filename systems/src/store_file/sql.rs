@@ -67,7 +67,7 @@ pub(super) fn schema(url: &Template<MemberScope>) -> Result<String, String> {
     Ok((protocol(url)?.schema)())
 }
 
-/// Returns the connection of one client.
+/// Creates the SQL connection for one workload client.
 pub(super) fn connect(
     file: &File,
     url: &Template<MemberScope>,

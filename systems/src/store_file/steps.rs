@@ -219,7 +219,9 @@ async fn run_step(
     if let Some(statement) = &step.sql {
         let statement = fill(statement);
         let result = tokio::time::timeout(STEP_TIMEOUT, store.query(at, &statement)).await;
-        return result.map_err(|_| format!("it did not end within {STEP_TIMEOUT:?}"))?.map(drop);
+        return result
+            .map_err(|_| format!("the SQL statement did not end within {STEP_TIMEOUT:?}"))?
+            .map(drop);
     }
     let name = |name: &str| node_placeholder_value(&endpoint, name);
     let Some(request) = &step.request else { return Ok(()) };

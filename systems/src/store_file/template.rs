@@ -133,7 +133,7 @@ impl<S: PlaceholderScope> Template<S> {
     }
 
     /// Whether the template contains the placeholder `wanted`.
-    pub(super) fn has(&self, wanted: &str) -> bool {
+    pub(super) fn uses_placeholder(&self, wanted: &str) -> bool {
         self.parts
             .iter()
             .any(|part| matches!(part, TemplatePart::Name { name, .. } if *name == wanted))

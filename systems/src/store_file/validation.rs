@@ -67,8 +67,8 @@ impl File {
             }
             _ if self.private_directories.iter().any(|path| !is_valid_private_directory(path)) => {
                 "`private_directories` takes plain paths such as \"/var/lib/store\" or \"logs\", without `~` or \
-                 placeholders. It cannot hide `/` or the store file's directory, where nodes can already \
-                 create files"
+                 placeholders. It cannot include `/` or the store file's directory, where nodes can \
+                 already create files"
             }
             (false, _) if self.confine => {
                 "`confine` applies only to nodes that are started by `start`: remove it when using `nodes`"
@@ -104,10 +104,10 @@ impl File {
             (false, _)
                 if self.expected_exits.iter().any(ExpectedExit::needs_exit_status_or_log) =>
             {
-                "for nodes that are already running, `expected_exits` can only have `during`"
+                "for nodes that are already running, an entry of `expected_exits` may contain only the key `during`"
             }
             _ if self.uses_version_without_source() => {
-                "a write uses `{version}`, so `[read]` must locate the version in its response, as in \
+                "a write uses `{version}`, so `[read]` must say where the version is in the response, as in \
                  `version = \"/version\"`"
             }
             _ if self.retries_without_request_id() => {
@@ -125,14 +125,15 @@ impl File {
     }
 
     fn uses_version_without_source(&self) -> bool {
-        let read_has_version = self.reads().is_some_and(|read| read.version.is_some());
-        !read_has_version && self.writes().any(|request| request.has("version"))
+        let read_has_version = self.read_request().is_some_and(|read| read.version.is_some());
+        !read_has_version
+            && self.write_requests().any(|request| request.uses_placeholder("version"))
     }
 
     fn retries_without_request_id(&self) -> bool {
         self.retries_safe
             && self.client.is_none()
-            && !self.writes().all(|request| request.has("id"))
+            && !self.write_requests().all(|request| request.uses_placeholder("id"))
     }
 
     /// Whether all nodes run in a file system sandbox, as they do with `confine = true` or with a
@@ -168,8 +169,11 @@ impl File {
         let leader_command = self.leader.iter().flat_map(|it| &it.run);
         let members =
             self.numbered_roles().flat_map(|(role, _)| &role.member).chain([&self.member]);
-        let uses_hostname = self.commands().any(|it| it.has("hostname"))
-            || members.chain(leader_command).chain(&self.sql).any(|it| it.has("hostname"));
+        let uses_hostname = self.commands().any(|it| it.uses_placeholder("hostname"))
+            || members
+                .chain(leader_command)
+                .chain(&self.sql)
+                .any(|it| it.uses_placeholder("hostname"));
         Err(match () {
             () if self.name.as_ref().is_some_and(|it| it.is_empty() || RunDir::file_name(it) != *it) => {
                 "`name` may contain only letters, digits, hyphens, underscores and dots".into()
@@ -202,7 +206,7 @@ impl File {
         Err(match &url {
             None if uses_sql => "`isolation` and `sql` statements need a URL, as in `sql = \"postgres://postgres@{address}/postgres\"`",
             Some(url) if !schemes.iter().any(|it| url.starts_with(it)) => "`sql` must begin with postgres:// or mysql://",
-            Some(_) if self.client.is_none() && (self.reads().is_some() || self.writes().next().is_some() || !self.workloads.is_empty()) => {
+            Some(_) if self.client.is_none() && (self.read_request().is_some() || self.write_requests().next().is_some() || !self.workloads.is_empty()) => {
                 "with `sql`, clients run the built-in workloads in SQL: remove the HTTP requests and `[workloads]`, or name a `client` program"
             }
             _ if leader.is_some_and(|it| !it.has_one_query_method()) => "`[leader]` needs one of `request`, `run`, `sql` and `operation`",

@@ -19,7 +19,7 @@ use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::BoxFuture;
 use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
 
-use crate::api::{Connection, Endpoint, TIMEOUT, mismatch, outcome_without_response};
+use crate::api::{Connection, Endpoint, TIMEOUT, cas_mismatch, outcome_without_response};
 use crate::optimistic_transaction::{KeyValues, OptimisticTransaction};
 use crate::pending_connections::PendingConnections;
 
@@ -107,11 +107,11 @@ impl ZooKeeperConnection {
             ("cas", Some((expected, new))) => {
                 let found = self.read(&key).await?;
                 let Some(found) = found.filter(|found| found.value == *expected) else {
-                    return Ok(mismatch());
+                    return Ok(cas_mismatch());
                 };
                 match self.set(&key, new, Some(found.version)).await? {
                     true => Ok(Attempt::Done(operation.value.clone())),
-                    false => Ok(mismatch()),
+                    false => Ok(cas_mismatch()),
                 }
             }
             (f, _) => Ok(Attempt::Refused(format!("zookeeper has no operation `{f}`"))),

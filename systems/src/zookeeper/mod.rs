@@ -190,7 +190,7 @@ impl System for ZooKeeper {
             let (java, jar) = (java()?, SERVER_BINARY.find(&self.common, binary_search_dirs())?);
             let config = self.common.configuration()?;
             let extra_settings =
-                if self.common.has(Stress::Snapshots) { FREQUENT_SNAPSHOTS } else { "" };
+                if self.common.has_stress(Stress::Snapshots) { FREQUENT_SNAPSHOTS } else { "" };
             let extra_settings = [extra_settings, admin::settings(plan)].concat();
             let servers = ZooKeeperEnsemble { sync: self.sync, extra_settings, java, jar, config };
             let cluster = ManagedCluster::start(servers, plan, directory).await?;

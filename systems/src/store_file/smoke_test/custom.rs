@@ -21,7 +21,7 @@ const SAMPLE_SIZE: usize = 30;
 ///
 /// # Errors
 /// When the workload's generator program fails.
-pub(in super::super) fn sample(
+pub(in super::super) fn sample_operations(
     plan: &Plan,
     mut generator: Box<dyn Generator>,
 ) -> Result<Vec<Operation>, SystemError> {

@@ -145,7 +145,8 @@ impl SmokeTest<'_> {
     ) -> Result<(), SystemError> {
         let before = self.read_until(|_| true).await?;
         if !before.is_nil() && before != *initial {
-            let why = "list the responses for a missing key in `nil` in `[read]`, or return null from the client";
+            let why = "set `nil` in `[read]` to the responses that mean a missing key, \
+                       or return null from the client";
             return Err(setup_error(&format!(
                 "a key that was never written reads as {before}: {why}"
             )));
@@ -173,8 +174,8 @@ impl SmokeTest<'_> {
         )))
     }
 
-    /// Tests compare-and-set. Passes if the first one fails, because the store may not support
-    /// compare-and-set.
+    /// Tests compare-and-set. The test also passes if the first compare-and-set fails, because the
+    /// store may not support the operation.
     async fn compare_and_set(&mut self) -> Result<(), SystemError> {
         if self.retry_until_definite(&cas(7, 8)).await?.is_err() {
             return Ok(());
@@ -191,7 +192,8 @@ impl SmokeTest<'_> {
         if self.read_until(|value| *value == Value::Int(9)).await? != Value::Int(8) {
             return Ok(());
         }
-        let hint = "list the responses for a mismatch in `fail` in `[cas]`, or return `fail` from the client";
+        let hint = "set `fail` in `[cas]` to the responses that mean a mismatch, \
+                        or return `fail` from the client";
         Err(setup_error(&format!(
             "a compare-and-set that expects 7 reports success although the value is 8: {hint}"
         )))
