@@ -228,7 +228,7 @@ fn a_future_read_of_a_list_names_the_element() {
 
 #[test]
 fn a_future_read_of_a_versioned_register_names_both_writes() {
-    let expected = "T2 read T1's write to x, which is newer than its own later write of 7";
+    let expected = "T2 read T1's write to x and then wrote 7, but the version order puts T2's write before T1's";
     assert_eq!(
         description(&["w x 8 2", "r x 8, w x 7 1"]),
         (Anomaly::FutureRead, expected.to_owned())
@@ -237,8 +237,8 @@ fn a_future_read_of_a_versioned_register_names_both_writes() {
 
 #[test]
 fn a_dirty_write_names_each_transaction_once() {
-    let alone = "the writes of T1 to x are out of order or incomplete, at its write of 3";
-    let interleaved = "the writes of T1 and T2 to x are interleaved, at T2's write of 3";
+    let alone = "the writes of T1 to x took effect out of order or only in part; the first mismatch is at the value 3";
+    let interleaved = "T2's write of 3 to x is interleaved with T1's writes to that key";
     for (txns, expected) in [
         (&["append x 2, append x 3", "r x [3]"][..], alone),
         (&["append x 1, append x 2, append x 3", "r x [1 3]"], alone),

@@ -89,7 +89,7 @@ fn a_run_continues_without_a_node_whose_data_is_corrupted() {
         assert!(fault["observed"].as_str().is_some_and(|text| text.contains(observed)), "{fault}");
         assert!(fault["to_ns"].is_u64(), "{fault}");
     }
-    assert!(run.stderr.contains("n2 is damaged and does not start"), "{}", run.full_output());
+    assert!(run.stderr.contains("n2 has corrupt files and cannot start"), "{}", run.full_output());
     assert_eq!(dir.processes_after(std::time::Duration::from_secs(5)), [""; 0]);
 }
 

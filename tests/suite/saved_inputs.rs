@@ -42,7 +42,7 @@ fn a_repeated_run_uses_the_saved_store_file_and_warns_of_changed_programs() {
     let restored = restore(&RunDir::open(home.join("runs/latest")), &store).unwrap();
     let copy = first.path().join("inputs/store.toml");
     assert_eq!(restored.store, format!("{}:client='./client {{address}}'", copy.display()));
-    let changed = format!("{}/store.toml has changed; the run's copy is used", home.display());
+    let changed = format!("{}/store.toml has changed; the copy saved with the original run is used", home.display());
     assert_eq!((restored.warnings, restored.working_directory), (vec![changed.clone()], None));
     assert_eq!(project_directory(&restored.store), home);
 
@@ -52,7 +52,7 @@ fn a_repeated_run_uses_the_saved_store_file_and_warns_of_changed_programs() {
     fs::remove_file(home.join("client")).unwrap();
     let restored = restore(&second, &restored.store).unwrap();
     assert_eq!(project_directory(&restored.store), home);
-    let warnings = ["client is missing", "node.sh has changed since the run"];
+    let warnings = ["client is missing", "node.sh has changed since the original run"];
     assert_eq!(restored.warnings[0], changed);
     assert_eq!(restored.warnings[1..], warnings.map(|it| format!("{}/{it}", home.display())));
 
@@ -89,7 +89,7 @@ fn configurations_are_copied_and_binaries_are_checked() {
     let maelstrom_run = save_inputs(&maelstrom, &dir.path().join("runs"));
     dir.write("etcd", "3.5");
     fs::remove_file(config).unwrap();
-    let changed = [format!("{} has changed since the run", program.display())];
+    let changed = [format!("{} has changed since the original run", program.display())];
 
     let restored = restore(&run, &store).unwrap();
     let copy = &find(&restored.store).unwrap().inputs().files[0];

@@ -232,7 +232,7 @@ fn store_file_errors_include_a_remedy() {
     let good = format!("nodes = [\"{}\"]\n[read]{requests}", node.address);
     for (right, wrong, code, words) in [
         ("nil = [\"404\"]", "", 4, "no read succeeds: 404"),
-        ("[\"409\"]", "[]\nok = [\"2xx\", \"409\"]", 4, "list the responses for a mismatch"),
+        ("[\"409\"]", "[]\nok = [\"2xx\", \"409\"]", 4, "responses that mean a mismatch"),
         ("{key}", "{kye}", 2, "mine.toml, line 3: unknown placeholder {kye}; known: {key}"),
         ("[cas]", "[swap]", 2, "unknown field `swap`"),
     ] {

@@ -261,8 +261,8 @@ fn the_keyed_option_overrides_detection() {
     let error = read_bytes_with(text.as_bytes(), "h", keyed(true)).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "h:1: independent keys were requested: read nil is not a [key value] pair; read the \
-         file without them"
+        "h:1: the values were declared to be [key value] pairs, but read nil is not a [key value] pair; read the \
+         file without the option for independent keys"
     );
 }
 
@@ -307,11 +307,11 @@ fn errors_name_the_position_and_the_problem() {
         ),
         (
             format!("{good}{{\"f\":1}}\n"),
-            "history:2:6: not an event: the field f is 1, which is not a name",
+            "history:2:6: not an event: the `f` field is 1, which is not an operation name",
         ),
         (
             format!("{good}{{\"f\":\"a\"}}\n"),
-            "history:2:1: not an event: the record has no field process",
+            "history:2:1: not an event: the record has no `process` field",
         ),
         (
             format!("{good}\n  {{\"f\":\n{good}"),
@@ -339,7 +339,7 @@ fn errors_name_the_position_and_the_problem() {
         ),
         (
             format!("{edn}{{:process 1\n{edn}{edn}"),
-            "history:2:1: not edn: a map that is never closed begins here",
+            "history:2:1: not edn: this map has no closing brace",
         ),
         (format!("[{edn}"), "history:1:1: not edn: this `[` is never closed"),
         (format!("{edn}{{:a ]}}"), "history:2:5: not edn: expected a value, found ']'"),
@@ -347,7 +347,7 @@ fn errors_name_the_position_and_the_problem() {
         (format!("{edn}{{:value 010}}\n"), "history:2:9: not edn: \"010\" is not a valid number"),
         (
             format!("{edn}{{:value {{:a}}}}"),
-            "history:2:9: not edn: a map with a key that has no value",
+            "history:2:9: not edn: the last key of this map has no value",
         ),
         (
             format!("{log}oops :ok\n{log}"),
@@ -392,7 +392,7 @@ fn non_numeric_clients_cause_a_warning() {
     let [warning] = &read(&named).warnings[..] else { panic!("no warning") };
     assert_eq!(
         warning.to_string(),
-        "no process is a number, so the history has no client events; the process on line 1 is \
+        "the history has no client events, because clients need numeric process IDs and no event has one; the process on line 1 is \
          named \"0\""
     );
     let nemesis = "{:process :nemesis, :type :info, :f :start}\n";

@@ -118,7 +118,7 @@ fn a_damaged_event_is_never_skipped() {
         }
     }
     let wrapped = serde_json::json!({"message": JSON.lines().next()});
-    assert!(error(format!("{JSON}{wrapped}\n"), None).contains("inside another field"));
+    assert!(error(format!("{JSON}{wrapped}\n"), None).contains("nested inside a field"));
     assert!(error(format!("{CSV}5000,1,invoke\n"), None).contains("h:6:1: not an event: the row"));
 }
 
@@ -287,7 +287,7 @@ fn times_may_have_a_named_unit() {
 fn a_type_or_call_column_may_hold_the_function() {
     let whole =
         "process,type,key,value,output,call,return\n0,write,é😀,5,,1,2\n1,read,é😀,,5,3,4\n";
-    assert!(error(whole, None).contains("if it is the function: --map f=type"));
+    assert!(error(whole, None).contains("holds the operation name, add --map f=type"));
     let history = load(whole, Some("f=type")).unwrap().history;
     let operations: Vec<_> = history.operations().map(|it| (it.f(), it.output())).collect();
     assert_eq!(operations, [("write", Value::Nil), ("read", Value::Int(5))]);

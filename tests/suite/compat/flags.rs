@@ -171,7 +171,7 @@ fn flags_of_the_first_release_still_work() {
         (
             &format!("{sim} --nemesis guided"),
             "--nemesis swarm ",
-            "the guided search has been removed",
+            "the coverage-guided search has been removed",
         ),
         (&format!("{sim} --nemesis guided:kill"), "--nemesis kill ", "note: --nemesis guided"),
         (&format!("{sim} --luck '0.5s 7'"), "--nemesis swarm ", "note: --luck"),

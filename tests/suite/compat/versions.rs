@@ -95,7 +95,7 @@ fn files_of_a_later_release_are_read_despite_unknown_fields() {
         &workspace,
         "rashomon again new/*sim-raft*",
         0,
-        &["`novelty` of another release"],
+        &["`novelty`, which this release does not use"],
     );
     assert_command(&workspace, "rashomon check new/*sim-raft*/history.jsonl", 0, &["VALID"]);
     assert_command(&workspace, "rashomon merge new/campaign", 0, &["2 runs"]);
@@ -134,7 +134,7 @@ fn again_reports_whether_a_simulation_replays_identically() {
 #[test]
 fn a_stored_violation_is_found_again_with_another_seed() {
     let workspace = Workspace::new();
-    let texts = ["(leader completeness) no longer occurs with its own seed", "shows it with seed"];
+    let texts = ["(leader completeness) no longer occurs with the original seed", "shows it with seed"];
     let run =
         assert_command(&workspace, "rashomon again 92e839f/sim-vote-unchecked --json", 1, &texts);
     let results: Value = serde_json::from_str(&run.stdout).unwrap();

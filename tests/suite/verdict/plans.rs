@@ -91,7 +91,7 @@ fn again_uses_the_store_file_of_the_run_from_any_directory() {
         let again = other.rashomon(&["again".as_ref(), repeated.as_os_str()]);
         assert_eq!(again.code(), Some(1), "{}", again.full_output());
         assert!(
-            again.stderr.contains("has changed; the run's copy is used"),
+            again.stderr.contains("has changed; the copy saved with the original run is used"),
             "{}",
             again.full_output()
         );
