@@ -31,7 +31,7 @@ pub(crate) enum OutputKind {
 impl OutputKind {
     /// Returns a description of this kind of file, and the text with which every such file begins.
     /// Digits in that text are ignored when comparing.
-    fn name_and_signature(self) -> (&'static str, &'static str) {
+    fn description_and_file_prefix(self) -> (&'static str, &'static str) {
         match self {
             OutputKind::Page => (
                 "a Rashomon HTML report",
@@ -59,7 +59,7 @@ impl OutputKind {
 
     /// Returns an error message if `path` must not be overwritten.
     pub(crate) fn overwrite_error(self, path: &Path) -> Option<String> {
-        let (kind, signature) = self.name_and_signature();
+        let (kind, signature) = self.description_and_file_prefix();
         let without_digits = |bytes: &[u8]| -> Vec<u8> {
             bytes.iter().copied().filter(|byte| !byte.is_ascii_digit()).collect()
         };
@@ -103,7 +103,7 @@ pub(crate) fn already_exists_error(message: String) -> io::Error {
 }
 
 /// Returns `true` if the relative path `name` stays inside `root`, with no `..` and no symlinks.
-pub(crate) fn stays_inside(root: &Path, name: &str) -> bool {
+pub(crate) fn path_stays_inside_root(root: &Path, name: &str) -> bool {
     let mut path = root.to_owned();
     Path::new(name).components().all(|part| {
         path.push(part);
@@ -116,7 +116,7 @@ pub(crate) fn stays_inside(root: &Path, name: &str) -> bool {
 pub(crate) fn create_directory_inside(root: &Path, name: &str) -> io::Result<()> {
     let path = root.join(name);
     let mut entries = fs::read_dir(&path).into_iter().flatten().flatten();
-    if !stays_inside(root, name) || entries.any(|entry| entry.path().is_symlink()) {
+    if !path_stays_inside_root(root, name) || entries.any(|entry| entry.path().is_symlink()) {
         let shown = one_line(path.display());
         return Err(already_exists_error(format!(
             "{shown} is or contains a symbolic link; remove it"

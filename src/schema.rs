@@ -20,10 +20,14 @@ pub fn all() -> Vec<(&'static str, Value)> {
     let history = SchemaSettings::draft07().for_serialize().into_generator();
     let comparison = SchemaSettings::draft07().for_serialize().into_generator();
     let schemas = [
-        ("store", "store file", without_nulls(store)),
+        ("store", "store file", remove_null_types(store)),
         ("campaign", "campaign file", campaign_schema()),
-        ("scenario", "scenario file", without_nulls(scenario_schema())),
-        ("plan", "plan.toml", without_nulls(output_file_schema::<PlanFile>(draft7_generator()))),
+        ("scenario", "scenario file", remove_null_types(scenario_schema())),
+        (
+            "plan",
+            "plan.toml",
+            remove_null_types(output_file_schema::<PlanFile>(draft7_generator())),
+        ),
         ("results", "results.json", output_file_schema::<Results>(draft7_generator())),
         ("history", "history.jsonl line", output_file_schema::<Event>(history)),
         ("comparison", "comparison.json", output_file_schema::<Comparison>(comparison)),
@@ -56,7 +60,7 @@ fn output_file_schema<T: JsonSchema>(generator: SchemaGenerator) -> Schema {
 }
 
 /// Removes `null`, which TOML lacks, from the types and defaults of optional fields.
-fn without_nulls(mut schema: Schema) -> Schema {
+fn remove_null_types(mut schema: Schema) -> Schema {
     let remove_null = |schema: &mut Schema| {
         if schema.get("default") == Some(&Value::Null) {
             schema.remove("default");

@@ -112,7 +112,7 @@ impl Action {
     fn from_fault(fault: Fault) -> Option<Self> {
         Some(match fault {
             Fault::Link(link_fault, partition) => {
-                Action::Link(link_fault, concrete_links(&partition)?)
+                Action::Link(link_fault, links_if_nodes_are_explicit(&partition)?)
             }
             Fault::Heal => Action::Heal,
             Fault::Shutdown(shutdown, set) => Action::Shutdown(shutdown, concrete_nodes(&set)?),
@@ -128,7 +128,7 @@ impl Action {
     }
 }
 
-fn concrete_links(partition: &Partition) -> Option<Grudge> {
+fn links_if_nodes_are_explicit(partition: &Partition) -> Option<Grudge> {
     let Partition::Splits(splits) = partition else { return None };
     let mut grudge = Grudge::default();
     for Split { from, to, ways } in splits {

@@ -110,7 +110,11 @@ impl Child {
             Child::Plain(child) => child.wait().await,
             Child::Traced(_, exit) => {
                 let status = exit.wait_for(Option::is_some).await.ok().and_then(|status| *status);
-                status.ok_or_else(|| io::Error::other("the supervisor of the process has failed"))
+                status.ok_or_else(|| {
+                    io::Error::other(
+                        "the ptrace supervisor ended without reporting the process's exit status",
+                    )
+                })
             }
         }
     }

@@ -139,7 +139,7 @@ impl fmt::Display for CallError {
     }
 }
 
-/// A thread that is suspended at a crash point. Dropping this resumes the thread.
+/// A handle to a thread that is suspended at a crash point. Dropping the handle resumes the thread.
 #[non_exhaustive]
 pub struct Hit {
     /// The node that reached the crash point.
@@ -150,7 +150,7 @@ pub struct Hit {
 }
 
 impl Hit {
-    /// Creates a hit whose thread continues when `release` is called.
+    /// Creates a handle to a suspended thread. `release` is the callback that resumes the thread.
     pub fn new(
         node: Node,
         stack: Vec<String>,
@@ -184,11 +184,12 @@ impl fmt::Debug for Hit {
 pub struct SeenPoint {
     /// The crash point.
     pub point: CrashPoint,
-    /// Number of hits before the cluster first became available.
+    /// Number of times the point was reached before the cluster first became available.
     pub first_start: u64,
-    /// Number of hits in the first two seconds after a node's restart.
+    /// Number of times the point was reached in the first two seconds after a node's restart.
     pub recovery: u64,
-    /// Number of hits at any other time. A function is counted only about once per node start.
+    /// Number of times the point was reached outside start-up and recovery. A function is counted
+    /// only about once per node start.
     pub work: u64,
 }
 

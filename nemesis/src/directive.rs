@@ -59,7 +59,8 @@ pub struct When {
     /// How long the nodes are watched for the crash point, counted from the step's scheduled time.
     /// `None` means until the workload ends.
     pub window: Option<Duration>,
-    /// How long the thread stays suspended at the crash point before the action `then` is taken.
+    /// How long the thread stays suspended at the crash point before the action in the field `then`
+    /// is taken.
     pub hold: Duration,
     /// The action to take once the thread has been suspended for `hold`.
     pub then: Then,
@@ -105,12 +106,12 @@ impl Directive {
         };
         if cursor.consume_if("admin") {
             let (action, nodes) = named(cursor, "the name of an action, such as `compact`")?;
-            return Ok(Some((Directive::Admin { action, nodes }, no_fault())));
+            return Ok(Some((Directive::Admin { action, nodes }, no_op_fault())));
         }
         if cursor.consume_if("inject") {
             let (fault, nodes) = named(cursor, "the name of a fault that the store file defines")?;
             let lasts = cursor.consume_if("for").then(|| cursor.parse_time()).transpose()?;
-            return Ok(Some((Directive::Inject { fault, nodes, lasts }, no_fault())));
+            return Ok(Some((Directive::Inject { fault, nodes, lasts }, no_op_fault())));
         }
         if !When::is_at_crash_point(cursor) {
             return Ok(None);
@@ -136,15 +137,15 @@ impl Directive {
             }
             "continue" => {
                 cursor.advance();
-                (Then::Continue, no_fault())
+                (Then::Continue, no_op_fault())
             }
             "fail" if matches!(point, CrashPoint::Call { .. }) => {
                 cursor.advance();
-                (Then::Fail(CallError::parse(cursor)?), no_fault())
+                (Then::Fail(CallError::parse(cursor)?), no_op_fault())
             }
             "fail" => {
                 return Err(cursor
-                    .error("a fault or `continue` (only a point with `calls` supports `fail`)"));
+                    .error("a fault or `continue` (`fail` needs a crash point at a disk call, written with `calls`)"));
             }
             _ => (Then::Fault, Fault::parse(cursor)?),
         };
@@ -208,7 +209,7 @@ impl When {
     }
 }
 
-fn no_fault() -> Fault {
+fn no_op_fault() -> Fault {
     Fault::Restart(Some(NodeSet(Vec::new())))
 }
 
@@ -276,21 +277,24 @@ mod tests {
             ),
             ("when n1 calls fsync kill n1", "expected `on` and a file pattern"),
             ("when n1 calls fsync on a?b kill n1", "found `a?b`"),
-            ("when n1 enters f then fail EIO", "only a point with `calls`"),
+            ("when n1 enters f then fail EIO", "`fail` needs a crash point at a disk call"),
             ("when n1 calls fsync on * fail EPERM", "`EIO` or `ENOSPC`"),
             ("when n1 calls fsync on * fail EIO for 1s", "`for` is for faults"),
             ("when n1 logs \"open kill n1", "text in double quotes"),
             ("when n1 logs \"\" kill n1", "text in double quotes"),
             ("when n1 sleeps kill n1", "`calls`, `enters` or `logs`"),
             ("when n1 enters f hold 1s", "or `continue`, found the end"),
-            ("at 2s until 1s when n1 enters f kill n1", "a time after that of `at`"),
+            (
+                "at 2s until 1s when n1 enters f kill n1",
+                "an `until` time that is later than the `at` time",
+            ),
             ("at 1s until 2s kill n1", "`when` and a crash point"),
             ("at 1s admin compact", "`on` and nodes"),
             ("list points", "`crash-points`"),
             ("space crash-points 1s", "`crash-points by`"),
-            ("at start when n1 enters f kill n1; at start", "only one step"),
-            ("at start kill n1", "one node by its name"),
-            ("at start when leader enters f kill leader", "one node by its name"),
+            ("at start when n1 enters f kill n1; at start", "only one `at start` step"),
+            ("at start kill n1", "names a single node"),
+            ("at start when leader enters f kill leader", "names a single node"),
             ("at start when n1 enters f pause n1", "`kill` or `power-loss`"),
         ] {
             let error = text.parse::<Schedule>().expect_err(text).to_string();

@@ -42,7 +42,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     let (value, unit) = value.zip(unit).ok_or(DurationError::Invalid)?;
     let approximate =
         || Duration::try_from_secs_f64(value * (unit as f64 / NANOS_PER_SECOND as f64)).ok();
-    parse_exact(number, unit).or_else(approximate).ok_or(DurationError::TooLong)
+    parse_decimal_exactly(number, unit).or_else(approximate).ok_or(DurationError::TooLong)
 }
 
 /// Returns the length of `unit` in nanoseconds, or `None` if it is not a unit.
@@ -59,7 +59,7 @@ pub(crate) fn unit_nanoseconds(unit: &str) -> Option<u64> {
 
 /// Multiplies a decimal number by `unit` nanoseconds in integer arithmetic, so that every printed
 /// duration is read back exactly. Returns `None` if the number has an exponent or too many digits.
-fn parse_exact(number: &str, unit: u64) -> Option<Duration> {
+fn parse_decimal_exactly(number: &str, unit: u64) -> Option<Duration> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let fraction = fraction.trim_end_matches('0');
     let scale = 10u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;

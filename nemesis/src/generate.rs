@@ -146,9 +146,9 @@ impl FaultKind {
 
     /// Returns all faults of this kind other than [`FaultKind::leader_fault`], for a cluster of
     /// `nodes` nodes.
-    fn non_default_sequences(self, nodes: u16, rng: &mut ChaCha8Rng) -> Vec<FaultSequence> {
+    fn other_fault_sequences(self, nodes: u16, rng: &mut ChaCha8Rng) -> Vec<FaultSequence> {
         let mut sequences: Vec<FaultSequence> =
-            self.non_default_faults(nodes).into_iter().map(single_step).collect();
+            self.other_single_step_faults(nodes).into_iter().map(single_step_sequence).collect();
         if self == FaultKind::Disk {
             let picks = [Pick::Leader, Pick::Random(1), Pick::Minority, Pick::Everyone];
             sequences.extend(picks.map(power_loss));
@@ -165,7 +165,7 @@ impl FaultKind {
     }
 
     /// Returns the single-step faults of this kind, other than [`FaultKind::leader_fault`].
-    fn non_default_faults(self, nodes: u16) -> Vec<Fault> {
+    fn other_single_step_faults(self, nodes: u16) -> Vec<Fault> {
         // The largest number of followers that form a minority together with the leader.
         let followers = (nodes.saturating_sub(1) / 2).saturating_sub(1);
         match self {
@@ -247,7 +247,7 @@ impl FaultKind {
 /// fraction of the fault's duration.
 pub(crate) type FaultSequence = Vec<(f64, Fault)>;
 
-fn single_step(fault: Fault) -> FaultSequence {
+fn single_step_sequence(fault: Fault) -> FaultSequence {
     vec![(0.0, fault)]
 }
 
@@ -380,8 +380,8 @@ impl fmt::Display for FaultKinds {
 
 impl_from_str_and_serde!(FaultKinds);
 
-/// Probability of picking a fault other than the kind's standard fault on the leader. It applies
-/// only while at least half of all picks remain leader faults.
+/// Probability of picking a fault other than [`FaultKind::leader_fault`]. Such a fault is picked
+/// only if at least half of all picks would still target the leader.
 const NON_LEADER_PROBABILITY: f64 = 0.7;
 
 /// Picks random faults of one kind.
@@ -390,7 +390,8 @@ pub(crate) struct FaultPicker {
     kind: FaultKind,
     /// Number of leader faults picked so far, minus the number of other faults.
     leader_surplus: usize,
-    /// The most recent fault other than the leader fault. It is not picked twice in a row.
+    /// The most recently picked fault other than [`FaultKind::leader_fault`], kept to avoid picking
+    /// it twice in a row.
     last: Option<FaultSequence>,
 }
 
@@ -404,7 +405,7 @@ impl FaultPicker {
     }
 
     pub(crate) fn pick_next(&mut self, nodes: u16, rng: &mut ChaCha8Rng) -> FaultSequence {
-        let mut others = self.kind.non_default_sequences(nodes, rng);
+        let mut others = self.kind.other_fault_sequences(nodes, rng);
         others.retain(|sequence| Some(sequence) != self.last.as_ref());
         let other = others.choose(rng).filter(|_| rng.random_bool(NON_LEADER_PROBABILITY));
         match other.filter(|_| self.leader_surplus > 0) {
@@ -415,7 +416,7 @@ impl FaultPicker {
             }
             None => {
                 self.leader_surplus += 1;
-                single_step(self.kind.leader_fault())
+                single_step_sequence(self.kind.leader_fault())
             }
         }
     }

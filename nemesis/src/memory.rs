@@ -82,7 +82,10 @@ mod tests {
         rustix::process::kill_process_group(group, rustix::process::Signal::KILL).unwrap();
         shell.wait().unwrap();
         assert_eq!(members, 2);
-        assert!(total > own && own > Some(0), "total {total:?}, shell alone {own:?}");
+        assert!(
+            total > own && own > Some(0),
+            "memory of the shell and its child: {total:?}; of the shell alone: {own:?}"
+        );
         assert_eq!(memory_of(shell.id()), None, "the process has exited");
     }
 }

@@ -46,7 +46,7 @@ impl Breeder {
     /// Returns `schedule` with one, two or four random mutations. Steps after `self.end` are
     /// removed.
     pub fn mutate(&self, schedule: &Schedule, rng: &mut ChaCha8Rng) -> Schedule {
-        let (mut steps, mut mutable) = self.split_steps(schedule);
+        let (mut steps, mut mutable) = self.split_fixed_and_mutable_steps(schedule);
         for _ in 0..1 << rng.random_range(0..3) {
             self.mutate_once(&mut mutable, rng);
         }
@@ -60,7 +60,7 @@ impl Breeder {
     /// `moment` on, shifted to start at `self.from`. Membership changes are omitted unless
     /// `self.orders` is set.
     pub fn splice(&self, schedule: &Schedule, other: &Schedule, moment: Duration) -> Schedule {
-        let (mut steps, _) = self.split_steps(schedule);
+        let (mut steps, _) = self.split_fixed_and_mutable_steps(schedule);
         let follows = other.steps().iter().filter(|step| step.at >= moment);
         let shifted = follows.map(|step| {
             let at = self.from.saturating_add(step.at - moment);
@@ -80,21 +80,23 @@ impl Breeder {
     }
 
     /// Splits the steps into the fixed prefix and the rest, which may be mutated.
-    fn split_steps(&self, schedule: &Schedule) -> (Vec<Step>, Vec<Step>) {
+    fn split_fixed_and_mutable_steps(&self, schedule: &Schedule) -> (Vec<Step>, Vec<Step>) {
         let in_time = schedule.steps().iter().filter(|step| step.at <= self.end);
         in_time.cloned().partition(|step| step.at < self.from)
     }
 
     fn mutate_once(&self, steps: &mut Vec<Step>, rng: &mut ChaCha8Rng) {
-        let chosen = biased_index(steps.len(), rng);
+        let chosen = random_low_index(steps.len(), rng);
         match (rng.random_range(0..8), chosen) {
-            (0, Some(index)) => steps[index].at = self.shift_time(steps[index].at, rng),
+            (0, Some(index)) => steps[index].at = self.random_time_near(steps[index].at, rng),
             (1, Some(index)) => {
                 steps.remove(index);
             }
             (2, Some(index)) => {
-                let duplicate =
-                    Step { at: self.shift_time(steps[index].at, rng), ..steps[index].clone() };
+                let duplicate = Step {
+                    at: self.random_time_near(steps[index].at, rng),
+                    ..steps[index].clone()
+                };
                 steps.push(duplicate);
             }
             (3, Some(index)) => self.alter_step(&mut steps[index], rng),
@@ -103,8 +105,8 @@ impl Breeder {
         steps.sort_by_key(|step| step.at);
     }
 
-    /// Returns a random time near `at`, clamped to the mutable range.
-    fn shift_time(&self, at: Duration, rng: &mut ChaCha8Rng) -> Duration {
+    /// Returns a random time near `at`, clamped to the time range in which steps may be mutated.
+    fn random_time_near(&self, at: Duration, rng: &mut ChaCha8Rng) -> Duration {
         let by = random_duration(rng);
         let to = if rng.random() { at.saturating_add(by) } else { at.saturating_sub(by) };
         to.clamp(self.from, self.end.max(self.from))
@@ -174,7 +176,7 @@ fn healing_step(fault: &Fault) -> Option<Fault> {
 }
 
 /// Returns a random index below `count`, biased towards low values.
-fn biased_index(count: usize, rng: &mut ChaCha8Rng) -> Option<usize> {
+fn random_low_index(count: usize, rng: &mut ChaCha8Rng) -> Option<usize> {
     let last = count.checked_sub(1)?;
     let bound = rng.random_range(0..=last);
     Some(rng.random_range(0..=bound))

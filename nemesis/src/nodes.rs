@@ -246,7 +246,7 @@ impl<'a> NodeSetResolver<'a> {
         for pass in 0..=3 {
             for (set, nodes) in sets.iter().zip(&mut resolved) {
                 for pick in set.0.iter().filter(|pick| pick.resolution_order() == pass) {
-                    let picked = self.resolve_pick(*pick, &selected);
+                    let picked = self.resolve_selector(*pick, &selected);
                     // `everyone` does not mark nodes as chosen, so random selectors may still
                     // choose any node.
                     if *pick != Pick::Everyone {
@@ -259,13 +259,13 @@ impl<'a> NodeSetResolver<'a> {
         resolved
     }
 
-    fn resolve_pick(&mut self, pick: Pick, selected: &BTreeSet<Node>) -> Vec<Node> {
+    fn resolve_selector(&mut self, pick: Pick, selected: &BTreeSet<Node>) -> Vec<Node> {
         let free = || self.pool.difference(selected).copied().collect::<Vec<_>>();
         match pick {
             Pick::Node(node) => self.pool.get(&node).copied().into_iter().collect(),
             Pick::Everyone => self.pool.iter().copied().collect(),
             Pick::Rest => free(),
-            Pick::Leader => self.leader_or_stand_in(&free()).into_iter().collect(),
+            Pick::Leader => self.leader_or_random_node(&free()).into_iter().collect(),
             Pick::Random(count) => self.sample(&free(), usize::from(count)),
             Pick::Minority => self.sample(&free(), self.cluster.minority()),
             Pick::Majority => self.sample(&free(), self.cluster.majority()),
@@ -274,7 +274,7 @@ impl<'a> NodeSetResolver<'a> {
 
     /// Returns the leader. If it is unknown, returns a random node, which stands in for the leader
     /// throughout this fault.
-    fn leader_or_stand_in(&mut self, free: &[Node]) -> Option<Node> {
+    fn leader_or_random_node(&mut self, free: &[Node]) -> Option<Node> {
         let known = self.cluster.leader.filter(|leader| self.pool.contains(leader));
         if known.is_some() {
             return known;

@@ -17,7 +17,7 @@ use crate::node_fault::NodeFault;
 use crate::schedule::{Schedule, Scope, Step, rng_of_step};
 use crate::shutdown::Shutdown;
 use crate::step_order::{FaultSteps, TimeOrderedSteps, in_time_order};
-use crate::swarm::{Mixture, SwarmFaults};
+use crate::swarm::{Mixture, SwarmFaultGenerator};
 use crate::syntax::TextDuration;
 
 /// The faults of a run and their timing.
@@ -65,9 +65,11 @@ impl FaultPlan {
             FaultPlan::Drawn { kinds, swarm: false, seed, time, nodes } => {
                 StepSource::FaultRounds(Box::new(FaultRounds::new(kinds, *seed, *time, *nodes)))
             }
-            FaultPlan::Drawn { kinds, swarm: true, seed, time, nodes } => StepSource::Swarm(
-                Box::new(Mixture::generate(kinds, *seed).lazy_faults(*seed, *time, *nodes)),
-            ),
+            FaultPlan::Drawn { kinds, swarm: true, seed, time, nodes } => {
+                StepSource::Swarm(Box::new(
+                    Mixture::generate(kinds, *seed).generate_faults_lazily(*seed, *time, *nodes),
+                ))
+            }
             FaultPlan::Given(schedule) => StepSource::Given(schedule.steps().to_vec().into_iter()),
         };
         Steps(in_time_order(source).enumerate())
@@ -211,7 +213,7 @@ impl Iterator for Steps {
 #[derive(Clone, Debug)]
 enum StepSource {
     FaultRounds(Box<FaultRounds>),
-    Swarm(Box<SwarmFaults>),
+    Swarm(Box<SwarmFaultGenerator>),
     Given(std::vec::IntoIter<Step>),
 }
 

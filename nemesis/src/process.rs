@@ -104,7 +104,8 @@ pub struct NodeProcess {
     namespace: Option<Namespace>,
     /// The exit status, once the process has been reaped.
     status: Option<ExitStatus>,
-    /// Whether the exit of the process was requested, or has been reported already.
+    /// Whether the process's exit needs no report, because the harness caused it or has already
+    /// reported it.
     is_exit_known: AtomicBool,
 }
 
@@ -231,7 +232,7 @@ impl NodeProcess {
         self.throttle.shutdown().await;
         let Some(pid) = self.running_pid()? else { return Ok(false) };
         let others = self.namespace.clone();
-        stop_all(pid, others.as_ref()).map_err(|error| self.control_error(error))?;
+        send_sigstop_to_all(pid, others.as_ref()).map_err(|error| self.control_error(error))?;
         self.is_paused = true;
         let began = Instant::now();
         let is_running = |child: &Child| {
@@ -279,7 +280,7 @@ impl NodeProcess {
             while kill_process(pid, Signal::CONT).is_ok() {
                 others.iter().for_each(Namespace::resume);
                 tokio::time::sleep(run_time).await;
-                if stop_all(pid, others.as_ref()).is_err() {
+                if send_sigstop_to_all(pid, others.as_ref()).is_err() {
                     return;
                 }
                 tokio::time::sleep(THROTTLE_PERIOD - run_time).await;
@@ -453,8 +454,8 @@ impl NodeProcess {
     }
 }
 
-/// Sends SIGSTOP to `first` and to the processes in `others`.
-fn stop_all(first: Pid, others: Option<&Namespace>) -> io::Result<()> {
+/// Sends SIGSTOP to the process `first`, and to every process in the network namespace `others`.
+fn send_sigstop_to_all(first: Pid, others: Option<&Namespace>) -> io::Result<()> {
     kill_process(first, Signal::STOP)?;
     if let Some(others) = others {
         others.stop();

@@ -137,9 +137,9 @@ struct ScheduleLine {
 
 impl ScheduleLine {
     /// Parses the rest of a step after `at` and its time.
-    fn parse_at(cursor: &mut Cursor<'_>, at: Duration) -> Result<Self, ParseError> {
+    fn parse_timed_step(cursor: &mut Cursor<'_>, at: Duration) -> Result<Self, ParseError> {
         if cursor.consume_if("until") {
-            let too_early = cursor.error("a time after that of `at`");
+            let too_early = cursor.error("an `until` time that is later than the `at` time");
             let window =
                 cursor.parse_time()?.checked_sub(at).filter(|it| !it.is_zero()).ok_or(too_early)?;
             if !When::is_at_crash_point(cursor) {
@@ -147,12 +147,12 @@ impl ScheduleLine {
                     "`when` and a crash point (`until` is only for steps with a crash point)",
                 ));
             }
-            let mut line = ScheduleLine::parse_untriggered(cursor, at)?;
+            let mut line = ScheduleLine::parse_fault_or_directive(cursor, at)?;
             line.set_crash_point_window(window);
             return Ok(line);
         }
         if When::is_at_crash_point(cursor) || !matches!(cursor.peek(), "when" | "after") {
-            return ScheduleLine::parse_untriggered(cursor, at);
+            return ScheduleLine::parse_fault_or_directive(cursor, at);
         }
         let trigger = Some(Trigger::parse(cursor)?);
         let fault = Fault::parse(cursor)?;
@@ -160,11 +160,11 @@ impl ScheduleLine {
     }
 
     /// Parses the rest of a step after `at start`.
-    fn parse_first_start(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
+    fn parse_at_start_step(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let unsuitable = cursor.error(
-            "a step like `when n1 calls rename on * then kill n1`: one node by its name, `kill` or `power-loss`, and no `for`",
+            "a step like `when n1 calls rename on * then kill n1` (an `at start` step names a single node, uses `kill` or `power-loss`, and has no `for`)",
         );
-        let mut line = ScheduleLine::parse_untriggered(cursor, Duration::ZERO)?;
+        let mut line = ScheduleLine::parse_fault_or_directive(cursor, Duration::ZERO)?;
         match (&mut line.directive, &line.step.fault) {
             (
                 Some(Directive::When(when)),
@@ -181,7 +181,7 @@ impl ScheduleLine {
     }
 
     /// Parses a fault or directive, up to the end of the step.
-    fn parse_untriggered(cursor: &mut Cursor<'_>, at: Duration) -> Result<Self, ParseError> {
+    fn parse_fault_or_directive(cursor: &mut Cursor<'_>, at: Duration) -> Result<Self, ParseError> {
         let Some((mut directive, fault)) = Directive::parse(cursor)? else {
             let fault = Fault::parse(cursor)?;
             return ScheduleLine::parse(cursor, Step::at(at, fault));
@@ -260,7 +260,8 @@ impl fmt::Display for ScheduleLine {
 pub struct Schedule {
     seed: u64,
     steps: Vec<Step>,
-    /// For each healing step that is limited to some faults, that limit, keyed by the step's index.
+    /// The [`Scope`] of each healing step that heals only some of the active faults, keyed by the
+    /// step's index.
     scopes: BTreeMap<usize, Scope>,
     /// The crash point, administrative action or custom fault of each step that has one, keyed by
     /// the step's index.
@@ -283,7 +284,8 @@ impl Schedule {
     /// first.
     fn from_lines(seed: u64, mut lines: Vec<ScheduleLine>) -> Self {
         lines.sort_by_key(|line| line.step.at);
-        // Until the steps are sorted, `Scope::Step` holds the number of a line.
+        // Until the steps are sorted, `Scope::Step` holds an index into `lines` rather than a step
+        // index.
         let mut expanded = Vec::new();
         for (number, line) in lines.into_iter().enumerate() {
             let end = line.healing_step();
@@ -309,7 +311,10 @@ impl Schedule {
 
     /// Converts the steps back to lines, the inverse of [`Schedule::from_lines`], after `edit` has
     /// changed or removed each step.
-    fn edited_lines(&self, mut edit: impl FnMut(&Step) -> Option<Step>) -> Vec<ScheduleLine> {
+    fn lines_after_editing_steps(
+        &self,
+        mut edit: impl FnMut(&Step) -> Option<Step>,
+    ) -> Vec<ScheduleLine> {
         let mut lines: Vec<Option<ScheduleLine>> =
             self.steps.iter().map(|step| edit(step).map(ScheduleLine::from)).collect();
         for (index, directive) in &self.directives {
@@ -344,7 +349,7 @@ impl Schedule {
     /// has a `for` clause also removes its healing step.
     #[must_use]
     pub fn filter_map(&self, edit: impl FnMut(&Step) -> Option<Step>) -> Self {
-        self.with_lines(self.edited_lines(edit))
+        self.with_lines(self.lines_after_editing_steps(edit))
     }
 
     /// Returns the same steps with another seed.
@@ -360,7 +365,7 @@ impl Schedule {
         let list = self.lists_crash_points.then(|| "list crash-points".to_owned());
         let space =
             self.spacing.map(|it| format!("space crash-points by {}", display_short_time(it)));
-        let lines = self.edited_lines(|step| Some(step.clone()));
+        let lines = self.lines_after_editing_steps(|step| Some(step.clone()));
         list.into_iter().chain(space).chain(lines.iter().map(ScheduleLine::to_string)).collect()
     }
 
@@ -490,7 +495,7 @@ impl Schedule {
     /// added by an earlier step.
     pub fn without_unknown_nodes(self, size: u16) -> Self {
         let mut nodes: BTreeSet<Node> = Node::first(size).collect();
-        let mut lines = self.edited_lines(|step| Some(step.clone()));
+        let mut lines = self.lines_after_editing_steps(|step| Some(step.clone()));
         lines.retain_mut(|line| {
             if let Some(set) = &mut line.nodes {
                 set.0.retain(|pick| !matches!(pick, Pick::Node(node) if !nodes.contains(node)));
@@ -532,18 +537,19 @@ impl Schedule {
                     cursor.advance();
                     let line = if cursor.peek() == "start" {
                         if std::mem::replace(&mut has_first_start, true) {
-                            return Err(cursor.error("a time (only one step can be `at start`)"));
+                            return Err(cursor.error("a time such as `2s` (a schedule can have only one `at start` step)"));
                         }
                         cursor.advance();
-                        ScheduleLine::parse_first_start(cursor)?
+                        ScheduleLine::parse_at_start_step(cursor)?
                     } else {
                         let at = cursor.parse_time()?;
-                        ScheduleLine::parse_at(cursor, at)?
+                        ScheduleLine::parse_timed_step(cursor, at)?
                     };
                     steps += line.append_to(&mut lines);
                 }
                 "when" => {
-                    steps += ScheduleLine::parse_at(cursor, Duration::ZERO)?.append_to(&mut lines)
+                    steps += ScheduleLine::parse_timed_step(cursor, Duration::ZERO)?
+                        .append_to(&mut lines)
                 }
                 "list" => {
                     cursor.advance();
@@ -564,7 +570,8 @@ impl Schedule {
                 "every" => {
                     cursor.advance();
                     let rng = ChaCha8Rng::seed_from_u64(seed.unwrap_or(0) ^ steps as u64);
-                    for line in parse_every(cursor, rng, MAX_STEPS.saturating_sub(steps))? {
+                    for line in parse_repeating_step(cursor, rng, MAX_STEPS.saturating_sub(steps))?
+                    {
                         steps += line.append_to(&mut lines);
                     }
                 }
@@ -611,7 +618,7 @@ fn check_and_add_nodes(
 
 /// Parses the rest of an `every` step (period, jitter, start, end and fault) and expands it to at
 /// most `max_lines` repetitions.
-fn parse_every(
+fn parse_repeating_step(
     cursor: &mut Cursor<'_>,
     mut rng: ChaCha8Rng,
     max_lines: usize,
@@ -634,10 +641,10 @@ fn parse_every(
     let from = if cursor.consume_if("from") { Some(cursor.parse_time()?) } else { None };
     cursor.parse_token("`until` and a time", |word| (word == "until").then_some(()))?;
     let too_many = cursor.error(&format!(
-        "an earlier end or a longer period (a schedule has at most {MAX_STEPS} repetitions)"
+        "an earlier end time or a longer period (`every` may expand a schedule to at most {MAX_STEPS} steps)"
     ));
     let until = cursor.parse_time()?;
-    let line = ScheduleLine::parse_untriggered(cursor, Duration::ZERO)?;
+    let line = ScheduleLine::parse_fault_or_directive(cursor, Duration::ZERO)?;
     let line_at = |at| ScheduleLine { step: Step { at, ..line.step.clone() }, ..line.clone() };
     let mut lines = Vec::from_iter(from.filter(|at| *at <= until).map(line_at));
     let mut at = from.unwrap_or_default();

@@ -79,18 +79,31 @@ impl Mixture {
     /// [`Schedule::generate`], at least half the faults of each kind target the leader. The same
     /// arguments always give the same schedule, byte for byte.
     pub fn schedule(&self, seed: u64, run: Duration, nodes: u16) -> Schedule {
-        Schedule::new(seed, in_time_order(self.lazy_faults(seed, run, nodes)).collect())
+        Schedule::new(seed, in_time_order(self.generate_faults_lazily(seed, run, nodes)).collect())
     }
 
     /// Returns an iterator that generates the faults of [`Mixture::schedule`] lazily.
-    pub(crate) fn lazy_faults(&self, seed: u64, run: Duration, nodes: u16) -> SwarmFaults {
+    pub(crate) fn generate_faults_lazily(
+        &self,
+        seed: u64,
+        run: Duration,
+        nodes: u16,
+    ) -> SwarmFaultGenerator {
         let mut rng = rng_for_stream(seed, FAULT_STREAM);
         let pickers =
             self.weights.iter().map(|(kind, weight)| (FaultPicker::new(*kind), *weight)).collect();
         let scale = (run.as_secs_f64() / (WARM_UP_TIME + 2 * RECOVERY_TIME).as_secs_f64()).min(1.0);
         let end = run.saturating_sub(RECOVERY_TIME.mul_f64(scale));
         let at = jittered(WARM_UP_TIME.mul_f64(scale), &mut rng);
-        SwarmFaults { fault_duration: self.strike, calm: self.calm, pickers, nodes, at, end, rng }
+        SwarmFaultGenerator {
+            fault_duration: self.strike,
+            calm: self.calm,
+            pickers,
+            nodes,
+            at,
+            end,
+            rng,
+        }
     }
 
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
@@ -122,7 +135,7 @@ impl Mixture {
 
 /// Iterator that generates the faults of a swarm run, and yields the steps of one fault at a time.
 #[derive(Clone, Debug)]
-pub(crate) struct SwarmFaults {
+pub(crate) struct SwarmFaultGenerator {
     /// Average duration of a fault.
     fault_duration: Duration,
     calm: Duration,
@@ -135,7 +148,7 @@ pub(crate) struct SwarmFaults {
     rng: ChaCha8Rng,
 }
 
-impl Iterator for SwarmFaults {
+impl Iterator for SwarmFaultGenerator {
     type Item = FaultSteps;
 
     fn next(&mut self) -> Option<FaultSteps> {
@@ -232,7 +245,7 @@ mod tests {
             let steps = schedule.steps();
             assert!(!steps.is_empty() && steps.iter().all(|step| step.at <= run), "{schedule}");
             let kinds_used = steps.iter().filter_map(|step| FaultKind::of(&step.fault));
-            // The restart kind includes crash loops, which kill their node.
+            // `FaultKind::Restart` includes crash loops, so it can also produce `kill` steps.
             let has_crash_loops = mixture.weights.contains_key(&FaultKind::Restart);
             let is_expected = |kind: &FaultKind| {
                 mixture.weights.contains_key(kind) || has_crash_loops && *kind == FaultKind::Kill

@@ -44,8 +44,8 @@ fn line_prefix(line: Option<usize>) -> String {
     line.map_or(String::new(), |line| format!("line {line}: "))
 }
 
-/// Returns the text that precedes "names are …" in an error: "did you mean X? Valid" if there is a
-/// close match, otherwise "valid".
+/// Returns the middle part of an unknown-name error: "did you mean X? Valid" if there is a close
+/// match, otherwise "valid". The caller appends "names are …".
 fn suggestion(nearest: Option<&str>) -> String {
     nearest.map_or("valid".into(), |nearest| format!("did you mean {nearest}? Valid"))
 }

@@ -51,8 +51,8 @@ pub fn to_current(text: &str) -> String {
 /// Converts the verbs of a printed fault, step or schedule to their original spelling.
 pub fn to_original(text: &str) -> String {
     replace_verbs(text, |previous, word| match (previous, word) {
-        // `power-loss` after a crash point's `then` was never printed as `unplug`, so keep it
-        // unchanged.
+        // Earlier releases also spelled this keyword `power-loss` after a crash point's `then`, so
+        // do not convert it to the old spelling `unplug` there.
         ("then", "power-loss") => word,
         _ => original(word),
     })

@@ -84,7 +84,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
              to repeat the simulation, name a run directory that contains {SCENARIO_FILE}"
             );
         }
-        announce_commands(&store);
+        print_commands_to_be_executed(&store);
         output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
         let profile = store.0.profile(plan.nodes).ok().filter(|_| is_compared);
         let waiver = profile.and_then(|profile| MeasuredRun::waiver(plan, &profile));
@@ -100,7 +100,7 @@ fn was_simulated(run: &RunDir) -> bool {
 
 /// Prints the commands or binaries that the run is about to execute, because the run directory may
 /// come from someone else.
-pub(super) fn announce_commands(store: &SelectedStore) {
+pub(super) fn print_commands_to_be_executed(store: &SelectedStore) {
     let inputs = store.0.inputs();
     let mut commands = inputs.commands;
     if commands.is_empty() {

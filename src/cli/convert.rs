@@ -82,8 +82,8 @@ fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError>
         return Err(ConvertError::WouldOverwrite(refusal));
     }
     // Write to a temporary file and rename it, so that the output appears atomically.
-    let partial =
-        TempOutput::next_to(output).map_err(|error| ConvertError::Write(output.clone(), error))?;
+    let partial = TempOutput::create_next_to(output)
+        .map_err(|error| ConvertError::Write(output.clone(), error))?;
     let options =
         ReadOptions { format: arguments.from, keyed: arguments.keyed, ..ReadOptions::default() };
     let (hashes, nil_reads, visited) = write_converted(input, options, &partial.path, format)?;
@@ -99,7 +99,7 @@ fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError>
             one_line(output.display())
         );
     }
-    if let Some(loss) = describe_loss(input, options, &partial.path, format, &hashes)? {
+    if let Some(loss) = describe_conversion_loss(input, options, &partial.path, format, &hashes)? {
         print_stderr!("warning: {}: {loss}", one_line(output.display()));
     }
     let size = |path: &Path| fs::metadata(path).map_or(0, |file| file.len());
@@ -123,7 +123,7 @@ fn is_earlier_convert_output(file: &Path, format: Format) -> bool {
     let run = RunDir::open(file.parent().unwrap_or(Path::new("")));
     let is_recorded = run.plan().exists() && run.history().file_name() == file.file_name();
     !is_recorded
-        && TempOutput::next_to(file).is_ok_and(|copy| {
+        && TempOutput::create_next_to(file).is_ok_and(|copy| {
             write_converted(file, ReadOptions::default(), &copy.path, format).is_ok()
                 && fs::read(file).ok() == fs::read(&copy.path).ok()
         })
@@ -136,7 +136,7 @@ struct TempOutput {
 
 impl TempOutput {
     /// Creates a temporary file next to `output`. Fails if a file or symlink of that name exists.
-    fn next_to(output: &Path) -> io::Result<Self> {
+    fn create_next_to(output: &Path) -> io::Result<Self> {
         let mut name = OsString::from(output);
         name.push(format!(".partial.{}", std::process::id()));
         File::create_new(&name).map(|_| TempOutput { path: name.into() })
@@ -190,7 +190,7 @@ fn hash_event(event: &Event) -> u64 {
 
 /// Reads `output` back and compares its events with `hashes`. Returns a description of the
 /// differences, if any.
-fn describe_loss(
+fn describe_conversion_loss(
     input: &Path,
     options: ReadOptions,
     output: &Path,

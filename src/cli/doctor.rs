@@ -144,7 +144,10 @@ fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> Str
         0 if !complete => Ok(()),
         0 => match store {
             Some(store) => {
-                writeln!(text, "\n{store} can be tested here, with all of these faults.")
+                writeln!(
+                    text,
+                    "\n{store} can be tested on this machine with all the faults listed above."
+                )
             }
             None => writeln!(text, "\nAll faults work on this machine."),
         },

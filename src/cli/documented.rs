@@ -9,21 +9,22 @@ use clap::{Arg, Command, CommandFactory, value_parser};
 
 use super::{Arguments, parse_arguments};
 
-/// A command line found in a page.
+/// A `rashomon` command line found in a Markdown page.
 #[derive(Debug, PartialEq)]
-struct Documented {
+struct DocumentedCommand {
     words: Vec<String>,
-    /// Whether it is quoted in a sentence, where required arguments are often left out.
+    /// Whether the command is inline code in a sentence, where required arguments are often left
+    /// out.
     is_inline: bool,
 }
 
-fn markdown_files(directory: &Path, found: &mut Vec<PathBuf>) {
+fn collect_markdown_files(directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).expect("the directory is readable") {
         let path = entry.expect("the entry is readable").path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let is_excluded = name.starts_with('.') || ["target", "runs", "data"].contains(&&*name);
         if path.is_dir() && !is_excluded {
-            markdown_files(&path, found);
+            collect_markdown_files(&path, found);
         } else if name.ends_with(".md") {
             found.push(path);
         }
@@ -31,7 +32,7 @@ fn markdown_files(directory: &Path, found: &mut Vec<PathBuf>) {
 }
 
 /// Returns the words of each `rashomon` command in a line of shell, without redirections.
-fn commands_in(line: &str) -> Vec<Vec<String>> {
+fn commands_in_shell_line(line: &str) -> Vec<Vec<String>> {
     let words = shlex::split(line).unwrap_or_else(|| panic!("unbalanced quotes: {line}"));
     let commands = words.split(|word| ["|", "||", "&&", "&", ";"].contains(&&**word));
     let arguments = |command: &[String]| {
@@ -52,7 +53,7 @@ fn commands_in(line: &str) -> Vec<Vec<String>> {
 }
 
 /// Returns the commands after `$ ` prompts in code blocks, and those in inline code.
-fn commands_of(page: &str) -> Vec<Documented> {
+fn commands_in_page(page: &str) -> Vec<DocumentedCommand> {
     let page = page.replace("\\\n", " ");
     let mut found = Vec::new();
     for (index, part) in page.split("```").enumerate() {
@@ -68,33 +69,32 @@ fn commands_of(page: &str) -> Vec<Documented> {
                 .map(Into::into)
                 .collect()
         };
-        let commands = lines.iter().flat_map(|line| commands_in(line));
-        found.extend(commands.map(|words| Documented { words, is_inline }));
+        let commands = lines.iter().flat_map(|line| commands_in_shell_line(line));
+        found.extend(commands.map(|words| DocumentedCommand { words, is_inline }));
     }
     found
 }
 
 /// Returns `command` with parsers that accept any value, so that only its syntax is checked.
-fn without_value_parsers(command: Command) -> Command {
+fn accept_any_argument_values(command: Command) -> Command {
     let any_value = |argument: Arg| match argument.get_action().takes_values() {
         true => argument.value_parser(value_parser!(OsString)),
         false => argument,
     };
-    command.mut_args(any_value).mut_subcommands(without_value_parsers)
+    command.mut_args(any_value).mut_subcommands(accept_any_argument_values)
 }
 
-/// Returns whether `value` stands for something of the reader's: a placeholder or a file.
-fn is_readers_own(value: &str) -> bool {
+/// Returns `true` if `value` is a placeholder, or names a file that the reader would supply.
+fn is_placeholder_or_user_file(value: &str) -> bool {
     let has_placeholder = value
         .split([':', '=', '.'])
         .any(|part| !part.is_empty() && part.chars().all(|c| c.is_ascii_uppercase() || c == '_'));
-    let is_file = [".toml", ".txt", "./", "config=", "program=", "upgrade="]
-        .iter()
-        .any(|sign| value.contains(sign));
+    let is_file =
+        [".toml", ".txt", "./", "config=", "program=", "upgrade="].iter().any(|sign| value.contains(sign));
     has_placeholder || is_file || value.contains(['$', '…', '{']) || value == "auto"
 }
 
-fn check(documented: &Documented) -> Result<(), clap::Error> {
+fn check_command_parses(documented: &DocumentedCommand) -> Result<(), clap::Error> {
     let is_tolerated = |error: &clap::Error| {
         let value = error.get(ContextKind::InvalidValue).map(ToString::to_string);
         match error.kind() {
@@ -104,15 +104,16 @@ fn check(documented: &Documented) -> Result<(), clap::Error> {
             | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => documented.is_inline,
             ErrorKind::InvalidValue if value.as_deref() == Some("") => documented.is_inline,
             ErrorKind::InvalidValue | ErrorKind::ValueValidation => {
-                value.is_some_and(|value| is_readers_own(&value))
+                value.is_some_and(|value| is_placeholder_or_user_file(&value))
             }
             ErrorKind::InvalidSubcommand => documented.words.iter().any(|word| word == "COMMAND"),
             _ => false,
         }
     };
-    // clap stops at the first error, so a tolerated value could hide an unknown flag after it.
+    // Parse twice, once accepting any values. clap stops at the first error, so an invalid
+    // placeholder value could otherwise hide an unknown flag after it.
     let syntax =
-        without_value_parsers(Arguments::command()).try_get_matches_from(&documented.words);
+        accept_any_argument_values(Arguments::command()).try_get_matches_from(&documented.words);
     let values = parse_arguments(documented.words.iter().map(Into::into));
     let mut errors = [syntax.err(), values.err()].into_iter().flatten();
     errors.find(|error| !is_tolerated(error)).map_or(Ok(()), Err)
@@ -121,26 +122,28 @@ fn check(documented: &Documented) -> Result<(), clap::Error> {
 #[test]
 fn every_documented_command_line_parses() {
     let mut pages = Vec::new();
-    markdown_files(Path::new(env!("CARGO_MANIFEST_DIR")), &mut pages);
+    collect_markdown_files(Path::new(env!("CARGO_MANIFEST_DIR")), &mut pages);
     let (mut checked, mut rejected) = (0, String::new());
     for page in pages {
-        for command in commands_of(&fs::read_to_string(&page).expect("the page is text")) {
+        for command in commands_in_page(&fs::read_to_string(&page).expect("the page is text")) {
             checked += 1;
-            if let Err(error) = check(&command) {
+            if let Err(error) = check_command_parses(&command) {
                 let (page, words) = (page.display(), command.words.join(" "));
                 rejected += &format!("{page}: {words}\n  {}\n", super::first_line(&error));
             }
         }
     }
     assert!(rejected.is_empty(), "{rejected}");
-    assert!(checked > 150, "only {checked} command lines were found");
+    assert!(checked > 150, "only {checked} command lines were found in the documentation");
 }
 
 #[test]
 fn mistakes_in_documented_command_lines_are_detected() {
     let is_accepted = |page: &str| {
-        let [command] = &commands_of(page)[..] else { panic!("expected one command in {page}") };
-        check(command).is_ok()
+        let [command] = &commands_in_page(page)[..] else {
+            panic!("expected one command in {page}")
+        };
+        check_command_parses(command).is_ok()
     };
     assert!(is_accepted(
         "```console\n$ rashomon test --store mine.toml \\\n --seed 1 > log # x\n```"

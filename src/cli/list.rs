@@ -115,8 +115,9 @@ fn names_in_category(category: Category) -> Vec<(String, String)> {
             let describe = |(name, operations): (&str, &[&str])| pair(name, &operations.join(", "));
             let transactions =
                 super::check::transaction_models().map(|name| pair(name, "transactions"));
-            let visibility = ["comments", "sequential"]
-                .map(|name| pair(name, "the order in which writes become visible"));
+            let visibility = ["comments", "sequential"].map(|name| {
+                pair(name, "checks the order in which writes become visible to readers")
+            });
             objects.chain(collections).map(describe).chain(transactions).chain(visibility).collect()
         }
     }

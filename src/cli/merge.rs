@@ -76,7 +76,7 @@ fn merge_sim_or_check(arguments: &MergeArguments) -> Result<Exit, Failure> {
         arguments.directories.iter().flat_map(|it| [vec![it.clone()], subdirectories(it)].concat());
     let paths: Vec<PathBuf> = paths.collect();
     let json = arguments.summary_options.is_json();
-    if !arguments.summary_options.is_plain() {
+    if !arguments.summary_options.is_text_or_json_only() {
         let path = arguments.directories[0].display();
         let problem = "--against, --markdown and --junit apply only to the results of a campaign";
         return Err(format!("{problem}, and {path} contains none").into());

@@ -19,7 +19,7 @@ const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(5);
 static STATUS_LINE: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
 /// Prints complete lines to standard error, above the status line if there is one.
-pub(super) fn print_above(lines: &str) {
+pub(super) fn print_above_status_line(lines: &str) {
     let bar = STATUS_LINE.lock().unwrap_or_else(PoisonError::into_inner).clone();
     match bar.filter(|bar| !bar.is_hidden()) {
         Some(bar) => bar.suspend(|| super::write_stderr(lines)),

@@ -25,7 +25,7 @@ pub(super) struct ServeArguments {
 
 pub(super) fn run(ServeArguments { directory, port, site }: &ServeArguments) -> Exit {
     let Some(to) = site else { return listen(directory, "127.0.0.1", *port) };
-    with_directory(directory, || {
+    run_if_directory_exists(directory, || {
         let runs = site::write(directory, to)?;
         print_stderr!("{runs} runs in {}", to.join("index.html").display());
         Ok(())
@@ -34,7 +34,7 @@ pub(super) fn run(ServeArguments { directory, port, site }: &ServeArguments) -> 
 
 /// Serves the runs in `directory` until the process exits.
 pub(super) fn listen(directory: &Path, host: &str, port: u16) -> Exit {
-    with_directory(directory, || {
+    run_if_directory_exists(directory, || {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         runtime.block_on(server::serve_on(directory, host, port, |address| {
             if !address.ip().is_loopback() {
@@ -49,7 +49,7 @@ pub(super) fn listen(directory: &Path, host: &str, port: u16) -> Exit {
 }
 
 /// Runs `action` if `directory` exists, and prints any error.
-fn with_directory(directory: &Path, action: impl FnOnce() -> io::Result<()>) -> Exit {
+fn run_if_directory_exists(directory: &Path, action: impl FnOnce() -> io::Result<()>) -> Exit {
     if !directory.is_dir() {
         print_stderr!("error: {} is not a directory", directory.display());
         return Exit::Usage;

@@ -102,7 +102,7 @@ fn format_snapshot(cut: &Cut<Status, InFlightMessage>) -> String {
     text += &format!("\nin flight: {} messages", cut.in_flight().count());
     text += &match cut.missing() {
         0 => "\n".to_owned(),
-        missing => format!(", and {missing} that are lost or late\n"),
+        missing => format!("; {missing} more were sent but are lost or delayed\n"),
     };
     for (from, to, message) in cut.in_flight() {
         let changes = if message.changes == Some(true) {

@@ -54,7 +54,7 @@ impl SelectedStore {
         let name = self.0.name();
         let (file, _) = name.split_once(':').unwrap_or((&name, ""));
         if !rashomon_harness::text_file::is_toml(file) {
-            let hint = "name a file with --store, such as store.toml";
+            let hint = "pass a TOML store file to --store, such as store.toml";
             return Err(format!("--client: {name} has a built-in client; {hint}").into());
         }
         if command.contains(['"', '\'', '\\']) {
@@ -175,7 +175,7 @@ fn read_schedule_text(text: &str) -> Result<String, String> {
         return Ok(text.to_owned());
     }
     rashomon_harness::text_file::read(text.as_ref()).map_err(|error| {
-        format!("cannot read the file {text}: {error}; steps begin with `at`, as in `at 2s heal`")
+        format!("cannot read the file {text}: {error}; an inline schedule begins with `at`, as in `at 2s heal`")
     })
 }
 

@@ -19,7 +19,7 @@ pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<Finding> {
         Finding::of(
             Area::Disks,
             "power cut, hang, full, read-only",
-            with_requirements(
+            append_requirements_to_error(
                 volume,
                 "root, permission to mount, loop devices and ext4 (BLK_DEV_LOOP, EXT4_FS)",
             ),
@@ -27,7 +27,7 @@ pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<Finding> {
         Finding::of(
             Area::Disks,
             "fsync late, failing or lying",
-            with_requirements(
+            append_requirements_to_error(
                 probe_fsync_faults(scratch.journal()).await,
                 "permission to trace processes (ptrace), and strace 4.26 or later",
             ),
@@ -36,7 +36,7 @@ pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<Finding> {
 }
 
 /// Appends the requirements `needs` to a failed probe's error, unless the error already names them.
-fn with_requirements(probe: ProbeResult, needs: &str) -> ProbeResult {
+fn append_requirements_to_error(probe: ProbeResult, needs: &str) -> ProbeResult {
     probe.map_err(|error| match error.downcast_ref() {
         Some(DiskError::Missing { .. } | DiskError::Root { .. }) => error,
         _ => format!("{error}; needs {needs}").into(),
@@ -57,7 +57,7 @@ fn probe_volume_faults(scratch: &Path, journal: &CleanupJournal) -> ProbeResult 
     volume.cut_power()?;
     volume.restore_power()?;
     if fs::read(path.join("kept"))? != b"kept" || path.join("lost").exists() {
-        return fail("a power loss did not discard exactly the unsynced data");
+        return fail("a simulated power loss kept unsynced data or lost synced data");
     }
     volume.freeze()?;
     volume.thaw()?;
@@ -68,7 +68,8 @@ fn probe_volume_faults(scratch: &Path, journal: &CleanupJournal) -> ProbeResult 
     expect_write_error(&volume, ErrorKind::ReadOnlyFilesystem)?;
     volume.make_writable()?;
     fs::write(path.join("more"), [0; 1 << 16])?;
-    Ok("a loopback ext4 volume lost unsynced data, hung, filled up and became read-only".to_owned())
+    Ok("power loss, hang, full disk and read-only mode all worked on a loopback ext4 volume"
+        .to_owned())
 }
 
 /// Checks that a write to `volume` fails with `kind`.

@@ -167,7 +167,8 @@ pub fn is_relevant(system: &dyn System, area: Area) -> bool {
         Area::Program => true,
         Area::Processes | Area::Clocks | Area::Hosts => system.needs_hosts(),
         Area::Links | Area::Nodes => !system.needs_hosts(),
-        // No store needs these groups. They matter only to users' own tests of external binaries.
+        // No store requires these fault groups. They matter only to users who write their own tests
+        // of external binaries.
         Area::HostsAsRoot | Area::Disks => false,
     }
 }

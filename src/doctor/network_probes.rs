@@ -238,7 +238,9 @@ fn observe_half_open(endpoints: &mut LinkEndpoints) -> ProbeResult {
     let open = read.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
     match (open, gone) {
         (true, true) => Ok("a connection was half-open: closed at one end only".to_owned()),
-        (false, _) => fail("the end of the connection that should stay open noticed the close"),
+        (false, _) => {
+            fail("the connection is not half-open: the end that should stay open was closed")
+        }
         (true, false) => fail("`ss -K` did not close its end of the connection"),
     }
 }
@@ -284,8 +286,8 @@ fn observe_reset(endpoints: &mut LinkEndpoints) -> ProbeResult {
     endpoints.stream.write_all(b"?")?;
     match endpoints.stream.read(&mut [0]) {
         Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => {
-            Ok("a connection was reset by its next message".to_owned())
+            Ok("a connection was reset when the next message was sent on it".to_owned())
         }
-        _ => fail("a connection was not reset by its next message"),
+        _ => fail("a connection was not reset when the next message was sent on it"),
     }
 }

@@ -42,7 +42,7 @@ const INDEX_FILE: &str = "index.json";
 /// fields of [`Entry`].
 const SCHEMA_VERSION: u32 = 1;
 
-/// The index is rewritten when more than one in this many runs has changed.
+/// The index file is rewritten when the fraction of changed runs exceeds `1 / REWRITE_RATIO`.
 const REWRITE_RATIO: usize = 100;
 
 /// The contents of the index file.
@@ -151,7 +151,7 @@ impl Index {
         self.parents =
             found.parents.iter().map(|path| (path.clone(), directory_stamp(path))).collect();
         let changed = |(run, path): &(String, PathBuf)| {
-            let stamp = run_stamp(&RunDir::open(path));
+            let stamp = run_file_stamp(&RunDir::open(path));
             let is_same = |cached: &CachedRun| cached.stamp == stamp && !cached.is_running();
             let is_known = self.runs.get(run).is_some_and(is_same);
             (!is_known).then(|| (run.clone(), read_run_summary(run, path)))
@@ -321,7 +321,7 @@ fn last_run_time(campaign: &Path) -> u64 {
 
 /// Returns the modification time and size of a run's results file, or else of its history, or else
 /// of its plan.
-fn run_stamp(run: &RunDir) -> FileStamp {
+fn run_file_stamp(run: &RunDir) -> FileStamp {
     let history = || file_stamp(Rotated::parts(&run.history()).ok()?.last()?);
     file_stamp(&run.results())
         .or_else(history)
@@ -331,7 +331,7 @@ fn run_stamp(run: &RunDir) -> FileStamp {
 
 fn read_run_summary(run: &str, path: &Path) -> CachedRun {
     let directory = RunDir::open(path);
-    let stamp = run_stamp(&directory);
+    let stamp = run_file_stamp(&directory);
     let Ok(text) = fs::read(directory.results()) else {
         return CachedRun { stamp, entry: unfinished_run_entry(run, &directory, stamp) };
     };

@@ -148,7 +148,7 @@ async fn check_host_and_add_headers(
     if !host.is_some_and(|host| bound.accepts(host)) {
         return (
             StatusCode::FORBIDDEN,
-            "open the server by its address, such as http://127.0.0.1, with the port\n",
+            "unknown host name; use the server's IP address, as in http://127.0.0.1:PORT\n",
         )
             .into_response();
     }

@@ -9,7 +9,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::html::home::render;
 
 use super::index::Index;
-use crate::output::{self, OutputKind, stays_inside};
+use crate::output::{self, OutputKind, path_stays_inside_root};
 
 /// Writes the home page of the runs in `root` to `site`, and copies the files that it links to.
 /// Returns the number of runs.
@@ -26,7 +26,7 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
     let examples = home.campaigns.iter().flat_map(|campaign| &campaign.kinds);
     let examples = examples.filter_map(|found| found.run.as_ref());
     let runs = home.runs.iter().map(|entry| &entry.run).chain(examples);
-    for run in runs.filter(|run| !is_in_place && stays_inside(root, run)) {
+    for run in runs.filter(|run| !is_in_place && path_stays_inside_root(root, run)) {
         let (from, to) = (RunDir::open(root.join(run)), RunDir::open(site.join(run)));
         output::create_directory_inside(site, run)?;
         let history = Rotated::parts(&from.history())?;

@@ -42,8 +42,8 @@ pub struct SearchLimits {
     pub time_limit: Duration,
     /// Number of seeds to run for each harmless change that checks for false positives.
     pub control_seeds: u64,
-    /// Maximum number of seeds to search for an invariant violation, after the search of the client
-    /// history for the same bug.
+    /// Maximum number of seeds for the second search for a planted bug, which checks invariants
+    /// instead of the client history.
     pub breach_seeds: u64,
     /// Duration of each run's workload, in virtual time.
     pub run: Duration,

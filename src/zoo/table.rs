@@ -66,8 +66,8 @@ fn format_summary(reports: &[Report], control_seeds: u64) -> String {
     wall_times.sort_unstable_by(f64::total_cmp);
     let (median, slowest) = (wall_times.get(wall_times.len() / 2), wall_times.last());
     format!(
-        "{} of {} mutants caught, in {:.2} s at the median and {:.2} s at most; \
-         {} of {} controls clean in {control_seeds} seeds each",
+        "{} of {} mutants caught (search time: median {:.2} s, maximum {:.2} s); \
+         {} of {} controls had no false positive in {control_seeds} seeds each",
         good(&mutants),
         mutants.len(),
         median.copied().unwrap_or_default(),
@@ -82,7 +82,7 @@ fn describe_symptom(mutant: &Mutant) -> String {
     match mutant.shows {
         BugSymptom::Anomaly(what) => what.to_owned(),
         BugSymptom::Broken(guarantee) => format!("not {guarantee}"),
-        BugSymptom::Invariant(what) => format!("nothing that clients see: {what}"),
+        BugSymptom::Invariant(what) => format!("no client-visible anomaly: {what}"),
         BugSymptom::Nothing(why) => format!("no violation, as the change is harmless: {why}"),
     }
 }

@@ -1,4 +1,5 @@
-//! The x86-64 machine code that implements a skewed clock, with three 64-bit words of data.
+//! The x86-64 machine code that implements a skewed clock. The code embeds three 64-bit values:
+//! `base`, `target` and `rate`.
 //!
 //! This stub reads the real time with a system call. That is about 100 ns slower than the vDSO's
 //! own code, but avoids having to decode or relocate that code. It then returns `target + ((now -
@@ -93,7 +94,7 @@ pub(super) const SIZE: usize = CODE.len();
 pub(super) const JUMP_SIZE: usize = 5;
 
 /// Returns the machine code to inject, with `skew` stored in its data words.
-pub(super) fn code_with_skew(skew: ClockSkew) -> [u8; SIZE] {
+pub(super) fn machine_code_for_skew(skew: ClockSkew) -> [u8; SIZE] {
     let mut code = CODE;
     for (at, word) in
         [(BASE_OFFSET, skew.base), (TARGET_OFFSET, skew.target), (RATE_OFFSET, skew.rate)]
@@ -130,7 +131,7 @@ mod tests {
     #[test]
     fn skew_round_trips_and_other_code_is_rejected() {
         let known = ClockSkew { base: 1, target: -2, rate: 3 << 32 };
-        let mut code = code_with_skew(known);
+        let mut code = machine_code_for_skew(known);
         assert_eq!(read_skew(&code), Some(known));
         code[SIZE - 1] ^= 1;
         assert_eq!(read_skew(&code), None);

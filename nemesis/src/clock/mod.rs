@@ -62,8 +62,8 @@ pub enum ClockError {
         /// The `e_machine` field of the vDSO's ELF header.
         machine: u16,
     },
-    /// The threads of the process did not all stop, within the timeout, at addresses where patching
-    /// the vDSO is safe.
+    /// The process's threads did not all stop in time at addresses where the vDSO can be patched
+    /// safely.
     #[error("process {pid} did not stop within {} s", limit.as_secs())]
     Restless {
         /// The process id.
@@ -101,7 +101,7 @@ impl ClockSkew {
     const NORMAL_RATE: i64 = 1 << 32;
 
     /// Returns the clock's reading at the real time `now`, or `None` on overflow.
-    fn reading_at(self, now: i64) -> Option<i64> {
+    fn skewed_time_at(self, now: i64) -> Option<i64> {
         let elapsed = i128::from(now.checked_sub(self.base)?) * i128::from(self.rate);
         self.target.checked_add(i64::try_from(elapsed >> 32).ok()?)
     }
@@ -173,7 +173,7 @@ impl ProcessClock {
     pub fn drift(&mut self, rate: Percent) -> Result<(), ClockError> {
         let rate = i64::from(rate.get()) * ClockSkew::NORMAL_RATE / i64::from(Percent::WHOLE.get());
         self.update_skew(|skew, now| {
-            Some(ClockSkew { base: now, target: skew.reading_at(now)?, rate })
+            Some(ClockSkew { base: now, target: skew.skewed_time_at(now)?, rate })
         })
     }
 
@@ -211,11 +211,11 @@ impl ProcessClock {
         // Restore the vDSO's entry points first, so that no more threads enter the injected code.
         // Erase that code only after the threads inside it have had time to leave.
         let guard = self.stop_threads(&vdso)?;
-        self.check_write(vdso.restore_entries(&self.image))?;
+        self.map_memory_write_error(vdso.restore_function_entries(&self.image))?;
         drop(guard);
         std::thread::sleep(STUB_EXIT_DELAY);
         let _guard = self.stop_threads(&vdso)?;
-        self.check_write(vdso.erase_stub(&self.image))
+        self.map_memory_write_error(vdso.erase_injected_code(&self.image))
     }
 
     /// Returns the clock's offset from real time in nanoseconds, negative if it is behind.
@@ -225,7 +225,9 @@ impl ProcessClock {
     pub fn ahead_ns(&self) -> Result<i64, ClockError> {
         let Some(skew) = self.locate_vdso()?.skew else { return Ok(0) };
         let now = now_ns();
-        skew.reading_at(now).map(|reading| reading - now).ok_or(ClockError::Range { pid: self.pid })
+        skew.skewed_time_at(now)
+            .map(|reading| reading - now)
+            .ok_or(ClockError::Range { pid: self.pid })
     }
 
     fn update_skew(
@@ -236,10 +238,11 @@ impl ProcessClock {
         let _guard = self.stop_threads(&vdso)?;
         let now = now_ns();
         let skew = change(vdso.skew.unwrap_or(ClockSkew::identity(now)), now);
-        let is_in_range =
-            |skew: &ClockSkew| skew.reading_at(now).is_some_and(|at| (0..=LATEST_NS).contains(&at));
+        let is_in_range = |skew: &ClockSkew| {
+            skew.skewed_time_at(now).is_some_and(|at| (0..=LATEST_NS).contains(&at))
+        };
         let skew = skew.filter(is_in_range).ok_or(ClockError::Range { pid: self.pid })?;
-        self.check_write(vdso.install_skew(&self.image, skew))
+        self.map_memory_write_error(vdso.install_skew(&self.image, skew))
     }
 
     /// Locates the vDSO and reads its current patch. The result is not cached, because `exec` moves
@@ -254,7 +257,7 @@ impl ProcessClock {
         StopGuard::new(self.pid, &self.process, self.is_paused, &vdso.patched_ranges(&self.image))
     }
 
-    fn check_write(&self, written: io::Result<()>) -> Result<(), ClockError> {
+    fn map_memory_write_error(&self, written: io::Result<()>) -> Result<(), ClockError> {
         written.map_err(|error| io_error(self.pid, error))
     }
 }
@@ -299,12 +302,12 @@ mod tests {
             target: 500 * second,
             rate: ClockSkew::NORMAL_RATE / 4,
         };
-        assert_eq!(skew.reading_at(100 * second), Some(500 * second));
-        assert_eq!(skew.reading_at(108 * second), Some(502 * second));
+        assert_eq!(skew.skewed_time_at(100 * second), Some(500 * second));
+        assert_eq!(skew.skewed_time_at(108 * second), Some(502 * second));
         // The time can precede `base`: a thread may have read it before the skew was set.
-        assert_eq!(skew.reading_at(96 * second), Some(499 * second));
-        assert_eq!(skew.reading_at(i64::MIN), None);
+        assert_eq!(skew.skewed_time_at(96 * second), Some(499 * second));
+        assert_eq!(skew.skewed_time_at(i64::MIN), None);
         let unskewed = ClockSkew::identity(7);
-        assert_eq!(unskewed.reading_at(i64::MAX), Some(i64::MAX));
+        assert_eq!(unskewed.skewed_time_at(i64::MAX), Some(i64::MAX));
     }
 }

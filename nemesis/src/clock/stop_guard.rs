@@ -22,8 +22,8 @@ pub(super) struct StopGuard {
 }
 
 impl StopGuard {
-    /// Stops a process at a moment when none of its threads is executing in the `patched_ranges` of
-    /// addresses. If `is_paused`, the process is never resumed.
+    /// Stops a process at a moment when no thread is executing code in `patched_ranges`. If
+    /// `is_paused` is true, the process is left stopped afterwards.
     pub(super) fn new(
         pid: u32,
         process: &Process,

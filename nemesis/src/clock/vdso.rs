@@ -76,7 +76,9 @@ impl VdsoImage {
         for (entry, (name, _)) in entries.iter_mut().zip(clock_code::FUNCTIONS) {
             let symbol = file.dynamic_symbols().find(|symbol| symbol.name() == Ok(name));
             let symbol = symbol.filter(|symbol| symbol.size() >= MIN_FUNCTION_SIZE);
-            let missing = || VdsoError::Invalid(format!("this system's vDSO has no {name}"));
+            let missing = || {
+                VdsoError::Invalid(format!("this system's vDSO has no patchable function {name}"))
+            };
             let at = symbol.and_then(|symbol| usize::try_from(symbol.address()).ok());
             *entry = skip_endbr64(&bytes, at.ok_or_else(missing)?);
         }
@@ -85,7 +87,7 @@ impl VdsoImage {
             |tail: &[u8]| tail.len() >= clock_code::SIZE && tail.iter().all(|byte| *byte == 0);
         if !bytes.get(stub_offset..).is_some_and(is_free) {
             return Err(VdsoError::Invalid(
-                "this system's vDSO has no free space in its last page".into(),
+                "this system's vDSO has no room in its last page for the clock-skew code".into(),
             ));
         }
         Ok(VdsoImage { bytes, entries, stub_offset })
@@ -94,7 +96,7 @@ impl VdsoImage {
     /// Returns a copy of the image, patched to apply `skew`.
     fn patched(&self, skew: ClockSkew) -> Vec<u8> {
         let mut bytes = self.bytes.clone();
-        bytes[self.stub_range()].copy_from_slice(&clock_code::code_with_skew(skew));
+        bytes[self.injected_code_range()].copy_from_slice(&clock_code::machine_code_for_skew(skew));
         for (entry, (_, function)) in self.entries.into_iter().zip(clock_code::FUNCTIONS) {
             let jump = clock_code::encode_jump(entry, self.stub_offset + function)
                 .expect("a vDSO is smaller than 2 GB");
@@ -103,21 +105,22 @@ impl VdsoImage {
         bytes
     }
 
-    /// Returns `true` if `bytes` equals the image, ignoring the patched ranges if `has_stub`.
+    /// Returns `true` if `bytes` equals the unpatched vDSO. If `has_stub` is true, the byte ranges
+    /// that patching overwrites are not compared.
     fn matches(&self, mut bytes: Vec<u8>, has_stub: bool) -> bool {
         if has_stub {
-            for range in self.entry_ranges().chain([self.stub_range()]) {
+            for range in self.function_entry_ranges().chain([self.injected_code_range()]) {
                 bytes[range.clone()].copy_from_slice(&self.bytes[range]);
             }
         }
         bytes == self.bytes
     }
 
-    fn stub_range(&self) -> Range<usize> {
+    fn injected_code_range(&self) -> Range<usize> {
         self.stub_offset..self.stub_offset + clock_code::SIZE
     }
 
-    fn entry_ranges(&self) -> impl Iterator<Item = Range<usize>> {
+    fn function_entry_ranges(&self) -> impl Iterator<Item = Range<usize>> {
         self.entries.into_iter().map(|entry| entry..entry + clock_code::JUMP_SIZE)
     }
 }
@@ -149,7 +152,11 @@ fn elf_contents_end(file: &ElfFile64<'_, Endianness>) -> Result<usize, VdsoError
         let (offset, size) = segment.file_range();
         end = end.max(offset + size).max(segment.address() + segment.size());
     }
-    usize::try_from(end).map_err(|_| VdsoError::Invalid("this system's vDSO is too long".into()))
+    usize::try_from(end).map_err(|_| {
+        VdsoError::Invalid(
+            "the ELF headers of this system's vDSO give an impossibly large size".into(),
+        )
+    })
 }
 
 /// Timeout for the vDSO to appear in a process's memory map. It is briefly absent during `exec`.
@@ -192,7 +199,7 @@ impl MappedVdso {
         let memory = process.open_relative_flags("mem", OFlags::RDWR | OFlags::CLOEXEC);
         let memory = memory.map_err(VdsoError::Proc)?;
         let bytes = read_memory(&memory, &range).map_err(VdsoError::Io)?;
-        let skew = bytes.get(image.stub_range()).and_then(clock_code::read_skew);
+        let skew = bytes.get(image.injected_code_range()).and_then(clock_code::read_skew);
         if !image.matches(bytes, skew.is_some()) {
             let why = "unexpected vDSO: the process is 32-bit, or another tool has patched it";
             return Err(VdsoError::Invalid(why.into()));
@@ -204,27 +211,27 @@ impl MappedVdso {
     /// code, and all but the first byte of each overwritten function entry.
     pub(super) fn patched_ranges(&self, image: &VdsoImage) -> Vec<Range<u64>> {
         let ranges = image
-            .entry_ranges()
+            .function_entry_ranges()
             .map(|entry| entry.start + 1..entry.end)
-            .chain([image.stub_range()]);
+            .chain([image.injected_code_range()]);
         ranges.map(|range| self.address(range.start)..self.address(range.end)).collect()
     }
 
     /// Writes the skewed-clock code for `skew`, and redirects the vDSO's clock functions to it.
     pub(super) fn install_skew(&self, image: &VdsoImage, skew: ClockSkew) -> io::Result<()> {
         let bytes = image.patched(skew);
-        self.write_range(&bytes, image.stub_range())?;
-        image.entry_ranges().try_for_each(|entry| self.write_range(&bytes, entry))
+        self.write_range(&bytes, image.injected_code_range())?;
+        image.function_entry_ranges().try_for_each(|entry| self.write_range(&bytes, entry))
     }
 
     /// Restores the first bytes of the redirected functions.
-    pub(super) fn restore_entries(&self, image: &VdsoImage) -> io::Result<()> {
-        image.entry_ranges().try_for_each(|entry| self.write_range(&image.bytes, entry))
+    pub(super) fn restore_function_entries(&self, image: &VdsoImage) -> io::Result<()> {
+        image.function_entry_ranges().try_for_each(|entry| self.write_range(&image.bytes, entry))
     }
 
     /// Erases the injected clock code by restoring the original bytes.
-    pub(super) fn erase_stub(&self, image: &VdsoImage) -> io::Result<()> {
-        self.write_range(&image.bytes, image.stub_range())
+    pub(super) fn erase_injected_code(&self, image: &VdsoImage) -> io::Result<()> {
+        self.write_range(&image.bytes, image.injected_code_range())
     }
 
     fn write_range(&self, bytes: &[u8], range: Range<usize>) -> io::Result<()> {
@@ -245,7 +252,10 @@ mod tests {
         let image = VdsoImage::of_current_process().expect("the vDSO can be patched on x86-64");
         let skew = ClockSkew::identity(17);
         let rewritten = image.patched(skew);
-        assert_eq!(rewritten.get(image.stub_range()).and_then(clock_code::read_skew), Some(skew));
+        assert_eq!(
+            rewritten.get(image.injected_code_range()).and_then(clock_code::read_skew),
+            Some(skew)
+        );
         let changed = rewritten.iter().zip(&image.bytes).filter(|(a, b)| a != b).count();
         assert!((clock_code::SIZE / 2..=clock_code::SIZE + 15).contains(&changed), "{changed}");
         assert!(image.matches(rewritten.clone(), true) && !image.matches(rewritten, false));
@@ -258,7 +268,7 @@ mod tests {
         let mut full = bytes.clone();
         full.iter_mut().rev().take(16).for_each(|byte| *byte = 1);
         assert!(
-            matches!(VdsoImage::parse(full), Err(VdsoError::Invalid(why)) if why.contains("no free space"))
+            matches!(VdsoImage::parse(full), Err(VdsoError::Invalid(why)) if why.contains("has no room"))
         );
         let mut other = bytes;
         other[18..20].copy_from_slice(&elf::EM_AARCH64.0.to_le_bytes());

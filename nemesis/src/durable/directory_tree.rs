@@ -42,8 +42,8 @@ struct TrackedDirectory {
     handle: File,
     entries: BTreeMap<OsString, Entry>,
     subdirectories: Vec<FileId>,
-    /// The directory's ctime when `entries` was read. `None` if that ctime was so recent that a
-    /// later change could leave it unchanged.
+    /// The directory's ctime when `entries` was read. `None` if the ctime was too recent to detect
+    /// changes, because another change could get the same timestamp.
     listed: Option<Duration>,
 }
 
@@ -120,7 +120,7 @@ impl DirectoryTree {
         replacements: &mut Vec<FileId>,
     ) -> io::Result<bool> {
         let directory = &self.directories[&id];
-        let listed = reliable_ctime(&directory.handle)?;
+        let listed = ctime_if_old_enough(&directory.handle)?;
         if listed.is_some() && listed == directory.listed {
             return Ok(false);
         }
@@ -181,7 +181,7 @@ impl DirectoryTree {
 
     /// Closes the directories that have left the tree. Returns the ids of all files and directories
     /// still in it.
-    pub(super) fn forget_unreachable(&mut self) -> HashSet<FileId> {
+    pub(super) fn forget_removed_directories(&mut self) -> HashSet<FileId> {
         let (mut pending, mut reachable) = (Vec::from_iter(self.root), HashSet::new());
         while let Some(id) = pending.pop() {
             if !reachable.insert(id) {
@@ -267,7 +267,7 @@ impl DirectoryTree {
 
 /// Returns the ctime of a directory, or `None` if it is so recent that another change could get the
 /// same ctime. File times advance by timer ticks, or by whole seconds on some file systems.
-fn reliable_ctime(directory: &File) -> io::Result<Option<Duration>> {
+fn ctime_if_old_enough(directory: &File) -> io::Result<Option<Duration>> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let metadata = directory.metadata()?;
     let changed = Duration::new(metadata.ctime().unsigned_abs(), metadata.ctime_nsec() as u32);

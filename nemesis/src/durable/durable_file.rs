@@ -104,9 +104,9 @@ impl DurableFile {
         }
     }
 
-    pub(super) fn on_change_from(&mut self, offset: u64) {
+    pub(super) fn on_change_from_offset(&mut self, offset: u64) {
         self.run_and_record_error(|this| {
-            let size = this.real_size()?;
+            let size = this.size_on_disk()?;
             this.dirty_from =
                 Some(this.dirty_from.unwrap_or(MAX_PAGE).min(offset.min(size) / PAGE_SIZE));
             this.written_end = this.written_end.min(size);
@@ -123,7 +123,7 @@ impl DurableFile {
     }
 
     /// Makes a pending truncation or preallocation of the file durable.
-    pub(super) fn commit_size(&mut self) {
+    pub(super) fn make_size_durable(&mut self) {
         let shrunk_to = self.shrunk_to.take();
         if let Some(size) = shrunk_to {
             self.resize(size);
@@ -138,11 +138,11 @@ impl DurableFile {
 
     pub(super) fn sync(&mut self) {
         self.run_and_record_error(|this| {
-            let size = this.real_size()?;
+            let size = this.size_on_disk()?;
             let changes = this.unsynced_pages(size)?;
             this.store_pages(changes);
             this.resize(size);
-            this.mark_clean();
+            this.clear_dirty_state();
             Ok(())
         });
     }
@@ -162,7 +162,7 @@ impl DurableFile {
             return;
         }
         self.run_and_record_error(|this| {
-            let size = this.real_size()?;
+            let size = this.size_on_disk()?;
             let pages =
                 range.start.min(this.len) / PAGE_SIZE..range.end.div_ceil(PAGE_SIZE).min(MAX_PAGE);
             let changes = this.changed_pages(pages.clone(), size)?;
@@ -186,9 +186,11 @@ impl DurableFile {
     }
 
     fn find_unobserved_change(&self) -> io::Result<Option<String>> {
-        let (size, expected) = (self.real_size()?, self.len.max(self.written_end));
+        let (size, expected) = (self.size_on_disk()?, self.len.max(self.written_end));
         if self.dirty_from.is_none() && size != expected {
-            return Ok(Some(format!("has {size} bytes, but the observed writes give {expected}")));
+            return Ok(Some(format!(
+                "the file has {size} bytes, but its traced writes imply {expected} bytes"
+            )));
         }
         let changes = self.changed_pages(0..self.dirty_from.unwrap_or(MAX_PAGE), size)?;
         let page = changes.keys().find(|page| !self.dirty.contains(page));
@@ -204,7 +206,7 @@ impl DurableFile {
         torn: bool,
         rng: &mut ChaCha8Rng,
     ) -> io::Result<Option<String>> {
-        let (old_len, size) = (self.len, self.real_size()?);
+        let (old_len, size) = (self.len, self.size_on_disk()?);
         let torn = torn && size >= old_len;
         let len = if torn { size_after_torn_append(old_len, size, rng) } else { old_len };
         let (mut unsynced, mut lost) = (0, 0);
@@ -232,7 +234,7 @@ impl DurableFile {
         }
         self.store_pages(survivors);
         self.resize(len);
-        self.mark_clean();
+        self.clear_dirty_state();
         if lost == 0 && len == size {
             return Ok(None);
         }
@@ -283,7 +285,7 @@ impl DurableFile {
         }
     }
 
-    fn real_size(&self) -> io::Result<u64> {
+    fn size_on_disk(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
 
@@ -291,7 +293,7 @@ impl DurableFile {
         self.pages.get(&number).map_or(&ZERO_PAGE, |page| page)
     }
 
-    fn mark_clean(&mut self) {
+    fn clear_dirty_state(&mut self) {
         self.dirty.clear();
         self.dirty_from = self.mapped.then_some(0);
         (self.written_end, self.shrunk_to, self.grown_to) = (0, None, None);
@@ -401,8 +403,8 @@ impl DurableFile {
     }
 }
 
-/// Chooses the size, after a power loss, of a file that grew from `old` to `new` bytes without a
-/// sync: one of the two, or a sector boundary between them.
+/// Chooses a file's size after a power loss, given that the file grew from `old` to `new` bytes
+/// without a sync. The result is `old`, `new`, or a sector boundary between them.
 fn size_after_torn_append(old: u64, new: u64, rng: &mut ChaCha8Rng) -> u64 {
     if old == new {
         return old;

@@ -97,16 +97,16 @@ impl DurableCopy {
     }
 
     /// Records that the size of `file`, and its contents from `offset` on, may have changed.
-    pub(crate) fn on_change_from(&mut self, file: &Path, offset: u64) {
+    pub(crate) fn on_change_from_offset(&mut self, file: &Path, offset: u64) {
         if let Ok(Some((id, contents))) = self.find_tracked_file(file) {
-            contents.on_change_from(offset);
+            contents.on_change_from_offset(offset);
             self.resized.insert(id);
         }
     }
 
     /// Records a write to `file` that was in flight when the node was killed.
     pub(crate) fn on_interrupted_write(&mut self, file: &Path) {
-        self.on_change_from(file, 0);
+        self.on_change_from_offset(file, 0);
     }
 
     /// Records a shared writable memory mapping of `file`, which is assumed to last until the node
@@ -179,7 +179,7 @@ impl DurableCopy {
         }
         if !unmodelled.is_empty() {
             self.on_sync_all();
-            self.forget_unused();
+            self.forget_deleted_entries();
             return Ok(PowerLossEffect { dropped: Vec::new(), unmodelled });
         }
 
@@ -209,7 +209,7 @@ impl DurableCopy {
         // Update the durable copy from the files that were just recreated, and from tracked files
         // outside the data directory.
         self.commit_journal();
-        self.forget_unused();
+        self.forget_deleted_entries();
         self.files.iter_mut().for_each(DurableFile::sync);
         Ok(PowerLossEffect { dropped, unmodelled })
     }
@@ -235,7 +235,7 @@ impl DurableCopy {
             return Ok(None);
         }
         if self.files.needs_pruning() {
-            self.forget_unused();
+            self.forget_deleted_entries();
         }
         let id = self.files.track(file, &metadata)?;
         Ok(self.files.get_mut(id).map(|contents| (id, contents)))
@@ -259,14 +259,14 @@ impl DurableCopy {
         let scan = scan.unwrap_or_default();
         self.commit_files(&scan.replacements);
         if scan.changed {
-            self.forget_unused();
+            self.forget_deleted_entries();
         }
     }
 
     fn commit_files(&mut self, replacements: &[FileId]) {
         for id in self.resized.drain() {
             if let Some(contents) = self.files.get_mut(id) {
-                contents.commit_size();
+                contents.make_size_durable();
             }
         }
         for id in replacements {
@@ -277,9 +277,9 @@ impl DurableCopy {
     }
 
     /// Stops tracking deleted files and directories that a power loss cannot bring back.
-    fn forget_unused(&mut self) {
-        let named = self.tree.forget_unreachable();
-        self.files.forget_deleted(&named);
+    fn forget_deleted_entries(&mut self) {
+        let named = self.tree.forget_removed_directories();
+        self.files.forget_deleted_files(&named);
     }
 }
 

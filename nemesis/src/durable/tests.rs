@@ -39,7 +39,7 @@ impl TestDisk {
 
     fn truncate(&mut self, name: &str, len: u64) {
         self.open(name).set_len(len).unwrap();
-        self.copy.on_change_from(&self.root.join(name), len);
+        self.copy.on_change_from_offset(&self.root.join(name), len);
     }
 
     fn sync(&mut self, name: &str) {

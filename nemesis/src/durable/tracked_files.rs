@@ -32,7 +32,7 @@ pub(super) struct TrackedFiles {
     open: HashMap<FileId, DurableFile>,
     /// Files that could not be opened, with the error.
     failed: HashMap<FileId, String>,
-    /// Number of tracked files that remained after the last `forget_deleted`.
+    /// Number of tracked files that remained after the last `forget_deleted_files`.
     count_after_pruning: usize,
 }
 
@@ -80,13 +80,13 @@ impl TrackedFiles {
         self.failed.clear();
     }
 
-    /// Returns `true` if enough files were added to make `forget_deleted` worth its cost.
+    /// Returns `true` if enough files were added to make `forget_deleted_files` worth its cost.
     pub(super) fn needs_pruning(&self) -> bool {
         self.open.len() > self.count_after_pruning * 2 + 64
     }
 
-    /// Closes the deleted files, except those in `named`.
-    pub(super) fn forget_deleted(&mut self, named: &HashSet<FileId>) {
+    /// Closes and stops tracking deleted files, except those whose ids are in `named`.
+    pub(super) fn forget_deleted_files(&mut self, named: &HashSet<FileId>) {
         self.open.retain(|id, contents| named.contains(id) || !contents.is_deleted());
         self.count_after_pruning = self.open.len();
     }

@@ -70,7 +70,7 @@ impl PacketDelays {
             self.send(WorkerCommand::SetDelay(link, delay))?;
             if !self.links_with_rule.contains(&link) {
                 self.links_with_rule.insert(link);
-                RuleLocation::of(self.network, link).add_rule_command()?.run_async().await?;
+                QueueRuleLocation::of(self.network, link).add_rule_command()?.run_async().await?;
             }
         }
         Ok(())
@@ -87,7 +87,7 @@ impl PacketDelays {
             delayed_bytes.store(0, Ordering::Relaxed);
         }
         while let Some(link) = self.links_with_rule.pop_first() {
-            let location = RuleLocation::of(self.network, link);
+            let location = QueueRuleLocation::of(self.network, link);
             let flushed =
                 ToolCommand::in_namespace(&location.host, IPTABLES, ["-w", "-F", location.chain])?
                     .run_async()
@@ -112,7 +112,7 @@ impl PacketDelays {
 
     fn send(&mut self, command: WorkerCommand) -> Result<(), HostsError> {
         let failed =
-            |message: String| HostsError::failed("the thread that delays packets", message);
+            |message: String| HostsError::failed("running the packet-delay thread", message);
         if self.worker.is_none() {
             let (sender, receiver) = channel();
             let thread =
@@ -141,7 +141,7 @@ impl Drop for PacketDelays {
 /// The network namespace and iptables chain in which a link's packets are queued. This is the
 /// sender's `OUTPUT` chain. Clients have no namespace of their own, so their packets are queued in
 /// the receiver's `INPUT` chain.
-struct RuleLocation {
+struct QueueRuleLocation {
     host: String,
     chain: &'static str,
     address_flag: &'static str,
@@ -149,14 +149,14 @@ struct RuleLocation {
     queue: u16,
 }
 
-impl RuleLocation {
+impl QueueRuleLocation {
     fn of(network: Network, (from, to): Link) -> Self {
         let (host, chain, address_flag, peer, queue) = match from {
             CONTROL => (to, "INPUT", "-s", from, from.0 + 256),
             _ => (from, "OUTPUT", "-d", to, to.0),
         };
         let peer = network.address(peer).to_string();
-        RuleLocation { host: network.node_namespace(host), chain, address_flag, peer, queue }
+        QueueRuleLocation { host: network.node_namespace(host), chain, address_flag, peer, queue }
     }
 
     /// Returns the `iptables` command that adds the queueing rule.
@@ -182,7 +182,7 @@ struct DelayQueue {
 
 impl DelayQueue {
     fn open(network: Network, link: Link) -> Result<Self, HostsError> {
-        let location = RuleLocation::of(network, link);
+        let location = QueueRuleLocation::of(network, link);
         let number = location.queue;
         let queue = Network::run_in_namespace(&location.host, move || {
             let mut queue = Queue::open()?;

@@ -18,8 +18,8 @@ pub(super) type Connection = (SocketAddrV4, SocketAddrV4);
 /// opened it. Returns the number of connections.
 pub(super) async fn make_half_open(network: Network, link: Link) -> Result<u64, HostsError> {
     let (from, to) = link;
-    // Clients have no named network namespace, so if the receiver is the clients, run `ss` in the
-    // sender's namespace.
+    // Clients have no named network namespace, so for a link that leads to the clients, run `ss` in
+    // the sender's namespace.
     let (host, peer) = if to == CONTROL { (from, to) } else { (to, from) };
     let (namespace, address) = (network.node_namespace(host), network.address(peer).to_string());
     let listed =

@@ -169,7 +169,7 @@ struct Disk {
 
 impl Disk {
     /// Frees the disk's space, unless a full-disk fault is active or the disk has no power.
-    fn free_space_if_healed(&mut self) -> Result<(), HostsError> {
+    fn unfill_disk_if_healed(&mut self) -> Result<(), HostsError> {
         if self.has_power && !self.is_full {
             self.volume.clear()?;
         }
@@ -197,7 +197,7 @@ fn check_addresses(nodes: &BTreeSet<Node>) -> Result<(), HostsError> {
 
 /// Returns the inode of the network namespace that holds the bridge of the virtual network called
 /// `name`.
-pub(crate) fn switch_inode(name: &str) -> Option<u64> {
+pub(crate) fn switch_namespace_inode(name: &str) -> Option<u64> {
     let file = Network::namespace_path(&Network::from_name(name)?.switch_namespace());
     std::fs::metadata(file).ok().map(|file| std::os::unix::fs::MetadataExt::ino(&file))
 }
@@ -232,7 +232,7 @@ impl Hosts {
         // The journal entry needs the network's name, so it can be written only after
         // `Network::claim`. A kill before this point leaks only one empty namespace.
         let name = network.name();
-        if let Some(switch) = switch_inode(&name) {
+        if let Some(switch) = switch_namespace_inode(&name) {
             hosts.entry = Some(journal.record(Resource::Hosts { name, switch })?);
         }
         network.create_switch().await?;
@@ -253,7 +253,7 @@ impl Hosts {
         }
         self.network.add_hosts(&new).await?;
         let links = self.links().into_iter().filter(|(from, to)| [from, to].contains(&&node));
-        packet_filter::count_links(self.network, &links.collect::<Vec<_>>()).await
+        packet_filter::add_link_counters(self.network, &links.collect::<Vec<_>>()).await
     }
 
     /// Attaches `volume` as the node's dedicated data disk, which enables disk faults such as power
@@ -307,7 +307,7 @@ impl Hosts {
             disk.volume.restore_power()?;
             disk.has_power = true;
             // A full-disk fault may have been healed while the power was off.
-            disk.free_space_if_healed()?;
+            disk.unfill_disk_if_healed()?;
         }
         Ok(())
     }
@@ -330,7 +330,7 @@ impl Hosts {
     pub fn clear_disks(&mut self) -> Result<(), HostsError> {
         self.disks.values_mut().try_for_each(|disk| {
             disk.is_full = false;
-            disk.free_space_if_healed()
+            disk.unfill_disk_if_healed()
         })
     }
 
@@ -338,7 +338,7 @@ impl Hosts {
     pub(crate) fn clear_disk(&mut self, node: Node) -> Result<(), HostsError> {
         let Some(disk) = self.disks.get_mut(&node) else { return Ok(()) };
         disk.is_full = false;
-        disk.free_space_if_healed()
+        disk.unfill_disk_if_healed()
     }
 
     /// Returns the name of this virtual network, which [`remove`] accepts. A network created inside

@@ -211,7 +211,7 @@ impl Network {
             }
         }
         let message = format!("{} does not respond", self.address(node));
-        Err(HostsError::failed(&format!("reaching the host of {node}"), message))
+        Err(HostsError::failed(&format!("connecting to {node}'s network namespace"), message))
     }
 
     /// Kills every process in the network's namespaces, and removes the namespaces and the clients'

@@ -89,7 +89,7 @@ pub(super) async fn create_table(network: Network, links: &[Link]) -> Result<(),
 }
 
 /// Adds `links` to the set that counts delivered packets.
-pub(super) async fn count_links(network: Network, links: &[Link]) -> Result<(), HostsError> {
+pub(super) async fn add_link_counters(network: Network, links: &[Link]) -> Result<(), HostsError> {
     let links: Vec<String> = links.iter().map(|link| address_pair(network, *link)).collect();
     run_nft_script(
         network,

@@ -22,23 +22,23 @@ add chain inet rashomon output { type filter hook output priority 0; policy acce
 add chain inet rashomon input { type filter hook input priority 0; policy accept; }
 ";
 
-/// The network namespace and nftables chain in which a link's packets are matched. This is the
-/// sender's namespace. Clients have none of their own, so their packets are matched in the
-/// receiver's.
-struct RuleLocation {
+/// The network namespace and nftables chain that hold a link's reset rule. The rule is in the
+/// sender's namespace, unless the sender is a client. Clients have no namespace, so the receiver's
+/// is used.
+struct ResetRuleLocation {
     host: String,
     chain: &'static str,
     field: &'static str,
     peer: Ipv4Addr,
 }
 
-impl RuleLocation {
+impl ResetRuleLocation {
     fn of(network: Network, (from, to): Link) -> Self {
         let (host, chain, field, peer) = match from {
             CONTROL => (to, "input", "saddr", from),
             _ => (from, "output", "daddr", to),
         };
-        RuleLocation {
+        ResetRuleLocation {
             host: network.node_namespace(host),
             chain,
             field,
@@ -49,7 +49,7 @@ impl RuleLocation {
 
 /// Resets the connection that carries the next message on `link`.
 pub(super) async fn reset_next_connection(network: Network, link: Link) -> Result<(), HostsError> {
-    let RuleLocation { host, chain, field, peer } = RuleLocation::of(network, link);
+    let ResetRuleLocation { host, chain, field, peer } = ResetRuleLocation::of(network, link);
     // The limit of one packet per day makes the rule fire once. Packets that are resets themselves
     // are not matched.
     let rule = format!(
@@ -66,7 +66,7 @@ pub(super) async fn rejected_bytes(
 ) -> Result<BTreeMap<Link, u64>, HostsError> {
     let mut rejected_bytes = BTreeMap::new();
     for &link in links {
-        let RuleLocation { host, chain, peer, .. } = RuleLocation::of(network, link);
+        let ResetRuleLocation { host, chain, peer, .. } = ResetRuleLocation::of(network, link);
         let arguments = ["-j", "list", "chain", "inet", "rashomon", chain];
         let listed = ToolCommand::in_namespace(&host, NFT, arguments)?.run_async().await?;
         let parse_error =
@@ -88,7 +88,7 @@ pub(super) async fn clear_reset_rules(
     links: &BTreeSet<Link>,
 ) -> Result<(), HostsError> {
     let hosts: BTreeSet<String> =
-        links.iter().map(|link| RuleLocation::of(network, *link).host).collect();
+        links.iter().map(|link| ResetRuleLocation::of(network, *link).host).collect();
     for host in hosts {
         let delete_table = "add table inet rashomon\ndelete table inet rashomon\n";
         ToolCommand::in_namespace(&host, NFT, ["-f", "-"])?

@@ -166,7 +166,7 @@ impl ActiveFaults {
                         return Ok(HealResult::NotActive);
                     }
                     inject_node_fault::<W>(process, NodeFault::Stall(self.sync_delay), 0).await?;
-                    return Ok(HealResult::Healed("syncs take no longer than usual".to_owned()));
+                    return Ok(HealResult::Healed("disk syncs are no longer delayed".to_owned()));
                 }
                 (self.disk_full, self.fsync_fails) = (healthy.disk_full, healthy.fsync_fails);
                 self.had_disk_failure |= failed;

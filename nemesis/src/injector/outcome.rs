@@ -54,14 +54,14 @@ impl Outcome {
     /// Describes an outcome in which no node or link is listed as affected.
     fn describe_no_effect(&self) -> String {
         let sentence = match &self.action {
-            None => "there was nothing to undo",
-            Some(Action::Heal) => "no link was broken",
+            None => "there were no active faults to heal",
+            Some(Action::Heal) => "there was no link fault to heal",
             Some(Action::Shutdown(..) | Action::Node(..)) => "none of these nodes was running",
-            Some(Action::Restart(_)) => "no node had to be started",
+            Some(Action::Restart(_)) => "there was no stopped node to restart",
             Some(Action::Cure(Part::Process)) => "no process was paused or limited",
-            Some(Action::Cure(Part::Clock)) => "no clock was wrong",
+            Some(Action::Cure(Part::Clock)) => "there was no clock fault to heal",
             Some(Action::Cure(Part::Disk)) => "no disk was slow, full or failing",
-            Some(Action::File(..)) => "no stopped node had a suitable file",
+            Some(Action::File(..)) => "the fault found no stopped node with a file to act on",
             // `Outcome` has no field that lists injected link faults or membership changes, so
             // describe the action itself.
             Some(action) => {
@@ -93,21 +93,23 @@ impl fmt::Display for Outcome {
         if !self.ended.is_empty() {
             let verb = match &self.action {
                 Some(Action::Shutdown(shutdown, _)) => shutdown.past_tense(),
-                _ => "ended",
+                _ => "stopped",
             };
             parts.push(format!("{} {verb}", names(&self.ended)));
         }
         if !self.ailing.is_empty() {
             parts.push(match &self.action {
                 Some(Action::Node(node_fault, _)) => node_fault.sentence(&names(&self.ailing)),
-                _ => format!("{} struck", names(&self.ailing)),
+                _ => format!("fault injected on {}", names(&self.ailing)),
             });
         }
         if !self.restarted.is_empty() {
             parts.push(format!("{} restarted", names(&self.restarted)));
         }
         parts.extend(group_by_description(&self.damaged));
-        parts.extend(self.lost.iter().map(|node| format!("{node} is damaged and does not start")));
+        parts.extend(
+            self.lost.iter().map(|node| format!("{node} has corrupt files and cannot start")),
+        );
         parts.extend(group_by_description(&self.cured));
         if parts.is_empty() {
             parts.push(self.describe_no_effect());

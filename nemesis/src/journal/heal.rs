@@ -126,7 +126,7 @@ fn parse_journal(
                     malformed(
                         number,
                         format!(
-                            "this line releases entry {gave_back}, which no earlier line records"
+                            "this line marks entry {gave_back} as cleaned up, but no earlier line created that entry"
                         ),
                     )
                 })?;
@@ -161,7 +161,7 @@ fn clean_up(
     thaw();
     for holding in resources {
         if let Resource::Process { of, identity } = holding {
-            collect_result(kill_and_wait(*identity, of, thaw), actions, failures);
+            record_cleanup_result(kill_and_wait(*identity, of, thaw), actions, failures);
         }
     }
     // Kill every process that has the run's environment variable. Repeat until none is left,
@@ -173,21 +173,24 @@ fn clean_up(
             break;
         }
         if began.elapsed() > EXIT_TIMEOUT {
-            failures.push("the run's processes keep spawning new ones".into());
+            failures.push(
+                "cannot kill all of the run's processes, because they keep spawning new ones"
+                    .into(),
+            );
             break;
         }
         for (identity, name) in marked {
-            collect_result(kill_and_wait(identity, &name, thaw), actions, failures);
+            record_cleanup_result(kill_and_wait(identity, &name, thaw), actions, failures);
         }
     }
     thaw();
     for holding in resources {
         match holding {
             Resource::Mount { at, image } => {
-                collect_result(disk::release(at, image), actions, failures)
+                record_cleanup_result(disk::release(at, image), actions, failures)
             }
             Resource::Hosts { name, switch } => {
-                collect_result(remove_virtual_network(name, *switch), actions, failures);
+                record_cleanup_result(remove_virtual_network(name, *switch), actions, failures);
             }
             Resource::Process { .. } => {}
         }
@@ -196,7 +199,7 @@ fn clean_up(
 
 #[cfg(target_os = "linux")]
 fn remove_virtual_network(name: &str, switch: u64) -> Result<Vec<String>, String> {
-    if crate::hosts::switch_inode(name) != Some(switch) {
+    if crate::hosts::switch_namespace_inode(name) != Some(switch) {
         return Ok(Vec::new());
     }
     let removed = crate::hosts::remove(name);
@@ -212,7 +215,7 @@ fn remove_virtual_network(name: &str, _: u64) -> Result<Vec<String>, String> {
     ))
 }
 
-fn collect_result(
+fn record_cleanup_result(
     result: Result<Vec<String>, String>,
     actions: &mut Vec<String>,
     failures: &mut Vec<String>,

@@ -124,7 +124,7 @@ mod tests {
                     && !mismatch.kill().expect("killing a missing process is not an error")
             );
         }
-        assert!(identity.is_running(), "the real process was not killed");
+        assert!(identity.is_running(), "killing a mismatched identity must not kill the process");
         assert!(identity.kill().expect("kill the child"));
         child.wait().expect("wait for the child");
         assert!(

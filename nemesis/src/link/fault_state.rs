@@ -176,9 +176,9 @@ impl FaultWatcher {
         *self.state.borrow()
     }
 
-    /// Calls `write` if no fault blocks the link, and the link has been cut exactly `cuts` times,
-    /// as when the connection was opened. `write` must not block, because injecting a fault waits
-    /// for it.
+    /// Calls `write`, unless a fault blocks the link or the link has been cut since the connection
+    /// was opened. `cuts` is the link's cut count at that time. `write` must not block, because
+    /// fault injection waits for it to return.
     pub(super) fn try_write(
         &self,
         cuts: u64,
@@ -213,13 +213,14 @@ impl FaultWatcher {
         self.state.wait_for(|state| state.mode != LinkMode::Hold).await.ok().map(drop)
     }
 
-    /// Waits until the link has been healed since the state `initial`, or is closed.
+    /// Waits until the link is healed or closed. `initial` is the earlier state against which
+    /// healing is detected.
     pub(super) async fn wait_until_healed(&mut self, initial: LinkState) {
         let _ = self.state.wait_for(|state| state.heals != initial.heals).await;
     }
 
-    /// Waits until the link's connections have been made half-open since the state `initial`, or
-    /// the link is closed.
+    /// Waits until the link's connections are made half-open, or the link is closed. `initial` is
+    /// the earlier state against which the change is detected.
     pub(super) async fn wait_for_half_open(&mut self, initial: LinkState) {
         let _ = self.state.wait_for(|state| state.half_opens != initial.half_opens).await;
     }

@@ -88,13 +88,13 @@ impl Relay {
             self.discard_until_healed(&mut sender, initial).await;
             return reset_on_drop(&sender);
         }
-        let ended = match self.until_cut(initial.cuts, self.connect()).await {
+        let ended = match self.run_until_link_cut(initial.cuts, self.connect()).await {
             Ok(mut receiver) => {
-                let pumps = self.until_half_open(
+                let pumps = self.run_until_half_open(
                     initial,
                     self.forward_both_ways(&mut sender, &mut receiver, initial.cuts),
                 );
-                let ended = self.until_cut(initial.cuts, pumps).await;
+                let ended = self.run_until_link_cut(initial.cuts, pumps).await;
                 if !matches!(ended, Ok(ConnectionEnd::Closed)) {
                     reset_on_drop(&receiver);
                 }
@@ -117,7 +117,7 @@ impl Relay {
     }
 
     /// Runs `work` until it completes or a fault makes the link's connections half-open.
-    async fn until_half_open(
+    async fn run_until_half_open(
         &self,
         initial: LinkState,
         work: impl Future<Output = io::Result<()>>,
@@ -131,7 +131,7 @@ impl Relay {
 
     /// Runs `work` until it completes or a partition cuts the link. `cuts` is the number of times
     /// the link had been cut when the connection was opened.
-    async fn until_cut<T>(
+    async fn run_until_link_cut<T>(
         &self,
         cuts: u64,
         work: impl Future<Output = io::Result<T>>,

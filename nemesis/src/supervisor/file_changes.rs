@@ -18,7 +18,7 @@ use crate::durable::DurableCopy;
 
 /// A call that changes a file, and has not returned yet.
 #[derive(Debug)]
-pub(super) struct PendingChange {
+pub(super) struct InFlightFileChange {
     /// An open handle, which keeps the file reachable if the writing thread is killed.
     file: File,
     change: FileChange,
@@ -40,7 +40,7 @@ pub(super) fn on_syscall_entry(
     device: u64,
     thread: Tid,
     call: &FileSyscall,
-) -> Option<PendingChange> {
+) -> Option<InFlightFileChange> {
     let [_, second, third, offset, _, write_flags] = call.arguments;
     match call.effect {
         FileEffect::None => return None,
@@ -93,17 +93,17 @@ pub(super) fn on_syscall_entry(
         FileEffect::Allocate => FileChange::From(if second == 0 { size } else { size.min(third) }),
         _ => FileChange::From(0),
     };
-    Some(PendingChange { file, change })
+    Some(InFlightFileChange { file, change })
 }
 
-impl PendingChange {
+impl InFlightFileChange {
     /// Records the completed call in the power-loss model. `result` is its return value, or `None`
     /// if it failed.
     pub(super) fn on_return(self, copy: &mut DurableCopy, thread: Tid, result: Option<u64>) {
         let path = proc_fd_path(&self.file);
         match (self.change, result) {
             (_, None) => {}
-            (FileChange::From(offset), _) => copy.on_change_from(&path, offset),
+            (FileChange::From(offset), _) => copy.on_change_from_offset(&path, offset),
             (FileChange::Write { start, descriptor, appends, is_synchronous }, Some(count)) => {
                 // Concurrent writes by other threads may have moved this write's offset.
                 let end = match descriptor {

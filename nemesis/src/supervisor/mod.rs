@@ -151,7 +151,8 @@ impl Supervisor {
         state.copy.iter_mut().for_each(DurableCopy::on_sync_all);
     }
 
-    /// Accepts the files of a stopped node as durable, after a fault has changed them.
+    /// Treats the current files of a stopped node as durable. Call this after a file fault has
+    /// changed them.
     ///
     /// # Errors
     /// Fails if the data directory cannot be read.

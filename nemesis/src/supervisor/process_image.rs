@@ -77,7 +77,7 @@ impl ProcessImage {
 
     /// If `thread` has stopped at a breakpoint, removes the breakpoint, rewinds the instruction
     /// pointer to it, and returns the function that was entered.
-    pub(super) fn take_breakpoint(
+    pub(super) fn consume_hit_breakpoint(
         &self,
         thread: Tid,
         registers: &mut Registers,

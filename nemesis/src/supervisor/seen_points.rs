@@ -22,8 +22,8 @@ pub(super) enum RunPhase {
     Work,
 }
 
-/// Maps each call stack, given as function addresses, to the name of the function that
-/// distinguishes it from the other stacks of the same disk call.
+/// Maps each call stack of one disk call to a function name that distinguishes that stack from the
+/// others. A stack is a list of function addresses.
 type StackNames = HashMap<Vec<u64>, Option<String>>;
 
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ impl SeenCrashPoints {
 
     /// Records a log crash point for each line of `text` that contains a constant message.
     pub(super) fn record_log_lines(&mut self, text: &str, phase: RunPhase) {
-        for phrase in text.lines().filter_map(constant_message) {
+        for phrase in text.lines().filter_map(constant_part_of_log_line) {
             self.record_point(CrashPoint::Log(phrase.to_owned()), phase);
         }
     }
@@ -83,7 +83,7 @@ impl SeenCrashPoints {
 
 /// Returns the part of a log line that is probably its constant message: the longest sequence of
 /// plain words.
-fn constant_message(line: &str) -> Option<&str> {
+fn constant_part_of_log_line(line: &str) -> Option<&str> {
     let (mut start, mut end, mut longest) = (0, 0, "");
     for piece in line.split_inclusive(|it: char| !it.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
@@ -108,8 +108,8 @@ fn is_number_or_random(word: &str) -> bool {
     // ZooKeeper numbers its logs `log.a`, `log.1f` and so on.
     let is_hexadecimal = !word.is_empty() && word.chars().all(|it| it.is_ascii_hexdigit());
     let capitals = word.chars().skip(1).filter(char::is_ascii_uppercase).count();
-    // In a six-character word, one inner capital is enough, because `mkstemp` generates names of
-    // that length.
+    // A six-character word counts as random with only one capital letter inside it, because
+    // `mkstemp` generates names of that length.
     let min_capitals = if word.len() == 6 { 1 } else { 2 };
     let is_random = capitals >= min_capitals && word.contains(|it: char| it.is_ascii_lowercase());
     word.contains(|it: char| it.is_ascii_digit()) || is_hexadecimal && word != "db" || is_random
@@ -160,7 +160,7 @@ mod tests {
             ("12:00 ok then", None),
             ("", None),
         ] {
-            assert_eq!(constant_message(line), expected);
+            assert_eq!(constant_part_of_log_line(line), expected);
         }
     }
 

@@ -64,7 +64,7 @@ impl SymbolTable {
             parse_go_function_table(file.section_by_name(name)?.data().ok()?, text.address())
         });
         let is_go = table.is_some();
-        let table = table.map(|functions| align_go_functions(functions, code, text.address()));
+        let table = table.map(|functions| relocate_go_functions(functions, code, text.address()));
         let found = table.unwrap_or_else(|| {
             let symbols = file.symbols().chain(file.dynamic_symbols());
             let functions = symbols.filter(|it| it.kind() == SymbolKind::Text && it.size() > 0);
@@ -153,7 +153,7 @@ fn parse_go_function_table(table: &[u8], text: u64) -> Option<Vec<(u64, u64, &st
 /// Since Go 1.26 the table does not record where the Go code starts, and an external linker puts C
 /// code before it. The shift is found by relying on most functions being preceded by `int3`
 /// padding.
-fn align_go_functions<'a>(
+fn relocate_go_functions<'a>(
     functions: Vec<(u64, u64, &'a str)>,
     code: &[u8],
     text: u64,
@@ -255,11 +255,11 @@ mod tests {
             let mut code = vec![0x90; 512];
             (code[shift + 63], code[shift + 159]) = (0xcc, 0xcc);
             assert_eq!(
-                align_go_functions(functions.clone(), &code, 1_000)[1].0,
+                relocate_go_functions(functions.clone(), &code, 1_000)[1].0,
                 1_064 + shift as u64
             );
         }
-        assert_eq!(align_go_functions(functions, &[0x90; 512], 1_000), []);
+        assert_eq!(relocate_go_functions(functions, &[0x90; 512], 1_000), []);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use super::file_changes::{self, PendingChange};
+use super::file_changes::{self, InFlightFileChange};
 use super::process_image::ProcessImage;
 use super::ptrace::{self, Registers, ResumeMode, Tid};
 use super::seen_points::{RunPhase, matches_pattern};
@@ -40,7 +40,7 @@ pub(super) struct Tracer {
     /// The threads suspended at a crash point, with the system call that each is about to make, if
     /// any.
     held: HashMap<Tid, Option<FileSyscall>>,
-    pending: HashMap<Tid, PendingChange>,
+    pending: HashMap<Tid, InFlightFileChange>,
     /// The files that were created or emptied, and not written since.
     unwritten: HashSet<PathBuf>,
     releases: (mpsc::Sender<ResumeRequest>, mpsc::Receiver<ResumeRequest>),
@@ -175,13 +175,15 @@ impl Tracer {
             let all = state.lists_functions
                 && wanted.0 == RunPhase::Work
                 && self.breakpoints_set_for.0 != RunPhase::Work;
-            self.distinct_images().iter().for_each(|image| set_breakpoints(image, state, all));
+            self.distinct_process_images()
+                .iter()
+                .for_each(|image| set_breakpoints(image, state, all));
             self.breakpoints_set_for = wanted;
         }
     }
 
     /// Returns the memory and symbols of each traced process, without duplicates for its threads.
-    fn distinct_images(&self) -> Vec<&Rc<ProcessImage>> {
+    fn distinct_process_images(&self) -> Vec<&Rc<ProcessImage>> {
         let mut images: Vec<&Rc<ProcessImage>> = self.images.values().flatten().collect();
         images.sort_by_key(|image| Rc::as_ptr(image));
         images.dedup_by_key(|image| Rc::as_ptr(image));
@@ -195,7 +197,9 @@ impl Tracer {
         else {
             return false;
         };
-        let Some(function) = image.take_breakpoint(thread, &mut registers) else { return false };
+        let Some(function) = image.consume_hit_breakpoint(thread, &mut registers) else {
+            return false;
+        };
         let phase = self.phase(state);
         state.seen_points.record_point(CrashPoint::Function(function.name.clone()), phase);
         let is_reached = |point: &CrashPoint| matches!(point, CrashPoint::Function(name) if function.is_named(name));
@@ -209,7 +213,8 @@ impl Tracer {
         // Remove the breakpoint from the other processes too. Otherwise each process that a server
         // forks would stop at every function again.
         let is_armed = state.armed.iter().any(|armed| is_reached(&armed.point));
-        let others = self.distinct_images().into_iter().filter(|it| !Rc::ptr_eq(it, &image));
+        let others =
+            self.distinct_process_images().into_iter().filter(|it| !Rc::ptr_eq(it, &image));
         for other in others.filter(|it| !is_armed && Arc::ptr_eq(&it.symbols, &image.symbols)) {
             other.remove_breakpoint(function);
         }
@@ -222,7 +227,9 @@ impl Tracer {
         let Some(call) = FileSyscall::of(thread, &registers) else {
             return ptrace::resume(thread, ResumeMode::Run(0));
         };
-        if state.has_crash_points && self.check_crash_point(state, thread, &registers, &call) {
+        if state.has_crash_points
+            && self.should_suspend_at_syscall(state, thread, &registers, &call)
+        {
             self.held.insert(thread, Some(call));
         } else {
             self.continue_syscall(state, thread, &call);
@@ -231,7 +238,7 @@ impl Tracer {
 
     /// Records a system call as a crash point that was reached. Returns `true` if the thread must
     /// be suspended there.
-    fn check_crash_point(
+    fn should_suspend_at_syscall(
         &mut self,
         state: &mut SupervisorState,
         thread: Tid,
@@ -284,7 +291,7 @@ impl Tracer {
         state.seen_points.record_disk_call(exact_name, path, &stack, phase);
         let is_reached = |point: &CrashPoint| {
             let CrashPoint::Call { call, files, within } = point else { return false };
-            // The pattern may leave out leading directories.
+            // A crash point's file pattern may omit leading directories.
             let is_file =
                 matches_pattern(files, path) || matches_pattern(&format!("*/{files}"), path);
             let is_on_stack = |name: &String| stack.iter().any(|function| function.is_named(name));
@@ -293,8 +300,8 @@ impl Tracer {
         self.trigger_crash_point(state, thread, is_reached, || function_names(&stack))
     }
 
-    /// Notifies the schedule step of the first armed crash point that satisfies `is_reached`.
-    /// Returns whether there was one, in which case the thread must stay suspended.
+    /// Finds the first armed crash point for which `is_reached` is true, and notifies its schedule
+    /// step. Returns `true` if one was found, in which case the thread must stay suspended.
     fn trigger_crash_point(
         &self,
         state: &mut SupervisorState,

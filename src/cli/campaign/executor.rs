@@ -28,7 +28,7 @@ use rashomon_simulator::{RecordOptions, Settings, pool};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-use super::jobs::{Job, JobKind, live_plan};
+use super::jobs::{Job, JobKind, build_live_run_plan};
 use super::progress::Progress;
 use super::{CampaignArguments, Failure};
 use crate::cli::signals::Signals;
@@ -73,7 +73,7 @@ impl CampaignLimits {
 
     /// Returns the limits for `rashomon hunt`. Each run stops at its first violation, so that the
     /// fault that caused the violation is among the last ones injected.
-    pub(in crate::cli) fn of_hunt(
+    pub(in crate::cli) fn for_hunt(
         jobs: usize,
         budget: Duration,
         recovery_timeout: Option<Duration>,
@@ -140,9 +140,9 @@ impl<'a> CampaignExecutor<'a> {
             .filter(|record| record.ending.is_verdict())
             .map(|record| ((&record.cell, record.seed, record.round), record))
             .collect();
-        progress
-            .iter()
-            .for_each(|progress| done.values().for_each(|record| progress.count_earlier(record)));
+        progress.iter().for_each(|progress| {
+            done.values().for_each(|record| progress.count_run_from_before_resume(record))
+        });
         let is_violated = known.iter().any(|record| record.ending == Ending::Violation);
         self.has_violation.store(is_violated, Ordering::Relaxed);
         let slots = plan.slots(shard).filter(|slot| !done.contains_key(&key(slot)));
@@ -150,7 +150,7 @@ impl<'a> CampaignExecutor<'a> {
         let lock_output = || output.lock().unwrap_or_else(PoisonError::into_inner);
         let save = |record: &Record, entry: Option<&Entry>| {
             let (log, records, written) = &mut *lock_output();
-            progress.iter().for_each(|progress| progress.count_finished(record));
+            progress.iter().for_each(|progress| progress.count_finished_run(record));
             self.has_violation.fetch_or(record.ending == Ending::Violation, Ordering::Relaxed);
             // A failed write may have left a partial line, so nothing more may be appended.
             if written.is_ok() {
@@ -195,17 +195,17 @@ impl<'a> CampaignExecutor<'a> {
     pub(in crate::cli) fn should_stop(&self) -> bool {
         let is_past_deadline =
             self.limits.deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        let must_minimise =
-            |job: &Job| matches!(&job.work, JobKind::Hunt(it) if it.must_minimise());
+        let awaits_first_minimisation =
+            |job: &Job| matches!(&job.work, JobKind::Hunt(it) if it.awaits_first_minimisation());
         let stops_at_violation = self.limits.until_violation
             && self.has_violation.load(Ordering::Relaxed)
-            && !self.jobs.iter().any(must_minimise);
-        let is_untestable =
-            |job: &Job| matches!(&job.work, JobKind::Hunt(it) if it.is_untestable());
+            && !self.jobs.iter().any(awaits_first_minimisation);
+        let is_store_untestable =
+            |job: &Job| matches!(&job.work, JobKind::Hunt(it) if it.is_store_untestable());
         is_past_deadline
             || stops_at_violation
             || self.is_stopped()
-            || self.jobs.iter().any(is_untestable)
+            || self.jobs.iter().any(is_store_untestable)
     }
 
     /// Executes one run and returns its record. Returns `None` if the run was interrupted without a
@@ -217,7 +217,7 @@ impl<'a> CampaignExecutor<'a> {
         // A panic in one run must not abort the others.
         let run = catch_unwind(AssertUnwindSafe(|| match work {
             JobKind::Sim(settings) => Some(simulate_seed(&part.cell, settings, slot.seed)),
-            JobKind::Live(store, request) => match live_plan(store, request, slot.seed) {
+            JobKind::Live(store, request) => match build_live_run_plan(store, request, slot.seed) {
                 Ok(plan) => self.run_live(&part.cell, &*store.0, &plan, &mut |_, _, _| {}),
                 Err(error) => Some(record_with_error(
                     &part.cell,

@@ -47,7 +47,7 @@ impl Job {
 }
 
 /// Builds the plan of a run on real processes, for `seed`.
-pub(super) fn live_plan(
+pub(super) fn build_live_run_plan(
     store: &SelectedStore,
     request: &Request,
     seed: u64,
@@ -87,7 +87,9 @@ pub(super) fn expand_jobs(
         list => list.iter().map(|kinds| Some(kinds.as_str())).collect(),
     };
     let (mut jobs, mut rejected): (Vec<Job>, Vec<(String, String, Failure)>) = Default::default();
-    for (store, bug) in stores_with_bugs(&or_default(&arguments.store, "raft"), &arguments.bug)? {
+    for (store, bug) in
+        pair_stores_with_bugs(&or_default(&arguments.store, "raft"), &arguments.bug)?
+    {
         for workload in &workloads(&store) {
             for faults in &faults {
                 match build_job(arguments, &store, bug.as_deref(), workload, *faults) {
@@ -143,7 +145,7 @@ fn build_job(
         request.rate = size.rate.unwrap_or(request.rate);
         request.time_limit = size.time_limit.unwrap_or(request.time_limit);
         request.expect.clone_from(&arguments.expect);
-        let plan = live_plan(store, &request, 0)?;
+        let plan = build_live_run_plan(store, &request, 0)?;
         let work = JobKind::Live(store.clone(), Box::new(request));
         (work, plan.command(), plan.faults.kinds().to_string())
     };
@@ -159,7 +161,7 @@ fn build_job(
 
 /// Pairs each store with every bug in `bugs` that can be planted in it, or with `None` if there is
 /// no such bug.
-fn stores_with_bugs(
+fn pair_stores_with_bugs(
     stores: &[String],
     bugs: &[String],
 ) -> Result<Vec<(SelectedStore, Option<String>)>, Failure> {
@@ -179,7 +181,8 @@ fn stores_with_bugs(
     Ok(systems)
 }
 
-/// Reattaches workload options to their workload, after the argument parser split them at commas.
+/// Rejoins each workload with its comma-separated options, which the argument parser split into
+/// separate items.
 fn rejoin_workload_options(parts: &[String]) -> Vec<String> {
     let mut workloads: Vec<String> = Vec::new();
     for part in parts {

@@ -189,7 +189,7 @@ impl CampaignArguments {
     }
 
     /// Returns `true` if any option selects the runs to execute.
-    fn selects_runs(&self) -> bool {
+    fn has_run_selection_options(&self) -> bool {
         let lists = [self.store.len(), self.bug.len(), self.workload.len(), self.nemesis.len()];
         self.sim || self.seeds.is_some() || self.size.schedule.is_some() || lists != [0; 4]
     }
@@ -273,14 +273,15 @@ fn resolve_arguments(
     if let Some(path) = arguments.file.take() {
         match config_file::read_options(&path)? {
             Some(file) => arguments = arguments.with_defaults_from(file),
-            None if arguments.selects_runs() => {
+            None if arguments.has_run_selection_options() => {
                 warning = Some(format!("warning: {} has no options", path.display()));
             }
             None => {
                 let name = path.display();
-                return Err(
-                    format!("{name} has no options; for the defaults, leave the file out").into()
-                );
+                return Err(format!(
+                    "{name} has no options; to use the defaults, omit the file argument"
+                )
+                .into());
             }
         }
     }
@@ -350,7 +351,7 @@ fn campaign_plan(arguments: &CampaignArguments, jobs: &[Job], shard: Shard) -> P
 
 impl SummaryOptions {
     /// Returns `true` if only text or JSON output is requested.
-    pub(super) fn is_plain(&self) -> bool {
+    pub(super) fn is_text_or_json_only(&self) -> bool {
         self.against.is_none() && self.junit.is_none() && !self.markdown
     }
 

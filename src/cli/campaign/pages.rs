@@ -30,8 +30,8 @@ pub(in crate::cli) fn write_index(directory: &Path, summary: &Summary, baseline:
     }
 }
 
-/// For each kind of violation, simulates the first run that had it again and saves its report,
-/// unless that report exists.
+/// Saves an HTML report for each kind of violation that has none yet, by simulating the first run
+/// with that violation again.
 pub(super) fn write_violation_reports(
     directory: &Path,
     jobs: &[Job],

@@ -66,14 +66,14 @@ impl Progress {
     }
 
     /// Counts a run that finished before the campaign was resumed.
-    pub(super) fn count_earlier(&self, record: &Record) {
+    pub(super) fn count_run_from_before_resume(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.count_run(record);
         self.bar.inc(1);
     }
 
     /// Counts a finished run, and prints it if it is the first failure of its kind.
-    pub(super) fn count_finished(&self, record: &Record) {
+    pub(super) fn count_finished_run(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.count_run(record);
         if record.ending != Ending::Valid {

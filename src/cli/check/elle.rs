@@ -1,4 +1,5 @@
-//! The flags that `rashomon check` accepts so that command lines of elle-cli keep working.
+//! The flags that `rashomon check` accepts for compatibility with elle-cli, the command-line front
+//! end of Jepsen's Elle checker.
 
 use std::path::PathBuf;
 
@@ -48,21 +49,25 @@ impl ElleArguments {
         };
         let (plots, not_bank) = (
             "no plots are generated; `rashomon report` writes an HTML report",
-            "it needs --model bank",
+            "this option applies only to --model bank",
         );
         let ignored = [
             (bank.is_none() && self.allow_negative_balances, "allow-negative-balances", not_bank),
             (bank.is_none() && self.total_amount.is_some(), "total-amount", not_bank),
-            (self.max_transfer.is_some(), "max-transfer", "elle-cli does not check it either"),
+            (
+                self.max_transfer.is_some(),
+                "max-transfer",
+                "transfer amounts are not checked against a maximum, here or in elle-cli",
+            ),
             (
                 self.group_size.is_some(),
                 "group-size",
-                "all reads are compared, whichever keys they cover",
+                "all reads are compared with each other, not only those of one key group",
             ),
             (
                 self.cycle_search_timeout.is_some(),
                 "cycle-search-timeout",
-                "--time-limit bounds the search",
+                "use --time-limit to limit the search for cycles",
             ),
             (self.directory.is_some(), "directory", plots),
             (self.plot_format.is_some(), "plot-format", plots),

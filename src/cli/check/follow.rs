@@ -81,5 +81,5 @@ fn check_growing_history(
             None => thread::sleep(INTERVAL),
         }
     }
-    Ok(task.with_cause(stream.finish()?))
+    Ok(task.attach_likely_cause(stream.finish()?))
 }

@@ -63,7 +63,7 @@ impl HistoryResult {
                     VerdictKind::Unknown => CaseOutcome::Unknown,
                 },
                 why: checked.report.why().to_owned(),
-                details: violation_proof(&checked.report),
+                details: format_violation_proof(&checked.report),
                 operations: checked.report.operations,
                 seconds: checked.report.milliseconds.total() / 1e3,
             },
@@ -207,7 +207,7 @@ pub(super) fn format_details(
     if let (Some(true), Some(took)) = (checked.certified, checked.milliseconds.certify) {
         let _ = writeln!(
             text,
-            "           certified: the verifier accepts ({})",
+            "           certified: the verifier accepts the order of operations found ({})",
             format_duration(took)
         );
     }
@@ -217,8 +217,8 @@ pub(super) fn format_details(
         let _ = writeln!(text, "           {:width$} {}", row.guarantee, row.summary());
     }
     let counterexample = match (checked.verdict(), look.detail) {
-        (VerdictKind::Valid, Detail::Verbose) => allowed_anomaly(checked),
-        _ => violation_proof(checked),
+        (VerdictKind::Valid, Detail::Verbose) => format_allowed_anomaly(checked),
+        _ => format_violation_proof(checked),
     };
     for line in counterexample.lines() {
         let _ = writeln!(text, "           {line}");
@@ -230,7 +230,7 @@ pub(super) fn format_details(
 }
 
 /// Formats the operations that prove a violation. Returns an empty string for a valid history.
-fn violation_proof(checked: &Report) -> String {
+fn format_violation_proof(checked: &Report) -> String {
     match checked.verdict() {
         VerdictKind::Valid => String::new(),
         VerdictKind::Violation | VerdictKind::Unknown => format_counterexample(checked),
@@ -239,7 +239,7 @@ fn violation_proof(checked: &Report) -> String {
 
 /// Formats an anomaly in a valid history, if there is one: a counterexample to a guarantee that the
 /// store does not claim.
-fn allowed_anomaly(checked: &Report) -> String {
+fn format_allowed_anomaly(checked: &Report) -> String {
     match format_counterexample(checked) {
         text if text.is_empty() => text,
         text => format!("allowed anomaly (the guarantee is not claimed):\n{text}"),

@@ -89,8 +89,8 @@ pub(super) struct HistoryCheck<'a> {
 }
 
 impl<'a> HistoryCheck<'a> {
-    /// Creates the check of `source`. Settings that `spec` leaves open are taken from the run plan
-    /// or the Maelstrom log in the same directory, if there is one.
+    /// Prepares to check `source`. Settings that `spec` does not specify are taken from the run
+    /// plan or the Maelstrom log in the same directory, if there is one.
     pub(super) fn new(source: &'a HistorySource, spec: Spec) -> Result<Self, CheckError> {
         let Some(claims) = source.path().map(Claims::beside).transpose()?.flatten() else {
             let spec = match source.path().and_then(maelstrom::MaelstromRun::of_history) {
@@ -117,16 +117,16 @@ impl<'a> HistoryCheck<'a> {
             Some(path) => self.spec.check_file(path),
             None => self.spec.check_reader(io::stdin(), &self.source.name()),
         };
-        let mut report = report.map_err(|error| self.refine_error(error))?;
+        let mut report = report.map_err(|error| self.explain_wrong_file_type(error))?;
         if report.verdict() == verdict::VerdictKind::Valid {
-            report.warnings.extend(self.unrecorded_violation());
+            report.warnings.extend(self.violation_missing_from_history());
         }
-        Ok(self.with_cause(report))
+        Ok(self.attach_likely_cause(report))
     }
 
     /// Returns a warning if the run's results record a violation that its history does not. Earlier
     /// releases did not write invariant violations or failed recoveries to the history.
-    fn unrecorded_violation(&self) -> Option<String> {
+    fn violation_missing_from_history(&self) -> Option<String> {
         let path = self.source.path().filter(|_| !self.system.is_empty())?;
         let results = Results::read(&RunDir::open(path.parent()?)).ok()??;
         let is_unrecorded =
@@ -141,7 +141,7 @@ impl<'a> HistoryCheck<'a> {
 
     /// Prints the warnings in `report`, and returns it with the likely cause of its violation, if
     /// it has one.
-    pub(super) fn with_cause(&self, report: Report) -> CheckedHistory {
+    pub(super) fn attach_likely_cause(&self, report: Report) -> CheckedHistory {
         for warning in &report.warnings {
             print_stderr!("warning: {}: {}", one_line(&report.file), one_line(warning));
         }
@@ -160,7 +160,7 @@ impl<'a> HistoryCheck<'a> {
 
     /// Replaces a parse error with a more specific one if the file is a results file or a node
     /// trace.
-    fn refine_error(&self, error: verdict::CheckError) -> CheckError {
+    fn explain_wrong_file_type(&self, error: verdict::CheckError) -> CheckError {
         let (error, file) = (CheckError::from(error), self.source.name());
         let Some(path) = self.source.path().filter(|_| error.load_error().is_some()) else {
             return error;

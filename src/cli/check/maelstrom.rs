@@ -104,7 +104,9 @@ impl MaelstromRun {
             Some(guarantees) => format!("--guarantees {}", guarantees.names().replace(' ', "")),
             None => format!("--model {model}"),
         };
-        print_stderr!("note: {file}: the default for this Maelstrom {workload} run is {default}");
+        print_stderr!(
+            "note: {file}: this is a Maelstrom {workload} run, so the check defaults to {default}"
+        );
         spec.system(subject, guarantees.unwrap_or_else(Guarantees::linearizable))
     }
 }

@@ -129,7 +129,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     for source in &histories {
         let checked = HistoryCheck::new(source, spec_arguments.spec()).and_then(|task| {
             match arguments.merge {
-                true => Ok(task.with_cause(task.spec.check_merged(&merged)?)),
+                true => Ok(task.attach_likely_cause(task.spec.check_merged(&merged)?)),
                 false => task.check(),
             }
         });
@@ -185,7 +185,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
             entries
                 .iter()
                 .map(HistoryResult::to_test_case)
-                .chain(without_history.map(skipped_case))
+                .chain(without_history.map(test_case_for_skipped_file))
                 .collect()
         }
         false => Vec::new(),
@@ -209,7 +209,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
 }
 
 /// Builds the CI test case for a file that is named like a history but does not contain one.
-fn skipped_case(skipped: &SkippedFile) -> Case {
+fn test_case_for_skipped_file(skipped: &SkippedFile) -> Case {
     Case {
         name: skipped.file.clone(),
         ending: cases::CaseOutcome::Skipped,

@@ -28,7 +28,7 @@ type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
 /// Identifies the history and the specification that all shards of one check share.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct CheckIdentity {
+struct ShardedCheckInput {
     file: String,
     /// Number of invocations and `ok` or `fail` completions, across all keys.
     events: u32,
@@ -36,10 +36,10 @@ struct CheckIdentity {
     guarantees: String,
 }
 
-impl fmt::Display for CheckIdentity {
+impl fmt::Display for ShardedCheckInput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let CheckIdentity { file, events, model, guarantees } = self;
-        write!(f, "{file} with {events} events as {model}, {guarantees}")
+        let ShardedCheckInput { file, events, model, guarantees } = self;
+        write!(f, "{file} ({events} events), model {model}, guarantees {guarantees}")
     }
 }
 
@@ -82,7 +82,7 @@ pub(super) fn run(
         print_error(&*error, None);
         return exit.worst(Exit::Infrastructure);
     }
-    print_checked(checked, json);
+    print_check_result(checked, json);
     exit
 }
 
@@ -91,18 +91,18 @@ fn check_shard(
     source: &HistorySource,
     spec: Spec,
     Shard { index, count }: Shard,
-) -> Result<(CheckIdentity, CheckedHistory), CheckError> {
+) -> Result<(ShardedCheckInput, CheckedHistory), CheckError> {
     let task = HistoryCheck::new(source, spec.share(Share { index: index - 1, count }))?;
     let checked = task.check()?.without_witness();
     let (events, model) = (checked.report.history.ranks(), checked.report.model.clone());
     let guarantees = task.spec.required().to_string();
-    Ok((CheckIdentity { file: source.name(), events, model, guarantees }, checked))
+    Ok((ShardedCheckInput { file: source.name(), events, model, guarantees }, checked))
 }
 
 /// Merges and prints the shard results in `directories`. Returns `None` if there are none.
 pub(in crate::cli) fn merge(directories: &[PathBuf], json: bool) -> Fallible<Option<Exit>> {
     let results =
-        shards::read_results::<CheckIdentity, CheckedHistory>(directories, RESULT_FILE_PREFIX)?;
+        shards::read_results::<ShardedCheckInput, CheckedHistory>(directories, RESULT_FILE_PREFIX)?;
     let Some(MergedShards { summary: mut checked, missing, .. }) =
         shards::merge(results, CheckedHistory::merge_shard)?
     else {
@@ -114,11 +114,11 @@ pub(in crate::cli) fn merge(directories: &[PathBuf], json: bool) -> Fallible<Opt
         print_stderr!("{missing}");
     }
     let exit = checked.exit();
-    print_checked(checked, json);
+    print_check_result(checked, json);
     Ok(Some(exit))
 }
 
-fn print_checked(checked: CheckedHistory, json: bool) {
+fn print_check_result(checked: CheckedHistory, json: bool) {
     if json {
         let milliseconds = checked.report.milliseconds.total();
         let entries = vec![HistoryResult::Checked(Box::new(checked))];

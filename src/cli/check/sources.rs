@@ -78,7 +78,9 @@ impl SkipReason {
                 "not named like a history (.jsonl, .rash, .edn, .json, .csv, .tsv, .log, .txt, or these with .gz or .zst)"
             }
             SkipReason::Content => "the content is not a history",
-            SkipReason::SameRun => "part of a Jepsen run whose history is checked",
+            SkipReason::SameRun => {
+                "in a Jepsen run directory, where only the main history file is checked"
+            }
             SkipReason::Hidden => "hidden",
             SkipReason::Kind => "a link to a directory, or not a regular file",
             SkipReason::Trace => "a node's trace, for `rashomon trace`",

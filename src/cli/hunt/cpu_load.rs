@@ -30,7 +30,7 @@ impl CpuIdleMeter {
 
     /// Returns `true` if a measurement window has just ended with enough idle CPU time for another
     /// job. Starts a new window whenever one has ended.
-    pub(super) fn has_capacity(&mut self) -> bool {
+    pub(super) fn has_idle_cpu(&mut self) -> bool {
         let elapsed = self.since.elapsed();
         if elapsed < MEASUREMENT_WINDOW {
             return false;

@@ -28,7 +28,7 @@ pub(super) fn format_time(time: Duration) -> String {
 
 pub(super) fn format_reproduction_rate(reproduced: u32, runs: u32) -> String {
     match runs {
-        0 => "there was no time left to measure how often it reproduces".into(),
+        0 => "there was no time left to measure how often the violation reproduces".into(),
         runs => format!("reproduced in {reproduced} of {}", many(runs as usize, "run")),
     }
 }
@@ -56,11 +56,11 @@ pub(super) fn format_progress(
 
 /// Returns `lines` in a column, with `label` before the first.
 fn format_field(label: &str, lines: impl IntoIterator<Item = impl AsRef<str>>) -> String {
-    labelled_lines(LABEL_WIDTH, label, lines)
+    format_field_with_width(LABEL_WIDTH, label, lines)
 }
 
 /// Like [`format_field`], with a label column of `width` characters.
-fn labelled_lines(
+fn format_field_with_width(
     width: usize,
     label: &str,
     lines: impl IntoIterator<Item = impl AsRef<str>>,
@@ -164,25 +164,33 @@ fn format_coverage(covered: &Covered) -> String {
         };
         let tested = (!tested.is_empty()).then(|| list(tested));
         let untested = (!untested.is_empty()).then(|| format!("not tested: {}", list(untested)));
-        text += &labelled_lines(COVERAGE_LABEL_WIDTH, title, tested.into_iter().chain(untested));
+        text += &format_field_with_width(
+            COVERAGE_LABEL_WIDTH,
+            title,
+            tested.into_iter().chain(untested),
+        );
     }
     for (title, points) in [("disk calls", covered.disk_calls), ("functions", covered.functions)] {
         let [seen, start, tried, hit] =
             [points.seen, points.first_start_only, points.tried, points.hit].map(count);
         let line = format!(
-            "{seen} crash points seen ({start} only while the cluster first started), {tried} targeted, {hit} hit by a fault"
+            "{seen} crash points seen ({start} of them only during initial start-up); faults were scheduled at {tried} and injected at {hit}"
         );
-        text += &labelled_lines(COVERAGE_LABEL_WIDTH, title, (points.seen > 0).then_some(line));
+        text += &format_field_with_width(
+            COVERAGE_LABEL_WIDTH,
+            title,
+            (points.seen > 0).then_some(line),
+        );
     }
     let injected = match covered.crashes_tried {
         0 => "not tested".to_owned(),
         tried => format!(
-            "{} scheduled at a crash point, {} injected",
+            "{} scheduled at crash points, of which {} injected",
             many(tried, "fault"),
             count(covered.crashes_hit)
         ),
     };
-    text + &labelled_lines(COVERAGE_LABEL_WIDTH, "crash points", [injected])
+    text + &format_field_with_width(COVERAGE_LABEL_WIDTH, "crash points", [injected])
 }
 
 /// Returns the description shown for a fault pattern. `name` is the pattern's name in the hunt's

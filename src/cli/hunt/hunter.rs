@@ -25,11 +25,11 @@ use crate::cli::system::SelectedStore;
 const TOTAL_MINIMISING_FRACTION: f64 = 0.4;
 /// Maximum fraction of the hunt's total job time spent on minimising one violation.
 const PER_FINDING_MINIMISING_FRACTION: f64 = 0.14;
-/// The time limit for minimising one violation, as a multiple of the duration of the run that found
-/// it.
+/// Time limit for minimising one violation, as a multiple of the duration of the run that found the
+/// violation.
 const MAX_RUNS_PER_MINIMISATION: f64 = 14.0;
-/// Shorter runs count as this many seconds when the time limit for minimising is computed from
-/// their duration.
+/// Lower bound, in seconds, on the run duration from which the time limit for minimising is
+/// computed.
 const MIN_RUN_SECONDS: f64 = 12.0;
 /// Fraction of the hunt's total job time available for minimising violations that were found before
 /// the hunt was resumed.
@@ -129,21 +129,21 @@ impl Hunter {
 
     /// Returns `true` if the first runs all failed without a verdict, so the store cannot be
     /// tested.
-    pub(in crate::cli) fn is_untestable(&self) -> bool {
+    pub(in crate::cli) fn is_store_untestable(&self) -> bool {
         let scheduler = self.scheduler();
         scheduler.verdicts == 0 && scheduler.runs >= MAX_FAILED_RUNS
     }
 
     /// Returns `true` if a violation is waiting to be minimised, there is time for it, and none has
     /// been minimised yet. A hunt with `--until-violation` continues while this holds.
-    pub(in crate::cli) fn must_minimise(&self) -> bool {
+    pub(in crate::cli) fn awaits_first_minimisation(&self) -> bool {
         let (hunt, scheduler) = (self.state(), self.scheduler());
         hunt.entries().all(|entry| entry.note.reproduction.is_none())
             && self.next_finding(&hunt, &scheduler).is_some()
     }
 
-    /// Executes the run for `seed`, then minimises any violations that are due. `log` appends an
-    /// entry to the campaign log.
+    /// Executes the run for `seed`, then minimises the fault schedules of pending violations if
+    /// time allows. `log` appends an entry to the campaign log.
     pub(in crate::cli) fn run_and_minimise(
         &self,
         executor: &CampaignExecutor<'_>,
@@ -191,21 +191,20 @@ impl Hunter {
         if scheduler.waiting.first() != Some(&seed) {
             return false;
         }
-        let has_capacity = scheduler.active < self.base_jobs || scheduler.idle.has_capacity();
-        if has_capacity {
+        let has_idle_cpu = scheduler.active < self.base_jobs || scheduler.idle.has_idle_cpu();
+        if has_idle_cpu {
             scheduler.waiting.remove(&seed);
             (scheduler.active, scheduler.idle) =
                 (scheduler.active + 1, CpuIdleMeter::start_measuring());
         }
-        has_capacity
+        has_idle_cpu
     }
 
     fn plan_of_trial(&self, trial: &Trial, cell: &Cell) -> Result<(&dyn System, Plan), Unsuitable> {
         let name = &trial.setup.store;
         let store = self.stores.iter().find(|store| store.0.name() == *name);
-        let store = store.ok_or_else(|| {
-            Unsuitable(format!("the store {name} is not one of those that this hunt tests"))
-        })?;
+        let store =
+            store.ok_or_else(|| Unsuitable(format!("this hunt does not test the store {name}")))?;
         Ok((&*store.0, trial.plan(&*store.0, cell.bug.as_deref())?))
     }
 
@@ -296,8 +295,8 @@ impl Hunter {
                 false => (TOTAL_MINIMISING_FRACTION / 2.0, PER_FINDING_MINIMISING_FRACTION),
             };
             let left = self.working_time.mul_f64(total_share).saturating_sub(scheduler.minimising);
-            // Searching has priority over minimising. Start minimising only near the end, when all
-            // remaining job time fits within the time set aside for it.
+            // Searching for bugs has priority over minimising them. Start minimising only near the
+            // end of the hunt, once the remaining job time is within the budget for minimising.
             if total_share < RESUMED_MINIMISING_FRACTION
                 && self.time_left().saturating_mul(self.base_jobs as u32) > left
             {

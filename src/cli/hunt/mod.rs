@@ -144,7 +144,7 @@ fn run_hunt(
     let jobs = requested.unwrap_or((3 * cpus).min(MAX_DEFAULT_JOBS));
     let limits = CampaignLimits {
         until_violation: arguments.until_violation,
-        ..CampaignLimits::of_hunt(jobs, arguments.time_budget, arguments.recovery.timeout)
+        ..CampaignLimits::for_hunt(jobs, arguments.time_budget, arguments.recovery.timeout)
     };
     status!(
         "searching {} for bugs for {}; results go to {}",

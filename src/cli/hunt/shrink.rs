@@ -12,7 +12,7 @@ use rashomon_harness::run::run_dir::RunDir;
 
 use super::format_summary;
 use super::minimiser::ScheduleMinimiser;
-use crate::cli::again::{announce_commands, read_plan};
+use crate::cli::again::{print_commands_to_be_executed, read_plan};
 use crate::cli::campaign::executor::{CampaignExecutor, CampaignLimits};
 use crate::cli::campaign::{Failure, prepare_output_directory, report_failure};
 use crate::cli::{print_error, print_json, print_text};
@@ -43,7 +43,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     };
     let shrink = || -> Result<Exit, Failure> {
         warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
-        announce_commands(&store);
+        print_commands_to_be_executed(&store);
         let out = prepare_output_directory(None, &runs, "shrink")?;
         status!(
             "minimising the fault schedule of {signature}, for at most {}; results go to {}",
@@ -53,7 +53,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
         let executor = CampaignExecutor::new(
             &out,
             &[],
-            CampaignLimits::of_hunt(1, budget, stored.recovery_timeout()),
+            CampaignLimits::for_hunt(1, budget, stored.recovery_timeout()),
         )?;
         let timeline = Timeline::of(plan);
         let outcome = Outcome::of(&timeline, &run, &results, &mut record);

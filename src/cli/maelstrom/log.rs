@@ -29,7 +29,8 @@ impl LogArguments {
         if !(self.log_net_send || self.log_net_recv || self.log_stderr) {
             return Ok(store);
         }
-        let mut console = Console::new(|lines| progress::print_above(&printable(lines)));
+        let mut console =
+            Console::new(|lines| progress::print_above_status_line(&printable(lines)));
         console.sent = self.log_net_send;
         console.received = self.log_net_recv;
         console.stderr = self.log_stderr;

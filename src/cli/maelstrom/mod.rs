@@ -69,8 +69,8 @@ struct TestArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     node_count: Option<u16>,
     /// Comma-separated node names. Default: n1 to n5. The names c, c1 and so on are reserved for
-    /// clients. The fault schedule in plan.toml calls the first of these nodes n1, the second n2,
-    /// and so on. With --node-count, the node n0 has the highest number there
+    /// clients. The fault schedule in plan.toml always numbers the nodes from n1, in the order
+    /// given. With --node-count N, the schedule calls the node n0 nN
     #[arg(long, value_name = "NAMES", value_delimiter = ',', action = ArgAction::Set)]
     nodes: Vec<String>,
     /// Name of one node. May be repeated

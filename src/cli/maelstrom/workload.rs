@@ -55,7 +55,7 @@ impl RequiredModels {
 impl WorkloadArguments {
     /// Returns `--consistency-models`, if the workload has transactions. Maelstrom ignores it
     /// otherwise.
-    fn required_models(&self, workload: Protocol) -> Option<&RequiredModels> {
+    fn required_consistency_models(&self, workload: Protocol) -> Option<&RequiredModels> {
         let has_transactions = matches!(workload, Protocol::ListAppend | Protocol::RwRegister);
         self.consistency_models.as_ref().filter(|_| has_transactions)
     }
@@ -66,18 +66,21 @@ impl WorkloadArguments {
         options.keys.max_txn_length = self.max_txn_length;
         // Saturating is safe, because no run has more than `u32::MAX` writes.
         options.keys.max_writes_per_key = self.max_writes_per_key.try_into().unwrap_or(u32::MAX);
-        options.models.extend(self.required_models(workload).into_iter().flat_map(|it| &it.models));
+        options.models.extend(
+            self.required_consistency_models(workload).into_iter().flat_map(|it| &it.models),
+        );
         options
     }
 
     pub(super) fn guarantees(&self, workload: Protocol) -> Option<Guarantees> {
-        self.required_models(workload)?.guarantees.clone()
+        self.required_consistency_models(workload)?.guarantees.clone()
     }
 
     /// Returns a note for each requested consistency model that is not checked exactly: either
     /// another model is checked in its place, or none.
     pub(super) fn notes(&self, workload: Protocol) -> Vec<String> {
-        if self.consistency_models.is_some() && self.required_models(workload).is_none() {
+        if self.consistency_models.is_some() && self.required_consistency_models(workload).is_none()
+        {
             return vec![format!(
                 "this option has no effect on the {workload} workload, which has no transactions"
             )];

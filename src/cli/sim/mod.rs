@@ -86,8 +86,8 @@ pub(super) struct SimArguments {
 #[derive(Clone, Debug)]
 pub(super) struct RepeatedRun {
     pub(super) stored: Stored,
-    /// Whether the run was part of `rashomon compare`. If so, and the store supports none of the
-    /// requested faults, the run can be VALID although no fault took effect.
+    /// Whether the run was part of `rashomon compare`. Such a run can be VALID without any fault
+    /// taking effect, if the store supports none of the requested faults.
     pub(super) is_compared: bool,
     /// Directory in which to save the new run, if the stored violation reproduces only with a
     /// different seed.
@@ -185,7 +185,10 @@ fn read_scenario(path: &Path) -> Result<ScenarioFile, Box<dyn std::error::Error>
     let profile = Stores.profile(&file.scenario.store, file.scenario.nodes)?;
     profile.check_workload(file.scenario.workload)?;
     for key in &file.ignored {
-        print_stderr!("warning: {}: the key `{key}` of another release is ignored", path.display());
+        print_stderr!(
+            "warning: {}: ignoring the key `{key}`, which this release does not use",
+            path.display()
+        );
     }
     Ok(file)
 }
@@ -269,12 +272,12 @@ fn compare_with_stored(stored: &Stored, run: &mut CheckedRun) -> Result<(), Seed
             let details = found.map_or(String::new(), |it| format!(": {}", it.what));
             let violation = labels::invariant(&violation);
             print_stderr!(
-                "note: the stored violation ({violation}) no longer occurs with its own seed; the same scenario shows it with seed {}{details}",
+                "note: the stored violation ({violation}) no longer occurs with the original seed; the same scenario shows it with seed {}{details}",
                 run.seed
             );
         }
         Some(Search { violation, seeds, .. }) => print_stderr!(
-            "note: the stored violation ({violation}) no longer occurs with its own seed, nor with {seeds} other seeds"
+            "note: the stored violation ({violation}) no longer occurs with the original seed, or with any of {seeds} other seeds"
         ),
     }
     Ok(())

@@ -167,7 +167,7 @@ impl SettingsArguments {
         let swarm = self.schedule.is_none() && self.nemesis.kinds.0.len() == FaultKind::ALL.len();
         let instead = if swarm { "--nemesis swarm" } else { "the given faults" };
         print_stderr!(
-            "note: {}: the guided search has been removed; using {instead} instead, and ignoring any --corpus or --luck",
+            "note: {}: the coverage-guided search has been removed; using {instead} instead, and ignoring any --corpus or --luck",
             given.join(", ")
         );
         swarm

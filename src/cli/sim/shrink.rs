@@ -69,7 +69,7 @@ impl ShrinkArguments {
         let input = self.scenario.as_ref().and_then(|input| input.canonicalize().ok());
         if input.is_some() && input == file.canonicalize().ok() {
             return Some(format!(
-                "{} is the scenario to shrink; name another file",
+                "{} is the input scenario and must not be overwritten; choose another output file",
                 file.display()
             ));
         }
@@ -100,7 +100,7 @@ pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
     };
     let scenario = match scenario_to_shrink(arguments, &stop) {
         Ok(Some(scenario)) => scenario,
-        Ok(None) => return signals.exit().unwrap_or_else(nothing_to_shrink),
+        Ok(None) => return signals.exit().unwrap_or_else(report_nothing_to_shrink),
         Err(error) => return fail_with(Exit::Usage)(error),
     };
     let seed = scenario.seed;
@@ -111,12 +111,12 @@ pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
             let shown = save_and_print(shrunk, &file, arguments.json, signals.received());
             shown.unwrap_or_else(fail_with(Exit::Infrastructure))
         }
-        Ok(None) => nothing_to_shrink(),
+        Ok(None) => report_nothing_to_shrink(),
         Err(error) => fail_with(Exit::Bug)(error.into()),
     }
 }
 
-fn nothing_to_shrink() -> Exit {
+fn report_nothing_to_shrink() -> Exit {
     print_stderr!("no violation: there is nothing to shrink");
     Exit::Valid
 }

@@ -29,10 +29,10 @@ pub(super) struct Summary {
     /// Results of the lowest seed with a violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     first: Option<Box<Results>>,
-    /// The invariant violation in that run, if any.
+    /// The invariant violation in the run of the lowest violating seed, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     broken: Option<String>,
-    /// The command that replays that run.
+    /// The command that replays the lowest violating seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replay: Option<String>,
 }
@@ -86,7 +86,7 @@ pub(super) fn describe_scenario(scenario: &Scenario) -> String {
     format!(
         "scenario   seed {seed}: {} operations by {} clients on {nodes} nodes, {} fault steps\n\
          store      {store} with {limits} limits\n\
-         clients    {workload}; values: {values}; {sessionless} without a session\n\
+         clients    {workload}; values: {values}; {sessionless} clients without a session\n\
          conditions {climate}\n",
         operations.operations().len(),
         operations.clients(),
@@ -104,7 +104,7 @@ fn format_summary(summary: &Summary, look: &Look) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail.
     let _ = write_coverage(&mut text, &summary.coverage);
-    let _ = write_seeds(&mut text, summary);
+    let _ = write_unknown_and_violating_seeds(&mut text, summary);
     let shown = summary.first.as_deref().map(terminal::counterexample).unwrap_or_default();
     if !shown.is_empty() {
         text += &format!("\n{shown}\n");
@@ -167,8 +167,8 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
     write_rarest_counters(out, &coverage.sometimes)
 }
 
-/// Writes the situations that the simulator's coverage counters saw never or least often, since
-/// they may be undertested. The JSON output lists all counters.
+/// Writes the simulator's coverage counters that are zero or lowest, because the events that they
+/// count may be undertested. The JSON output lists all counters.
 fn write_rarest_counters(
     out: &mut String,
     seen: &BTreeMap<Cow<'static, str>, u64>,
@@ -188,7 +188,7 @@ fn write_rarest_counters(
     match seen.len().saturating_sub(MAX_LISTED_COUNTERS) {
         _ if seen.is_empty() => Ok(()),
         0 => writeln!(out, "rarest     {rarest}"),
-        more => writeln!(out, "rarest     {rarest}; {more} more with --json"),
+        more => writeln!(out, "rarest     {rarest}; use --json to see {more} more"),
     }
 }
 
@@ -196,7 +196,7 @@ fn write_rarest_counters(
 const MAX_LISTED_SEEDS: usize = 10;
 
 /// Lists the seeds with an UNKNOWN verdict, and the violating seeds if there is more than one.
-fn write_seeds(out: &mut String, summary: &Summary) -> std::fmt::Result {
+fn write_unknown_and_violating_seeds(out: &mut String, summary: &Summary) -> std::fmt::Result {
     for (seed, why) in summary.unknown.iter().take(MAX_LISTED_SEEDS) {
         writeln!(out, "unknown    seed {seed}: {why}")?;
     }
@@ -256,7 +256,7 @@ mod tests {
         let many = [("a", 6), ("b", 5), ("c", 4), ("d", 3), ("e", 2), ("f", 1), ("g", 0)];
         assert_eq!(
             render(&many),
-            "never      g\nrarest     1 f, 2 e, 3 d, 4 c, 5 b; 1 more with --json\n"
+            "never      g\nrarest     1 f, 2 e, 3 d, 4 c, 5 b; use --json to see 1 more\n"
         );
     }
 }

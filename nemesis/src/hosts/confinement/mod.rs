@@ -157,7 +157,7 @@ impl Confinement {
         }
         self.replace_run_directory()?;
         let is_harmless = |name: &OsStr, _| VISIBLE_DEVICES.iter().any(|device| name == *device);
-        self.mount_private_over(Path::new("/dev"), &self.scratch, is_harmless)?;
+        self.mount_private_directory_over(Path::new("/dev"), &self.scratch, is_harmless)?;
         // Give `/dev/shm` its own tmpfs. MariaDB treats files on the same device as `/dev/shm` as
         // persistent memory, so the data directory must be on a different device.
         create_directory(Path::new("/dev/shm"))?;
@@ -187,10 +187,11 @@ impl Confinement {
         let own = Some(&*self.working_directory).filter(|it| it.parent().is_some());
         for directory in shared.chain(own) {
             create_directory(&inside(directory))?;
-            mounts::mount_over(&inside(directory), directory)?;
+            mounts::bind_mount_over(&inside(directory), directory)?;
         }
         for (directory, _) in self.private.iter().filter(|(_, it)| it.is_data) {
-            let storage = self.data.join(PRIVATE_SUBDIRECTORY).join(storage_name(directory));
+            let storage =
+                self.data.join(PRIVATE_SUBDIRECTORY).join(backing_directory_name(directory));
             [&storage, &inside(directory)].into_iter().try_for_each(|it| create_directory(it))?;
             mounts::bind_mount(&storage, &inside(directory))?;
         }
@@ -202,7 +203,7 @@ impl Confinement {
             File::create_new(inside(hosts)).map_err(error_context("create", hosts))?;
             mounts::bind_mount(hosts, &inside(hosts))?;
         }
-        mounts::mount_over(Path::new("/"), &root)
+        mounts::bind_mount_over(Path::new("/"), &root)
     }
 
     /// Replaces `/run` by a directory that has only this node's data and scratch directory.
@@ -216,7 +217,7 @@ impl Confinement {
             create_directory(&run.join(relative))?;
             mounts::bind_mount(directory, &run.join(relative))?;
         }
-        mounts::mount_over(Path::new("/run"), &run)
+        mounts::bind_mount_over(Path::new("/run"), &run)
     }
 
     fn make_directory_private(
@@ -232,16 +233,17 @@ impl Confinement {
             return Ok(());
         };
         if !existing.is_dir() {
-            // The path is below a regular file. The node will report that error itself.
+            // An ancestor of the path is a regular file, not a directory. The node will report that
+            // error itself.
             return Ok(());
         }
         if fs::create_dir_all(directory).is_err() {
-            self.mount_private_over(existing, &self.scratch, |_, _| true)?;
+            self.mount_private_directory_over(existing, &self.scratch, |_, _| true)?;
             create_directory(directory)?;
         }
         let leads_to_visible = |path: &Path| self.visible.iter().any(|it| it.starts_with(path));
-        // Show subdirectories if a path that must stay visible, such as the binary, is in this
-        // directory: they may contain the binary's libraries.
+        // If this directory contains a path that must stay visible, such as the node's binary, also
+        // show its subdirectories, which may hold the binary's libraries.
         let shows_subdirectories = leads_to_visible(directory);
         let is_shown = |name: &OsStr, kind: FileType| {
             let has_prefix =
@@ -255,18 +257,18 @@ impl Confinement {
         } else {
             self.scratch.clone()
         };
-        self.mount_private_over(directory, &storage, is_shown)
+        self.mount_private_directory_over(directory, &storage, is_shown)
     }
 
     /// Mounts a subdirectory of `storage` over `directory`, and bind-mounts into it the original
     /// entries that pass `is_shown`.
-    fn mount_private_over(
+    fn mount_private_directory_over(
         &self,
         directory: &Path,
         storage: &Path,
         is_shown: impl Fn(&OsStr, FileType) -> bool,
     ) -> io::Result<()> {
-        let cover = storage.join(storage_name(directory));
+        let cover = storage.join(backing_directory_name(directory));
         create_directory(&cover)?;
         // Add the paths that must stay visible explicitly, because the directory may have execute
         // permission but no read permission, and then cannot be listed.
@@ -280,10 +282,10 @@ impl Confinement {
             let Ok(kind) = fs::symlink_metadata(&source).map(|it| it.file_type()) else { continue };
             // Hide sockets and pipes, because a read-only mount does not stop writes to them.
             if !kind.is_socket() && !kind.is_fifo() && is_shown(&name, kind) {
-                mounts::expose_entry(&source, kind, &cover.join(&name))?;
+                mounts::expose_directory_entry(&source, kind, &cover.join(&name))?;
             }
         }
-        mounts::mount_over(directory, &cover)
+        mounts::bind_mount_over(directory, &cover)
     }
 }
 
@@ -310,7 +312,7 @@ fn create_directory(path: &Path) -> io::Result<()> {
 
 /// Returns the name of the subdirectory that backs the node's private version of `directory`. The
 /// name is the same at every start of the node, and differs between directories.
-fn storage_name(directory: &Path) -> String {
+fn backing_directory_name(directory: &Path) -> String {
     let mut hasher = DefaultHasher::new();
     directory.hash(&mut hasher);
     let name = directory.file_name().unwrap_or("root".as_ref()).to_string_lossy();

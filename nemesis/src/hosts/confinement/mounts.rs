@@ -31,7 +31,7 @@ pub(super) fn error_context<E: Into<io::Error>>(
 /// Unmounts in the parent namespace still propagate to the new one. A simulated power loss unmounts
 /// and remounts a node's disk, which would fail if another node's namespace kept that disk mounted.
 pub(super) fn unshare_mount_namespace() -> io::Result<()> {
-    #[expect(deprecated, reason = "only unsharing the table of open files is unsound")]
+    #[expect(deprecated, reason = "`unshare` is unsound only with the FILES flag, not used here")]
     rustix::thread::unshare(UnshareFlags::NEWNS | UnshareFlags::FS)?;
     mount_change("/", MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC)
         .map_err(error_context("unshare", Path::new("/")))
@@ -121,13 +121,13 @@ pub(super) fn mount_overlay(
 
 /// Sets the host name in a new UTS namespace for the calling thread.
 pub(super) fn set_host_name(name: &str) -> io::Result<()> {
-    #[expect(deprecated, reason = "only unsharing the table of open files is unsound")]
+    #[expect(deprecated, reason = "`unshare` is unsound only with the FILES flag, not used here")]
     rustix::thread::unshare(UnshareFlags::NEWUTS)?;
     Ok(rustix::system::sethostname(name.as_bytes())?)
 }
 
 /// Mounts `cover`, including its submounts, over `directory`.
-pub(super) fn mount_over(directory: &Path, cover: &Path) -> io::Result<()> {
+pub(super) fn bind_mount_over(directory: &Path, cover: &Path) -> io::Result<()> {
     if directory.parent().is_some() {
         return mount_bind_recursive(cover, directory)
             .map_err(error_context("mount a private directory over", directory));
@@ -143,7 +143,11 @@ pub(super) fn mount_over(directory: &Path, cover: &Path) -> io::Result<()> {
 
 /// Makes the file, directory or symbolic link `source` appear at `target`, unless the node has
 /// already written its own data at `target`.
-pub(super) fn expose_entry(source: &Path, kind: FileType, target: &Path) -> io::Result<()> {
+pub(super) fn expose_directory_entry(
+    source: &Path,
+    kind: FileType,
+    target: &Path,
+) -> io::Result<()> {
     let created = if kind.is_symlink() {
         fs::read_link(source).and_then(|path| std::os::unix::fs::symlink(path, target))
     } else if kind.is_dir() {
