@@ -88,9 +88,9 @@ impl RetryState {
         RetryState { repeats, ..self }
     }
 
-    /// Makes a rejected retry say nothing about earlier attempts, so a write with an earlier
-    /// indeterminate attempt stays indeterminate. Use this unless the store is known to respond to
-    /// every retry with the stored outcome of the first attempt.
+    /// Treats the rejection of a retry as applying to that attempt only. A write whose earlier
+    /// attempt was indeterminate then stays indeterminate. Use this unless the store is known to
+    /// respond to every retry with the stored outcome of the first attempt.
     pub fn rejections_per_attempt(self) -> Self {
         RetryState { rejections_are_final: false, ..self }
     }
@@ -99,7 +99,7 @@ impl RetryState {
     /// times out.
     pub fn after(&mut self, attempt: Attempt, left: Duration) -> Next {
         let reason = match attempt {
-            Attempt::Done(value) => return self.complete_with(Outcome::Ok(value)),
+            Attempt::Done(value) => return self.finish_with_outcome(Outcome::Ok(value)),
             Attempt::Refused(why) => {
                 let outcome = match &self.indeterminate_error {
                     Some(earlier) if !self.is_read && !self.rejections_are_final => {
@@ -107,7 +107,7 @@ impl RetryState {
                     }
                     _ => Outcome::Fail(why),
                 };
-                return self.complete_with(outcome);
+                return self.finish_with_outcome(outcome);
             }
             Attempt::Elsewhere { leader: Some(leader), .. }
                 if leader != self.node && leader.0 <= self.reachable =>
@@ -120,7 +120,7 @@ impl RetryState {
             }
             Attempt::Elsewhere { why, .. } => why,
             Attempt::Unsure(why) if !self.repeats && !self.is_read => {
-                return self.complete_with(Outcome::Info(why));
+                return self.finish_with_outcome(Outcome::Info(why));
             }
             Attempt::Unsure(why) => self.indeterminate_error.insert(why).clone(),
         };
@@ -129,13 +129,13 @@ impl RetryState {
                 Some(why) if !self.is_read => Outcome::Info(why),
                 _ => Outcome::Fail(reason),
             };
-            return self.complete_with(outcome);
+            return self.finish_with_outcome(outcome);
         }
         self.node = Node(self.node.0 % self.nodes + 1);
         Next::AskLater
     }
 
-    fn complete_with(&self, outcome: Outcome) -> Next {
+    fn finish_with_outcome(&self, outcome: Outcome) -> Next {
         Next::End(Answer { outcome, node: self.node })
     }
 }

@@ -46,7 +46,7 @@ pub enum LogError {
     Busy(PathBuf),
     /// The directory contains runs of a campaign with different settings.
     #[error(
-        "{} has runs with other settings; choose another directory with --out\n  stored     {}\n  requested  {}",
+        "{} already has runs with other settings; choose another directory with --out\n  stored     {}\n  requested  {}",
         .directory.display(), .commands[0], .commands[1]
     )]
     Other {
@@ -273,12 +273,12 @@ fn file_names(directory: &Path) -> Result<Vec<String>, LogError> {
 /// extended does not cover the added runs.
 fn summary_covers_plan(summary: &Path, plan: &Plan, shard: Shard) -> bool {
     #[derive(Deserialize)]
-    struct SummarySize {
+    struct SeedsAndRunCount {
         seeds: [u64; 2],
         planned: u64,
     }
     let text = fs::read(summary).unwrap_or_default();
-    serde_json::from_slice::<SummarySize>(&text).is_ok_and(|extent| {
+    serde_json::from_slice::<SeedsAndRunCount>(&text).is_ok_and(|extent| {
         extent.seeds == [plan.first, plan.last] && extent.planned == plan.runs_in(shard)
     })
 }

@@ -229,8 +229,8 @@ impl Shard {
                 |tasks: &u32| *tasks > 1 && first <= 1 && span.is_none_or(|span| span == tasks - 1);
             let count = given.or(tasks.filter(looks_complete)).ok_or(ShardError::Count)?;
             if tasks.is_some_and(|tasks| tasks < count) {
-                // If a task's number equals the shard count, the original array was numbered from
-                // 1.
+                // Slurm tasks numbered from 0 never reach the shard count. If the last task does,
+                // the array is numbered from 1.
                 (task.saturating_sub(u32::from(last == Some(count))), count)
             } else {
                 let step = number("SLURM_ARRAY_TASK_STEP").unwrap_or(1).max(1);

@@ -76,7 +76,7 @@ pub(super) enum LaterReadEvidence {
 
 impl Conflict {
     /// Extracts the conflict from a linearizability violation.
-    pub(super) fn of_finding(finding: &Finding) -> Self {
+    pub(super) fn from_linearizability_violation(finding: &Finding) -> Self {
         let explanation = &finding.explanation;
         let with = |roles: &[Role]| {
             let of = |role: &Role| explanation.proof.iter().find(|evidence| evidence.role == *role);
@@ -142,7 +142,7 @@ impl Conflict {
     }
 
     /// Extracts the conflict from a violation of a guarantee other than linearizability.
-    pub(super) fn of_row(history: &History, row: &Row) -> Option<Self> {
+    pub(super) fn from_guarantee_violation(history: &History, row: &Row) -> Option<Self> {
         if let Some(violation) = &row.transactions {
             return Conflict::of_transactions(row, violation);
         }
@@ -160,7 +160,7 @@ impl Conflict {
 
     /// Returns whether the read with the wrong result saw a value that was added after the value it
     /// missed. If so, the replica that served the read has diverged, and is not just lagging.
-    pub(super) fn has_diverged(&self, history: &History) -> bool {
+    pub(super) fn replica_has_diverged(&self, history: &History) -> bool {
         let other = self.other.map(|id| history.operation(id));
         let Some((other, (key, missed))) = other.and_then(|it| Some((it, written_value(&it)?)))
         else {
@@ -178,7 +178,7 @@ impl Conflict {
     }
 
     /// Checks whether later reads returned the value that the wrong read missed.
-    pub(super) fn later_reads(&self, history: &History) -> LaterReadEvidence {
+    pub(super) fn later_read_evidence(&self, history: &History) -> LaterReadEvidence {
         let Some(other) = self.other.map(|id| history.operation(id)) else {
             return LaterReadEvidence::Unknown;
         };
@@ -193,8 +193,9 @@ impl Conflict {
             for value in read_values(&later, &key) {
                 match contains_value(&value, &written) {
                     true => return LaterReadEvidence::SeenAgain(later.id()),
-                    // A register may have been overwritten since, so a new value proves nothing. A
-                    // list never drops elements, so a missing element counts.
+                    // If a later read of a register returns a new value, that may just be a later
+                    // write. But a list never drops elements, so an element that is still missing
+                    // was lost.
                     false if value.as_list().is_some() || Some(&value) == old.as_ref() => {
                         misses += 1;
                     }

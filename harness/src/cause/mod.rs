@@ -97,11 +97,13 @@ impl Cause {
         let row = guarantees::first_violated(case.guarantees);
         let conflict = match (case.finding, row) {
             // `case.guarantees` is empty if only linearizability was checked.
-            (Some(finding), None) if case.guarantees.is_empty() => Conflict::of_finding(finding),
-            (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
-                Conflict::of_finding(finding)
+            (Some(finding), None) if case.guarantees.is_empty() => {
+                Conflict::from_linearizability_violation(finding)
             }
-            (_, row) => Conflict::of_row(case.history, row?)?,
+            (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
+                Conflict::from_linearizability_violation(finding)
+            }
+            (_, row) => Conflict::from_guarantee_violation(case.history, row?)?,
         };
         // Weaker guarantees allow replicas to diverge temporarily.
         let is_weak = |row: &Row| row.guarantee.parse::<Guarantee>().is_ok();
@@ -421,9 +423,9 @@ impl<'a> CauseBuilder<'a> {
         // By the final reads, every node has had time to catch up, so a value missing then is not
         // due to lag.
         let is_final = self.history.operation(self.conflict.observer).process() >= FINAL_READERS;
-        let has_diverged = is_final || self.conflict.has_diverged(self.history);
-        match self.conflict.later_reads(self.history) {
-            LaterReadEvidence::SeenAgain(later) if has_diverged => {
+        let replica_has_diverged = is_final || self.conflict.replica_has_diverged(self.history);
+        match self.conflict.later_read_evidence(self.history) {
+            LaterReadEvidence::SeenAgain(later) if replica_has_diverged => {
                 self.conflict.symptom = Symptom::Reordered;
                 let node = self.history.operation(later).answered_by().unwrap_or("another node");
                 let text = format!("The replicas have diverged: {node} still has the value.");

@@ -76,7 +76,7 @@ suspects! {
         "an old leader that still trusts its read lease after a new leader is elected",
         "etcd#6005 and tikv#964";
     EARLY_LEASE_EXPIRY = "expiry",
-        "a lease that is expired early by a fast clock or by an old leader that missed a renewal",
+        "a lease that expires early because a clock runs fast or an old leader missed a renewal",
         "etcd#15247";
     DIRTY_READ = "dirty-read",
         "reads that return uncommitted writes",
@@ -148,7 +148,7 @@ suspects! {
         "deletes that leave no tombstone, or tombstones that are purged too early",
         "Cassandra (gc_grace_seconds) and riak_kv#1094";
     ANTI_ENTROPY = "anti-entropy",
-        "anti-entropy repair that skips data, or restores old data as new",
+        "anti-entropy repair that skips data, or treats outdated data as the latest",
         "";
     SESSION_LAG = "session",
         "a node that responds before it has caught up with the client's session",
@@ -224,8 +224,8 @@ pub(super) fn most_likely(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspe
     if facts.lost_power && may_be_loss {
         return vec![UNSYNCED_WRITE];
     }
-    // Unsynced writes are lost only in a power loss. A plain restart loses only what was in memory,
-    // so suggest that instead.
+    // Only a power loss destroys unsynced writes. After a plain restart, suggest the loss of
+    // in-memory state instead.
     let candidates = candidates
         .into_iter()
         .map(|it| if it == UNSYNCED_WRITE { STATE_LOST_ON_RESTART } else { it });

@@ -101,8 +101,8 @@ impl Measures {
         recovery: &Recovery,
         options: &Options,
     ) -> Self {
-        let faults: Vec<FaultWithNodes> =
-            faults.iter().map(|span| FaultWithNodes::new(span, nodes)).collect();
+        let faults: Vec<FaultAndAffectedNodes> =
+            faults.iter().map(|span| FaultAndAffectedNodes::new(span, nodes)).collect();
         let mut measures = Measures {
             recoveries: vec![
                 None;
@@ -122,9 +122,12 @@ impl Measures {
         for planned in unsent_operations(history, script, nodes) {
             let at = planned.at.as_nanos() as u64;
             let home = home_node(planned.client.into(), nodes);
-            for load in
-                measures.counters_for((at, at), false, client_links.then_some(home), &faults)
-            {
+            for load in measures.phase_and_side_counters(
+                (at, at),
+                false,
+                client_links.then_some(home),
+                &faults,
+            ) {
                 load.due += 1;
                 load.left_out += 1;
             }
@@ -150,14 +153,19 @@ impl Measures {
         &mut self,
         operation: Operation<'_>,
         (home, has_side): (Node, bool),
-        faults: &[FaultWithNodes<'_>],
+        faults: &[FaultAndAffectedNodes<'_>],
     ) {
         let at = operation.call_time().unwrap_or(0);
         let answered = was_served(operation);
         let end = operation.return_time();
         let latency = end.map(|end| end.saturating_sub(at));
-        self.counters_for((at, end.unwrap_or(at)), answered, has_side.then_some(home), faults)
-            .for_each(|load| load.count_request(answered, latency));
+        self.phase_and_side_counters(
+            (at, end.unwrap_or(at)),
+            answered,
+            has_side.then_some(home),
+            faults,
+        )
+        .for_each(|load| load.count_request(answered, latency));
         self.beats.push((at, answered));
         let over = faults.iter().filter(|fault| fault.was_effective_and_healed());
         for (fault, recovery) in over.zip(&mut self.recoveries) {
@@ -173,12 +181,12 @@ impl Measures {
     /// Returns the counters to update for a request that lasted from `at` to `end`. One is for the
     /// phase (before, during or after faults). During a partition, a second is for the side of the
     /// client's `home` node, if given.
-    fn counters_for(
+    fn phase_and_side_counters(
         &mut self,
         (at, end): (u64, u64),
         answered: bool,
         home: Option<Node>,
-        faults: &[FaultWithNodes<'_>],
+        faults: &[FaultAndAffectedNodes<'_>],
     ) -> impl Iterator<Item = &mut Load> {
         // A request that is in flight when a fault is injected is exposed to that fault.
         let phase = match () {
@@ -187,7 +195,7 @@ impl Measures {
             () => 2,
         };
         // A response that arrives after the partition has healed counts for neither side.
-        let partitions = |it: &&FaultWithNodes<'_>| {
+        let partitions = |it: &&FaultAndAffectedNodes<'_>| {
             it.is_partition() && it.is_active_at(at) && (!answered || it.is_active_at(end))
         };
         let mut closed = faults.iter().filter(partitions).peekable();
@@ -245,13 +253,13 @@ fn was_served(operation: Operation<'_>) -> bool {
 
 /// A fault and the nodes that it affected: those that were down, impaired or cut off from a
 /// majority.
-struct FaultWithNodes<'a> {
+struct FaultAndAffectedNodes<'a> {
     span: &'a FaultSpan,
     action: Option<Action>,
     affected: BTreeSet<Node>,
 }
 
-impl<'a> FaultWithNodes<'a> {
+impl<'a> FaultAndAffectedNodes<'a> {
     fn new(span: &'a FaultSpan, nodes: u16) -> Self {
         let action = match span.injected() {
             Injected::Action(action) => Some(action),
@@ -264,7 +272,7 @@ impl<'a> FaultWithNodes<'a> {
             Some(Action::Shutdown(_, nodes) | Action::Node(_, nodes)) => nodes.clone(),
             _ => BTreeSet::new(),
         };
-        FaultWithNodes { span, action, affected }
+        FaultAndAffectedNodes { span, action, affected }
     }
 
     fn is_active_at(&self, at: u64) -> bool {
@@ -328,7 +336,7 @@ mod tests {
             ("cut n1 -> n2, n3", 3, "n1"),
         ] {
             let span = span(done, 0, 1);
-            assert_eq!(names(&FaultWithNodes::new(&span, nodes).affected), words, "{done}");
+            assert_eq!(names(&FaultAndAffectedNodes::new(&span, nodes).affected), words, "{done}");
         }
     }
 
@@ -371,11 +379,11 @@ mod tests {
     #[test]
     fn requests_that_span_a_partition_boundary_count_in_the_right_phase() {
         let span = span("cut n1 | n2, n3", 10, 20);
-        let faults = [FaultWithNodes::new(&span, 3)];
+        let faults = [FaultAndAffectedNodes::new(&span, 3)];
         let counted = |during, answered| {
             let mut measures = Measures::default();
             measures
-                .counters_for(during, answered, Some(Node(1)), &faults)
+                .phase_and_side_counters(during, answered, Some(Node(1)), &faults)
                 .for_each(|load| load.due += 1);
             (measures.phases.map(|load| load.due), measures.sides.map(|load| load.due))
         };

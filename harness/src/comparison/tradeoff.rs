@@ -147,7 +147,7 @@ fn staleness_sentence(summary: &StoreSummary) -> String {
     };
     let worst = || {
         let versions = many(age.versions[2] as usize, "write");
-        format!("by up to {} and {versions}", span(age.behind.max_ns))
+        format!("lagging by up to {} and {versions}", span(age.behind.max_ns))
     };
     match age.stale {
         // Staleness is not measured for transactions.
@@ -167,9 +167,9 @@ fn partition_sentence(summary: &StoreSummary, manner: Mode) -> String {
         Choice::Both | Choice::Latency => "it stayed both consistent and available in these runs",
         Choice::Neither => "it was neither linearizable nor fully available",
         Choice::Busy if manner == Mode::Sim => {
-            "too few requests were served before the first fault to classify it"
+            "it cannot be classified, because it served too few requests before the first fault"
         }
-        Choice::Busy => "this machine was too busy to classify it",
+        Choice::Busy => "it cannot be classified, because this machine was overloaded",
     };
     format!(
         "During partitions it served {} on the minority side and {} on the majority side: {choice}.",
@@ -220,9 +220,9 @@ mod tests {
     fn simulated_run_is_not_reported_as_machine_overload() {
         let mut summary = StoreSummary::new(&candidate(), WorkloadName::default());
         summary.reading.partition = Choice::Busy;
-        assert!(partition_sentence(&summary, Mode::Live).contains("machine was too busy"));
+        assert!(partition_sentence(&summary, Mode::Live).contains("machine was overloaded"));
         let simulated = partition_sentence(&summary, Mode::Sim);
-        assert!(simulated.contains("too few requests were served before the first fault"));
+        assert!(simulated.contains("served too few requests before the first fault"));
         assert!(!simulated.contains("machine"), "{simulated}");
     }
 }

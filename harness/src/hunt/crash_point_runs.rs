@@ -15,10 +15,10 @@ use rashomon_nemesis::{CrashPoint, FaultKind};
 use super::patterns::{self, random_election_time, random_time_between};
 use super::point_coverage::{CrashPointCoverage, Kind};
 use super::search_space::StoreConfig;
-use super::trial::{Aim, COOL_DOWN, Setup, Step, Timeline, WARM_UP};
+use super::trial::{COOL_DOWN, CrashPointTrigger, Setup, Step, Timeline, WARM_UP};
 
-/// Name, in [`Timeline::background`], of the repeated partition that makes a node lag behind its
-/// peers.
+/// Name of the periodic partition that makes one node lag behind its peers, as listed by
+/// [`Timeline::background_actions`].
 pub(super) const LAG_PARTITION: &str = "cut";
 /// Maximum time that a thread is suspended at a crash point before the fault is injected.
 const HOLD_TIME_MAX: f64 = 2_000.0;
@@ -33,11 +33,12 @@ const POINTS_PER_RUN: usize = 28;
 /// Number of crash points that one run targets during node recovery. It is lower than
 /// [`POINTS_PER_RUN`] because a restarting node crashes at the first targeted point that it
 /// reaches, so early points would hide later ones.
-const RECOVERY_POINTS: usize = 10;
-/// Interval between the additional faults that a run triggers at frequent disk calls.
+const POINTS_PER_RECOVERY_RUN: usize = 10;
+/// Interval, in milliseconds, between extra crash point steps. These steps target common disk
+/// calls, in addition to the run's least-tried crash points.
 const EXTRA_FAULT_INTERVAL: usize = 400;
 const EXTRA_FAULTS_MAX: usize = 20;
-/// Possible minimum times for which a node runs between two crashes.
+/// Choices for the minimum time between two crashes, in milliseconds. Each run picks one.
 const CRASH_INTERVALS: [u64; 4] = [20, 100, 250, 500];
 /// Minimum and maximum duration of a run.
 const RUN_LENGTH_RANGE: (u64, u64) = (11_000, 25_000);
@@ -49,7 +50,7 @@ pub(super) struct CrashPointRun<'a> {
     pub(super) target: &'a StoreConfig,
     pub(super) setup: &'a Setup,
     /// The admin actions and faults that repeat throughout the run, named as in
-    /// [`Timeline::background`].
+    /// [`Timeline::background_actions`].
     pub(super) background: BTreeSet<String>,
     pub(super) kind: Kind,
     pub(super) seed: u64,
@@ -66,12 +67,13 @@ impl CrashPointRun<'_> {
     ) -> Timeline {
         let (target, run) = (self.target, (self.setup, &self.background));
         let is_recovery = self.kind.fires_during_restart();
-        let count = if is_recovery { RECOVERY_POINTS } else { POINTS_PER_RUN };
-        let chosen = points.choose_points(self.kind, run, excluded, count, rng);
+        let count = if is_recovery { POINTS_PER_RECOVERY_RUN } else { POINTS_PER_RUN };
+        let chosen = points.choose_least_tried_crash_points(self.kind, run, excluded, count, rng);
         let fails_calls = self.kind == Kind::Calls && rng.random_bool(0.2);
         let restarts = is_recovery || fails_calls || chosen.is_empty();
-        // Target the leader only sometimes, because each leader crash costs an election. Never do
-        // so with periodic restarts or partitions, which must hit one fixed node.
+        // Crashing the leader forces a slow election, so target the leader only sometimes. Runs
+        // with periodic restarts or partitions target a fixed node, because those faults must hit
+        // the same node as the crashes.
         let follows_leader = target.profile.has_leader
             && target.nodes > 1
             && !restarts
@@ -92,22 +94,23 @@ impl CrashPointRun<'_> {
             false => node.clone(),
         };
         let crash_step = Step::new(0, format!("{crash} {victims}"), Some(SHORT_DOWNTIME));
-        // To catch a node during recovery, arm the crash points while it is down for the first
-        // time.
+        // To crash a node while it recovers, arm the crash points during the downtime of its first
+        // periodic restart.
         let start = if is_recovery { 2 * WARM_UP + RESTART_DOWNTIME / 2 } else { WARM_UP };
         let mut timed: Vec<_> = chosen.into_iter().map(|point| (start, point)).collect();
         if !is_recovery && !timed.is_empty() {
-            // Arm the frequent disk calls later in the run, or they would always fire before the
-            // rare crash points.
+            // Also inject faults at common disk calls. Start these later in the run, or they would
+            // always fire before the rare crash points.
             let first = if self.kind == Kind::Calls { length / 4 } else { length / 2 };
             let times =
                 (first..length - COOL_DOWN).step_by(EXTRA_FAULT_INTERVAL).map(|at| at / 10 * 10);
-            let again = |at| Some((at, points.likely_disk_call(run, excluded, rng)?));
+            let again = |at| Some((at, points.random_reachable_disk_call(run, excluded, rng)?));
             timed.extend(times.take(EXTRA_FAULTS_MAX).filter_map(again));
         }
         let mut steps = Vec::new();
         for (at, point) in timed {
-            let mut aim = Aim { node: node.clone(), point, hold: random_hold_time(rng) };
+            let mut aim =
+                CrashPointTrigger { node: node.clone(), point, hold: random_hold_time(rng) };
             let step = match fails_calls {
                 true => Step::new(0, ["fail EIO", "fail ENOSPC"][rng.random_range(0..2)], None),
                 false if is_recovery => crash_step.clone(),
@@ -125,18 +128,25 @@ impl CrashPointRun<'_> {
             let restart = Step::new(2 * WARM_UP, format!("{crash} {node}"), Some(RESTART_DOWNTIME));
             steps.push(restart.repeated((target.uncapped_election_time / 2).max(RESTART_PERIOD)));
         }
-        steps.extend(self.background.iter().map(|it| self.background_step(it, &node, rng)));
-        // Discovering which functions a node enters slows down every restart, so only some runs do
-        // it.
+        steps
+            .extend(self.background.iter().map(|it| self.periodic_background_step(it, &node, rng)));
+        // Recording which functions a node enters slows down every restart, so only some runs
+        // record the crash points that they reach.
         let lists_points = spacing.is_none() || rng.random_bool(0.35);
         let kind = spacing.map(|_| self.kind);
         Timeline { lists_points, spacing, kind, ..Timeline::new(self.seed, steps) }
             .with_length(length)
     }
 
-    /// Chooses the fault to inject at a crash point, usually the given `crash`. Faults that last
-    /// until an election completes are chosen less often if the store's elections are slow.
-    fn choose_fault(&self, aim: &mut Aim, crash: &Step, rng: &mut ChaCha8Rng) -> Step {
+    /// Chooses the fault to inject at a crash point. This is usually the short `crash`, and
+    /// sometimes a fault that lasts long enough for an election. The long faults are rarer for
+    /// stores with slow elections.
+    fn choose_fault(
+        &self,
+        aim: &mut CrashPointTrigger,
+        crash: &Step,
+        rng: &mut ChaCha8Rng,
+    ) -> Step {
         let (target, node) = (self.target, &aim.node);
         let supports_fault = |kind| target.nodes > 1 && target.supports_fault(kind);
         let is_log = matches!(aim.point, CrashPoint::Log(_));
@@ -162,7 +172,7 @@ impl CrashPointRun<'_> {
         }
     }
 
-    fn background_step(&self, name: &str, node: &str, rng: &mut ChaCha8Rng) -> Step {
+    fn periodic_background_step(&self, name: &str, node: &str, rng: &mut ChaCha8Rng) -> Step {
         if name == LAG_PARTITION {
             let lasts = random_time_between(1_500, 2_500, rng);
             return Step::new(WARM_UP / 2, format!("cut {node} | rest"), Some(lasts))
@@ -172,7 +182,8 @@ impl CrashPointRun<'_> {
         if let Some(action) = disruptive.find(|it| name.strip_prefix("admin ") == Some(it)) {
             return patterns::disruptive_action_step(self.target, action, rng);
         }
-        // Repeat the admin action often, so that the node reaches the crash points inside it.
+        // Repeat the admin action (such as a compaction) often, so that the node reaches the crash
+        // points in that action's code.
         let period = random_time_between(200, 1_000, rng);
         Step::new(period, format!("{name} on {node}"), None).repeated(period)
     }
@@ -188,7 +199,7 @@ pub(super) fn first_start_crash_timeline(
 ) -> Timeline {
     let node = patterns::random_node(target, rng);
     let step = Step::new(0, format!("{} {node}", patterns::choose_crash_verb(target, rng)), None);
-    let aim = Some(Aim { node, point: point.clone(), hold: random_hold_time(rng) });
+    let aim = Some(CrashPointTrigger { node, point: point.clone(), hold: random_hold_time(rng) });
     Timeline::new(seed, vec![Step { aim, is_first_start: true, ..step }]).with_length(WARM_UP)
 }
 

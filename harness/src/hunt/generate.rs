@@ -26,13 +26,14 @@ const RNG_STREAM_ID: u64 = 300;
 const GENERATION_ATTEMPTS_MAX: usize = 24;
 /// Load levels, as (operations per second, clients). The last one saturates every store.
 const LOADS: [(u32, u16); 3] = [(200, 10), (1_000, 10), (20_000, 24)];
-/// Minimum selection weight of a main workload. The first run of a main workload has no faults.
-const MAIN_WORKLOAD_WEIGHT: u32 = 4;
-/// Probability that a multi-node run includes a given disruptive admin action.
+/// Workloads with at least this selection weight are first run once without faults.
+const FAULT_FREE_RUN_MIN_WEIGHT: u32 = 4;
+/// Probability that a multi-node run includes a given disruptive admin action (one that is slow or
+/// reduces redundancy).
 const DISRUPTION_CHANCE: f64 = 0.3;
-/// Positions of the two durability tests among the runs with faults at fixed times. Both cut power
-/// to all nodes: one with the user's settings, and one with all stress settings.
-const DURABILITY_TEST_TURNS: [usize; 2] = [2, 4];
+/// Indices, among the runs with faults at fixed times, of the two runs that cut power to all nodes.
+/// The first uses the user's store settings, and the second the store's stress settings.
+const POWER_LOSS_RUN_INDICES: [usize; 2] = [2, 4];
 /// Maximum total duration of the runs with faults at crash points, as a multiple of the duration of
 /// all other runs.
 const CRASH_POINT_TIME_RATIO: f64 = 1.0;
@@ -53,16 +54,16 @@ impl Hunt {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(RNG_STREAM_ID);
         let groups = self.violation_groups();
-        let excluded = groups.iter().filter_map(|group| group.point().cloned()).collect();
+        let excluded = groups.iter().filter_map(|group| group.crash_point().cloned()).collect();
         let mut generator = TrialGenerator { space, hunt: self, excluded, seed, rng };
         // Alternate between runs with faults at fixed times and runs with faults at crash points.
         let kinds = 1 + u64::from(space.targets.iter().any(StoreConfig::supports_crash_points));
         let (turn, mut uses_crash_points) =
             ((seed % SEEDS_PER_HUNT / kinds) as usize, seed % SEEDS_PER_HUNT % kinds == 1);
-        if !uses_crash_points && let Some(trial) = generator.durability_trial(turn) {
+        if !uses_crash_points && let Some(trial) = generator.power_loss_trial(turn) {
             return trial;
         }
-        let index = turn - DURABILITY_TEST_TURNS.iter().filter(|it| **it < turn).count();
+        let index = turn - POWER_LOSS_RUN_INDICES.iter().filter(|it| **it < turn).count();
         let mut workload = space.rotation[index % space.rotation.len()];
         let is_first = !space.rotation.iter().take(index).any(|it| *it == workload);
         // Do not let slow crash point runs use up most of the time.
@@ -76,21 +77,22 @@ impl Hunt {
             uses_crash_points = false;
             workload = *space.rotation.choose(&mut generator.rng).expect("there are workloads");
         }
-        // The conditions that reproduce a known violation are only guessed, so a few runs do not
-        // avoid them.
+        // Most runs avoid the faults and settings that triggered a known violation. That trigger is
+        // only a guess, so one run in ten does not avoid it.
         let attempts = if generator.rng.random_bool(0.1) { 0 } else { GENERATION_ATTEMPTS_MAX };
         let mut attempt = 0;
         loop {
-            // The least-tried choices may be exactly those that reproduce a known violation, so
-            // later attempts choose at random.
+            // The least-tested fault pattern may be the one that reproduces a known violation. So
+            // after a few rejected candidates, choose the pattern at random.
             let ignores_history =
                 !groups.is_empty() && attempts == 0 || attempt >= GENERATION_ATTEMPTS_MAX / 6;
             let trial = match uses_crash_points {
                 true => generator.crash_point_trial(turn),
                 false => generator.timed_fault_trial(workload, is_first, attempt, ignores_history),
             };
-            let nearby: usize = groups.iter().map(|group| group.runs_similar_to(&trial)).sum();
-            let is_avoided = groups.iter().any(|group| group.is_triggered_by(&trial))
+            let nearby: usize =
+                groups.iter().map(|group| group.count_runs_similar_to(&trial)).sum();
+            let is_avoided = groups.iter().any(|group| group.is_likely_reproduced_by(&trial))
                 || self.repeats_documented_violation(&trial)
                 || generator.rng.random_range(0..=nearby * nearby) > 0;
             if !is_avoided || attempt >= attempts {
@@ -114,9 +116,9 @@ struct TrialGenerator<'a> {
 }
 
 impl<'a> TrialGenerator<'a> {
-    /// Generates a run with faults at fixed times. The first run of a main workload has all stress
-    /// settings and no faults. If `ignores_history` is set, the fault pattern is chosen
-    /// independently of earlier runs.
+    /// Generates a run with faults at fixed times. As an exception, the first run of a heavily
+    /// weighted workload has no faults and uses the store's stress settings. If `ignores_history`
+    /// is set, the fault pattern is chosen independently of earlier runs.
     fn timed_fault_trial(
         &mut self,
         workload: WorkloadName,
@@ -125,17 +127,19 @@ impl<'a> TrialGenerator<'a> {
         ignores_history: bool,
     ) -> Trial {
         let is_first = is_first && attempt == 0;
-        let level =
-            self.target_with_untested_isolation(workload).filter(|_| attempt == 0 && !is_first);
-        let is_fault_free =
-            is_first && workload_weights(workload).0 >= MAIN_WORKLOAD_WEIGHT || level.is_some();
+        let level = self
+            .config_with_untested_isolation_level(workload)
+            .filter(|_| attempt == 0 && !is_first);
+        let is_fault_free = is_first && workload_weights(workload).0 >= FAULT_FREE_RUN_MIN_WEIGHT
+            || level.is_some();
         let tried = if ignores_history {
             TestCounts::default()
         } else {
             TestCounts::of(self.hunt, workload)
         };
-        let mut target = level
-            .unwrap_or_else(|| self.choose_target(workload, is_fault_free, |target| target.weight));
+        let mut target = level.unwrap_or_else(|| {
+            self.choose_store_config(workload, is_fault_free, |target| target.weight)
+        });
         let rng = &mut self.rng;
         let fits = |it: &&patterns::FaultPattern| {
             (it.fits)(target) && (!is_fault_free || it.name == NO_FAULTS)
@@ -155,7 +159,8 @@ impl<'a> TrialGenerator<'a> {
             let is_suitable = |it: &&StoreConfig| {
                 it.nodes == target.nodes && it.truncates_logs() && it.supports(workload)
             };
-            // The first matching store configuration has the fewest unrelated stress settings.
+            // The store must truncate its log, so that a lagging node needs a snapshot. Use the
+            // first configuration that does, which changes the fewest other settings.
             target = self.space.targets.iter().find(is_suitable).unwrap_or(target);
         }
         let mut steps = (pattern.steps)(target, &tried, rng);
@@ -178,12 +183,12 @@ impl<'a> TrialGenerator<'a> {
         }
         let loads = match pattern.name {
             NO_FAULTS => [0, 0, 1],
-            // Under full load, the admin action that compacts the log is too slow.
+            // Avoid the highest load level, because log compaction is too slow under it.
             CATCH_UP if target.can_compact_log() => [1, 2, 0],
             CATCH_UP => [0, 2, 1],
             _ => [3, 4, 3],
         };
-        let setup = self.choose_setup(target, workload, loads);
+        let setup = self.choose_load_and_clients(target, workload, loads);
         let mut timeline = Timeline::new(self.seed, steps);
         if pattern.name == NO_FAULTS {
             // Run for longer if the cluster is slow to start.
@@ -197,7 +202,10 @@ impl<'a> TrialGenerator<'a> {
 
     /// Returns a store configuration whose isolation level has not been tested yet. Returns `None`
     /// unless `workload` is `list-append`.
-    fn target_with_untested_isolation(&self, workload: WorkloadName) -> Option<&'a StoreConfig> {
+    fn config_with_untested_isolation_level(
+        &self,
+        workload: WorkloadName,
+    ) -> Option<&'a StoreConfig> {
         let (targets, level) =
             (&self.space.targets, |it: &StoreConfig| it.profile.guarantees.isolation);
         let is_tested = |store: &String| {
@@ -212,9 +220,9 @@ impl<'a> TrialGenerator<'a> {
     }
 
     /// Generates the basic durability test, a power loss on all nodes, if `turn` is one of
-    /// [`DURABILITY_TEST_TURNS`]. Every hunt includes this test.
-    fn durability_trial(&mut self, turn: usize) -> Option<Trial> {
-        let uses_user_settings = DURABILITY_TEST_TURNS.iter().position(|it| *it == turn)? == 0;
+    /// [`POWER_LOSS_RUN_INDICES`]. Every hunt includes this test.
+    fn power_loss_trial(&mut self, turn: usize) -> Option<Trial> {
+        let uses_user_settings = POWER_LOSS_RUN_INDICES.iter().position(|it| *it == turn)? == 0;
         let space = self.space;
         let workload = *space
             .workloads
@@ -226,18 +234,22 @@ impl<'a> TrialGenerator<'a> {
         let weight = |it: &StoreConfig| {
             u32::from(it.store == *store && (uses_user_settings || it.nodes == 1))
         };
-        let target = self.choose_target(workload, true, weight);
+        let target = self.choose_store_config(workload, true, weight);
         let steps = target
             .can_lose_power()
             .then(|| patterns::crash_all_nodes(POWER_LOSS, target, &mut self.rng))?;
-        let (setup, timeline) =
-            (self.choose_setup(target, workload, [0, 1, 0]), Timeline::new(self.seed, steps));
+        let (setup, timeline) = (
+            self.choose_load_and_clients(target, workload, [0, 1, 0]),
+            Timeline::new(self.seed, steps),
+        );
         Some(Trial { setup, pattern: AT_ONCE.to_owned(), timeline })
     }
 
-    /// Generates a run with faults at crash points. The first such run has all stress settings, the
-    /// second has none, and the third uses a single node. Together they show the conditions under
-    /// which each crash point is reached. The fourth run crashes a single node during recovery.
+    /// Generates a run with faults at crash points. `turn` counts these runs from 0.
+    ///
+    /// The first three runs find out which settings are needed to reach each crash point: they use
+    /// the store's stress settings, the user's settings, and a single node. The fourth run crashes
+    /// a single node while it recovers.
     fn crash_point_trial(&mut self, turn: usize) -> Trial {
         if turn > 3
             && let Some(trial) = self.first_start_crash_trial()
@@ -245,9 +257,9 @@ impl<'a> TrialGenerator<'a> {
             return trial;
         }
         let (space, points, excluded, rng) =
-            (self.space, self.hunt.points(), &self.excluded, &mut self.rng);
+            (self.space, self.hunt.crash_point_coverage(), &self.excluded, &mut self.rng);
         let has_candidates = |(kind, _): &(Kind, u32)| {
-            points.least_tried_preconditions(*kind, excluded, rng).is_some()
+            points.preconditions_of_least_tried_point(*kind, excluded, rng).is_some()
         };
         let kinds: Vec<_> = POINT_KIND_WEIGHTS.into_iter().filter(has_candidates).collect();
         let timelines = || self.hunt.entries().map(|it| &it.note.trial.timeline);
@@ -264,10 +276,10 @@ impl<'a> TrialGenerator<'a> {
         let is_rare = matches!(kind, Kind::RareFunctions | Kind::Logs);
         let targets_least_tried = turn > 3 && (is_rare || rng.random_bool(0.4));
         let needs = targets_least_tried
-            .then(|| points.least_tried_preconditions(kind, excluded, rng))
+            .then(|| points.preconditions_of_least_tried_point(kind, excluded, rng))
             .flatten();
-        // The runs that reached a crash point often share a workload or settings by coincidence, so
-        // require that workload or those settings only sometimes.
+        // All runs that reached a crash point may have used the same workload or store settings by
+        // chance. So reuse that workload and those settings only sometimes.
         let needed_workload =
             needs.and_then(|it| it.workload.as_ref()).filter(|_| rng.random_bool(0.4));
         let needed_store = needs.and_then(|it| it.store.as_ref()).filter(|_| rng.random_bool(0.6));
@@ -286,16 +298,17 @@ impl<'a> TrialGenerator<'a> {
             }
             1 if has_peers => 0,
             2.. if turn == 2 || turn == 3 => 0,
-            // A single node has no replica to mask data loss, and restarts without an election.
+            // Prefer a single node for crashes during recovery: no replica can mask data loss, and
+            // a restart needs no election.
             1 if turn > 1 && kind.fires_during_restart() => 60 * it.weight,
             1 if turn > 1 => (it.uncapped_election_time / 500).clamp(10, 20) as u32 * it.weight,
             3 => 2 * it.weight,
             _ => it.weight,
         };
-        let target = self.choose_target(workload, turn <= 1, weight);
-        // Under full load, nodes are slow to recover.
-        let setup = self.choose_setup(target, workload, [6, 3, 1]);
-        let (possible, rng) = (background_steps(target), &mut self.rng);
+        let target = self.choose_store_config(workload, turn <= 1, weight);
+        // Prefer the lower load levels, because nodes recover slowly under full load.
+        let setup = self.choose_load_and_clients(target, workload, [6, 3, 1]);
+        let (possible, rng) = (possible_background_actions(target), &mut self.rng);
         let mut background = random_subset(&possible, turn == 0 || turn == 2, rng);
         background
             .extend(random_disruptive_actions(target, rng).iter().map(|it| format!("admin {it}")));
@@ -313,8 +326,10 @@ impl<'a> TrialGenerator<'a> {
     /// Occasionally generates a run that crashes a node while it is starting for the first time.
     fn first_start_crash_trial(&mut self) -> Option<Trial> {
         let rng = &mut self.rng;
-        let (point, known) =
-            self.hunt.points().least_tried_first_start_call(&self.excluded, rng)?;
+        let (point, known) = self
+            .hunt
+            .crash_point_coverage()
+            .least_tried_disk_call_at_first_start(&self.excluded, rng)?;
         let matches_setup = |it: &&StoreConfig| it.store == known.store && it.nodes == known.nodes;
         let target = self.space.targets.iter().find(matches_setup)?;
         // Use the first supported workload, which is the simplest.
@@ -334,7 +349,7 @@ impl<'a> TrialGenerator<'a> {
     /// Chooses a random store configuration that supports `workload`, weighted by `weight`. If
     /// `is_usual` is set, returns the eligible configuration with the default cluster size and the
     /// most stress settings instead.
-    fn choose_target(
+    fn choose_store_config(
         &mut self,
         workload: WorkloadName,
         is_usual: bool,
@@ -349,7 +364,7 @@ impl<'a> TrialGenerator<'a> {
 
     /// Returns the cluster and client settings of a run. Its load is chosen from [`LOADS`]
     /// according to `weights`.
-    fn choose_setup(
+    fn choose_load_and_clients(
         &mut self,
         target: &StoreConfig,
         workload: WorkloadName,
@@ -372,7 +387,7 @@ impl<'a> TrialGenerator<'a> {
 
 /// Returns the admin actions and faults that can repeat in the background while a run of `target`
 /// injects faults at crash points.
-fn background_steps(target: &StoreConfig) -> Vec<String> {
+fn possible_background_actions(target: &StoreConfig) -> Vec<String> {
     let lag = (target.nodes >= 3 && target.supports_fault(FaultKind::Partition))
         .then(|| LAG_PARTITION.to_owned());
     target.admin_actions.iter().map(|action| format!("admin {action}")).chain(lag).collect()
@@ -385,7 +400,8 @@ fn random_disruptive_actions<'a>(target: &'a StoreConfig, rng: &mut ChaCha8Rng) 
     target.disruptive_actions.iter().filter(is_taken).collect()
 }
 
-/// Picks all, some or none of `actions`, because one action can mask the effect of another.
+/// Picks all, some or none of the `actions`. Running all of them every time could hide bugs,
+/// because one action can mask the effect of another.
 fn random_subset(actions: &[String], takes_all: bool, rng: &mut ChaCha8Rng) -> BTreeSet<String> {
     let share = if takes_all { 1.0 } else { [0.0, 0.4, 0.4, 1.0][rng.random_range(0..4)] };
     actions.iter().filter(|_| rng.random_bool(share)).cloned().collect()

@@ -15,17 +15,18 @@ use super::trial::{COOL_DOWN, FAULT_FREE_LENGTH, Step, Timeline, WARM_UP};
 const CANDIDATES_MAX: usize = 16;
 /// Number of runs used to measure the reproduction rate.
 const MEASUREMENT_RUNS: u32 = 8;
-/// After this many failures to reproduce the violation, a schedule is retried at twice its length,
-/// unless it is longer than [`DOUBLING_LENGTH_MAX`].
+/// Number of reruns without the violation after which a schedule counts as unreliable. Its length
+/// is then doubled, unless it already exceeds [`DOUBLING_LENGTH_MAX`].
 const FAILED_REPRODUCTIONS_MAX: u32 = 2;
 const DOUBLING_LENGTH_MAX: u64 = 24_000;
 /// Maximum pause between the steps of a candidate, in milliseconds.
 const MAX_GAP: u64 = 1_000;
-/// A short candidate schedule repeats its steps as long as they fit in this many milliseconds.
+/// Time span, in milliseconds, that is filled by repeating the faults of a schedule with only one
+/// or two faults.
 const REPEAT_SPAN: u64 = 12_000;
 const REPEATS_MAX: u64 = 4;
-/// Time allowed for each crash and restart when crash points fire one at a time, in milliseconds.
-/// The time for which the thread is suspended is added to it.
+/// Time allowed for one crash and restart at a crash point, in milliseconds. It excludes the time
+/// for which the node's thread is suspended before the crash.
 const CRASH_TIME: u64 = 400;
 
 /// The purpose of a rerun during minimisation.
@@ -69,12 +70,14 @@ pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attem
         faults.clone_from(&fired);
     }
     let mut search = ScheduleShrinker { attempts, best, faults, background, tried: Vec::new() };
-    // `None` only means that the search ran out of time or candidates.
+    // Ignore the result: `None` only means that the search ran out of time or of candidate
+    // schedules.
     let _ = search.shrink_schedule(&fired);
     let ScheduleShrinker { attempts, best, .. } = search;
     let mut last = Minimised { timeline: best, reproduced: 0, runs: 0 };
     let mut unreliable = Vec::new();
-    while last.timeline.length <= DOUBLING_LENGTH_MAX && !last.timeline.crashes_first_start() {
+    while last.timeline.length <= DOUBLING_LENGTH_MAX && !last.timeline.crashes_during_first_start()
+    {
         measure_reproduction_rate(&mut last, FAILED_REPRODUCTIONS_MAX, attempts);
         if last.runs - last.reproduced < FAILED_REPRODUCTIONS_MAX {
             break;
@@ -118,12 +121,12 @@ fn with_doubled_length(timeline: &Timeline) -> Timeline {
         }
     }
     let single = timeline.steps.iter().filter(|step| step.every.is_none());
-    steps.extend(single.map(|step| step.moved_to(step.at + length)));
+    steps.extend(single.map(|step| step.with_start_time(step.at + length)));
     Timeline { steps, ..timeline.clone() }.with_length(2 * length)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum StepGroup {
+enum StepCategory {
     Faults,
     Background,
 }
@@ -140,14 +143,14 @@ struct ScheduleShrinker<'a> {
 
 impl ScheduleShrinker<'_> {
     fn shrink_schedule(&mut self, fired: &[Step]) -> Option<()> {
-        if self.best.crashes_first_start() {
+        if self.best.crashes_during_first_start() {
             return Some(());
         }
         if self.best.spacing.is_some() {
-            // A run stops only once the violation is detected, so the step that caused it may be
-            // the second-to-last one.
+            // Try each of the last two crash point faults alone. Detecting a violation takes time,
+            // so one more fault may have fired after the one that caused it.
             for step in fired.iter().rev().take(2) {
-                if self.try_steps(vec![step.clone()], self.background.clone())? {
+                if self.try_candidate_schedule(vec![step.clone()], self.background.clone())? {
                     break;
                 }
             }
@@ -157,30 +160,30 @@ impl ScheduleShrinker<'_> {
             let overlaps =
                 |step: &&Step| step.at <= last.at && step.end() > last.at || *step == last;
             let faults = self.faults.iter().filter(overlaps).cloned().collect();
-            self.try_steps(faults, self.background.clone())?;
+            self.try_candidate_schedule(faults, self.background.clone())?;
         }
-        self.try_removing_chunks(StepGroup::Faults)?;
-        if !self.try_steps(self.faults.clone(), Vec::new())? {
-            self.try_removing_chunks(StepGroup::Background)?;
+        self.try_removing_step_chunks(StepCategory::Faults)?;
+        if !self.try_candidate_schedule(self.faults.clone(), Vec::new())? {
+            self.try_removing_step_chunks(StepCategory::Background)?;
         }
         Some(())
     }
 
     /// Tries removing chunks of the fault steps or background steps, as selected by `part`. Starts
     /// with the earliest chunk, and halves the chunk size each round.
-    fn try_removing_chunks(&mut self, part: StepGroup) -> Option<()> {
+    fn try_removing_step_chunks(&mut self, part: StepCategory) -> Option<()> {
         let count = |search: &Self| match part {
-            StepGroup::Faults => search.faults.len(),
-            StepGroup::Background => search.background.len(),
+            StepCategory::Faults => search.faults.len(),
+            StepCategory::Background => search.background.len(),
         };
         let mut size = count(self).div_ceil(2);
         while size > 0 {
             let mut start = 0;
             while start < count(self) {
                 let (mut faults, mut background) = (self.faults.clone(), self.background.clone());
-                let rest = if part == StepGroup::Faults { &mut faults } else { &mut background };
+                let rest = if part == StepCategory::Faults { &mut faults } else { &mut background };
                 rest.drain(start..rest.len().min(start + size));
-                if !self.try_steps(faults, background)? {
+                if !self.try_candidate_schedule(faults, background)? {
                     start += size;
                 }
             }
@@ -191,8 +194,8 @@ impl ScheduleShrinker<'_> {
 
     /// Runs a schedule with these steps, unless it was already tried. If the violation recurs, the
     /// schedule becomes the new best one.
-    fn try_steps(&mut self, faults: Vec<Step>, background: Vec<Step>) -> Option<bool> {
-        let candidate = self.build_candidate(&faults, &background);
+    fn try_candidate_schedule(&mut self, faults: Vec<Step>, background: Vec<Step>) -> Option<bool> {
+        let candidate = self.build_candidate_schedule(&faults, &background);
         if candidate != self.best {
             if self.tried.contains(&candidate) {
                 return Some(false);
@@ -211,9 +214,9 @@ impl ScheduleShrinker<'_> {
 
     /// Builds a schedule from these steps with long pauses removed. If there are only one or two
     /// fault steps, they are repeated.
-    fn build_candidate(&self, faults: &[Step], background: &[Step]) -> Timeline {
+    fn build_candidate_schedule(&self, faults: &[Step], background: &[Step]) -> Timeline {
         if self.best.spacing.is_some() {
-            return self.build_crash_point_candidate(faults, background);
+            return self.build_crash_point_schedule(faults, background);
         }
         let mut sorted = faults.to_vec();
         sorted.sort_by_key(|step| step.at);
@@ -228,7 +231,7 @@ impl ScheduleShrinker<'_> {
                 cut += step.at.saturating_sub(end + if index == 0 { WARM_UP } else { MAX_GAP });
             }
             end = end.max(step.end());
-            steps.push(step.moved_to(step.at - cut));
+            steps.push(step.with_start_time(step.at - cut));
         }
         let mut end = end - cut;
         let can_repeat =
@@ -236,7 +239,9 @@ impl ScheduleShrinker<'_> {
         if (1..=2).contains(&steps.len()) && steps.iter().all(can_repeat) {
             let (cycle, period) = (steps.clone(), end - steps[0].at + MAX_GAP);
             for round in 1..(REPEAT_SPAN / period).min(REPEATS_MAX) {
-                steps.extend(cycle.iter().map(|step| step.moved_to(step.at + round * period)));
+                steps.extend(
+                    cycle.iter().map(|step| step.with_start_time(step.at + round * period)),
+                );
                 end += period;
             }
         }
@@ -253,12 +258,12 @@ impl ScheduleShrinker<'_> {
 
     /// Builds a schedule in which these crash point steps fire one at a time, and repeat for the
     /// whole run.
-    fn build_crash_point_candidate(&self, faults: &[Step], background: &[Step]) -> Timeline {
+    fn build_crash_point_schedule(&self, faults: &[Step], background: &[Step]) -> Timeline {
         let holds = faults.iter().filter_map(|step| step.aim.as_ref()).map(|aim| aim.hold);
         let period = holds.map(|hold| CRASH_TIME + hold).sum::<u64>().div_ceil(100) * 100;
         let start = self.best.steps.iter().filter(|it| it.aim.is_some()).map(|it| it.at).min();
         let repeat = |step: &Step| match step.aim {
-            Some(_) => step.moved_to(start.unwrap_or(WARM_UP)).repeated(period),
+            Some(_) => step.with_start_time(start.unwrap_or(WARM_UP)).repeated(period),
             None => step.clone(),
         };
         let steps = faults.iter().map(repeat).chain(background.iter().cloned()).collect();

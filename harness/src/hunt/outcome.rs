@@ -29,7 +29,7 @@ pub struct Weakness {
     pub sources: Vec<String>,
 }
 
-/// The parts of a run's results that a hunt uses to choose later runs.
+/// The parts of a run's results that the automatic bug search (hunt) uses to choose later runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Outcome {
@@ -131,7 +131,7 @@ impl Outcome {
         };
         let steps = timeline.steps.iter().enumerate().filter(matters).map(|(_, step)| step.clone());
         let trimmed = Timeline { steps: steps.collect(), ..timeline.clone() };
-        let spacing = timeline.spacing.filter(|_| trimmed.points().next().is_some());
+        let spacing = timeline.spacing.filter(|_| trimmed.targeted_crash_points().next().is_some());
         Timeline { spacing, ..trimmed }
     }
 
@@ -196,8 +196,8 @@ fn signature_of(row: &Row, results: &Results) -> Signature {
     Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
 }
 
-/// Returns the anomalies of a valid run that the store's guarantees permit: the anomaly mentioned
-/// with the verdict, and any data loss.
+/// Returns the anomalies in a VALID run, which violate only guarantees that the store does not
+/// claim: the one that the report explains, and any data loss.
 fn permitted_anomalies(results: &Results, documented: &[String]) -> Vec<Weakness> {
     let explained = results.explained().map(|row| &row.guarantee);
     let mut listed = BTreeSet::new();

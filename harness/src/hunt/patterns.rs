@@ -9,8 +9,8 @@ use super::search_space::{COMPACT_LOG, StoreConfig, TRANSFER_LEADER, UPGRADE};
 use super::test_counts::TestCounts;
 use super::trial::{POWER_LOSS, Step, WARM_UP};
 
-/// Time after which a fault pattern starts no more faults, unless it has not yet injected its
-/// minimum number.
+/// Length of the period in which a run starts faults. It is exceeded if the fault pattern needs
+/// more time for its minimum number of faults.
 const FAULT_PHASE_LENGTH: u64 = 10_000;
 /// Downtime of a node when the fault should not cause an election.
 const SHORT_DOWNTIME: u64 = 200;
@@ -89,7 +89,7 @@ pub(super) const TIMED_PATTERNS: [FaultPattern; 10] = [
     FaultPattern {
         name: DAMAGE,
         weight: 3,
-        fits: StoreConfig::can_be_damaged,
+        fits: StoreConfig::allows_file_corruption,
         steps: file_corruption_steps,
     },
     FaultPattern {
@@ -113,7 +113,7 @@ pub(super) fn supported_fault_verbs(target: &StoreConfig) -> Vec<String> {
     if target.supports_crash_points() {
         verbs.push("fail".into());
     }
-    if target.can_be_damaged() {
+    if target.allows_file_corruption() {
         verbs.extend([FLIP.into(), TRUNCATE.into()]);
     }
     if target.nodes >= 3 && target.profile.changes_members {
@@ -225,7 +225,7 @@ fn repeated_fault_steps(
     } else {
         random_time_between(SHORT_DOWNTIME, 800, rng)
     };
-    // After a long outage, the node needs a snapshot to catch up.
+    // Sometimes make the outage so long that the node needs a snapshot to catch up.
     if elects && rng.random_bool(0.3) {
         lasts = lasts.max(LONG_DOWNTIME);
     }
@@ -254,8 +254,8 @@ fn consecutive_fault_steps(
     steps
 }
 
-/// Chooses between a kill and a power loss. A run uses only one of them. Otherwise a violation
-/// caused by a kill could be mistaken for data loss that the store documents for power failures.
+/// Chooses whether this run crashes nodes with `kill` or with `power-loss`. A run never uses both,
+/// because data lost by a kill could then be excused as a documented effect of power loss.
 pub(super) fn choose_crash_verb(target: &StoreConfig, rng: &mut ChaCha8Rng) -> &'static str {
     if target.can_lose_power() && rng.random_bool(0.4) { POWER_LOSS } else { "kill" }
 }
@@ -288,8 +288,8 @@ fn outage_verbs(target: &StoreConfig) -> Vec<&'static str> {
     all.into_iter().filter(|(kind, _)| target.supports_fault(*kind)).map(|(_, verb)| verb).collect()
 }
 
-/// Returns the schedule text that takes `node` out of service with a `verb` from [`outage_verbs`].
-/// The verb `kill` is replaced by the value of `crash`.
+/// Returns the schedule text, such as `pause n2`, that takes `node` out of service with `verb`. If
+/// `verb` is `kill`, the verb `crash` (`kill` or `power-loss`) is used instead.
 fn outage_action(verb: &str, crash: &str, node: u16) -> String {
     match verb {
         "cut" => format!("cut n{node} | rest"),
@@ -381,8 +381,8 @@ fn overlapping_outage_steps(
         let next = waiting.pop_if(|_| fails).zip(verbs.choose(rng).copied());
         if let Some((node, verb)) = next {
             let action = outage_action(verb, crash, node);
-            // Healing restores all links at once, so a second partition could not be healed
-            // separately.
+            // Use at most one partition: healing restores all links at once, so a second one could
+            // not be healed separately.
             verbs.retain(|it| verb != "cut" || *it != "cut");
             down.push((node, steps.len()));
             steps.push(Step::new(now, action, None));
@@ -393,7 +393,7 @@ fn overlapping_outage_steps(
             steps[index].lasts = Some(now - steps[index].at);
             if index == 0 {
                 now += random_time_between(100, 600, rng);
-                steps.extend(leadership_step(target, node, now, rng));
+                steps.extend(make_leader_step(target, node, now, rng));
             }
         }
         let has_quorum = 2 * down.len() < usize::from(target.nodes);
@@ -408,7 +408,12 @@ fn overlapping_outage_steps(
 }
 
 /// Returns a step that transfers leadership to `node`, or else forces an election that it may win.
-fn leadership_step(target: &StoreConfig, node: u16, at: u64, rng: &mut ChaCha8Rng) -> Option<Step> {
+fn make_leader_step(
+    target: &StoreConfig,
+    node: u16,
+    at: u64,
+    rng: &mut ChaCha8Rng,
+) -> Option<Step> {
     if target.profile.hands_over {
         return Some(Step::new(at, format!("transfer to n{node}"), None));
     }
@@ -473,7 +478,7 @@ fn file_corruption_steps(target: &StoreConfig, _: &TestCounts, rng: &mut ChaCha8
         let damage = Step::new(now + 4 * SHORT_DOWNTIME, format!("{verb} n{node}"), None);
         steps.extend(std::iter::repeat_n(damage, rng.random_range(1..=2)));
         now += lasts + random_recovery_time(target, rng);
-        steps.extend(leadership_step(target, node, now, rng));
+        steps.extend(make_leader_step(target, node, now, rng));
         now = now.max(steps.last().map_or(0, Step::end));
     }
     steps

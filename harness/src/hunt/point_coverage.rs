@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 use super::summary::PointCounts;
 use super::trial::{Setup, Trial};
 
-/// Number of runs that must reach a crash point for it to count as common. Further runs that reach
-/// it are not recorded, which keeps the log small.
-const COMMON_RUNS: u32 = 6;
+/// Maximum number of runs that are counted as having reached one crash point. The limit keeps the
+/// log small.
+const COUNTED_RUNS_MAX: u32 = 6;
 
-/// The conditions shared by all runs that reached a crash point. They are probably needed to reach
-/// it.
+/// The store settings, workload and background actions common to all runs that reached a crash
+/// point. A new run probably needs them to reach that point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Preconditions {
     pub(super) store: Option<String>,
@@ -38,9 +38,9 @@ impl Preconditions {
         self.background.retain(|it| other.background.contains(it));
     }
 
-    /// Scores how unlikely a run with this `setup` is to reach the crash point: 0 if the run meets
-    /// every condition. A different store setting or workload costs less than missing peers or
-    /// background steps, because runs more often share those by coincidence.
+    /// Scores how unlikely a run is to reach the crash point: 0 if the run meets all preconditions.
+    /// A different store setting or workload adds little, because it may be a precondition only by
+    /// chance. Having no peers or lacking a background action adds more.
     fn mismatch_score(&self, setup: &Setup, background: &BTreeSet<String>) -> u32 {
         let differs =
             |need: &Option<String>, own| u32::from(need.as_ref().is_some_and(|it| it != own));
@@ -54,7 +54,7 @@ impl Preconditions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct CrashPointStats {
     /// Number of runs in which a node reached the crash point after its initial start-up, capped at
-    /// [`COMMON_RUNS`].
+    /// [`COUNTED_RUNS_MAX`].
     runs: u32,
     reached_in_normal_operation: bool,
     reached_in_recovery: bool,
@@ -76,9 +76,10 @@ impl CrashPointStats {
         if seen.work == 0 && seen.recovery == 0 {
             return;
         }
-        self.runs = COMMON_RUNS.min(self.runs + 1);
-        // Some hits counted as normal operation really belong to start-up: a slow recovery can run
-        // into the workload, and a function is counted once per start. Ignore that many hits.
+        self.runs = COUNTED_RUNS_MAX.min(self.runs + 1);
+        // `seen.work` counts visits to the crash point during the workload, but some of them belong
+        // to a node's start-up: a slow recovery can overlap the workload, and a function is counted
+        // once per start. Estimate the number of such visits.
         let startup_hits = seen.first_start
             + if is_disk_call(&seen.point) && seen.first_start > 0 { seen.recovery + 1 } else { 0 };
         self.reached_in_normal_operation |= seen.work >= startup_hits.max(1);
@@ -94,14 +95,14 @@ impl CrashPointStats {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Kind {
-    /// Disk calls.
+    /// Crash points at disk calls, such as `fsync`.
     Calls,
     /// Functions that a node enters during normal operation.
     CommonFunctions,
     /// Functions that a node enters only if a particular admin action or fault runs in the
     /// background.
     RareFunctions,
-    /// Log lines.
+    /// Crash points at lines that a node writes to its log.
     Logs,
     /// Disk calls, at their first occurrence after a restart.
     Recovery,
@@ -118,7 +119,7 @@ impl Kind {
 }
 
 impl CrashPointStats {
-    fn has_kind(&self, kind: Kind, point: &CrashPoint) -> bool {
+    fn is_candidate_for_kind(&self, kind: Kind, point: &CrashPoint) -> bool {
         let Some(preconditions) = &self.preconditions else { return false };
         let is_function = matches!(point, CrashPoint::Function(_));
         match kind {
@@ -138,15 +139,16 @@ impl CrashPointStats {
                     && !preconditions.background.is_empty()
             }
             Kind::Logs => matches!(point, CrashPoint::Log(_)) && self.reached_in_normal_operation,
-            // Any disk call qualifies, because its first occurrence after a restart often works on
-            // a new file.
+            // Every disk call is worth testing during recovery, because its first occurrence after
+            // a restart often works on a new file.
             Kind::Recovery => is_disk_call(point),
             Kind::Startup => self.reached_in_recovery && !is_disk_call(point),
         }
     }
 
-    /// Scores how thoroughly the crash point has been tested, on a single node or in a cluster. An
-    /// attempt counts for less if the node never reached the point.
+    /// Scores how thoroughly the crash point has been tested. Faults injected there count most if
+    /// their run had the same kind of cluster (`is_single` node or not). Runs that targeted the
+    /// point but never reached it count least.
     fn coverage_score(&self, is_single: bool) -> u32 {
         let (here, all) = (self.hits[usize::from(is_single)], self.hits[0] + self.hits[1]);
         2 * here + 2 * all + self.tried.saturating_sub(all)
@@ -164,10 +166,11 @@ fn write_to_any_file() -> CrashPoint {
     CrashPoint::Call { call: "write".into(), files: "*".into(), within: None }
 }
 
-/// Returns a penalty for `point`; crash points with lower penalties are tested first. Renames and
-/// syncs have none, because they complete the steps of an atomic update. Nor does the first write
-/// to a file, because the file is empty before it. A disk call inside a specific function is tested
-/// after the same call anywhere.
+/// Returns a penalty for `point`; crash points with lower penalties are tested first.
+///
+/// Renames and syncs get no penalty, because they complete the steps of an atomic update. The first
+/// write to a file gets none either, because a crash there leaves an empty file. A disk call that
+/// is restricted to one calling function gets a higher penalty than the unrestricted call.
 fn priority_penalty(point: &CrashPoint) -> u32 {
     let CrashPoint::Call { call, within, .. } = point else { return 6 };
     let of_call = match &**call {
@@ -180,8 +183,12 @@ fn priority_penalty(point: &CrashPoint) -> u32 {
 
 impl CrashPointCoverage {
     /// Removes from `seen` the crash points that would not change the coverage statistics.
-    pub(super) fn retain_informative(&self, trial: &Trial, seen: &mut Vec<SeenPoint>) {
-        let preconditions = Preconditions::of(&trial.setup, trial.timeline.background());
+    pub(super) fn retain_points_that_change_coverage(
+        &self,
+        trial: &Trial,
+        seen: &mut Vec<SeenPoint>,
+    ) {
+        let preconditions = Preconditions::of(&trial.setup, trial.timeline.background_actions());
         // Drop absolute paths: they are outside the data directory, and may contain the run's name
         // and so differ between runs.
         seen.retain(
@@ -208,7 +215,7 @@ impl CrashPointCoverage {
         seen: &[SeenPoint],
         hit: impl Iterator<Item = &'a CrashPoint>,
     ) {
-        let preconditions = Preconditions::of(&trial.setup, trial.timeline.background());
+        let preconditions = Preconditions::of(&trial.setup, trial.timeline.background_actions());
         for seen in seen {
             self.0.entry(seen.point.clone()).or_default().record_reached(
                 seen,
@@ -216,7 +223,10 @@ impl CrashPointCoverage {
                 &preconditions,
             );
         }
-        trial.timeline.points().for_each(|it| self.0.entry(it.clone()).or_default().tried += 1);
+        trial
+            .timeline
+            .targeted_crash_points()
+            .for_each(|it| self.0.entry(it.clone()).or_default().tried += 1);
         let size = usize::from(trial.setup.nodes == 1);
         hit.for_each(|it| self.0.entry(it.clone()).or_default().hits[size] += 1);
         self.0.remove(&write_to_any_file());
@@ -229,15 +239,14 @@ impl CrashPointCoverage {
         kind: Kind,
         excluded: &BTreeSet<CrashPoint>,
     ) -> impl Iterator<Item = (&'a CrashPoint, &'a CrashPointStats, &'a Preconditions)> {
-        let candidates = self
-            .0
-            .iter()
-            .filter(move |(it, stats)| stats.has_kind(kind, it) && !excluded.contains(it));
+        let candidates = self.0.iter().filter(move |(it, stats)| {
+            stats.is_candidate_for_kind(kind, it) && !excluded.contains(it)
+        });
         candidates.filter_map(|(point, stats)| Some((point, stats, stats.preconditions.as_ref()?)))
     }
 
     /// Returns the conditions for reaching the least-tried crash point of `kind`.
-    pub(super) fn least_tried_preconditions(
+    pub(super) fn preconditions_of_least_tried_point(
         &self,
         kind: Kind,
         excluded: &BTreeSet<CrashPoint>,
@@ -257,7 +266,7 @@ impl CrashPointCoverage {
 
     /// Returns up to `count` of the least-tried crash points of `kind`, preferring those that the
     /// run is likely to reach.
-    pub(super) fn choose_points(
+    pub(super) fn choose_least_tried_crash_points(
         &self,
         kind: Kind,
         (setup, background): (&Setup, &BTreeSet<String>),
@@ -276,10 +285,9 @@ impl CrashPointCoverage {
         ranked.into_iter().take(count).map(|(.., point)| point.clone()).collect()
     }
 
-    /// Returns a random disk call that the run is likely to reach, regardless of how often it was
-    /// tried. The likelihood is only a guess, so the result is sometimes "a write to any file",
-    /// which every run reaches.
-    pub(super) fn likely_disk_call(
+    /// Returns a random disk call that a run with these settings is likely to reach. That is only
+    /// an estimate, so the result is sometimes "a write to any file", which every run reaches.
+    pub(super) fn random_reachable_disk_call(
         &self,
         (setup, background): (&Setup, &BTreeSet<String>),
         excluded: &BTreeSet<CrashPoint>,
@@ -295,7 +303,7 @@ impl CrashPointCoverage {
 
     /// Returns the least-tried disk call that a node made while starting for the first time, and
     /// the settings of a run that reached it.
-    pub(super) fn least_tried_first_start_call(
+    pub(super) fn least_tried_disk_call_at_first_start(
         &self,
         excluded: &BTreeSet<CrashPoint>,
         rng: &mut ChaCha8Rng,

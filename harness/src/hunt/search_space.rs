@@ -27,9 +27,9 @@ const DEFAULT_SIZE_WEIGHT: u32 = 4;
 const SINGLE_NODE_ELECTION_MAX: u64 = 3_000;
 
 /// Selection weights of workloads, as (name, weight in runs with faults at fixed times, weight in
-/// runs with faults at crash points). Unlisted workloads have weight 1. Workloads that send the
-/// same requests share one weight. The workloads that are best at detecting lost writes get the
-/// most crash point runs.
+/// runs with faults at crash points). Unlisted workloads have weight 1. The workloads that are best
+/// at detecting lost writes get the most crash point runs. Workloads that send the same requests
+/// are weighted as a group.
 const WORKLOAD_WEIGHTS: [(&str, u32, u32); 9] = [
     ("list-append", 6, 10),
     ("long-watch", 8, 3),
@@ -82,7 +82,7 @@ pub(super) struct StoreConfig {
     pub(super) profile: Profile,
     /// Admin actions that are safe to repeat often.
     pub(super) admin_actions: Vec<String>,
-    /// Admin actions that are too disruptive to repeat often, except [`UPGRADE`].
+    /// Admin actions that are too slow or risky to repeat often. [`UPGRADE`] is not listed here.
     pub(super) disruptive_actions: Vec<String>,
     pub(super) custom_faults: Vec<String>,
     pub(super) can_upgrade: bool,
@@ -90,8 +90,9 @@ pub(super) struct StoreConfig {
     pub(super) resumes_first_start: bool,
     /// Time to allow for an election, in milliseconds.
     pub(super) election_time: u64,
-    /// The store's election time, in milliseconds, without the cap for single nodes. Also used to
-    /// estimate start-up time, since stores that elect slowly usually start slowly.
+    /// The store's election time in milliseconds. Unlike `election_time`, it is not capped for a
+    /// single node. It also estimates start-up time, since stores that elect slowly usually start
+    /// slowly.
     pub(super) uncapped_election_time: u64,
     /// Whether each node runs in its own network namespace, which crash points require.
     pub(super) has_hosts: bool,
@@ -118,11 +119,12 @@ impl StoreConfig {
     }
 
     /// Returns whether one node's files can be damaged while a majority keeps the data.
-    pub(super) fn can_be_damaged(&self) -> bool {
+    pub(super) fn allows_file_corruption(&self) -> bool {
         self.supports_crash_points() && self.nodes >= 3
     }
 
-    /// Returns whether a node that lags by a few seconds may need a snapshot.
+    /// Returns whether the store discards old log entries so soon that a node lagging by a few
+    /// seconds may need a snapshot.
     pub(super) fn truncates_logs(&self) -> bool {
         self.store.contains("snapshots=frequent") || self.can_compact_log()
     }

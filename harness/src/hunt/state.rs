@@ -79,7 +79,7 @@ impl Entry {
     }
 
     /// Returns the crash points at which the run injected faults, in order.
-    pub(super) fn hits(&self) -> impl Iterator<Item = &CrashPoint> {
+    pub(super) fn fired_crash_points(&self) -> impl Iterator<Item = &CrashPoint> {
         let steps = self.note.outcome.effective_steps(&self.note.trial.timeline);
         steps.filter_map(|step| Some(&step.aim.as_ref()?.point))
     }
@@ -93,9 +93,11 @@ impl Entry {
 
     /// Returns the last crash point at which a fault was injected, among those that remain after
     /// minimisation.
-    fn point(&self) -> Option<&CrashPoint> {
+    fn crash_point(&self) -> Option<&CrashPoint> {
         let timeline = self.timeline();
-        self.hits().filter(|hit| timeline.points().any(|kept| kept == *hit)).last()
+        self.fired_crash_points()
+            .filter(|hit| timeline.targeted_crash_points().any(|kept| kept == *hit))
+            .last()
     }
 }
 
@@ -108,22 +110,22 @@ pub(super) struct ViolationGroup<'a> {
 }
 
 impl ViolationGroup<'_> {
-    pub(super) fn point(&self) -> Option<&CrashPoint> {
-        self.entries[0].point()
+    pub(super) fn crash_point(&self) -> Option<&CrashPoint> {
+        self.entries[0].crash_point()
     }
 
     /// Returns whether `entry`, which has the same kind of violation, belongs to this group.
     fn includes(&self, entry: &Entry) -> bool {
-        match self.point() {
-            Some(point) if entry.note.reproduction.is_some() => entry.point() == Some(point),
-            Some(point) => entry.hits().any(|hit| hit == point),
-            None => entry.point().is_none() && !self.may_be_different_bug(entry),
+        match self.crash_point() {
+            Some(point) if entry.note.reproduction.is_some() => entry.crash_point() == Some(point),
+            Some(point) => entry.fired_crash_points().any(|hit| hit == point),
+            None => entry.crash_point().is_none() && !self.may_be_different_bug(entry),
         }
     }
 
-    /// Returns whether the violation in `entry` may be a different bug. That is so if `entry` has
-    /// faults, while this group's violation needs no faults but occurred only with store settings
-    /// that `entry` lacks.
+    /// Returns whether the violation in `entry` may have a different cause than this group's. This
+    /// is assumed if the group's violation occurs without faults, while the run in `entry` had
+    /// faults and lacked the store settings of the group's runs.
     fn may_be_different_bug(&self, entry: &Entry) -> bool {
         let store = &entry.note.trial.setup.store;
         !self.entries[0].timeline().has_faults()
@@ -134,25 +136,25 @@ impl ViolationGroup<'_> {
                 .all(|known| !has_settings_of(store, &known.note.trial.setup.store))
     }
 
-    /// Returns the number of runs in this group if `trial` injects faults at crash points under the
-    /// same conditions, and 0 otherwise. Such trials are avoided, because one bug can often be
-    /// triggered at many crash points.
-    pub(super) fn runs_similar_to(&self, trial: &Trial) -> usize {
+    /// Returns the number of runs in this group if `trial` would inject crash point faults under
+    /// the same conditions as they did, and 0 otherwise. The higher the number, the more `trial` is
+    /// avoided, because it would probably find the same bug at another crash point.
+    pub(super) fn count_runs_similar_to(&self, trial: &Trial) -> usize {
         let first = self.entries[0];
         let (own, timeline) = (first.timeline(), &trial.timeline);
-        let is_like = self.point().is_some()
-            && timeline.points().next().is_some()
+        let is_like = self.crash_point().is_some()
+            && timeline.targeted_crash_points().next().is_some()
             && (first.note.trial.setup.nodes == 1) == (trial.setup.nodes == 1)
-            && own.crashes_first_start() == timeline.crashes_first_start()
+            && own.crashes_during_first_start() == timeline.crashes_during_first_start()
             && (!own.has_power_loss() || timeline.has_power_loss())
-            && own.background().is_subset(&timeline.background());
+            && own.background_actions().is_subset(&timeline.background_actions());
         if is_like { self.entries.len() } else { 0 }
     }
 
     /// Returns whether `trial` would probably reproduce this group's violation. Always `false` for
     /// a violation at a crash point, which is avoided by excluding that point instead.
-    pub(super) fn is_triggered_by(&self, trial: &Trial) -> bool {
-        if self.point().is_some() {
+    pub(super) fn is_likely_reproduced_by(&self, trial: &Trial) -> bool {
+        if self.crash_point().is_some() {
             return false;
         }
         let (needed, present) =
@@ -160,7 +162,8 @@ impl ViolationGroup<'_> {
         let setups = self.entries.iter().map(|entry| &entry.note.trial.setup);
         let workloads: BTreeSet<&String> =
             setups.filter(|it| it.store == trial.setup.store).map(|it| &it.workload).collect();
-        // Faults that cause a violation in several workloads probably do so in all.
+        // If the same faults caused the violation under several workloads, assume that they do so
+        // under every workload.
         let is_general = workloads.len() > 1 && !needed.is_empty();
         let is_repeat = |entry: &&Entry| {
             let setup = &entry.note.trial.setup;
@@ -172,7 +175,8 @@ impl ViolationGroup<'_> {
     }
 }
 
-/// Returns whether the store string `store` has every setting of the store string `other`.
+/// Returns whether `store` includes every setting of `other`. Both are store names with settings,
+/// such as `eventual:r=2,w=2`.
 fn has_settings_of(store: &str, other: &str) -> bool {
     other.split([':', ',']).all(|setting| store.split([':', ',']).any(|it| it == setting))
 }
@@ -180,7 +184,8 @@ fn has_settings_of(store: &str, other: &str) -> bool {
 /// The state of a hunt.
 #[derive(Clone, Debug, Default)]
 pub struct Hunt {
-    /// Log entries by seed. The crash points that each run reached are kept in `points` instead.
+    /// Log entries by run seed. Their lists of reached crash points are removed and merged into
+    /// `points`.
     entries: BTreeMap<u64, Entry>,
     points: CrashPointCoverage,
     choices: Option<Choices>,
@@ -196,7 +201,7 @@ impl Hunt {
         mut seen: Vec<SeenPoint>,
         choices: &Choices,
     ) -> Entry {
-        self.points.retain_informative(&trial, &mut seen);
+        self.points.retain_points_that_change_coverage(&trial, &mut seen);
         let choices = (self.choices.as_ref() != Some(choices)).then(|| choices.clone());
         Entry {
             record,
@@ -211,7 +216,7 @@ impl Hunt {
         }
     }
 
-    /// Adds a log entry. Of several entries with the same seed, one with a violation is kept, or
+    /// Adds a log entry. If the same run already has an entry, keeps the one with a violation, or
     /// else the latest one with a verdict.
     pub fn add(&mut self, mut entry: Entry) {
         self.choices = entry.note.choices.take().or(self.choices.take());
@@ -219,7 +224,7 @@ impl Hunt {
         let known = self.entries.get(&entry.record.seed);
         let is_counted = known.is_some_and(|it| it.record.ending.is_verdict());
         if entry.record.ending.is_verdict() && !is_counted {
-            self.points.record_run(&entry.note.trial, &seen, entry.hits());
+            self.points.record_run(&entry.note.trial, &seen, entry.fired_crash_points());
         }
         let priority = |Entry { record, note }: &Entry| {
             let is_violation = record.ending == Ending::Violation;
@@ -235,8 +240,8 @@ impl Hunt {
         self.entries.values()
     }
 
-    /// Returns an example run of each finding that has not been minimised. Each comes with a flag
-    /// that is `true` for the first finding with its kind of violation, and those come first.
+    /// Returns one example run for each finding that has not been minimised. The flag is `true` if
+    /// no earlier finding has the same kind of violation. Flagged runs are listed first.
     pub fn unminimised(&self) -> Vec<(&Entry, bool)> {
         let mut symptoms = BTreeSet::new();
         let groups = self.violation_groups().into_iter();
@@ -257,7 +262,7 @@ impl Hunt {
         self.violation_groups().len()
     }
 
-    pub(super) fn points(&self) -> &CrashPointCoverage {
+    pub(super) fn crash_point_coverage(&self) -> &CrashPointCoverage {
         &self.points
     }
 

@@ -123,7 +123,7 @@ impl Finding {
         let (record, reproduction) = (&entry.record, entry.note.reproduction.as_ref());
         Finding {
             signature: group.signature.clone(),
-            point: group.point().map(ToString::to_string),
+            point: group.crash_point().map(ToString::to_string),
             why: record.why.clone(),
             seen: group.entries.len(),
             found_after: group
@@ -192,11 +192,11 @@ impl Hunt {
                     None => tested.faults.insert(stored_fault_name(step.verb())),
                 };
             }
-            crashes_tried += trial.timeline.points().count();
-            crashes_hit += entry.hits().count();
+            crashes_tried += trial.timeline.targeted_crash_points().count();
+            crashes_hit += entry.fired_crash_points().count();
         }
         let untested = self.choices().map(|all| all.without(&tested)).unwrap_or_default();
-        let [disk_calls, functions] = self.points().coverage_counts();
+        let [disk_calls, functions] = self.crash_point_coverage().coverage_counts();
         Covered { tested, untested, crashes_tried, crashes_hit, disk_calls, functions }
     }
 }

@@ -13,10 +13,11 @@ use super::state::Hunt;
 use crate::campaign::Ending;
 use crate::workload::WorkloadName;
 
-/// Credit that a workload of weight 1 gets for a test that ran under a different workload, as a
-/// fraction of a full test. Heavier workloads get less. Rarely run workloads thus divide the fault
-/// patterns among themselves, while each main workload runs the main patterns itself.
-const OTHER_WORKLOAD_CREDIT: f64 = 0.12;
+/// Fraction of a test that is counted for one workload when a fault was tested under a different
+/// workload. It is divided by the square of the workload's selection weight. As a result, rarely
+/// run workloads split the fault patterns among themselves, while frequently run workloads each
+/// test the common patterns.
+const OTHER_WORKLOAD_FRACTION: f64 = 0.12;
 
 /// How often each fault pattern, fault and admin action has been tested with one workload, in runs
 /// with faults at fixed times.
@@ -24,10 +25,11 @@ const OTHER_WORKLOAD_CREDIT: f64 = 0.12;
 pub(super) struct TestCounts(BTreeMap<String, f64>);
 
 impl TestCounts {
-    /// Counts the tests for `workload`. A run with a violation gets only partial credit, like a run
-    /// of another workload, because one violation can hide another.
+    /// Counts how often each fault, pattern and admin action has been tested with `workload`. A
+    /// VALID run of that workload counts as 1. Runs of other workloads count as a small fraction,
+    /// and so do runs with a violation, because one violation can hide another.
     pub(super) fn of(hunt: &Hunt, workload: WorkloadName) -> Self {
-        let other = OTHER_WORKLOAD_CREDIT / f64::from(workload_weights(workload).0.pow(2));
+        let other = OTHER_WORKLOAD_FRACTION / f64::from(workload_weights(workload).0.pow(2));
         let mut tried = TestCounts::default();
         for entry in hunt.entries().filter(|it| it.note.trial.pattern != CRASH_POINTS) {
             let trial = &entry.note.trial;

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use rashomon_nemesis::{CrashPoint, FaultKind, FaultKinds, SeenPoint};
 
 use super::point_coverage::Kind;
-use super::trial::{Aim, Step};
+use super::trial::{CrashPointTrigger, Step};
 use super::*;
 use crate::campaign::{self, Ending, Record, Signature};
 use crate::guarantees::Guarantees;
@@ -102,7 +102,7 @@ fn reached_crash_points(trial: &Trial) -> Vec<SeenPoint> {
         (0..20).map(|number| seen(disk_call_point(number), [0, 0, 9])).collect();
     points
         .extend([seen(disk_call_point(99), [1, 0, 0]), seen(function_point("replay"), [0, 1, 0])]);
-    if trial.timeline.background().contains("admin defrag") {
+    if trial.timeline.background_actions().contains("admin defrag") {
         points.push(seen(function_point("defrag"), [0, 0, 1]));
     }
     if trial.timeline.lists_points { points } else { Vec::new() }
@@ -152,10 +152,14 @@ fn every_trial_has_a_valid_plan_and_the_search_space_is_covered() {
             assert!(trial.timeline.length <= 40_000, "{trial:?}");
         }
         let damaging = log.iter().map(|it| &it.note.trial).filter(|it| it.pattern == "damage");
-        assert!(damaging.into_iter().all(|it| !it.timeline.background().contains("admin rescale")));
+        assert!(
+            damaging
+                .into_iter()
+                .all(|it| !it.timeline.background_actions().contains("admin rescale"))
+        );
         let Covered { tested, mut untested, .. } = hunt.coverage();
-        // If the store supports crash points, only half of its runs have faults at fixed times.
-        // Rarely chosen faults may then be missed, so they are required only of the other store.
+        // A store with crash points spends only half of its runs on faults at fixed times, so it
+        // may miss rare faults. Require those faults only of the store without crash points.
         untested
             .faults
             .retain(|it| !store.has_hosts || !["drift", "reset", "slow"].contains(&&**it));
@@ -173,7 +177,7 @@ fn every_trial_has_a_valid_plan_and_the_search_space_is_covered() {
 }
 
 #[test]
-fn early_trials_cover_the_main_patterns_and_point_kinds() {
+fn early_trials_cover_the_main_fault_patterns_and_crash_point_kinds() {
     let (_, log) = hunt(&store(true), 60, |_| false);
     let trials = || log.iter().map(|entry| &entry.note.trial);
     let patterns = BTreeSet::from_iter(trials().map(|it| &*it.pattern));
@@ -190,7 +194,7 @@ fn early_trials_cover_the_main_patterns_and_point_kinds() {
 }
 
 #[test]
-fn fault_free_finding_is_not_merged_with_one_under_other_settings() {
+fn violation_without_faults_is_not_grouped_with_one_under_other_store_settings() {
     let template = hunt(&store(true), 1, |_| true).1.remove(0);
     for (store, action, findings) in [
         ("store:a=1", "kill n1", 2),
@@ -243,10 +247,14 @@ fn every_crash_point_is_tried_under_conditions_that_reach_it() {
     assert_eq!((disk_calls.seen, disk_calls.first_start_only, disk_calls.tried), (21, 1, 21));
     assert_eq!((functions.seen, functions.tried), (2, 2));
     let timelines = || log.iter().map(|entry| &entry.note.trial.timeline);
-    let aiming_at =
-        |point: CrashPoint| timelines().filter(move |it| it.points().any(|it| *it == point));
-    assert!(aiming_at(function_point("defrag")).any(|it| it.background().contains("admin defrag")));
-    assert!(aiming_at(disk_call_point(99)).all(Timeline::crashes_first_start));
+    let aiming_at = |point: CrashPoint| {
+        timelines().filter(move |it| it.targeted_crash_points().any(|it| *it == point))
+    };
+    assert!(
+        aiming_at(function_point("defrag"))
+            .any(|it| it.background_actions().contains("admin defrag"))
+    );
+    assert!(aiming_at(disk_call_point(99)).all(Timeline::crashes_during_first_start));
     // A crash point can fire during recovery only if it is armed while its node is down.
     for timeline in aiming_at(function_point("replay")) {
         assert_eq!(timeline.spacing, Some(0), "{timeline:?}");
@@ -290,7 +298,7 @@ fn faults_that_reproduce_a_known_violation_are_chosen_less_often() {
 }
 
 fn crash_point_step(at: u64, point: CrashPoint) -> Step {
-    let aim = Some(Aim { node: "n2".into(), point, hold: 30 });
+    let aim = Some(CrashPointTrigger { node: "n2".into(), point, hold: 30 });
     Step { until: Some(at + 1_200), aim, ..Step::new(at, "kill n2", Some(200)) }
 }
 
@@ -315,8 +323,9 @@ fn minimising_keeps_and_repeats_the_step_that_causes_the_violation() {
     let (timeline, outcome) = timeline_with_six_crashes();
     for culprit in 0..6 {
         let mut shows = |timeline: &Timeline, _: Phase| {
-            let has_point = timeline.points().any(|point| *point == disk_call_point(culprit));
-            Some(has_point && timeline.background().contains("admin defrag"))
+            let has_point =
+                timeline.targeted_crash_points().any(|point| *point == disk_call_point(culprit));
+            Some(has_point && timeline.background_actions().contains("admin defrag"))
         };
         let Minimised { timeline, reproduced, runs } = minimise(&timeline, &outcome, &mut shows);
         let lines = timeline.lines();
@@ -331,7 +340,7 @@ fn minimising_keeps_and_repeats_the_step_that_causes_the_violation() {
 }
 
 #[test]
-fn minimising_sequential_crash_points_leaves_one_repeated_step() {
+fn minimising_a_crash_point_schedule_leaves_one_repeated_step() {
     let (mut timeline, outcome) = timeline_with_six_crashes();
     timeline.spacing = Some(100);
     for step in &mut timeline.steps[..6] {
@@ -339,8 +348,9 @@ fn minimising_sequential_crash_points_leaves_one_repeated_step() {
     }
     for culprit in 0..6 {
         let mut shows = |timeline: &Timeline, _: Phase| {
-            let has_point = timeline.points().any(|point| *point == disk_call_point(culprit));
-            Some(has_point && timeline.background().contains("admin defrag"))
+            let has_point =
+                timeline.targeted_crash_points().any(|point| *point == disk_call_point(culprit));
+            Some(has_point && timeline.background_actions().contains("admin defrag"))
         };
         let short = minimise(&timeline, &outcome, &mut shows).timeline;
         let step = format!("when n2 {} hold 30ms then kill n2 for 200ms", disk_call_point(culprit));
@@ -395,7 +405,7 @@ fn fault_steps_round_trip_through_a_plan() {
     let lines =
         |timeline: &Timeline| BTreeSet::from_iter(timeline.steps.iter().map(Step::to_string));
     assert_eq!(lines(&read), lines(&trial.timeline));
-    assert_eq!(read.points().count(), 6);
+    assert_eq!(read.targeted_crash_points().count(), 6);
 }
 
 #[test]
@@ -404,10 +414,10 @@ fn unfired_crash_point_steps_are_dropped_without_a_rerun() {
     let outcome = Outcome { effective: vec![4, 1], ..Outcome::default() };
     let late = minimise(&timeline, &outcome, &mut |_: &Timeline, _: Phase| None);
     assert_eq!(
-        Vec::from_iter(late.timeline.points().cloned()),
+        Vec::from_iter(late.timeline.targeted_crash_points().cloned()),
         [disk_call_point(1), disk_call_point(4)]
     );
-    assert_eq!(late.timeline.background(), timeline.background());
+    assert_eq!(late.timeline.background_actions(), timeline.background_actions());
 }
 
 #[test]
@@ -420,7 +430,7 @@ fn reproduction_rate_counts_only_executed_runs() {
 }
 
 #[test]
-fn an_unreliable_timeline_is_lengthened_until_it_reproduces() {
+fn schedule_is_lengthened_until_it_reproduces_the_violation_reliably() {
     let mut shows = |timeline: &Timeline, phase: Phase| {
         Some(phase == Phase::Measure && timeline.length >= 24_000)
     };

@@ -51,7 +51,7 @@ pub(super) struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) until: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) aim: Option<Aim>,
+    pub(super) aim: Option<CrashPointTrigger>,
     /// The fault without its times: `kill n2`.
     #[serde(deserialize_with = "deserialize_action")]
     pub(super) action: String,
@@ -74,13 +74,13 @@ fn deserialize_action<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Stri
 
 /// The crash point that a node must reach before a step's fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Aim {
+pub(super) struct CrashPointTrigger {
     pub(super) node: String,
     pub(super) point: CrashPoint,
     pub(super) hold: u64,
 }
 
-impl Aim {
+impl CrashPointTrigger {
     /// Parses the text between `when` and `then` in a schedule line.
     fn parse_clause(text: &str) -> Option<Self> {
         let held =
@@ -88,7 +88,11 @@ impl Aim {
         let (text, hold) = held.unwrap_or((text, 0));
         let start =
             [" calls ", " enters ", " logs "].iter().filter_map(|it| text.find(it)).min()?;
-        Some(Aim { node: text[..start].to_owned(), point: text[start + 1..].parse().ok()?, hold })
+        Some(CrashPointTrigger {
+            node: text[..start].to_owned(),
+            point: text[start + 1..].parse().ok()?,
+            hold,
+        })
     }
 }
 
@@ -116,7 +120,7 @@ impl Step {
         let (action, lasts) = lasting.unwrap_or((rest, None));
         let aimed = action.strip_prefix("when ").and_then(|it| it.rsplit_once(" then "));
         let (aim, action) = match aimed {
-            Some((aim, action)) => (Some(Aim::parse_clause(aim)?), action),
+            Some((aim, action)) => (Some(CrashPointTrigger::parse_clause(aim)?), action),
             None => (None, action),
         };
         Some(Step { until, aim, is_first_start, ..Step::new(at, action, lasts) })
@@ -129,7 +133,7 @@ impl Step {
     }
 
     /// Returns the same step at another time.
-    pub(super) fn moved_to(&self, at: u64) -> Self {
+    pub(super) fn with_start_time(&self, at: u64) -> Self {
         Step { at, until: self.until.map(|until| until - self.at + at), ..self.clone() }
     }
 
@@ -184,7 +188,7 @@ impl fmt::Display for ScheduleTime {
 }
 
 /// Formats the `when` clause, with a trailing space.
-impl fmt::Display for Aim {
+impl fmt::Display for CrashPointTrigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "when {} {} ", self.node, self.point)?;
         if self.hold == 0 { Ok(()) } else { write!(f, "hold {} ", ScheduleTime(self.hold)) }
@@ -226,7 +230,7 @@ pub struct Timeline {
     /// (`space crash-points by`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) spacing: Option<u64>,
-    /// The kind of crash point at which this schedule injects faults.
+    /// The kind of crash point that this schedule targets, such as disk calls or log lines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) kind: Option<Kind>,
 }
@@ -240,9 +244,10 @@ impl Timeline {
             .with_length(length)
     }
 
-    /// Extracts the fault schedule of any plan, with times rounded down to milliseconds. An admin
-    /// action that occurs three or more times becomes one periodic step with the average period. If
-    /// the schedule has `space crash-points`, this applies to every repeated step.
+    /// Extracts the fault schedule of `plan`, with times rounded down to milliseconds. An admin
+    /// action that occurs three or more times is merged into one periodic step with the average
+    /// period. If crash points fire one at a time (`space crash-points`), other repeated steps are
+    /// merged too.
     pub fn of(plan: &Plan) -> Self {
         let schedule = match &plan.faults {
             FaultPlan::Given(schedule) => schedule.clone(),
@@ -309,8 +314,8 @@ impl Timeline {
         )
     }
 
-    /// Sets the run's length, and makes background steps and repeated crash point steps continue
-    /// for that long.
+    /// Sets the run's length. Steps that repeat throughout the run, including repeated crash point
+    /// steps, are extended to match.
     pub(super) fn with_length(mut self, length: u64) -> Self {
         for step in &mut self.steps {
             if step.is_background_fault || step.every.is_some() && step.aim.is_some() {
@@ -328,15 +333,15 @@ impl Timeline {
         self.steps.iter().map(Step::action_kind).collect()
     }
 
-    /// Returns the kinds of action that repeat throughout the run. Restarts are left out, because
-    /// faults at crash points cause them anyway.
-    pub(super) fn background(&self) -> BTreeSet<String> {
+    /// Returns the kinds of admin action and fault that repeat throughout the run. Periodic
+    /// restarts are omitted, because faults at crash points restart nodes anyway.
+    pub(super) fn background_actions(&self) -> BTreeSet<String> {
         let counts =
             |step: &&Step| step.is_background() && !matches!(step.verb(), "kill" | POWER_LOSS);
         self.steps.iter().filter(counts).map(Step::action_kind).collect()
     }
 
-    pub(super) fn points(&self) -> impl Iterator<Item = &CrashPoint> {
+    pub(super) fn targeted_crash_points(&self) -> impl Iterator<Item = &CrashPoint> {
         self.steps.iter().filter_map(|step| Some(&step.aim.as_ref()?.point))
     }
 
@@ -344,7 +349,7 @@ impl Timeline {
         self.steps.iter().any(|step| step.admin_action().is_none())
     }
 
-    pub(super) fn crashes_first_start(&self) -> bool {
+    pub(super) fn crashes_during_first_start(&self) -> bool {
         self.steps.iter().any(|step| step.is_first_start)
     }
 

@@ -58,7 +58,10 @@ pub(super) fn unknown_leader_message(plan: &Plan, coverage: &Coverage) -> Option
     };
     let aimed = coverage.faults.iter().filter(|_| coverage.leaders.is_empty()).filter(needs_leader);
     let aimed = Some(aimed.count()).filter(|count| *count > 0)?;
-    Some(format!("no leader was known, so {} aimed at it hit a random node", many(aimed, "fault")))
+    Some(format!(
+        "no leader was known, so {} aimed at the leader hit a random node",
+        many(aimed, "fault")
+    ))
 }
 
 /// Returns a message for the report if the leader was cut off from a majority but never replaced.
@@ -87,7 +90,7 @@ pub(super) fn missed_failover_message(
     let longest = span(coverage.faults.iter().filter(isolates).map(length).max()?);
     Some(format!(
         "failover was not tested: the leader {name} was cut off for up to {longest}, but no other node took \
-         over; use a longer cut"
+         over; use a longer partition"
     ))
 }
 

@@ -59,7 +59,7 @@ impl SuccessTimes {
 
 /// Returns the time from which successful operations do not count as evidence. This is the
 /// workload's time limit if a fault was still active then, and `u64::MAX` otherwise.
-fn success_deadline(plan: &Plan, faults: &[FaultSpan]) -> u64 {
+fn cutoff_for_counting_successes(plan: &Plan, faults: &[FaultSpan]) -> u64 {
     let limit = (plan.time_limit_s * 1e9) as u64;
     let is_active = |fault: &FaultSpan| fault.to_ns.is_none_or(|healed| healed >= limit);
     if faults.iter().any(is_active) { limit } else { u64::MAX }
@@ -76,7 +76,7 @@ impl Evidence {
 
     /// Ignores all operations that succeed from now on. Used when a run is stopped before its time
     /// limit.
-    pub(crate) fn end_work(&mut self) {
+    pub(crate) fn mark_workload_stopped(&mut self) {
         self.has_work_ended = true;
     }
 
@@ -104,7 +104,7 @@ pub(super) fn findings(
     faults: &[FaultSpan],
 ) -> Vec<Finding> {
     let mut succeeded = SuccessTimes::default();
-    let deadline = success_deadline(plan, faults);
+    let deadline = cutoff_for_counting_successes(plan, faults);
     let is_in_time = |time: Option<u64>| time.is_none_or(|time| time < deadline);
     let working = history.working_operations();
     for operation in
@@ -127,11 +127,13 @@ fn missing_evidence(
     let mut findings = Vec::new();
     let only_reads =
         matches!(plan.workload.model.parse(), Ok(Collection::Echo | Collection::UniqueIds));
-    let is_late =
-        |time: Option<u64>| time.is_none_or(|time| time >= success_deadline(plan, faults));
+    let is_late = |time: Option<u64>| {
+        time.is_none_or(|time| time >= cutoff_for_counting_successes(plan, faults))
+    };
     let (no_reads, no_writes) = match plan.workload.custom() {
-        // In a custom workload, a write such as `acquire` may also observe state. So only writes
-        // are required here, and the checker decides whether anything was observed.
+        // In a custom workload, a write such as `acquire` may also return state. So require only a
+        // successful write here, and let the checker decide whether any operation observed the
+        // store.
         Some(custom) if !custom.writes.is_empty() => {
             (false, is_late(succeeded.first_success_of(&custom.writes)))
         }
@@ -158,8 +160,8 @@ fn missing_evidence(
     let lacks_final_reads = plan.workload.custom().is_some_and(|it| it.final_read.is_none());
     if findings.is_empty() && lacks_final_reads && first_fault.is_some_and(|it| succeeded.last < it)
     {
-        let message = "no operation succeeded after the first fault, so its effect was not tested; \
-                       keep the workload going, or give it a `final_read`";
+        let message = "no operation succeeded after the first fault, so the fault's effect was not \
+                       tested; make the workload run for longer, or define a `final_read` for it";
         findings.push(Finding::new(FindingKind::NoEffectiveFault, message));
     }
     findings

@@ -136,7 +136,7 @@ impl Digest {
             "those on the key where the violation occurred"
         };
         let shown = format!(
-            "the timeline has {} operations of this long run: {which}",
+            "the run is long, so the timeline shows only {} operations: {which}",
             count(history.len())
         );
         // Skip the guarantees that the store does not claim: only part of the history is available,

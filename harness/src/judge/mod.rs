@@ -72,8 +72,8 @@ impl Scope {
 
     fn checker_spec(&self, plan: &Plan) -> Result<Spec, EvaluationError> {
         let extra = match self.all {
-            // For Maelstrom exercises, counterexamples to guarantees that were not requested are
-            // just noise.
+            // For nodes that use Maelstrom's protocol, check only the requested guarantees.
+            // Violations of others would just be noise.
             _ if models::is_maelstrom(&plan.store) => Extra::Nothing,
             // The checkers for weaker guarantees support only the operations of built-in workloads.
             _ if plan.workload.custom().is_some() => Extra::Nothing,

@@ -131,7 +131,7 @@ fn read_plan_toml<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> 
         crate::text_file::read(path).map_err(|error| PlanFileError::Io(path.into(), error))?;
     let syntax = |message: String| PlanFileError::Syntax(path.into(), message);
     let mut fields: Value = toml::from_str(&text).map_err(|error| syntax(error.to_string()))?;
-    match format1::upgrade_plan(&mut fields) || lift_unknown_fault_keys(&mut fields) {
+    match format1::upgrade_plan(&mut fields) || move_unknown_fault_keys_to_top_level(&mut fields) {
         true => serde_json::from_value(fields).map_err(|error| syntax(error.to_string())),
         // Errors include a line number only when the original text is parsed.
         false => toml::from_str(&text).map_err(|error| syntax(error.to_string())),
@@ -141,7 +141,7 @@ fn read_plan_toml<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> 
 /// Moves unknown keys from the table `faults.drawn` to the top level of `plan`. In that table they
 /// would be a parse error, while at the top level they only cause a warning. Returns `true` if any
 /// key was moved.
-fn lift_unknown_fault_keys(plan: &mut Value) -> bool {
+fn move_unknown_fault_keys_to_top_level(plan: &mut Value) -> bool {
     let Some(Value::Object(faults)) = plan.pointer_mut("/faults/drawn") else { return false };
     let is_known = |(key, _): &(String, Value)| RANDOM_FAULT_KEYS.contains(&key.as_str());
     let (known, unknown): (Vec<_>, Vec<_>) = std::mem::take(faults).into_iter().partition(is_known);

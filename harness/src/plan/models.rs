@@ -40,7 +40,7 @@ impl FromStr for ConsistencyModel {
         }
         name.parse().map(ConsistencyModel::Level).map_err(|error| {
             format!(
-                "{error}; also accepted are Elle's models {}",
+                "{error}; these models of Elle are also accepted: {}",
                 ElleLevel::names().collect::<Vec<_>>().join(", ")
             )
         })

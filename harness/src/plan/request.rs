@@ -245,7 +245,7 @@ pub fn check_schedule(
     for (index, step) in schedule.steps().iter().enumerate() {
         let text = || schedule.step_text(index).unwrap_or_default();
         if step.at > time_limit {
-            return Err(unsuitable(format!("`{}` is after the time limit", text())));
+            return Err(unsuitable(format!("`{}` is scheduled after the time limit", text())));
         }
         let is_supported = match step.fault {
             Fault::Transfer(_) => profile.hands_over || profile.changes_members,

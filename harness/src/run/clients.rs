@@ -135,7 +135,7 @@ impl Clients {
                 script.operations().get(*due).map(|planned| nanoseconds(planned.at))
             }
             OperationSource::Generator(paced) => {
-                Some(nanoseconds(paced.next_time(Duration::from_nanos(out.now))))
+                Some(nanoseconds(paced.next_operation_time(Duration::from_nanos(out.now))))
             }
         };
         if let Some(at) = at {
@@ -202,7 +202,7 @@ impl Clients {
     }
 
     /// Adds a client for the final reads at `node`, and returns its index.
-    pub(super) fn add_reader(&mut self, node: Node, out: &mut EffectQueue) -> usize {
+    pub(super) fn add_final_read_client(&mut self, node: Node, out: &mut EffectQueue) -> usize {
         self.current.push(None);
         out.push(Effect::Reader(node));
         self.current.len() - 1
@@ -249,7 +249,7 @@ impl PacedGenerator {
     /// Returns the time of the next operation. Gaps are uniform between zero and twice the mean, to
     /// vary how clients overlap. Operations missed during a stall are not sent later, because a
     /// burst after the stall would hide its cost.
-    fn next_time(&mut self, now: Duration) -> Duration {
+    fn next_operation_time(&mut self, now: Duration) -> Duration {
         let due = self.due.max(now);
         self.due = due + self.interval.mul_f64(self.rng.random_range(0.0..2.0));
         due

@@ -85,7 +85,7 @@ impl CompressedWriter {
             Some(Ok(())) => Ok(()),
             // The thread has exited because a write failed.
             Some(Err(_)) => self.finish(),
-            None => Err(io::Error::other("the history is closed")),
+            None => Err(io::Error::other("the history file is already closed")),
         }
     }
 }

@@ -90,7 +90,7 @@ pub(super) type SharedCluster = Arc<RwLock<Box<dyn Cluster>>>;
 type TaskResult = Result<Input, SystemError>;
 
 /// An effect that changes the cluster.
-struct ClusterChange {
+struct QueuedClusterChange {
     effect: Effect,
     kept: KeptFaults,
     /// Whether a node's thread stays suspended at a crash point until this change is applied.
@@ -109,7 +109,7 @@ pub(super) struct LiveDriver {
     /// Operation queues, indexed by client.
     clients: Vec<mpsc::UnboundedSender<Operation>>,
     /// Queue of changes to apply to the cluster.
-    commands: mpsc::UnboundedSender<ClusterChange>,
+    commands: mpsc::UnboundedSender<QueuedClusterChange>,
     armed: DirectiveTasks,
     /// Interrupts leader queries so that a fault at a crash point can be injected. A node whose
     /// thread is suspended there may never respond to the query.
@@ -140,7 +140,7 @@ impl LiveDriver {
         let (commands, command_queue) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
         let interrupt = Arc::new(Notify::new());
-        tasks.spawn(apply_changes(
+        tasks.spawn(apply_queued_cluster_changes(
             limits,
             cluster.clone(),
             journal.clone(),
@@ -155,7 +155,7 @@ impl LiveDriver {
                 findings.collect_from_cluster(&**watched.read().await);
             }
         });
-        let watch = MemoryMonitor::of(plan).until_exceeded(
+        let watch = MemoryMonitor::of(plan).sample_until_limit_exceeded(
             cluster.clone(),
             recorder.clone(),
             tally.clone(),
@@ -233,7 +233,7 @@ impl LiveDriver {
                 self.has_seen_violation = true;
                 if run.is_working() {
                     self.is_stopped_by_violation = true;
-                    recorder.end_work();
+                    recorder.mark_workload_stopped();
                     run.step(now(), Input::Stop);
                     continue;
                 }
@@ -242,8 +242,8 @@ impl LiveDriver {
                 self.journal.record_finding(Finding::new(FindingKind::Interrupted, why));
                 return Ok(Recovery { took_ms: None, missing: None });
             }
-            // A timer that is due at the same time as the run's phase deadline fires after
-            // `PauseOver`.
+            // If a timer and the run's phase deadline are due at the same time, the deadline
+            // (`PauseOver`) is handled first.
             let alarm = self.alarms.first_entry().filter(|alarm| alarm.key().0 < run.pause());
             let next = alarm.as_ref().map_or(run.pause(), |alarm| alarm.key().0);
             if next <= now() {
@@ -275,7 +275,7 @@ impl LiveDriver {
                 }
             };
             if matches!(input, Input::Stop) {
-                recorder.end_work();
+                recorder.mark_workload_stopped();
             }
             run.step(now(), input);
         }
@@ -377,8 +377,9 @@ impl LiveDriver {
                 });
             }
             effect => {
-                let (kept, is_urgent) = (run.kept_faults().clone(), run.faults.is_firing());
-                let _ = self.commands.send(ClusterChange { effect, kept, is_urgent });
+                let (kept, is_urgent) =
+                    (run.kept_faults().clone(), run.faults.is_injecting_at_crash_point());
+                let _ = self.commands.send(QueuedClusterChange { effect, kept, is_urgent });
             }
         }
     }
@@ -460,19 +461,20 @@ async fn first_violation(violation: &mut watch::Receiver<Option<Finding>>) -> Op
 }
 
 /// Applies the queued changes to the cluster, one at a time.
-async fn apply_changes(
+async fn apply_queued_cluster_changes(
     limits: CallTimeouts,
     cluster: SharedCluster,
     journal: Arc<FindingLog>,
-    mut commands: mpsc::UnboundedReceiver<ClusterChange>,
+    mut commands: mpsc::UnboundedReceiver<QueuedClusterChange>,
     interrupt: Arc<Notify>,
     inputs: mpsc::UnboundedSender<TaskResult>,
 ) {
-    while let Some(ClusterChange { effect, kept, is_urgent }) = commands.recv().await {
+    while let Some(QueuedClusterChange { effect, kept, is_urgent }) = commands.recv().await {
         let applied = match effect {
             Effect::Apply { action, fault, ends } => {
-                // Queue for the write lock before interrupting the leader queries, so that they can
-                // restart only after this change.
+                // Leader queries hold the cluster's read lock. Request the write lock before
+                // interrupting them, so that they cannot restart until this change has been
+                // applied.
                 let (mut cluster, ()) = tokio::join!(biased; cluster.write(), async {
                     if is_urgent {
                         interrupt.notify_waiters();

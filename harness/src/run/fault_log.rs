@@ -88,9 +88,10 @@ impl FaultSpan {
     /// Returns what the fault did. Use this instead of parsing [`done`](Self::done);
     /// [`sentence`](Self::sentence) and [`observed`](Self::observed) are only for display.
     pub fn injected(&self) -> Injected {
-        // Scheduled faults are recorded under their old names, and the simulator's random faults
-        // under the current ones. So `fill n1` is scheduled, whereas `full-disk n1` is random.
-        // `power-loss` is always scheduled, because no random fault has that name.
+        // Tell scheduled faults from the simulator's random ones by name. Scheduled faults are
+        // recorded under their old names (`fill n1`), and random faults under the current ones
+        // (`full-disk n1`). `power-loss` is always scheduled, because no random fault has that
+        // name.
         let verb = self.done.split_whitespace().next().unwrap_or_default();
         if (verbs::original(verb) == verb || verb == Shutdown::Unplug.verb())
             && let Some(action) = self.done.parse().ok().or_else(|| link_fault_with_n0(&self.done))

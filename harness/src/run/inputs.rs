@@ -158,9 +158,9 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
                     .join(split_path(file.name.as_ref()).1);
                 if sha256(&original).is_ok_and(|now| sha256(&copy).is_ok_and(|then| now != then)) {
                     let original = original.display();
-                    restored
-                        .warnings
-                        .push(format!("{original} has changed; the run's copy is used"));
+                    restored.warnings.push(format!(
+                        "{original} has changed; the copy saved with the original run is used"
+                    ));
                 }
             }
             None => restored.warnings.push(format!(
@@ -185,7 +185,7 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
         }
         let problem = match sha256(&path) {
             Ok(checksum) if checksum == program.sha256 => continue,
-            Ok(_) => "has changed since the run".to_owned(),
+            Ok(_) => "has changed since the original run".to_owned(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => "is missing".to_owned(),
             Err(error) => format!("cannot be read: {error}"),
         };

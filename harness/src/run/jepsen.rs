@@ -45,7 +45,7 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
             to_ns: if lasts { None } else { done.time },
             took_effect: true,
             took_effect_ns: None,
-            observed: "told by the nemesis".into(),
+            observed: "reported by the Jepsen nemesis".into(),
         });
     }
     spans

@@ -38,7 +38,7 @@ impl MemoryMonitor {
     /// Records each process's memory use periodically, and returns `true` once the limit is
     /// exceeded. Returns `false` immediately on platforms other than Linux, which provide no
     /// measurements.
-    pub(super) async fn until_exceeded(
+    pub(super) async fn sample_until_limit_exceeded(
         self,
         cluster: SharedCluster,
         recorder: Arc<Recorder>,
@@ -69,13 +69,13 @@ impl MemoryMonitor {
         let limit = || format!("more than {} MiB (--memory-limit)", self.limit_mib);
         if exceeds_limit(bytes.iter().map(|(_, bytes)| bytes).sum()) {
             return Some(format!(
-                "its processes used {}; the largest, {name}, used {} MiB",
+                "the run's processes used {}; the largest, {name}, used {} MiB",
                 limit(),
                 largest >> 20
             ));
         }
         exceeds_limit(operations * self.operation_bytes)
-            .then(|| format!("checking its history would need {}", limit()))
+            .then(|| format!("checking the run's history would need {}", limit()))
     }
 }
 

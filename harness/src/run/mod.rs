@@ -470,7 +470,7 @@ impl Run {
     /// Starts any work that the last input has unblocked.
     fn start_unblocked_work(&mut self) {
         self.faults.fire_crash_point_faults(&self.profile, &mut self.out);
-        if self.first_operation_waits && !self.faults.is_starting() {
+        if self.first_operation_waits && !self.faults.is_injecting_initial_faults() {
             self.first_operation_waits = false;
             self.on_timer(Alarm::Operation);
         }
@@ -510,7 +510,7 @@ impl Run {
         sentence: &str,
     ) -> u64 {
         self.out.now = now;
-        self.faults.record_unscheduled(kind, node, sentence, &mut self.out)
+        self.faults.record_unscheduled_fault(kind, node, sentence, &mut self.out)
     }
 
     /// Marks `node` as permanently lost because its data is damaged, or clears that mark.
@@ -580,7 +580,9 @@ impl Run {
     fn on_timer(&mut self, alarm: Alarm) {
         let (working, out) = (self.is_working(), &mut self.out);
         match alarm {
-            Alarm::Operation if self.faults.is_starting() => self.first_operation_waits = true,
+            Alarm::Operation if self.faults.is_injecting_initial_faults() => {
+                self.first_operation_waits = true
+            }
             Alarm::Operation if working => self.clients.on_operation_due(out),
             Alarm::Step(number) if working => {
                 self.faults.on_step_due(number, self.clients.completed_count(), out)
@@ -589,7 +591,7 @@ impl Run {
             Alarm::Schedule if working => self.faults.generate_steps(out),
             Alarm::Watch => {
                 out.push(Effect::Ask(Query::Watch));
-                self.restart_exited();
+                self.restart_exited_nodes();
             }
             Alarm::Order { number, age } => {
                 self.faults.on_request_timer((number, age), out);

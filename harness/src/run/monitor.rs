@@ -29,7 +29,7 @@ pub(super) struct CheckerThread {
     /// Dropped to signal to the checker thread that the history is complete.
     is_running: mpsc::Sender<()>,
     thread: JoinHandle<Option<LongRunSummary>>,
-    is_summarizing: bool,
+    summarizes_long_history: bool,
 }
 
 impl CheckerThread {
@@ -43,19 +43,19 @@ impl CheckerThread {
         let (is_running, running) = mpsc::channel();
         // A run with scripted operations belongs to a comparison of stores, which measures every
         // operation and so needs the whole history.
-        let is_summarizing =
+        let summarizes_long_history =
             plan.is_long() && plan.online_model().is_some() && plan.operations.is_none();
         let (history, plan) = (directory.new_history(plan.is_long()), plan.clone());
         let thread = thread::spawn(move || {
-            check_growing_history(&history, &plan, is_summarizing, &running, on_violation)
+            check_growing_history(&history, &plan, summarizes_long_history, &running, on_violation)
         });
-        CheckerThread { is_running, thread, is_summarizing }
+        CheckerThread { is_running, thread, summarizes_long_history }
     }
 
     /// Returns whether the history may become too long to load, so that only [`Self::finish`] can
     /// provide the results.
-    pub(super) fn is_summarizing(&self) -> bool {
-        self.is_summarizing
+    pub(super) fn summarizes_long_history(&self) -> bool {
+        self.summarizes_long_history
     }
 
     /// Ends the incremental check. Returns its results only if the history is too long to be
@@ -63,7 +63,7 @@ impl CheckerThread {
     pub(super) fn finish(self) -> Option<LongRunSummary> {
         drop(self.is_running);
         // Join only if the result is needed. Otherwise the thread exits on its own.
-        let joined = self.is_summarizing.then(|| self.thread.join())?;
+        let joined = self.summarizes_long_history.then(|| self.thread.join())?;
         joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 }
@@ -78,7 +78,7 @@ fn wait_for_next_poll(running: &Receiver<()>) -> bool {
 fn check_growing_history(
     history: &Path,
     plan: &Plan,
-    is_summarizing: bool,
+    summarizes_long_history: bool,
     running: &Receiver<()>,
     on_violation: impl FnOnce(Finding),
 ) -> Option<LongRunSummary> {
@@ -91,9 +91,11 @@ fn check_growing_history(
     let mut stream = live_spec(plan).ok()?.follow_file(history).ok()?;
     let (mut digest, mut on_violation, mut is_over) =
         (Digest::new(REPORT_OPERATIONS), Some(on_violation), false);
-    while is_summarizing || !is_over && on_violation.is_some() {
+    while summarizes_long_history || !is_over && on_violation.is_some() {
         match stream.poll().ok()? {
-            Some(events) if is_summarizing => events.iter().for_each(|event| digest.add(event)),
+            Some(events) if summarizes_long_history => {
+                events.iter().for_each(|event| digest.add(event))
+            }
             Some(_) => {}
             None if is_over => break,
             None => is_over = wait_for_next_poll(running),

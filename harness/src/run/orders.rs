@@ -172,7 +172,7 @@ impl RequestTracker {
         (number, age): (u64, u64),
         out: &mut EffectQueue,
     ) -> Option<FinishedRequest> {
-        let index = self.index_of(number, age)?;
+        let index = self.find_pending_request(number, age)?;
         let order = &mut self.orders[index];
         order.asked = None;
         if out.now >= order.deadline {
@@ -189,7 +189,7 @@ impl RequestTracker {
         members: &[Member],
         out: &mut EffectQueue,
     ) -> Option<FinishedRequest> {
-        let index = self.index_of(number, age)?;
+        let index = self.find_pending_request(number, age)?;
         let order = &mut self.orders[index];
         let hint = order.hint.take().or_else(|| current_leader(members));
         let asked = hint.or_else(|| pick_voter(members, order.number + order.age));
@@ -239,7 +239,7 @@ impl RequestTracker {
         Some(self.orders.remove(index).into_finished(done))
     }
 
-    fn index_of(&self, number: u64, age: u64) -> Option<usize> {
+    fn find_pending_request(&self, number: u64, age: u64) -> Option<usize> {
         self.orders.iter().position(|order| (order.number, order.age) == (number, age))
     }
 }

@@ -171,9 +171,9 @@ impl Recorder {
 
     /// Marks the workload as stopped. Operations that succeed later do not count towards a VALID
     /// verdict.
-    pub(super) fn end_work(&self) {
+    pub(super) fn mark_workload_stopped(&self) {
         let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
-        state.evidence.end_work();
+        state.evidence.mark_workload_stopped();
     }
 
     /// Returns a finding for each of reads, writes and faults that the recorded events did not

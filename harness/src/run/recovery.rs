@@ -136,7 +136,7 @@ impl Run {
         let RunPhase::Recovering(recovering) = &self.phase else { return None };
         let obstacle = match (recovering.stage, &recovering.obstacle) {
             (RecoveryStage::AwaitingLateRequests | RecoveryStage::Restoring, _) => {
-                "the members are being restored"
+                "the cluster's membership is being restored"
             }
             (_, Some(obstacle)) => obstacle,
             (RecoveryStage::Leading(_), None) => {
@@ -150,14 +150,14 @@ impl Run {
 
     /// While recovery is blocked, periodically restarts nodes that have exited on purpose. This is
     /// repeated because some nodes exit only after they have rejoined the cluster.
-    pub(super) fn restart_exited(&mut self) {
+    pub(super) fn restart_exited_nodes(&mut self) {
         let now = self.out.now;
         if let RunPhase::Recovering(recovering) = &mut self.phase
             && recovering.obstacle.is_some()
             && now >= recovering.last_restart.saturating_add(nanoseconds(RESTART_INTERVAL))
         {
             recovering.last_restart = now;
-            self.faults.restart_exited(&mut self.out);
+            self.faults.restart_exited_nodes(&mut self.out);
         }
     }
 
@@ -175,10 +175,10 @@ impl Run {
             }
             (RunPhase::Calming, PhaseEvent::Applied) => {
                 self.phase = RunPhase::Draining;
-                self.recover_if_drained();
+                self.begin_recovery_if_idle();
             }
             (RunPhase::Draining, PhaseEvent::Ended(_) | PhaseEvent::CustomFault) => {
-                self.recover_if_drained()
+                self.begin_recovery_if_idle()
             }
             (RunPhase::Quiet, PhaseEvent::PauseOver) => self.begin_recovery(),
             (RunPhase::Recovering(_), event) => self.on_recovery_event(event),
@@ -187,7 +187,7 @@ impl Run {
     }
 
     /// Starts the recovery once all clients are idle and all custom faults are healed.
-    fn recover_if_drained(&mut self) {
+    fn begin_recovery_if_idle(&mut self) {
         if self.clients.busy_count() > 0 || self.faults.has_custom_faults() {
             return;
         }
@@ -249,7 +249,7 @@ impl Run {
 
     /// Extends the recovery deadline if there was progress, and returns whether the deadline has
     /// passed.
-    fn is_overdue(&mut self, state: Option<u64>) -> bool {
+    fn has_recovery_timed_out(&mut self, state: Option<u64>) -> bool {
         let (now, done) = (self.out.now, self.faults.successful_requests());
         let recovering = self.recovery_state();
         let is_new = state.is_some_and(|state| recovering.states.insert(state));
@@ -294,7 +294,7 @@ impl Run {
             (RecoveryStage::Reading { reader, index, is_waiting: true }, PhaseEvent::PauseOver) => {
                 self.start_read(reader, index);
             }
-            (RecoveryStage::NextRound, PhaseEvent::PauseOver) => self.start_reader(0),
+            (RecoveryStage::NextRound, PhaseEvent::PauseOver) => self.start_final_reader(0),
             (RecoveryStage::Converging { .. }, PhaseEvent::PauseOver) => {
                 self.query_snapshot_convergence()
             }
@@ -316,11 +316,11 @@ impl Run {
     /// Checks whether the cluster's membership has been restored, and tries again if not. A retry
     /// waits first, because a rejection may be immediate and would cause a busy loop.
     fn check_membership(&mut self, has_paused: bool) {
-        let is_overdue = self.is_overdue(None);
+        let has_recovery_timed_out = self.has_recovery_timed_out(None);
         self.pause = self.recovery_state().limit;
-        if self.faults.is_restored() {
+        if self.faults.is_membership_restored() {
             self.on_members_restored(None);
-        } else if is_overdue {
+        } else if has_recovery_timed_out {
             self.on_members_restored(Some("the cluster's membership could not be restored".into()));
         } else if self.faults.has_no_pending_requests() {
             if has_paused { self.restore_membership() } else { self.pause_for(POLL_INTERVAL) }
@@ -331,7 +331,7 @@ impl Run {
         self.recovery_state().missing = missing;
         if self.ending == Ending::NoReads {
             self.finish_recovery(None);
-        } else if self.awaits_agreement() && !self.linearizable {
+        } else if self.should_check_convergence() && !self.linearizable {
             // Wait for convergence first, because reads can agree by chance long before the
             // replicas do.
             self.query_convergence(false);
@@ -341,7 +341,7 @@ impl Run {
     }
 
     /// Returns whether to ask the cluster if its nodes have converged.
-    fn awaits_agreement(&mut self) -> bool {
+    fn should_check_convergence(&mut self) -> bool {
         self.recovery_state().missing.is_none() && matches!(self.ending, Ending::ReadUntilAgreed(_))
     }
 
@@ -355,7 +355,7 @@ impl Run {
     fn on_convergence_result(&mut self, settled: Result<(), Unsettled>) -> Option<Option<String>> {
         self.recovery_state().obstacle = settled.as_ref().err().map(|it| it.why.clone());
         let Err(Unsettled { why, state }) = settled else { return Some(None) };
-        if self.is_overdue(Some(state)) {
+        if self.has_recovery_timed_out(Some(state)) {
             return Some(Some(why));
         }
         if let RecoveryStage::Settling { asked, .. } | RecoveryStage::Converging { asked } =
@@ -369,22 +369,23 @@ impl Run {
 
     fn begin_final_reads(&mut self, missing: Option<String>) {
         let nodes = &self.faults.living_members() - &self.internal;
-        let readers =
-            nodes.into_iter().map(|node| (self.clients.add_reader(node, &mut self.out), node));
+        let readers = nodes
+            .into_iter()
+            .map(|node| (self.clients.add_final_read_client(node, &mut self.out), node));
         let readers = readers.collect();
         self.out.record(fault_log::final_reads());
         let recovering = self.recovery_state();
         recovering.readers = readers;
         recovering.missing = recovering.missing.take().or(missing);
-        self.start_reader(0);
+        self.start_final_reader(0);
     }
 
     /// Starts the final reads of the reader at index `reader`, or ends the round after the last
     /// reader. If possible, first transfers leadership to the reader's node, because diverged
     /// replicas look identical while one leader serves all reads.
-    fn start_reader(&mut self, reader: usize) {
+    fn start_final_reader(&mut self, reader: usize) {
         let Some((_, node)) = self.recovery_state().readers.get(reader).copied() else {
-            return self.finish_round();
+            return self.finish_final_read_round();
         };
         if self.profile.hands_over {
             self.enter_stage(RecoveryStage::Leading(reader));
@@ -405,7 +406,7 @@ impl Run {
         let recovering = self.recovery_state();
         let client = recovering.readers[reader].0;
         let Some(read) = recovering.reads.get(index).cloned() else {
-            return self.start_reader(reader + 1);
+            return self.start_final_reader(reader + 1);
         };
         self.enter_stage(RecoveryStage::Reading { reader, index, is_waiting: false });
         self.clients.invoke_operation(client, read, &mut self.out);
@@ -435,21 +436,21 @@ impl Run {
             recovering.reads.get(index).map(|read| format!("{read} fails at {node}: {why}"));
         if now >= recovering.limit {
             recovering.missing = recovering.missing.take().or(recovering.obstacle.clone());
-            return self.start_reader(reader + 1);
+            return self.start_final_reader(reader + 1);
         }
         self.recovery_state().stage = RecoveryStage::Reading { reader, index, is_waiting: true };
         self.pause_for(POLL_INTERVAL);
     }
 
-    fn finish_round(&mut self) {
+    fn finish_final_read_round(&mut self) {
         let names = self.names.clone();
         let recovering = self.recovery_state();
         (recovering.is_first_round, recovering.obstacle) = (false, None);
         if let Some(Unsettled { why, state }) = recovering.reads.end_round(&names) {
-            let is_overdue = self.is_overdue(Some(state));
+            let has_recovery_timed_out = self.has_recovery_timed_out(Some(state));
             let recovering = self.recovery_state();
             recovering.obstacle = Some(why.clone());
-            if is_overdue {
+            if has_recovery_timed_out {
                 recovering.missing.get_or_insert(why);
             }
             if recovering.missing.is_none() {
@@ -457,7 +458,7 @@ impl Run {
                 return self.pause_for(POLL_INTERVAL);
             }
         }
-        if self.awaits_agreement() {
+        if self.should_check_convergence() {
             self.query_convergence(true)
         } else {
             self.finish_recovery(None)

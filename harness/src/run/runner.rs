@@ -199,7 +199,7 @@ impl FinalCheck<'_> {
         checker_thread: CheckerThread,
         mut stop: watch::Receiver<bool>,
     ) -> Result<Judged, EvaluationError> {
-        let is_long = checker_thread.is_summarizing();
+        let is_long = checker_thread.summarizes_long_history();
         let thorough = self.check_on_thread(Scope::live(), move || checker_thread.finish());
         // A history that is too long to load has no quick check, so its check is never abandoned.
         let abandon = async {

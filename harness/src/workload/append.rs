@@ -13,7 +13,7 @@ use crate::operation::Operation;
 /// The `append` workload.
 pub(super) const WORKLOAD: Workload = Workload {
     name: "append",
-    summary: "appends to lists, and reads of them",
+    summary: "list appends and reads",
     model: "kv",
     functions: &["get", "append"],
     reads: Reads::Each("get"),

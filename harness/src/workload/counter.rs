@@ -14,7 +14,7 @@ use crate::operation::Operation;
 /// The `counter` workload.
 pub(super) const WORKLOAD: Workload = Workload {
     name: "counter",
-    summary: "additions to counters, and reads of them",
+    summary: "counter increments, decrements and reads",
     model: "counter",
     functions: &["read", "increment"],
     reads: Reads::Each("read"),

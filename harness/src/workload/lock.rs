@@ -10,7 +10,7 @@ use super::{LOCKS, Workload, set};
 /// The `lock` workload.
 pub(super) const WORKLOAD: Workload = Workload {
     name: "lock",
-    summary: "additions to sets that are read and written back under a lock",
+    summary: "read-modify-write updates of sets, protected by a lock",
     functions: &["read", "add", LOCKS],
     ..set::WORKLOAD
 };

@@ -16,7 +16,7 @@ use crate::operation::{Operation, Step};
 /// The `long-fork` workload.
 pub(super) const WORKLOAD: Workload = Workload {
     name: "long-fork",
-    summary: "transactions that write one register, and others that read several at once",
+    summary: "transactions that either write one register or read several at once",
     model: "rw-register",
     functions: &["txn"],
     reads: Reads::Transaction,

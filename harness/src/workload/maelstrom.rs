@@ -38,13 +38,13 @@ pub(super) const UNIQUE_IDS: Workload = Workload {
 
 pub(super) const BROADCAST: Workload = Workload {
     name: "broadcast",
-    summary: "messages that every node gets, and reads of all of them",
+    summary: "broadcasts to every node, and reads of the received messages",
     ..G_SET
 };
 
 pub(super) const G_SET: Workload = Workload {
     name: "g-set",
-    summary: "additions to one set that only grows, and reads of it",
+    summary: "additions and reads on one grow-only set",
     model: "grow-only-set",
     functions: &["read", "add", ONE_OBJECT],
     reads: Reads::Whole("read"),
@@ -54,7 +54,7 @@ pub(super) const G_SET: Workload = Workload {
 
 pub(super) const G_COUNTER: Workload = Workload {
     name: "g-counter",
-    summary: "additions to one counter that only grows, and reads of it",
+    summary: "increments and reads of one grow-only counter",
     model: "counter",
     functions: &["read", "increment", ONE_OBJECT],
     reads: Reads::Whole("read"),
@@ -64,7 +64,7 @@ pub(super) const G_COUNTER: Workload = Workload {
 
 pub(super) const PN_COUNTER: Workload = Workload {
     name: "pn-counter",
-    summary: "additions to one counter and subtractions from it, and reads of it",
+    summary: "increments, decrements and reads of one counter",
     generator: || Box::new(CounterGenerator { min_delta: -5 }),
     ..G_COUNTER
 };

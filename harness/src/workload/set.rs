@@ -14,7 +14,7 @@ use crate::operation::Operation;
 /// The `set` workload.
 pub(super) const WORKLOAD: Workload = Workload {
     name: "set",
-    summary: "additions to sets that only grow, and reads of them",
+    summary: "additions and reads on grow-only sets",
     model: "grow-only-set",
     functions: &["read", "add"],
     reads: Reads::Each("read"),

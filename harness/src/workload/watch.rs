@@ -18,7 +18,7 @@ use crate::operation::{Operation, Outcome};
 /// The `watch` workload.
 pub(super) const WORKLOAD: Workload = Workload {
     name: "watch",
-    summary: "writes, and watches that must get each of them in order",
+    summary: "writes, and watches that must receive every write in order",
     model: "watch",
     functions: &["put", "watch"],
     reads: Reads::Whole("watch"),

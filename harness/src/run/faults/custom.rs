@@ -48,8 +48,11 @@ impl FaultScheduler {
         );
         let is_active = self.custom.values().any(|it| it.name == name && it.node == node);
         if is_active || !self.is_live {
-            let why =
-                if is_active { "it is active there already" } else { "only live runs can do that" };
+            let why = if is_active {
+                "the fault is already active on this node"
+            } else {
+                "only live runs can do that"
+            };
             return out.record(fault_log::healed(fault, false, why));
         }
         let end = lasts.map_or(u64::MAX, |lasts| out.now.saturating_add(nanoseconds(lasts)));

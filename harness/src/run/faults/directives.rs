@@ -12,7 +12,7 @@ use rashomon_nemesis::{
     CallError, CrashPoint, Directive, Fault, Node, NodeSet, Step, TextDuration, Then, When,
 };
 
-use super::{CurrentCommand, FaultCommand, FaultScheduler, SpacingState};
+use super::{CrashPointTurnState, FaultCommand, FaultScheduler, RunningFaultCommand};
 use crate::run::crash_points::{self, ADMIN, CRASH_POINT, DISK_ERROR};
 use crate::run::{Alarm, EffectQueue, fault_log, nanoseconds};
 
@@ -82,7 +82,7 @@ const CONCURRENT_ADMIN_ACTIONS_MAX: usize = 3;
 const LIVE_ONLY_REASON: &str = "only live runs can do that";
 
 impl Directives {
-    pub(super) fn is_firing(&self) -> bool {
+    pub(super) fn is_injecting_at_crash_point(&self) -> bool {
         self.firing.is_some()
     }
 
@@ -147,7 +147,7 @@ impl FaultScheduler {
             self.close_crash_point(number, "none of its nodes is a member", out);
         } else if self.plan.spacing().is_some() {
             self.start_crash_point_timeout(number, out);
-            if self.spacing_state == SpacingState::Open {
+            if self.spacing_state == CrashPointTurnState::Open {
                 out.requests.push_back(DirectiveRequest::Arm {
                     step: number,
                     nodes,
@@ -155,7 +155,7 @@ impl FaultScheduler {
                 });
             }
         } else {
-            self.current = Some(CurrentCommand::Arming(number));
+            self.current = Some(RunningFaultCommand::Arming(number));
             out.requests.push_back(DirectiveRequest::Arm {
                 step: number,
                 nodes,
@@ -174,7 +174,7 @@ impl FaultScheduler {
         }
     }
 
-    pub(super) fn disarm_all_but(&self, number: usize, out: &mut EffectQueue) {
+    pub(super) fn disarm_other_crash_points(&self, number: usize, out: &mut EffectQueue) {
         let others = self.directives.points.keys().filter(|step| **step != number);
         out.requests.extend(others.map(|&step| DirectiveRequest::Release { step, error: None }));
     }
@@ -202,7 +202,7 @@ impl FaultScheduler {
             out.record(fault_log::healed(
                 fault,
                 false,
-                "not started: earlier ones are still running",
+                "not started: earlier runs of this admin action have not finished",
             ));
         } else if self.is_live {
             self.directives.actions.insert(fault, sentence);
@@ -267,7 +267,7 @@ impl FaultScheduler {
         out: &mut EffectQueue,
     ) {
         let is_awaited =
-            |it: &mut CurrentCommand| matches!(it, CurrentCommand::Arming(step) if *step == number);
+            |it: &mut _| matches!(it, RunningFaultCommand::Arming(step) if *step == number);
         let was_awaited = self.current.take_if(is_awaited).is_some();
         match result {
             Err(why) => self.close_crash_point(number, &why, out),
@@ -286,8 +286,8 @@ impl FaultScheduler {
         stack: Vec<String>,
         out: &mut EffectQueue,
     ) {
-        let may_fire =
-            self.directives.points.contains_key(&number) && self.try_claim_firing(number, out);
+        let may_fire = self.directives.points.contains_key(&number)
+            && self.try_claim_turn_to_inject(number, out);
         let Some(point) = self.directives.points.get_mut(&number).filter(|_| may_fire) else {
             // The crash point was disarmed while the report was in flight, so just resume the
             // thread.
@@ -299,7 +299,7 @@ impl FaultScheduler {
             if hold.is_zero() { String::new() } else { format!(", held {}", TextDuration(hold)) };
         let mut sentence = format!("{node} {}{held}", point.when.point);
         if point.when.is_first_start {
-            sentence += " in its first start, crashed there, and was restarted";
+            sentence += " while starting for the first time, crashed there, and was restarted";
         }
         let asked = self.plan.step_text(number).unwrap_or_default();
         let entry = fault_log::directive_entry(fault, CRASH_POINT, &asked, Some(node), &sentence);
@@ -310,7 +310,7 @@ impl FaultScheduler {
             node,
             &stack,
         ));
-        if point.has_effect() {
+        if point.suspends_or_injects_fault() {
             out.record(fault_log::took_effect(fault));
         }
         out.print_progress(|| format!("{CRASH_POINT}: {sentence}"));
@@ -350,7 +350,7 @@ impl FaultScheduler {
                 self.pending_steps.insert(number, Step::at(point.step.at, fault));
                 // If another step is waiting for a leader query, postpone that step. The node with
                 // the suspended thread may never respond to the query.
-                if let Some(CurrentCommand::QueryingLeader(waiting)) = self.current {
+                if let Some(RunningFaultCommand::QueryingLeader(waiting)) = self.current {
                     self.current = None;
                     self.stale_answers += 1;
                     self.commands.push_front(FaultCommand::Inject(waiting));
@@ -365,10 +365,18 @@ impl FaultScheduler {
                 let fault =
                     self.record_directive_fault(DISK_ERROR, number, Some(node), &sentence, out);
                 out.record(fault_log::took_effect(fault));
-                out.record(fault_log::healed(fault, true, "the call was not made"));
+                out.record(fault_log::healed(
+                    fault,
+                    true,
+                    "the disk call returned the error without being executed",
+                ));
                 self.close_crash_point(number, "", out);
             }
-            _ => self.close_crash_point(number, "not reached before `until`", out),
+            _ => self.close_crash_point(
+                number,
+                "the crash point was not reached before the step's `until` time",
+                out,
+            ),
         }
     }
 
@@ -397,11 +405,15 @@ impl FaultScheduler {
     /// a crash point, that thread resumes only after the injection.
     pub(super) fn end_directives(&mut self, out: &mut EffectQueue) {
         self.heal_due_custom_faults(out);
-        self.current.take_if(|it| matches!(it, CurrentCommand::Arming(_)));
+        self.current.take_if(|it| matches!(it, RunningFaultCommand::Arming(_)));
         let firing = self.directives.firing.map(|(number, ..)| number);
         for number in self.directives.points.keys().copied().collect::<Vec<_>>() {
             if Some(number) != firing {
-                self.close_crash_point(number, "not reached before the work ended", out);
+                self.close_crash_point(
+                    number,
+                    "the crash point was not reached before the workload ended",
+                    out,
+                );
             }
         }
     }
@@ -413,7 +425,7 @@ impl FaultScheduler {
         out.requests.push_back(DirectiveRequest::Release { step: number, error: None });
         if let Some(held) = &point.held {
             let observed = crash_points::describe_stack(&held.stack);
-            out.record(fault_log::healed(held.fault, point.has_effect(), &observed));
+            out.record(fault_log::healed(held.fault, point.suspends_or_injects_fault(), &observed));
             return self.on_crash_point_finished(
                 number,
                 self.directives.lasting.contains_key(&number),
@@ -429,7 +441,7 @@ impl FaultScheduler {
 
 impl ArmedCrashPoint {
     /// Returns whether reaching the crash point has any effect on the node.
-    fn has_effect(&self) -> bool {
+    fn suspends_or_injects_fault(&self) -> bool {
         !self.when.hold.is_zero() || self.when.then != Then::Continue
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rashomon_nemesis::{Action, FaultKind, Node};
 
-use super::{CurrentCommand, FaultScheduler, OpenFault, RequestCounts};
+use super::{FaultScheduler, OpenFault, RequestCounts, RunningFaultCommand};
 use crate::run::orders::{FinishedRequest, Member, Reply, Task};
 use crate::run::{Effect, EffectQueue, fault_log};
 use crate::system::{Applied, Membership};
@@ -25,7 +25,7 @@ impl FaultScheduler {
             joining.insert(node);
         }
         self.restore_failed = false;
-        self.current = Some(CurrentCommand::Restoring);
+        self.current = Some(RunningFaultCommand::Restoring);
         if joining.is_empty() {
             self.finish_command(Applied::default(), out);
         } else {
@@ -51,7 +51,7 @@ impl FaultScheduler {
     }
 
     /// Returns whether the last attempt to restore the cluster's membership succeeded.
-    pub(in crate::run) fn is_restored(&self) -> bool {
+    pub(in crate::run) fn is_membership_restored(&self) -> bool {
         self.has_no_pending_requests() && !self.restore_failed
     }
 
@@ -145,7 +145,11 @@ impl FaultScheduler {
             _ => false,
         };
         for OpenFault { id, took_effect, .. } in self.open.extract_if(.., is_over) {
-            out.record(fault_log::healed(id, took_effect, "its nodes are no members any more"));
+            out.record(fault_log::healed(
+                id,
+                took_effect,
+                "the stopped nodes have left the cluster",
+            ));
         }
     }
 

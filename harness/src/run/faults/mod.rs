@@ -24,7 +24,7 @@ use crate::plan::Plan;
 use crate::system::{Applied, Leader, Profile};
 use directives::Directives;
 pub(super) use directives::{DirectiveReport, DirectiveRequest};
-use spacing::SpacingState;
+use spacing::CrashPointTurnState;
 
 /// How far ahead the steps of the fault schedule are generated.
 const GENERATION_HORIZON: Duration = Duration::from_secs(3_600);
@@ -55,8 +55,8 @@ pub(super) struct FaultScheduler {
     executed: Vec<Step>,
     /// Commands waiting to run, in order.
     commands: VecDeque<FaultCommand>,
-    current: Option<CurrentCommand>,
-    is_starting: bool,
+    current: Option<RunningFaultCommand>,
+    is_injecting_initial_faults: bool,
     /// Whether fault injection has ended.
     is_over: bool,
     orders: RequestTracker,
@@ -74,7 +74,7 @@ pub(super) struct FaultScheduler {
     directives: Directives,
     /// The active custom faults, by ID.
     custom: BTreeMap<u64, custom::CustomFault>,
-    spacing_state: SpacingState,
+    spacing_state: CrashPointTurnState,
     /// Number of responses to leader queries ([`Query::Strike`]) to ignore, because the steps that
     /// made them were postponed.
     stale_answers: usize,
@@ -110,7 +110,7 @@ enum HealAction {
 
 /// The command in progress.
 #[derive(Clone, Debug)]
-enum CurrentCommand {
+enum RunningFaultCommand {
     /// Querying the leader before injecting this step.
     QueryingLeader(usize),
     /// This step's crash point was reached, and [`FaultScheduler::fire_crash_point_faults`] will
@@ -179,7 +179,7 @@ impl FaultScheduler {
             executed: Vec::new(),
             commands: VecDeque::new(),
             current: None,
-            is_starting: false,
+            is_injecting_initial_faults: false,
             is_over: false,
             orders: RequestTracker::default(),
             counts: RequestCounts::default(),
@@ -190,7 +190,7 @@ impl FaultScheduler {
             stale_answers: 0,
             directives: Directives::default(),
             custom: BTreeMap::new(),
-            spacing_state: SpacingState::Open,
+            spacing_state: CrashPointTurnState::Open,
         }
     }
 
@@ -230,7 +230,7 @@ impl FaultScheduler {
             Some(Trigger::Operations(count)) if count > ended => {
                 self.awaiting_count.push((number, count));
             }
-            _ if self.begin_directive_if_spaced(number, out) => {}
+            _ if self.begin_directive_if_crash_points_are_spaced(number, out) => {}
             _ => self.queue_step(number, out),
         }
     }
@@ -253,7 +253,7 @@ impl FaultScheduler {
 
     /// Queues a step for injection.
     fn queue_step(&mut self, number: usize, out: &mut EffectQueue) {
-        self.is_starting |= self
+        self.is_injecting_initial_faults |= self
             .pending_steps
             .get(&number)
             .is_some_and(|step| step.at.is_zero() && step.trigger.is_none());
@@ -270,8 +270,8 @@ impl FaultScheduler {
     }
 
     /// Returns whether the faults scheduled for time zero are still being injected.
-    pub(super) fn is_starting(&self) -> bool {
-        self.is_starting
+    pub(super) fn is_injecting_initial_faults(&self) -> bool {
+        self.is_injecting_initial_faults
     }
 
     pub(super) fn unobserved_link_faults(&self) -> impl Iterator<Item = u64> {
@@ -330,7 +330,7 @@ impl FaultScheduler {
     }
 
     /// Records a node fault that is not part of the schedule, and returns its ID.
-    pub(super) fn record_unscheduled(
+    pub(super) fn record_unscheduled_fault(
         &mut self,
         kind: &'static str,
         node: Node,
@@ -358,7 +358,7 @@ impl FaultScheduler {
 
     /// Sends a restart action that names no nodes. A live cluster responds by restarting the nodes
     /// that exited on purpose.
-    pub(super) fn restart_exited(&mut self, out: &mut EffectQueue) {
+    pub(super) fn restart_exited_nodes(&mut self, out: &mut EffectQueue) {
         if self.is_live && self.is_idle() {
             self.start_healing(Action::Restart(BTreeSet::new()), None, out);
         }
@@ -370,7 +370,7 @@ impl FaultScheduler {
         for given_up in self.orders.abandon_all() {
             self.on_request_finished(given_up, out);
         }
-        self.current = Some(CurrentCommand::Calming);
+        self.current = Some(RunningFaultCommand::Calming);
         out.push(Effect::Calm);
     }
 
@@ -381,9 +381,11 @@ impl FaultScheduler {
         }
         self.finish_crash_point_fault(out);
         match self.commands.pop_front() {
-            Some(FaultCommand::Fire(number)) => self.current = Some(CurrentCommand::Fire(number)),
+            Some(FaultCommand::Fire(number)) => {
+                self.current = Some(RunningFaultCommand::Fire(number))
+            }
             Some(FaultCommand::Inject(number)) => {
-                self.current = Some(CurrentCommand::QueryingLeader(number));
+                self.current = Some(RunningFaultCommand::QueryingLeader(number));
                 out.push(Effect::Ask(Query::Strike));
             }
             Some(FaultCommand::Heal(HealAction::Heal)) => {
@@ -396,7 +398,7 @@ impl FaultScheduler {
                 self.active.remove_faults(part, |_| true);
                 self.start_healing(Action::Cure(part), None, out);
             }
-            None => self.is_starting = false,
+            None => self.is_injecting_initial_faults = false,
         }
     }
 
@@ -406,7 +408,9 @@ impl FaultScheduler {
             self.stale_answers -= 1;
             return;
         }
-        let Some(CurrentCommand::QueryingLeader(number)) = self.current.take() else { return };
+        let Some(RunningFaultCommand::QueryingLeader(number)) = self.current.take() else {
+            return;
+        };
         if let Some(step) = self.pending_steps.remove(&number).filter(|_| !self.is_over)
             && !self.begin_directive(number, &step, out)
         {
@@ -418,7 +422,7 @@ impl FaultScheduler {
     /// Injects the faults of the crash point steps whose threads have been suspended long enough.
     #[inline]
     pub(super) fn fire_crash_point_faults(&mut self, profile: &Profile, out: &mut EffectQueue) {
-        while let Some(CurrentCommand::Fire(number)) = self.current {
+        while let Some(RunningFaultCommand::Fire(number)) = self.current {
             self.current = None;
             self.begin_crash_point_fault(number, out.now);
             if let Some(step) = self.pending_steps.remove(&number) {
@@ -429,13 +433,13 @@ impl FaultScheduler {
     }
 
     /// Returns whether a fault is being injected while a thread is suspended at a crash point.
-    pub(super) fn is_firing(&self) -> bool {
-        self.directives.is_firing()
+    pub(super) fn is_injecting_at_crash_point(&self) -> bool {
+        self.directives.is_injecting_at_crash_point()
     }
 
     /// Returns the limit, if any, on which faults the step `number` heals. A crash point step heals
     /// only the fault that it injected itself.
-    fn heal_scope(&self, number: usize) -> Option<Scope> {
+    fn scope_of_healing_step(&self, number: usize) -> Option<Scope> {
         if self.directives.is_healing_own_fault(number) {
             return Some(Scope::Step(number));
         }
@@ -460,10 +464,10 @@ impl FaultScheduler {
         }
     }
 
-    /// Marks as ended the faults that step `number` heals in the node component `part`. Returns the
-    /// healed nodes if other faults of `part` stay active.
+    /// Ends the faults that step `number` heals in one node component (`part`), such as the clock
+    /// or disk. If other faults in that component stay active, returns the nodes that were healed.
     fn end_node_faults(&mut self, number: usize, part: Part) -> Option<BTreeSet<Node>> {
-        let nodes = match &self.heal_scope(number) {
+        let nodes = match &self.scope_of_healing_step(number) {
             Some(Scope::Step(step)) => self.active.remove_faults(part, |it| it.step == *step),
             Some(Scope::Nodes(set)) => {
                 let faulty =
@@ -502,7 +506,7 @@ impl FaultScheduler {
                 let is_recorded = profile.has_leader || self.records_leader_substitutes;
                 resolved.stand_in = resolved.stand_in.filter(|_| is_recorded);
                 if let (Action::Restart(nodes), Some(Scope::Step(step))) =
-                    (&mut resolved.action, self.heal_scope(number))
+                    (&mut resolved.action, self.scope_of_healing_step(number))
                 {
                     nodes.retain(|node| self.active.was_stopped_by(step, *node));
                 }
@@ -520,7 +524,7 @@ impl FaultScheduler {
         self.fault_count += 1;
         let action = resolved.action.clone();
         self.active.record_injection(step, self.fault_count, &action);
-        self.current = Some(CurrentCommand::Injecting(self.fault_count, resolved));
+        self.current = Some(RunningFaultCommand::Injecting(self.fault_count, resolved));
         match action {
             // Membership changes and transfers are requests to the nodes, so the driver has nothing
             // to inject.
@@ -539,7 +543,7 @@ impl FaultScheduler {
         }
         let ended = self.open.iter().filter(|fault| heals_fault(&action, &fault.action));
         let ends = ended.map(|fault| fault.id).filter(|id| !self.active.contains(*id)).collect();
-        self.current = Some(CurrentCommand::Undoing(asked));
+        self.current = Some(RunningFaultCommand::Undoing(asked));
         out.push(Effect::Apply { action, fault: None, ends });
     }
 
@@ -552,20 +556,22 @@ impl FaultScheduler {
     fn finish_command(&mut self, applied: Applied, out: &mut EffectQueue) {
         self.kept = KeptFaults::default();
         match self.current.take() {
-            Some(CurrentCommand::Injecting(id, resolved)) => {
+            Some(RunningFaultCommand::Injecting(id, resolved)) => {
                 self.on_injected(id, &resolved, &applied, out);
             }
-            Some(CurrentCommand::Undoing(asked)) => self.on_healed(applied, asked.as_ref(), out),
-            Some(CurrentCommand::Restoring) => {
+            Some(RunningFaultCommand::Undoing(asked)) => {
+                self.on_healed(applied, asked.as_ref(), out)
+            }
+            Some(RunningFaultCommand::Restoring) => {
                 for node in self.cluster.nodes.clone() {
                     self.orders.submit_request(Task::Add(node), None, out);
                 }
             }
             Some(
-                CurrentCommand::QueryingLeader(_)
-                | CurrentCommand::Fire(_)
-                | CurrentCommand::Arming(_)
-                | CurrentCommand::Calming,
+                RunningFaultCommand::QueryingLeader(_)
+                | RunningFaultCommand::Fire(_)
+                | RunningFaultCommand::Arming(_)
+                | RunningFaultCommand::Calming,
             )
             | None => {}
         }
@@ -604,7 +610,8 @@ impl FaultScheduler {
             out.record(fault_log::healed(id, took_effect, &applied.observed));
             return;
         }
-        // A resource shortage takes effect only when the process needs the resource.
+        // A resource shortage, such as a full disk, takes effect only when the process needs that
+        // resource.
         let waits =
             matches!(&action, Action::Node(node_fault, _) if node_fault.exhausts_resource());
         let at_once = matches!(action, Action::Shutdown(..) | Action::Node(..));
@@ -629,7 +636,7 @@ impl FaultScheduler {
         for node in applied.lost {
             self.lost.insert(node);
             let sentence = format!("{node} does not start any more: its data is damaged");
-            let id = self.record_unscheduled("bit-rot", node, &sentence, out);
+            let id = self.record_unscheduled_fault("bit-rot", node, &sentence, out);
             out.record(fault_log::healed(id, true, "the node is left out from now on"));
         }
         for ended in applied.ended {

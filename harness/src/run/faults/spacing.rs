@@ -11,7 +11,7 @@ use crate::run::{Alarm, EffectQueue, nanoseconds};
 /// The state that lets only one crash point fire at a time. `Taken` and `Recovering` hold the index
 /// of the step that fired last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SpacingState {
+pub(super) enum CrashPointTurnState {
     /// The waiting crash points are armed. A schedule without `space crash-points` always stays in
     /// this state.
     Open,
@@ -26,7 +26,7 @@ pub(super) enum SpacingState {
 impl FaultScheduler {
     /// If the schedule has `space crash-points`, starts the step's directive at once, without
     /// waiting for other steps or querying the leader. Returns whether the directive was started.
-    pub(super) fn begin_directive_if_spaced(
+    pub(super) fn begin_directive_if_crash_points_are_spaced(
         &mut self,
         number: usize,
         out: &mut EffectQueue,
@@ -41,11 +41,15 @@ impl FaultScheduler {
 
     /// Returns whether the step, whose crash point was reached, may inject its fault. If crash
     /// points fire one at a time, also disarms the others.
-    pub(super) fn try_claim_firing(&mut self, number: usize, out: &mut EffectQueue) -> bool {
-        let is_open = self.spacing_state == SpacingState::Open;
+    pub(super) fn try_claim_turn_to_inject(
+        &mut self,
+        number: usize,
+        out: &mut EffectQueue,
+    ) -> bool {
+        let is_open = self.spacing_state == CrashPointTurnState::Open;
         if is_open && self.plan.spacing().is_some() {
-            self.spacing_state = SpacingState::Taken(number);
-            self.disarm_all_but(number, out);
+            self.spacing_state = CrashPointTurnState::Taken(number);
+            self.disarm_other_crash_points(number, out);
         }
         is_open
     }
@@ -58,13 +62,13 @@ impl FaultScheduler {
         is_lasting: bool,
         out: &mut EffectQueue,
     ) {
-        if self.spacing_state != SpacingState::Taken(number) {
+        if self.spacing_state != CrashPointTurnState::Taken(number) {
             return;
         }
         if self.plan.spacing().is_some_and(|it| it.is_zero()) {
             self.rearm_crash_points(out);
         } else if !is_lasting {
-            self.spacing_state = SpacingState::Recovering(number);
+            self.spacing_state = CrashPointTurnState::Recovering(number);
         }
     }
 
@@ -72,22 +76,22 @@ impl FaultScheduler {
     /// are re-armed.
     #[inline]
     pub(in crate::run) fn on_operation_succeeded(&mut self, out: &mut EffectQueue) {
-        if let SpacingState::Recovering(number) = self.spacing_state {
+        if let CrashPointTurnState::Recovering(number) = self.spacing_state {
             let end = out.now.saturating_add(nanoseconds(self.plan.spacing().unwrap_or_default()));
-            self.spacing_state = SpacingState::Resting(end);
+            self.spacing_state = CrashPointTurnState::Resting(end);
             out.set_timer(end, Alarm::Triggered(number));
         }
     }
 
     /// Re-arms the waiting crash points if the delay since the last crash has passed.
     pub(super) fn rearm_if_due(&mut self, out: &mut EffectQueue) {
-        if matches!(self.spacing_state, SpacingState::Resting(end) if end <= out.now) {
+        if matches!(self.spacing_state, CrashPointTurnState::Resting(end) if end <= out.now) {
             self.rearm_crash_points(out);
         }
     }
 
     fn rearm_crash_points(&mut self, out: &mut EffectQueue) {
-        self.spacing_state = SpacingState::Open;
+        self.spacing_state = CrashPointTurnState::Open;
         if !self.is_over {
             self.arm_all_crash_points(out);
         }

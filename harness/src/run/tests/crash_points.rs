@@ -195,8 +195,8 @@ async fn run_live_on(mock: MockCluster, schedule: &str) -> RunRecord {
 
 #[tokio::test]
 async fn exited_nodes_are_restarted_while_recovery_is_blocked() {
-    // The first restart happens when all faults are healed, so the second must come from the
-    // blocked recovery.
+    // The nodes are restarted once when all faults are healed. A second restart shows that the run
+    // also restarts them while it waits for recovery.
     assert!(
         run_live_on(MockCluster { restarts_needed: 2, ..MockCluster::default() }, "")
             .await
@@ -270,7 +270,10 @@ async fn unreached_crash_points_have_no_effect() {
             .await;
     assert_eq!(recorded.log, ["disarm"]);
     let observed: Vec<&str> = recorded.faults.iter().map(|fault| &*fault.observed).collect();
-    assert_eq!(observed, ["no such function", "not reached before `until`"]);
+    assert_eq!(
+        observed,
+        ["no such function", "the crash point was not reached before the step's `until` time"]
+    );
     assert!(recorded.lacks_faults && recorded.hits.is_empty());
 }
 
@@ -302,5 +305,7 @@ fn plan_with_unsupported_directives_is_rejected() {
         "--schedule: mock has no admin action `defrag`; available: compact, broken, endless"
     );
     assert!(error("list crash-points").contains("crash points need"));
-    assert!(error("at 9s admin compact on n1").contains("`at 9s admin compact on n1` is after"));
+    assert!(
+        error("at 9s admin compact on n1").contains("`at 9s admin compact on n1` is scheduled")
+    );
 }

@@ -52,7 +52,7 @@ fn operations_that_succeed_after_a_stop_do_not_count() {
         run.events.split_at(run.events.partition_point(|event| event.time < Some(500 * MS)));
     let mut evidence = Evidence::default();
     before.iter().for_each(|event| evidence.add(event));
-    evidence.end_work();
+    evidence.mark_workload_stopped();
     after.iter().for_each(|event| evidence.add(event));
     assert_eq!(
         finding_kinds(evidence.findings(&plan)),
