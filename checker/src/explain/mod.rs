@@ -26,7 +26,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 use crate::history::{History, NEVER, OpId, Place, Value};
-use crate::linearizability::{Budget, Limit, Outcome, Problem, decide_fully};
+use crate::linearizability::{Budget, Limit, Outcome, Problem, decide_without_pruning};
 use crate::model::{Call, Part, Specification};
 
 pub use cause::{Case, Cause, Evidence, Finding, Role};
@@ -269,7 +269,7 @@ fn all_possible_states<S: Specification>(
     budget: &Budget,
 ) -> Vec<S::State> {
     let start = &specification.init();
-    match decide_fully(&Problem { specification, start, calls }, budget) {
+    match decide_without_pruning(&Problem { specification, start, calls }, budget) {
         Outcome::Violation { stuck: at, states } if calls[at as usize].id == stuck => states,
         _ => Vec::new(),
     }

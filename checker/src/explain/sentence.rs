@@ -91,7 +91,7 @@ impl SentenceBuilder<'_> {
                 let took = self.describe_role(Role::Took);
                 let made = match self.has_role(Role::Made) {
                     true => format!("That value was written only when {made}"),
-                    false => "That value was present only in the initial state".to_owned(),
+                    false => "The replaced value was present only in the initial state".to_owned(),
                 };
                 format!("but an update was lost: {took}, replacing the same value. {made}")
             }
@@ -117,8 +117,10 @@ impl SentenceBuilder<'_> {
             Cause::NotHeld => self.describe_unpaired_lock_op("acquired"),
             Cause::NoOrder if self.explanation.minimal.len() == 1 => {
                 match &self.explanation.start {
-                    Some(start) => format!("but that is impossible in the state {}", start.state),
-                    None => "but that is impossible in the initial state".to_owned(),
+                    Some(start) => {
+                        format!("but that result is impossible in the state {}", start.state)
+                    }
+                    None => "but that result is impossible in the initial state".to_owned(),
                 }
             }
             Cause::NoOrder => {
@@ -133,7 +135,7 @@ impl SentenceBuilder<'_> {
     fn describe_unpaired_lock_op(&self, other: &str) -> String {
         let (same, others) = (self.describe_role(Role::Same), self.describe_role(Role::Other));
         match (same.is_empty(), others.is_empty()) {
-            (true, _) => format!("but no process could have {other} it before that"),
+            (true, _) => format!("but no process could have {other} the lock before that"),
             (false, true) => format!("but {same}, and no process could have {other} it in between"),
             (false, false) => {
                 format!("but {same}, and the lock was {other} too few times: only {others}")

@@ -6,7 +6,7 @@
 //! states that it reached. Each of those includes the state recorded at the read.
 
 use crate::history::{History, OpId};
-use crate::linearizability::{Budget, Outcome, Problem, decide_fully};
+use crate::linearizability::{Budget, Outcome, Problem, decide_without_pruning};
 use crate::model::{Call, Specification};
 
 #[derive(Debug)]
@@ -72,7 +72,7 @@ pub(super) fn visible_states<S: Specification>(
     let specification = &StateRecordingModel(specification);
     let problem = Problem { specification, start: &specification.init(), calls: &calls };
     let mut visible = Vec::new();
-    if let Outcome::Violation { stuck, states } = decide_fully(&problem, budget)
+    if let Outcome::Violation { stuck, states } = decide_without_pruning(&problem, budget)
         && stuck as usize == calls.len() - 1
     {
         for seen in states.into_iter().filter_map(|(_, seen)| seen) {

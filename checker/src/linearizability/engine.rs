@@ -131,7 +131,7 @@ pub(crate) fn decide<S: Specification>(
 
 /// Checks the linearizability of one object without pruning, so that a violation lists every state
 /// that the object could have been in.
-pub(crate) fn decide_fully<S: Specification>(
+pub(crate) fn decide_without_pruning<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,
 ) -> Outcome<S::State> {

@@ -39,7 +39,7 @@ pub(crate) use elements::{
     Items, decide_container, decide_counter, decide_fencing_token, decide_grow_only_set,
     decide_mutex, decide_owner_lock, decide_set, order_priority_queue, order_queue, order_stack,
 };
-pub(crate) use engine::{Decision, Outcome, Problem, decide, decide_fully};
+pub(crate) use engine::{Decision, Outcome, Problem, decide, decide_without_pruning};
 pub(crate) use general::{Reachable, configurations};
 pub(crate) use lazy::decide as decide_lazily;
 pub(crate) use witness::verify;

@@ -70,7 +70,7 @@ pub enum CertificateError {
     #[error(transparent)]
     Model(#[from] ModelError),
     /// The order contains an operation that is duplicated, failed, or not part of this history.
-    #[error("operation {} appears twice in the order, failed, or is not in the history", .0.0)]
+    #[error("the order lists operation {}, which is a duplicate, failed or not in the history", .0.0)]
     NotToBePlaced(OpId),
     /// An ok operation is missing from the order.
     #[error("operation {} succeeded, but is missing from the order", .0.0)]

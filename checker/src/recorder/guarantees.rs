@@ -50,7 +50,9 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
     fn first_failure(&self, guarantees: &[Guarantee], history: &History) -> Option<String> {
         let rows = consistency::check(history, guarantees, &consistency::Options::default());
         rows.into_iter().find_map(|row| match row.finding {
-            Finding::Held { tested: 0 } => Some(format!("no operation tested {}", row.promise)),
+            Finding::Held { tested: 0 } => {
+                Some(format!("{} was not tested: no operation could have violated it", row.promise))
+            }
             Finding::Held { .. } => None,
             Finding::Violated(violation) => {
                 Some(format!("{} is violated: {}", row.promise, violation.sentence))

@@ -84,7 +84,7 @@ fn check(
             tested += 1;
             let (verb, result) = match operation {
                 _ if state.values.contains(value) => continue,
-                MicroOp::Append(..) => ("appended", "no final read has that element"),
+                MicroOp::Append(..) => ("appended", "no final read returned that element"),
                 _ if state.values.iter().all(|it| is_older(key, it, transaction)) => {
                     ("wrote", "the final reads return an older value")
                 }

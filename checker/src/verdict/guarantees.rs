@@ -473,7 +473,7 @@ pub fn untested(rows: &[Row]) -> bool {
 
 /// Returns a message if the history tested too little for a VALID verdict: no operation could have
 /// violated any claimed guarantee, or the most important guarantee of `model`.
-pub(super) fn why_unexercised(rows: &[Row], model: &str) -> Option<String> {
+pub(super) fn why_too_little_was_tested(rows: &[Row], model: &str) -> Option<String> {
     let main = match model.parse() {
         Ok(Collection::Bank { .. }) => "constant-total",
         Ok(Collection::SetFull { .. }) => "no-lost-elements",

@@ -266,7 +266,7 @@ impl Report {
         findings.extend(outcomes.always_failed());
         let unexercised = match self.operations {
             0 => Some("nothing was tested: there are no operations".to_owned()),
-            _ => guarantees::why_unexercised(&self.guarantees, &self.model),
+            _ => guarantees::why_too_little_was_tested(&self.guarantees, &self.model),
         };
         findings.extend(
             unexercised.map(|why| Finding::new(NotExercised, why + &outcomes.error_clause())),

@@ -63,12 +63,12 @@ impl LinearizationPoints {
     /// Returns `None` if a dequeue has no possible point.
     fn new(items: &Items<i64>, by_priority: &[u32]) -> Option<Self> {
         let places = items.places as usize;
-        let mut free = FreeInstants::new(items.places);
+        let mut free = UnblockedInstants::new(items.places);
         let mut taken = vec![NEVER; items.list.len()];
         let mut put_at = vec![NONE; places];
         for &index in by_priority {
             let item = &items.list[index as usize];
-            let instant = free.next_free(item.take_call);
+            let instant = free.next_unblocked(item.take_call);
             if instant >= item.take_ret && item.take_ret != NEVER {
                 return None;
             }
@@ -80,7 +80,7 @@ impl LinearizationPoints {
         }
         let mut empty_at = Vec::with_capacity(items.empties.len());
         for empty in &items.empties {
-            let instant = free.next_free(empty.call);
+            let instant = free.next_unblocked(empty.call);
             if instant >= empty.ret {
                 return None;
             }
@@ -98,19 +98,20 @@ impl LinearizationPoints {
 
 /// Union-find structure that finds the next instant at which no higher-priority item is in the
 /// queue (Tarjan, "Efficiency of a good but not linear set union algorithm", J. ACM 1975).
-struct FreeInstants {
+struct UnblockedInstants {
     /// Union-find parent pointers. A free instant points to itself, and an occupied one to a later
     /// instant. The last entry is a sentinel.
     next: Vec<u32>,
 }
 
-impl FreeInstants {
+impl UnblockedInstants {
     fn new(places: u32) -> Self {
-        FreeInstants { next: (0..=places).collect() }
+        UnblockedInstants { next: (0..=places).collect() }
     }
 
-    /// Returns the first free instant at or after `instant`, or [`NEVER`] if there is none.
-    fn next_free(&mut self, instant: u32) -> u32 {
+    /// Returns the first instant at or after `instant` at which no higher-priority item is in the
+    /// queue, or [`NEVER`] if there is none.
+    fn next_unblocked(&mut self, instant: u32) -> u32 {
         let end = self.next.len() as u32 - 1;
         if instant >= end {
             return NEVER;

@@ -105,7 +105,7 @@ impl<'a, T> EventCursor<'a, T> {
     /// Advances over invocations up to the completion of the first item that is not yet in `order`.
     /// An item joins `order` once both the enqueue scan and the dequeue scan have passed its
     /// invocation, which `seen` counts. Returns `false` if the scan made no progress.
-    fn advance(&mut self, seen: &mut [u8], order: &mut Vec<u32>) -> bool {
+    fn advance_and_order_items(&mut self, seen: &mut [u8], order: &mut Vec<u32>) -> bool {
         let before = self.next_begin;
         let is_done = |index: &u32| seen[*index as usize] == 2;
         self.next_end +=
@@ -132,7 +132,9 @@ fn order_of_items<T>(items: &Items<T>, sections: &[u32]) -> Option<Vec<u32>> {
     let mut takes = EventCursor::new(items, sections, |item| item.take_call, |item| item.take_ret);
     let mut seen = vec![0; items.list.len()];
     let mut order = Vec::with_capacity(items.list.len());
-    while puts.advance(&mut seen, &mut order) | takes.advance(&mut seen, &mut order) {}
+    while puts.advance_and_order_items(&mut seen, &mut order)
+        | takes.advance_and_order_items(&mut seen, &mut order)
+    {}
     (order.len() == items.list.len()).then_some(order)
 }
 

@@ -140,8 +140,8 @@ impl MemoTable {
         Ok(number)
     }
 
-    /// Returns the hash table slot whose entries have the key `(head, exact)`, or the empty slot
-    /// where such an entry would go.
+    /// Returns the hash table slot whose entries have the key `(head, applied_updates)`, or the
+    /// empty slot where such an entry would go.
     fn find_slot(&self, head: u64, applied_updates: &[u64]) -> usize {
         let mask = self.slots.len() - 1;
         let mut slot = hash_key(head, applied_updates) as usize & mask;

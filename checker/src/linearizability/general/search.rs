@@ -41,7 +41,7 @@ pub(super) fn configurations_before(
         return Err(budget.exhausted());
     }
     let mut search = DepthFirstSearch::new(metadata, states, budget);
-    search.end = search.timeline.position_of(position, metadata);
+    search.end = search.timeline.first_event_index_from(position, metadata);
     search.collect = true;
     search.run()?;
     Ok(search.ends)

@@ -57,7 +57,11 @@ impl Timeline {
 
     /// Returns the index of the first event whose position in the whole history is at least
     /// `position`.
-    pub(super) fn position_of(&self, position: u32, metadata: &OperationMetadata) -> usize {
+    pub(super) fn first_event_index_from(
+        &self,
+        position: u32,
+        metadata: &OperationMetadata,
+    ) -> usize {
         self.events.partition_point(|event| match *event {
             Event::Call(op) => metadata.call(op) < position,
             Event::Return(op) => metadata.ret(op) < position,

@@ -108,9 +108,9 @@ fn search_prefix(
     let mut search = RegisterSearch::new(plan, horizon, SearchStart::at_history_start, budget)
         .map_err(exhausted_at_start)?;
     let mut effort = tuning.steps * plan.events.len() as u64;
-    // Searches that let indeterminate operations repeat are skipped if they start at or after this
-    // event. Either one from here has already found an order, or there are no indeterminate
-    // operations to repeat.
+    // Skip searches that let indeterminate operations repeat if they start at or after this event
+    // index. They cannot prove a violation: such a search from this index has already found an
+    // order, or the history has no indeterminate operations.
     let mut passes_from = if plan.kinds.is_empty() { 0 } else { usize::MAX };
     loop {
         let progress = search.run(effort);

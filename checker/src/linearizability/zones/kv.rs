@@ -107,14 +107,14 @@ impl<'a> AppendHistory<'a> {
 
     /// Returns the operations invoked by the history position `horizon`, in invocation order, each
     /// with the position of its completion. Completions after `horizon` become [`NEVER`].
-    fn invoked_by(&self, horizon: u32) -> impl Iterator<Item = (usize, &Op, u32)> {
+    fn operations_invoked_up_to(&self, horizon: u32) -> impl Iterator<Item = (usize, &Op, u32)> {
         let invoked = self.calls.iter().enumerate().take_while(move |(_, op)| op.call <= horizon);
         invoked.map(move |(index, op)| (index, op, if op.ret > horizon { NEVER } else { op.ret }))
     }
 
     /// Returns the gets that completed by the history position `horizon`, with their results.
     fn completed_gets(&self, horizon: u32) -> impl Iterator<Item = (usize, &Content)> {
-        self.invoked_by(horizon).filter_map(|(index, op, ret)| match &op.operation {
+        self.operations_invoked_up_to(horizon).filter_map(|(index, op, ret)| match &op.operation {
             Get(content) if ret != NEVER => Some((index, content)),
             Get(_) | Put(_) | Append(_) => None,
         })
@@ -214,7 +214,7 @@ impl<'a> AppendHistory<'a> {
         let observations = self.observe_write_order(horizon)?;
         let mut clusters = ValueSummaries::new(self.tokens.write_count(), horizon, meter)?;
         let mut position_range = [NEVER, 0];
-        for (index, op, ret) in self.invoked_by(horizon) {
+        for (index, op, ret) in self.operations_invoked_up_to(horizon) {
             position_range = [position_range[0].min(op.call), op.call];
             match self.slots[index] {
                 NONE if ret == NEVER => {}
@@ -255,7 +255,7 @@ impl PrefixCheck for AppendHistory<'_> {
     fn order(&self) -> Result<Vec<u32>, UniqueValuesError> {
         let mut meter = self.budget.meter();
         let (mut arrangement, observations) = self.reserve_positions(NEVER, &mut meter)?;
-        for (index, _, ret) in self.invoked_by(NEVER) {
+        for (index, _, ret) in self.operations_invoked_up_to(NEVER) {
             match self.slots[index] {
                 NONE if ret == NEVER => {}
                 NONE => arrangement.insert_operation(
@@ -291,7 +291,7 @@ impl PrefixCheck for AppendHistory<'_> {
             }
         }
         let involved = clusters.map(|cluster| components.find(cluster));
-        let calls = self.invoked_by(by).filter(|&(index, _, ret)| {
+        let calls = self.operations_invoked_up_to(by).filter(|&(index, _, ret)| {
             let element = match self.slots[index] {
                 NONE if ret == NEVER => return false,
                 NONE => (slots + index) as u32,

@@ -66,7 +66,9 @@ mod tests {
 
     use crate::History;
     use crate::history::NEVER;
-    use crate::linearizability::{Budget, Engine, Limit, Outcome, Problem, brute, decide_fully};
+    use crate::linearizability::{
+        Budget, Engine, Limit, Outcome, Problem, brute, decide_without_pruning,
+    };
     use crate::model::{Call, Model, Part, Specification, Visitor};
     use crate::thorough::cases;
     use crate::unique::{Unique, unique};
@@ -129,7 +131,8 @@ mod tests {
             let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
             let (calls, start) = (&upto(position)[..], &specification.init());
             let problem = Problem { specification, start, calls };
-            let Outcome::Violation { states: all, .. } = decide_fully(&problem, &budget) else {
+            let Outcome::Violation { states: all, .. } = decide_without_pruning(&problem, &budget)
+            else {
                 panic!("{context}");
             };
             let describe = |states: &[S::State]| -> BTreeSet<String> {

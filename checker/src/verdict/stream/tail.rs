@@ -78,7 +78,7 @@ impl<R: Read> GzipMembers<R> {
         let mut decompressed = Vec::new();
         match member.by_ref().take(MAX_LINE as u64 + 1).read_to_end(&mut decompressed) {
             Ok(length) if length > MAX_LINE => Err(io::Error::other(format!(
-                "a gzip member expands to more than {} MiB; check the file without --follow",
+                "one gzip block expands to more than {} MiB; check the file without --follow",
                 MAX_LINE >> 20
             ))),
             Ok(_) => {
