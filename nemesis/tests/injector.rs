@@ -553,12 +553,22 @@ async fn every_action_and_its_healing_has_a_description() {
         ("full-disk n2", "disk of n2 is full", "clear", "n2: disk works normally"),
         ("fsync-failure n2", "disk of n2 fails to sync", "clear", "n2: disk works normally"),
         // The node is running, so its files are not touched.
-        ("flip n2", "the fault found no stopped node with a file to act on", "heal", "there was no link fault to heal"),
+        (
+            "flip n2",
+            "the fault found no stopped node with a file to act on",
+            "heal",
+            "there was no link fault to heal",
+        ),
         ("kill n2", "n2 killed", "kill n2", "none of these nodes was running"),
         ("save n2", "n2: 1 file saved", "rollback n2", "n2: 1 file put back"),
         ("flip n2", "n2: bit _ of byte _ of file", "truncate n2", "n2: _ of _ bytes of file left"),
         ("restart", "n2 restarted", "restart", "there was no stopped node to restart"),
-        ("steady", "there was no clock fault to heal", "clear", "no disk was slow, full or failing"),
+        (
+            "steady",
+            "there was no clock fault to heal",
+            "clear",
+            "no disk was slow, full or failing",
+        ),
     ];
     if cfg!(target_os = "linux") {
         let memory = (

@@ -94,7 +94,11 @@ fn paxos_under_partitions_and_kills_is_valid() {
         let took_effect = |fault: &Json| fault["kind"] == kind && fault["took_effect"] == true;
         assert!(faults.iter().any(took_effect), "{results:#}");
     }
-    assert!(run.stdout.contains("2 faults aimed at the leader hit a random node"), "{}", run.full_output());
+    assert!(
+        run.stdout.contains("2 faults aimed at the leader hit a random node"),
+        "{}",
+        run.full_output()
+    );
     assert_eq!(dir.processes_after(CLEANUP_TIMEOUT), [""; 0]);
 }
 

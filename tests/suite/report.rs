@@ -340,7 +340,8 @@ fn the_report_of_an_imported_history_opens() {
         assert!(is_in_viewport(&mut browser, selector), "{selector} is outside the viewport");
     }
     wait_for_timeline(&mut browser);
-    let faults = browser.evaluate("document.body.textContent.includes('reported by the Jepsen nemesis')");
+    let faults =
+        browser.evaluate("document.body.textContent.includes('reported by the Jepsen nemesis')");
     assert_eq!(faults, true);
     assert_eq!(browser.problems(), [] as [&str; 0]);
 }

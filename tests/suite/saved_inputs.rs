@@ -42,7 +42,10 @@ fn a_repeated_run_uses_the_saved_store_file_and_warns_of_changed_programs() {
     let restored = restore(&RunDir::open(home.join("runs/latest")), &store).unwrap();
     let copy = first.path().join("inputs/store.toml");
     assert_eq!(restored.store, format!("{}:client='./client {{address}}'", copy.display()));
-    let changed = format!("{}/store.toml has changed; the copy saved with the original run is used", home.display());
+    let changed = format!(
+        "{}/store.toml has changed; the copy saved with the original run is used",
+        home.display()
+    );
     assert_eq!((restored.warnings, restored.working_directory), (vec![changed.clone()], None));
     assert_eq!(project_directory(&restored.store), home);
 

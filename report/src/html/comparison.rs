@@ -23,7 +23,7 @@ use rashomon_harness::results::{Latency, VerdictKind};
 mod charts;
 mod overview;
 
-/// Minimum number of runs for showing a failure rate. With fewer, its confidence interval is too
+/// Minimum number of runs for showing a anomaly rate. With fewer, its confidence interval is too
 /// wide to be useful.
 const MIN_RUNS_FOR_RATE: u64 = 10;
 
@@ -130,7 +130,7 @@ fn write_guarantees(page: &mut String, summaries: &[StoreSummary]) {
     }
     *page += "<p class=\"note\"><b>●</b> The store claims this guarantee, so the test fails if \
               it does not hold. Other guarantees are shown for information. Links lead to a minimal \
-              counterexample. With ten or more runs, the failure rate is a 95 % confidence interval \
+              counterexample. With ten or more runs, the anomaly rate is a 95 % confidence interval \
               for the share of runs with a counterexample.</p></section>";
 }
 
@@ -160,7 +160,7 @@ fn write_guarantee_cell(
         .broken_rate
         .filter(|_| all >= MIN_RUNS_FOR_RATE)
         .map_or(String::new(), |rate| {
-            format!("<br><small>failure rate {}</small>", format_interval(rate))
+            format!("<br><small>anomaly rate {}</small>", format_interval(rate))
         });
     let (class, words) = match guarantee_summary.status() {
         Status::Held => ("held", format!("held in {}/{all}", guarantee_summary.held)),

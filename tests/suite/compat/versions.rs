@@ -134,7 +134,8 @@ fn again_reports_whether_a_simulation_replays_identically() {
 #[test]
 fn a_stored_violation_is_found_again_with_another_seed() {
     let workspace = Workspace::new();
-    let texts = ["(leader completeness) no longer occurs with the original seed", "shows it with seed"];
+    let texts =
+        ["(leader completeness) no longer occurs with the original seed", "shows it with seed"];
     let run =
         assert_command(&workspace, "rashomon again 92e839f/sim-vote-unchecked --json", 1, &texts);
     let results: Value = serde_json::from_str(&run.stdout).unwrap();

@@ -153,7 +153,11 @@ fn a_run_reports_that_the_leader_was_unknown() {
     arguments.push("at 0.5s kill leader for 0.5s");
     let run = dir.rashomon(&arguments);
     assert!(run.stderr.contains("n1 chosen at random"), "{}", run.full_output());
-    assert!(run.stdout.contains("1 fault aimed at the leader hit a random node"), "{}", run.full_output());
+    assert!(
+        run.stdout.contains("1 fault aimed at the leader hit a random node"),
+        "{}",
+        run.full_output()
+    );
     let page = fs::read_to_string(dir.latest_run().join("report.html")).unwrap();
     assert!(page.contains("<b>elections</b> <span>unknown</span>"));
 }

@@ -145,11 +145,7 @@ impl FaultScheduler {
             _ => false,
         };
         for OpenFault { id, took_effect, .. } in self.open.extract_if(.., is_over) {
-            out.record(fault_log::healed(
-                id,
-                took_effect,
-                "the stopped nodes have left the cluster",
-            ));
+            out.record(fault_log::healed(id, took_effect, "its nodes are no members any more"));
         }
     }
 
