@@ -196,8 +196,8 @@ pub fn precedence(history: &History, operations: &[OpId]) -> DiGraph<OpId, ()> {
     for (call, _, node) in points {
         let completed = returns.partition_point(|&(ret, ..)| ret < call);
         let Some(latest) = completed.checked_sub(1).map(|last| latest[last]) else { continue };
-        // An operation that completed before the invocation at `latest` precedes that operation,
-        // which precedes this one. The edge is implied by transitivity, so omit it.
+        // Omit edges that transitivity implies: if A completed before B was invoked, and B
+        // completed before this operation was invoked, A needs no edge to this operation.
         let direct = returns[..completed].partition_point(|&(ret, ..)| ret < latest);
         for &(_, _, before) in &returns[direct..completed] {
             graph.add_edge(before, node, ());

@@ -10,8 +10,8 @@ use crate::model::{Call, Specification};
 /// Maximum number of operations for which an explanation shows the longest valid order. A longer
 /// order would be too hard to follow.
 const MAX_OPERATIONS: usize = 16;
-/// Maximum number of pairs of state and remaining operations that the search for the longest order
-/// visits.
+/// Maximum size of the memo table. If the search for the longest valid order needs more entries, it
+/// gives up, and the explanation shows no order.
 const MAX_MEMO_ENTRIES: usize = 10_000;
 
 /// One step of the longest valid order.
@@ -37,9 +37,9 @@ pub struct Alternative {
     pub reaches: Option<usize>,
 }
 
-/// Returns the longest valid order of `calls` from the state `start`. Of equally long orders,
-/// prefers one without the non-linearizable operation `stuck`. Returns an empty list if there are
-/// too many operations or orders. `describe` formats a state.
+/// Orders as many of `calls` as the model and real time allow, starting from the state `start`.
+/// Ties go to an order that omits `stuck`, the operation that cannot be linearized. Returns an
+/// empty list if there are too many operations or orders to try. `describe` formats a state.
 pub(super) fn longest_valid_order<S: Specification>(
     specification: &S,
     start: S::State,
@@ -54,8 +54,8 @@ pub(super) fn longest_valid_order<S: Specification>(
     search.longest_order_steps(start, describe).unwrap_or_default()
 }
 
-/// The length of a valid order, for choosing the best one. `returned` counts its completed
-/// operations. `others` breaks ties by counting them without the non-linearizable operation.
+/// The length of a valid order. `returned` is its number of completed operations. `others`, the
+/// tie-breaker, is the same number without the operation that cannot be linearized.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct OrderLength {
     returned: usize,
@@ -74,13 +74,14 @@ struct LongestOrderSearch<'a, S: Specification> {
     specification: &'a S,
     calls: &'a [Call<S::Operation>],
     stuck: OpId,
-    /// The length of the longest order, memoised by the set of remaining operations (a bit mask)
-    /// and the state.
+    /// Cache of results. Maps the operations still to be ordered (a bit mask) and the current state
+    /// to the length of their longest valid order.
     memo: FxHashMap<(u32, S::State), OrderLength>,
 }
 
 impl<S: Specification> LongestOrderSearch<'_, S> {
-    /// Returns the steps of the longest order, or `None` if there are too many orders.
+    /// Returns the steps of the longest valid order, or `None` if the search exceeds its memo table
+    /// limit.
     fn longest_order_steps(
         &mut self,
         mut state: S::State,
@@ -105,8 +106,8 @@ impl<S: Specification> LongestOrderSearch<'_, S> {
         }
     }
 
-    /// Returns the operations that could come next, completed ones first, or `None` if there are
-    /// too many orders.
+    /// Returns the operations that real time allows next, with indeterminate ones last. Returns
+    /// `None` if the search exceeds its memo table limit.
     fn next_operations(
         &mut self,
         remaining: u32,
@@ -158,8 +159,8 @@ impl<S: Specification> LongestOrderSearch<'_, S> {
     }
 }
 
-/// Returns the first candidate with the longest order, and the state after it. Returns `None` if no
-/// candidate makes progress.
+/// Picks the operation in `next` that starts the longest valid order, and returns its index and the
+/// resulting state. Returns `None` if no choice would add a completed operation to the order.
 fn best_candidate<State>(next: &[NextOperation<State>]) -> Option<(usize, &State)> {
     let mut furthest = OrderLength::default();
     let mut best = None;

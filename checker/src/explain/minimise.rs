@@ -26,47 +26,48 @@ use crate::linearizability::{
 };
 use crate::model::{Call, Specification};
 
-/// Number of most recent invocations that are tried as the point before which the history is
-/// dropped.
+/// The shrinker tries to drop the beginning of the history by cutting just before an invocation.
+/// This is the maximum number of such cuts to try, latest first.
 const MAX_TRUNCATION_POINTS: usize = 64;
 /// Maximum number of states, apart from the initial state, that are tried as the counterexample's
 /// starting state.
 const MAX_START_STATES: usize = 16;
-/// Maximum number of pending operations that may already have taken effect at the point where a
-/// counterexample starts. All their orders are tried.
+/// At the point where a counterexample starts, some pending operations may already have taken
+/// effect. All their orders are tried, so their number is limited to this.
 const MAX_APPLIED_PENDING_OPS: usize = 6;
-/// Maximum number of operations on which delta debugging runs. It caches, for each operation, all
-/// others that it may have observed, which takes quadratic memory.
+/// Delta debugging is skipped if more than this many operations remain. It needs quadratic memory,
+/// because it caches which operations may have observed which.
 const MAX_DELTA_DEBUGGING_OPS: usize = 4096;
 /// Number of operations processed between budget checks.
 const BUDGET_CHECK_INTERVAL: usize = 64;
-/// Number of operations that can be scanned in about the time of one search step.
+/// Conversion rate for charging linear scans to the step budget: scanning this many operations
+/// costs one search step.
 const OPS_SCANNED_PER_STEP: usize = 256;
 /// Cost of one brute-force check of a few operations, in search steps.
 const BRUTE_FORCE_STEPS: usize = 64;
 /// Maximum number of operations in an easily readable counterexample. If the result is longer, the
 /// shrinker also tries to start from a known state later in the history.
 const MAX_READABLE_LEN: usize = 10;
-/// The shrinker first tries to keep only the last few operations, up to this many, before it looks
-/// for a known state to start from. If each operation depends on the previous one, as with a lock,
-/// trying more takes quadratic time and removes nothing.
+/// Maximum length of the history suffixes that are first tried as counterexamples. Longer suffixes
+/// are tried only after other methods, because they can take quadratic time without success, for
+/// example with a lock.
 const MAX_RECENT_OPS_TRIED_FIRST: usize = 256;
-/// Bytes allowed per operation for computing the object's possible states at a candidate start of
-/// the counterexample. A sixteenth of the memory limit is added to the total.
+/// Memory per operation, in bytes, for computing which states the object can be in where the
+/// history is cut. That computation also gets a sixteenth of the overall memory limit.
 const STATE_SEARCH_BYTES_PER_OP: usize = 1024;
-/// Step limit, per shrinking attempt, for computing the object's possible states at candidate
-/// starts of the counterexample: a base amount, plus an amount per operation.
+/// Fixed part of the step limit for computing which states the object can be in where the history
+/// is cut. The limit also grows with the number of operations.
 const STATE_SEARCH_BASE_STEPS: u64 = 750_000;
 const STATE_SEARCH_STEPS_PER_OP: u64 = 200;
-/// Delta debugging stops halving its chunk size once more than this many chunks of operations
-/// remain, because the counterexample would be too long to read anyway.
+/// Limit for delta debugging: if the remaining operations fill more than this many chunks, smaller
+/// chunks are not tried. The counterexample would be too long to read anyway.
 const MAX_KEPT_CHUNKS: usize = 128;
 
 /// The step, time and memory budgets for shrinking one counterexample.
 pub(super) struct ShrinkBudgets {
     shrinking: Budget,
-    /// Budget for computing the object's possible states at a candidate start of the
-    /// counterexample, which takes exponential time for some models.
+    /// Budget for computing which states the object can be in where the history is cut. That takes
+    /// exponential time for some models.
     configurations: Budget,
 }
 
@@ -86,8 +87,8 @@ pub(super) struct MinimisedHistory<O> {
     /// The retained operations, in invocation order. Those pending at the end are treated as
     /// indeterminate.
     pub(super) calls: Vec<Call<O>>,
-    /// The history position before which completed operations were dropped. At most one of them is
-    /// retained, to produce the state at that position.
+    /// The history position at which the beginning of the history was cut off. At most one
+    /// operation that completed earlier is kept, to set up the object's state.
     pub(super) truncated_at: u32,
     /// Operations that lead from the initial state to the sub-history's starting state, in order.
     pub(super) before: Vec<OpId>,
@@ -106,8 +107,9 @@ pub(super) fn minimise<S: Specification>(
 ) -> MinimisedHistory<S::Operation> {
     let proof = calls.iter().filter(|call| seed.contains(&call.id));
     let proof_start = proof.map(|call| call.call).min().unwrap_or(NEVER);
-    // The state at a later point depends on all earlier operations, so compute it from the full
-    // history and not from a partly shrunk one.
+    // Try to cut off the beginning of the history and start from the state at the cut. That state
+    // depends on all earlier operations, so compute it from the full history, not from a partly
+    // shrunk one.
     let start_from_later_state = || {
         let mut shrinking = CounterexampleShrinker::new(specification, calls, stuck, budgets);
         let mut with_proof = None;
@@ -156,8 +158,8 @@ struct CounterexampleShrinker<'a, S: Specification> {
     specification: &'a S,
     budget: &'a Budget,
     configurations_budget: Budget,
-    /// Whether computing the possible states at some point has hit a limit. Nearby points would hit
-    /// the limit too, so no more are tried.
+    /// Whether computing the object's possible states has run out of budget. If so, the computation
+    /// is not attempted again at other positions in the history.
     is_exhausted: Cell<bool>,
     calls: &'a [Call<S::Operation>],
     stuck: usize,
@@ -251,9 +253,9 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
         matches!(decide(&problem, self.budget), Outcome::Violation { .. })
     }
 
-    /// Returns a flag per operation that marks it as removed, after also removing `unwanted` and
-    /// every operation that may have observed a removed one. Returns `None` if that would remove
-    /// the non-linearizable operation, or if the budget runs out.
+    /// Computes which operations must go if the `unwanted` ones are removed: transitively, all that
+    /// may have observed a removed operation. Returns one "removed" flag per operation, or `None`
+    /// if the non-linearizable operation would go or the budget runs out.
     fn removal_closure(&self, unwanted: &[bool]) -> Option<Vec<bool>> {
         let mut removed: Vec<bool> =
             self.removed.iter().zip(unwanted).map(|(&a, &b)| a || b).collect();
@@ -265,8 +267,8 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
             let overwrites =
                 OverwriteIndex::new(self.specification, retained.map(|i| &self.calls[i]));
             let stuck = (self.stuck < removed.len()).then_some(self.stuck);
-            // Check the non-linearizable operation first. It must not be removed, and that is what
-            // usually rules out a removal.
+            // Test the non-linearizable operation first: most attempts fail because they would
+            // remove it, so this exits early.
             let observers: Vec<usize> =
                 self.kept_indices().filter(|&index| !removed[index]).collect();
             self.budget.spend(self.calls.len() / OPS_SCANNED_PER_STEP);
@@ -382,8 +384,8 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
         }
     }
 
-    /// Returns candidate points before which to drop the history: the positions of the most recent
-    /// invocations at or before `latest`, newest first.
+    /// Returns the positions at which to try cutting off the beginning of the history. These are
+    /// the last invocations up to the position `latest`, newest first.
     fn truncation_points(&self, latest: u32) -> Vec<u32> {
         let calls = self.kept_indices().rev().map(|index| self.calls[index].call);
         calls.filter(|&call| call <= latest).take(MAX_TRUNCATION_POINTS).collect()
@@ -403,8 +405,8 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
         })
     }
 
-    /// Drops the history before the last point, at or before position `latest`, where the object's
-    /// state is known. That state becomes the counterexample's starting state. Returns `true` on
+    /// Cuts off the beginning of the history at the last position, up to `latest`, where the
+    /// object's state is known. The counterexample then starts from that state. Returns `true` on
     /// success.
     fn start_from_later_state(&mut self, latest: u32) -> bool {
         let budget = self.budget;
@@ -427,8 +429,8 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
         )
     }
 
-    /// Returns a flag per operation that marks it as removed, after also removing all operations
-    /// that completed before the history position `position`, apart from `except`.
+    /// Returns a copy of the `removed` flags in which every operation that completed before the
+    /// history position `position` is also set, apart from `except`.
     fn removed_before(&self, position: u32, except: Option<OpId>) -> Vec<bool> {
         let goes = |index: usize| {
             let call = &self.calls[index];
@@ -437,8 +439,8 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
         (0..self.calls.len()).map(goes).collect()
     }
 
-    /// Returns a flag per operation that marks it as removed, after dropping the history before
-    /// position `position`. Returns `None` if that could create a false violation, or would remove
+    /// Returns the `removed` flags as they would be after cutting off the history before
+    /// `position`. Returns `None` if the cut could create a false violation, or would remove
     /// nothing.
     fn removed_by_truncation(&self, position: u32) -> Option<Vec<bool>> {
         let calls = self.kept_calls(&self.removed);
@@ -465,8 +467,9 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
         found.unwrap_or_default()
     }
 
-    /// Returns a possible state just before the history position `position` from which all other
-    /// possible states follow by applying pending operations, if there is such a state.
+    /// Finds a state from which a counterexample can start at the history position `position`.
+    /// Every other state that is possible there must be reachable from it by applying pending
+    /// operations.
     fn common_start_configuration(
         &self,
         position: u32,
@@ -538,8 +541,8 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
 /// Index of the completed operations that overwrite the whole state, for testing whether one lies
 /// between two other operations in real time.
 struct OverwriteIndex {
-    /// One entry per overwrite, sorted: the history position of its invocation, and the earliest
-    /// completion among the overwrites invoked then or later.
+    /// One pair of history positions per overwrite, in invocation order: its invocation, and the
+    /// earliest completion of this or any later overwrite.
     overwriters: Vec<(u32, u32)>,
 }
 

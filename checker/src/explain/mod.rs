@@ -248,9 +248,9 @@ pub(crate) fn explain<S: Specification>(
     explanation
 }
 
-/// Counts the distinct indeterminate operations that are equal to a completed one, among those
-/// invoked before the history position `position`. Listing all states must try each of them
-/// wherever the completed one could go.
+/// Counts the distinct indeterminate operations that are identical to a completed one, among those
+/// invoked before the history position `position`. They make it expensive to list all states,
+/// because each must be tried wherever the completed one could go.
 fn count_duplicate_indeterminate_ops<O: Eq + Hash>(calls: &[Call<O>], position: u32) -> usize {
     let invoked = || calls.iter().take_while(|call| call.call < position);
     let mut unmatched: IndexSet<&O, FxBuildHasher> = IndexSet::default();

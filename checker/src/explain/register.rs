@@ -51,10 +51,10 @@ impl<'a> ValueSources<'a> {
         self.producers.len() + usize::from(self.initially)
     }
 
-    /// Finds a write of `value` that real time alone would allow after the operation `newer`, but
-    /// that must have taken effect before `newer`. That is the case if `newer`, or an operation
-    /// that completed before `newer` was invoked, observed `value` and can only have got it from
-    /// this write.
+    /// Finds a write of `value` that must have taken effect before the operation `newer`, although
+    /// real time alone would allow it later. The proof is an operation that can only have read
+    /// `value` from this write: either `newer` itself, or one that completed before `newer` was
+    /// invoked.
     fn find_observed_write(
         &self,
         newer: &'a Op,

@@ -137,8 +137,8 @@ struct RecordedHistory<T> {
     empties: Vec<EmptyRemoval>,
     /// Event indices at which indeterminate dequeues or pops are invoked.
     indeterminate_takes: Vec<u32>,
-    /// Event index of the first completion that no order could explain, such as a second removal of
-    /// the same item.
+    /// Index of the first completion event that is a violation in any order, such as a second
+    /// removal of the same item. [`NEVER`] if there is none.
     impossible: u32,
 }
 
@@ -287,9 +287,8 @@ impl<T: Copy + Eq + Hash> RecordedHistory<T> {
         Items { list, empties, places: self.timeline.len() as u32 }
     }
 
-    /// Guesses which item each indeterminate dequeue or pop removed. Among the items that no other
-    /// operation removes, each gets the one that the container would return first, as soon as one
-    /// is available.
+    /// Guesses which item each indeterminate dequeue or pop removed. Only items that no other
+    /// operation removes are considered, in the order in which the container would return them.
     fn assign_indeterminate_removals<D: Discipline<Item = T>>(
         &self,
         discipline: &D,

@@ -64,9 +64,9 @@ pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<
                     None => {}
                 },
                 (_, true) => {
-                    // Apply pending additions until this operation is linearized. A read of a value
-                    // that is too low or unreachable never is, so the additions run out, which is a
-                    // violation.
+                    // Apply pending additions until this operation is linearized. If it is a read
+                    // of a value that the counter cannot reach, the additions run out, and that is
+                    // a violation.
                     while !scan.done[index as usize] {
                         if !scan.apply_next_addition() {
                             return Ok(Some(Err(index)));
@@ -86,8 +86,8 @@ struct CounterScan {
     height: usize,
     /// Pending additions, earliest completion first.
     pending: BinaryHeap<Reverse<(u32, u32)>>,
-    /// Pending reads, keyed by the number of additions that must be applied to reach the value that
-    /// they returned.
+    /// Pending reads that wait for the counter to reach the value that they returned. The key is
+    /// the total number of additions needed for that value.
     waiting: FxHashMap<usize, Vec<u32>>,
     done: Vec<bool>,
     order: Vec<u32>,

@@ -105,15 +105,15 @@ fn linearize_prefix(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<
         let first = point_of[elements[&value].first as usize];
         (first.max(calls[index as usize].call), index)
     }));
-    // The sort must be stable, so that operations with the same linearization point keep the order
-    // of `steps`.
+    // The sort must be stable: operations with the same linearization point are already in a valid
+    // order.
     points.sort_by_key(|&(point, _)| point);
     let in_time = points.iter().all(|&(point, index)| point < ret(index));
     in_time.then(|| points.into_iter().map(|(_, index)| index).collect())
 }
 
-/// Sort key of an operation: the version of the set that it reads or helps to create, whether it is
-/// a read (reads follow the additions of their version), and its index.
+/// Sort key of an operation: `(version of the set, is a read, operation index)`. So the additions
+/// that create a version sort before the reads that return it.
 type OrderKey = (u32, bool, u32);
 
 /// Orders the completed reads by set inclusion, and numbers the distinct results as versions of the

@@ -13,11 +13,11 @@ pub(super) struct IntervalCoverage {
     /// Number of leaves, a power of two. Node 1 is the root, and nodes from `width` on are the
     /// points.
     width: usize,
-    /// For each node, the minimum number of intervals that cover a point in its subtree, ignoring
-    /// removals recorded at its ancestors.
+    /// For each tree node, the smallest number of intervals that cover any one point below it.
+    /// Removals stored at the node's ancestors have not been subtracted yet.
     min_coverage: Vec<u32>,
-    /// For each node, the number of removed intervals that covered its whole subtree and were
-    /// recorded there.
+    /// For each tree node, the number of interval removals that apply to its whole subtree. They
+    /// are not propagated to its children (a lazy update).
     removed: Vec<u32>,
 }
 
@@ -69,7 +69,7 @@ impl IntervalCoverage {
         }
     }
 
-    /// Returns the first uncovered point at or after `from`.
+    /// Returns the first point at or after `from` that no interval covers.
     pub(super) fn next_uncovered(&self, from: usize) -> Option<usize> {
         if from >= self.width {
             return None;

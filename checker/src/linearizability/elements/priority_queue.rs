@@ -51,8 +51,8 @@ struct LinearizationPoints {
     /// `taken_at` holds the head of each list, and `next_taken` each item's successor.
     taken_at: Vec<u32>,
     next_taken: Vec<u32>,
-    /// For each event, the item that is enqueued just before it. Omits items that are enqueued and
-    /// dequeued at the same instant.
+    /// For each event, the item whose enqueue is linearized just before that event, or `NONE`.
+    /// Items that are dequeued immediately after their enqueue are not listed.
     put_at: Vec<u32>,
     /// The linearization point of each dequeue that found the queue empty.
     empty_at: Vec<u32>,
@@ -99,8 +99,8 @@ impl LinearizationPoints {
 /// Union-find structure that finds the next instant at which no higher-priority item is in the
 /// queue (Tarjan, "Efficiency of a good but not linear set union algorithm", J. ACM 1975).
 struct UnblockedInstants {
-    /// Union-find parent pointers. A free instant points to itself, and an occupied one to a later
-    /// instant. The last entry is a sentinel.
+    /// Union-find parent of each instant. An instant at which no higher-priority item is in the
+    /// queue is its own parent. Any other points to a later instant. The last entry is a sentinel.
     next: Vec<u32>,
 }
 

@@ -40,8 +40,8 @@ fn empty_queue_instants<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     }
     let by_put_ret = items.sorted_by_event(|item| item.put_ret);
     let mut arrivals = by_put_ret.iter().map(|&index| &items.list[index as usize]).peekable();
-    // `instant` is the candidate time for the queue to be empty. Some item that was enqueued by
-    // then is definitely in the queue up to time `until`.
+    // Look for a time at which the queue may be empty. `instant` is the current guess. The items
+    // enqueued by then keep the queue non-empty up to time `until`.
     let (mut until, mut instant) = (0, 0);
     for empty in &items.empties {
         instant = empty.call.max(instant);
@@ -57,16 +57,16 @@ fn empty_queue_instants<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     Some(cuts)
 }
 
-/// Returns each item's section number: how many dequeues found the queue empty before the item was
+/// Returns, for each item, the number of dequeues that found the queue empty before the item was
 /// enqueued.
 fn section_numbers<T>(items: &Items<T>, cuts: &[(u32, u32)]) -> Vec<u32> {
     let section = |item: &Item<T>| cuts.partition_point(|&(instant, _)| instant < item.put_ret);
     items.list.iter().map(|item| section(item) as u32).collect()
 }
 
-/// A cursor over the invocations and completions of either all enqueues or all dequeues, in time
-/// order. Items separated by a moment at which the queue was empty are scanned one section after
-/// the other.
+/// A cursor over the invocations and completions of either all enqueues or all dequeues. Items are
+/// grouped by the periods between dequeues that found the queue empty, and each group is scanned in
+/// time order.
 struct EventCursor<'a, T> {
     items: &'a Items<T>,
     sections: &'a [u32],
@@ -102,9 +102,10 @@ impl<'a, T> EventCursor<'a, T> {
         (self.sections[index as usize], place(&self.items.list[index as usize]))
     }
 
-    /// Advances over invocations up to the completion of the first item that is not yet in `order`.
-    /// An item joins `order` once both the enqueue scan and the dequeue scan have passed its
-    /// invocation, which `seen` counts. Returns `false` if the scan made no progress.
+    /// Moves the cursor forward until it meets the completion of an item that is not in `order`
+    /// yet. `seen` counts how many of the two cursors (enqueue and dequeue) have passed each item's
+    /// invocation. When both have, the item is appended to `order`. Returns `false` if the cursor
+    /// did not move.
     fn advance_and_order_items(&mut self, seen: &mut [u8], order: &mut Vec<u32>) -> bool {
         let before = self.next_begin;
         let is_done = |index: &u32| seen[*index as usize] == 2;
@@ -112,7 +113,8 @@ impl<'a, T> EventCursor<'a, T> {
             self.ends[self.next_end..].iter().take_while(|index| is_done(index)).count();
         let stop = self.ends.get(self.next_end).map(|&index| self.sort_key(index, self.end));
         while let Some(&index) = self.begins.get(self.next_begin)
-            // An invocation and a completion compare equal only if both are at `NEVER`.
+            // `<=` allows for equal times, which occur only if both are `NEVER`, as for the dequeue
+            // of an item that stays in the queue.
             && stop.is_some_and(|stop| self.sort_key(index, self.begin) <= stop)
         {
             seen[index as usize] += 1;

@@ -53,13 +53,14 @@ struct PresenceInterval {
     take_ret: u32,
     put: u32,
     take: u32,
-    /// The range `from..to` of indices into `SimulatedStack::ends` that lie inside this interval.
-    /// `to` is the index of this interval's own end.
+    /// The intervals that end while this one lasts, as the index range `from..to` of
+    /// `SimulatedStack::ends`. This interval's own end is at index `to`.
     from: u32,
     to: u32,
 }
 
-/// The stack as the linearization builds it, and the items that have yet to be pushed.
+/// The contents of the stack while the linearization is being built, and the items that have yet to
+/// be pushed.
 struct SimulatedStack {
     /// The interval during which each item is definitely on the stack, ordered by start time.
     spans: Vec<PresenceInterval>,
@@ -122,9 +123,9 @@ impl SimulatedStack {
         Some((end, self.spans[span as usize].take))
     }
 
-    /// Pushes an item that can stay below all others from the start of the interval `spans[first]`
-    /// until the next instant at which no unpushed item has to be on the stack. Returns the index
-    /// of the push operation, or `None` if no item qualifies.
+    /// Chooses and pushes the bottom item for the group of overlapping intervals that starts with
+    /// `spans[first]`. That item must be able to stay on the stack until the whole group has ended.
+    /// Returns the index of its push operation, or `None` if no item can.
     fn push_bottom_item(&mut self, first: usize) -> Option<u32> {
         let PresenceInterval { put_ret: start, from, .. } = self.spans[first];
         while let Some((_, span)) = self.arrivals.next_if(|&(call, _)| call < start) {
@@ -149,8 +150,8 @@ impl SimulatedStack {
     }
 }
 
-/// For each of the `ends` events at which an interval in `spans` ends, returns the number of
-/// intervals that continue past that event.
+/// Counts, at the end of each interval in `spans`, how many other intervals are still open. `ends`
+/// is the number of intervals that have an end.
 fn coverage_counts(spans: &[PresenceInterval], ends: usize) -> Vec<u32> {
     let mut counts = vec![0_i32; ends + 1];
     for span in spans {
@@ -194,8 +195,8 @@ impl<F: FnMut(u32)> LinearizationWriter<F> {
         }
     }
 
-    /// Emits a push and an immediate pop for each item whose push and pop are both pending at some
-    /// time before the event `place`.
+    /// Emits the items whose push and pop overlap in time before the event `place`. Each is emitted
+    /// as a push followed immediately by its pop.
     fn emit_push_pop_pairs_until(&mut self, place: u32) {
         while let Some((_, put, take)) = self.transient.next_if(|&(at, ..)| at < place) {
             (self.emit)(put);

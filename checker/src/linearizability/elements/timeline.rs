@@ -24,8 +24,8 @@ impl Event {
     }
 }
 
-/// Events are ordered by bucket sort if the history positions that they span number at most this
-/// many per operation. Sparser events are ordered by a comparison sort.
+/// Threshold for sorting events by bucket sort, which needs one bucket per history position. If
+/// that would take more buckets per operation than this, a comparison sort is used.
 const MAX_BUCKETS_PER_OP: usize = 8;
 
 /// Returns the invocations and completions of `calls` in history order. `calls` must be in

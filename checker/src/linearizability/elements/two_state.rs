@@ -115,9 +115,8 @@ impl TwoStateScan {
     /// Handles the completion of the operation `index`: applies pending flips of the state until
     /// that operation is linearized. Returns `false` if that is impossible.
     fn on_completion(&mut self, index: u32) -> bool {
-        // This loop is short. A read is linearized after one flip of the state. An update is
-        // linearized after at most two, because it completes first of all pending updates and so is
-        // chosen first.
+        // This loop runs at most twice. A read needs one flip of the state. An update needs at most
+        // two, because flips are applied in completion order and this update completes first.
         while !self.done[index as usize] {
             if !self.apply_next_flip() {
                 return false;

@@ -98,8 +98,8 @@ impl OperationFootprints {
         self.groups[op as usize]
     }
 
-    /// Returns the bit set of the pending, unlinearized operations that touch a part of the state
-    /// in common with `op`, directly or through other such operations.
+    /// Returns a bit set of the pending, unlinearized operations that conflict with `op`, directly
+    /// or transitively. Two operations conflict if they touch the same part of the state.
     pub(super) fn dependent_pending_ops(
         &self,
         op: u32,

@@ -13,17 +13,17 @@ use super::search;
 use super::transition_cache::{InternedModel, START_STATE};
 use crate::linearizability::{Budget, Outcome};
 
-/// The overwrites from which to start a search: the 1st, 2nd, 4th, ... most recent one before the
-/// suspect operation. A more recent start is cheaper, but ignores more of the history and so proves
-/// fewer violations.
+/// A search for a violation can start at an operation that overwrites the whole state. These are
+/// the starts to try: the 1st, 2nd, 4th, ... most recent overwrite before the suspect operation. A
+/// more recent start is cheaper, but proves fewer violations.
 const RECENT_OVERWRITES_TO_TRY: [usize; 5] = [1, 2, 4, 8, 16];
 
-/// Reserved operation ID for the overwrite at which the search starts, to distinguish that one
-/// operation from equal ones.
+/// Special operation ID for the overwrite at which the search starts. Identical operations normally
+/// share an ID, but this one must be distinguishable.
 const STARTING_OVERWRITE_ID: u32 = u32::MAX - 1;
 
-/// Returns `true` if the operations since a recent overwrite prove that the history is not
-/// linearizable by the completion of `stuck`. `false` is inconclusive.
+/// Tries to prove that the history up to the completion of `stuck` is not linearizable, using only
+/// the operations since a recent overwrite of the whole state. `false` is inconclusive.
 pub(super) fn proves_violation(
     metadata: &OperationMetadata,
     model: &mut dyn InternedModel,

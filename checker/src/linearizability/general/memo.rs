@@ -32,8 +32,8 @@ pub(super) struct SearchConfiguration<'a> {
     /// configuration can make another redundant only if these sets are equal.
     pub(super) applied_updates: &'a [u64],
     /// Bit set of the reads that are already linearized, and of the indeterminate operations that
-    /// are still unused. Both leave the search more freedom, so a configuration with a superset
-    /// makes this one redundant.
+    /// are still unused. Each set bit gives the search more options, so an otherwise equal
+    /// configuration with more bits set makes this one redundant.
     pub(super) slack: &'a [u64],
 }
 
@@ -42,8 +42,8 @@ pub(super) struct SearchConfiguration<'a> {
 pub(super) enum InsertOutcome {
     /// The configuration was stored in the entry with this index.
     New(u32),
-    /// An explored configuration already covers this one. Holds the conflict set of that earlier
-    /// failure, for backjumping.
+    /// The search has already failed from an equal or more permissive configuration. Holds the
+    /// groups of operations that caused that failure, for backjumping.
     Known(GroupSet),
 }
 
@@ -70,8 +70,7 @@ impl MemoTable {
         2 + 2 * self.words
     }
 
-    /// Stores `configuration`, unless a stored configuration allows every continuation that it
-    /// does.
+    /// Stores `configuration`, unless the table already has an equal or more permissive one.
     pub(super) fn insert(
         &mut self,
         configuration: &SearchConfiguration<'_>,
@@ -103,8 +102,8 @@ impl MemoTable {
         Ok(InsertOutcome::New(entry))
     }
 
-    /// Adds `blame` to the conflict set of `entry`: the groups of operations that caused the search
-    /// to fail from there.
+    /// Records in `entry` that the groups of operations in `blame` caused the search to fail from
+    /// that configuration.
     pub(super) fn add_to_conflict_set(&mut self, entry: u32, blame: GroupSet) {
         let base = entry as usize * self.words_per_entry();
         self.entries[base + 1] |= u64::from(blame) << 32;

@@ -130,8 +130,8 @@ pub(crate) struct Reachable<State> {
 }
 
 /// Returns the possible states just before the history position `position`, each with the pending
-/// operations that have taken effect. Only orders that linearize each operation as late as possible
-/// are considered. That loses nothing, because the other orders allow no further continuations.
+/// operations that have taken effect. Operations are linearized as late as possible. No option is
+/// lost, because a postponed operation can still take effect after `position`.
 pub(crate) fn configurations<S: Specification>(
     problem: &Problem<'_, S>,
     position: u32,

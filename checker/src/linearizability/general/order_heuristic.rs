@@ -32,13 +32,13 @@ pub(super) struct OrderHeuristic {
     /// Whether each operation writes a unique value.
     is_write: Vec<bool>,
     likely_positions: Vec<u32>,
-    /// The operation that probably precedes each operation. For a write, this is the write whose
-    /// value comes just before its own in the first result that contains it. For any other
-    /// operation, it is the write of the last value in its result.
+    /// For each operation, the write that probably comes just before it, judging by the lists that
+    /// reads returned. For a write, this is the write of the preceding list element. For any other
+    /// operation, it is the write of the last element in its result.
     predecessors: Vec<u32>,
-    /// For each write, the history position before which it should not be overwritten. This is the
-    /// last invocation among the writes that were read together with it, and the reads that
-    /// returned them.
+    /// For each write, the history position before which the search should avoid overwriting it. By
+    /// that position, the reads that returned its value have been invoked, and so have the writes
+    /// of the other values in those results.
     last_calls: Vec<u32>,
 }
 
@@ -59,8 +59,8 @@ impl OrderHeuristic {
         let writes =
             ops.clone().filter(|&op| is_write[op as usize] && !metadata.is_indeterminate(op));
         let writes: Vec<u32> = writes.collect();
-        // Ignore a write's own value in its result, because an echo reveals nothing about the
-        // order.
+        // Some writes return the value that they wrote. Ignore that value, because it reveals
+        // nothing about the order of writes.
         let other_results = |op: u32| {
             let values = &values;
             values
@@ -75,9 +75,9 @@ impl OrderHeuristic {
         }
         let (mut likely_positions, mut predecessors) =
             (vec![NONE; metadata.len()], vec![NONE; metadata.len()]);
-        // Writes that were read together form a sequence, and `heads` maps each write to the first
-        // of its sequence. The first write's entry in `last_calls` accumulates the value for the
-        // whole sequence.
+        // Writes whose values appear in the same result form a sequence, such as a put and its
+        // appends. `heads` maps each write to the first write of its sequence. `last_calls` stores
+        // the sequence's latest invocation at the index of that first write.
         let mut heads: Vec<u32> = ops.clone().collect();
         let mut last_calls: Vec<u32> = ops.clone().map(|op| metadata.call(op)).collect();
         let (mut likely_position, mut shows_a_write) = (0, false);
@@ -169,9 +169,8 @@ impl OrderHeuristic {
         if !is_write(next) || continues_chain(next) {
             return Ok(next);
         }
-        // Writes that `next` overwrites must be linearized before it, so this is their last chance.
-        // First try those that are read together with earlier writes, such as appends to the
-        // current list.
+        // `next` may overwrite other pending writes, so try to linearize those first. Prefer writes
+        // that extend an earlier write, such as appends to the current list.
         for is_current in [true, false] {
             for op in open.iter().copied().filter(|&op| op != next && is_write(op)).filter(is_ready)
             {
@@ -205,14 +204,14 @@ fn hides_effect_of(
 /// with writes.
 #[derive(Default)]
 struct ValueIndex {
-    /// Maps a value's hash to the first operation that has the value in its argument, or to
-    /// [`NONE`] if unequal operations have it.
+    /// Maps a value's hash to the first operation that has the value in its argument. The entry is
+    /// [`NONE`] if two different operations have it, so that its writer is ambiguous.
     writers: FxHashMap<u64, u32>,
-    /// The value hashes of all results, concatenated, with one result per class of equal
-    /// operations. `ends` holds the offset at which each result ends.
+    /// The hashes of the values in all results, concatenated. Identical operations share one
+    /// result. `ends` holds the offset at which each result ends.
     results: Vec<u64>,
     ends: Vec<usize>,
-    /// For each class of equal operations, whether it has more than one member.
+    /// For each distinct operation, whether it occurs more than once in the history.
     is_repeated: Vec<bool>,
 }
 
@@ -220,8 +219,8 @@ impl ValueIndex {
     fn of(metadata: &OperationMetadata, model: &dyn InternedModel) -> Self {
         let (mut values, mut arguments) = (ValueIndex::default(), Vec::new());
         for op in 0..metadata.len() as u32 {
-            // Classes of equal operations are numbered in order of first appearance, so a class
-            // that is already in the table is a repeat.
+            // Identical operations share a class number, and numbers are assigned in order of first
+            // appearance. So if this number is already in the table, the operation is a repeat.
             let class = metadata.class(op);
             if let Some(is_repeated) = values.is_repeated.get_mut(class as usize) {
                 *is_repeated = true;

@@ -23,8 +23,8 @@ use crate::linearizability::budget::{Budget, BudgetMeter, Resource};
 /// model.
 #[derive(Clone, Copy, Debug)]
 enum RepairStrategy {
-    /// Tries permutations of the last `before` operations that deviate from the current order in at
-    /// most `changes` places.
+    /// Permutes the `before` operations that end with the impossible one, making at most `changes`
+    /// changes to their order.
     Permute { before: usize, changes: u32, steps: u32 },
     /// Swaps two operations that are close to each other, anywhere before the impossible operation.
     Swap { steps: u32 },
@@ -41,9 +41,11 @@ const REPAIR_STRATEGIES: [RepairStrategy; 6] = [
     RepairStrategy::Permute { before: 24, changes: 9, steps: 300_000 },
 ];
 
-/// Number of operations after the impossible one that a repair may move in front of it.
+/// When the candidate order contains an impossible operation, up to this many later operations may
+/// be moved in front of it.
 const MAX_MOVABLE_LATER_OPS: usize = 16;
-/// Number of most recent indeterminate operations that a repair may insert into the order.
+/// Maximum number of indeterminate operations, most recent first, that are tried for insertion into
+/// the candidate order.
 const MAX_INDETERMINATE_CANDIDATES: usize = 32;
 /// Maximum distance between two operations that are swapped.
 const MAX_SWAP_DISTANCE: usize = 24;
@@ -199,8 +201,8 @@ impl<'a> OrderRepair<'a> {
         Ok(true)
     }
 
-    /// Extends the permutation depth first, until it is longer than the valid prefix that it
-    /// replaces. Returns `true` on success.
+    /// Adds operations to the permutation by depth-first search, until the order would stay valid
+    /// for longer than it does now. Returns `true` on success.
     fn extend_permutation(
         &mut self,
         permutation: &mut PartialPermutation,
@@ -290,9 +292,9 @@ impl<'a> OrderRepair<'a> {
         Ok(false)
     }
 
-    /// Tries to put the operation at index `later` before the one at index `first`. Either the
-    /// later one moves forward along with its real-time predecessors, or the first one moves back
-    /// along with its real-time successors.
+    /// Tries to put the operation at index `later` before the one at index `first`. To respect real
+    /// time, either the former moves earlier along with the operations that must precede it, or the
+    /// latter moves later along with those that must follow it.
     fn try_swap(&mut self, first: usize, later: usize) -> Result<bool, Resource> {
         let (one, other) = (self.order[first], self.order[later]);
         if self.metadata.ret(one) < self.metadata.call(other) {
@@ -350,20 +352,20 @@ struct PartialPermutation {
     /// The history positions of each operation's invocation and completion.
     times: Vec<(u32, u32)>,
     reads: u128,
-    /// Bit mask of the operations in `ops` that come from the current order, and so are not newly
-    /// inserted.
+    /// Bit mask of the completed operations in `ops`. The others are indeterminate operations that
+    /// may be inserted.
     completed: u128,
-    /// Number of operations from `completed` that the permutation must contain to make the valid
-    /// prefix longer.
+    /// Number of completed operations that the permutation must contain, so that the order stays
+    /// valid for longer than it does now.
     required: u32,
     /// The earliest completion among the operations that follow the permuted range.
     deadline: u32,
     chosen: Vec<usize>,
     /// The states before, between and after the chosen operations.
     states: Vec<u32>,
-    /// Visited set, keyed by the hash of the chosen operations and the resulting state. The value
-    /// is one more than the largest number of deviations that were still allowed on a visit. A hash
-    /// collision can miss a valid order, but cannot produce an invalid one.
+    /// Partial permutations already visited, keyed by a hash of their operations and resulting
+    /// state. The value is the largest remaining allowance of order changes on any visit, plus one.
+    /// A hash collision can miss a valid order, but cannot produce an invalid one.
     tried: FxHashMap<u64, u32>,
 }
 
@@ -372,17 +374,17 @@ struct PartialPermutation {
 #[derive(Clone, Copy)]
 struct PermutationProgress {
     ops: u128,
-    /// Bit mask of the operations that a later one has overtaken. Skipping an operation counts as
-    /// one deviation from the current order, however long it stays skipped.
+    /// Bit mask of the operations that were passed over in favour of a later one. Passing over an
+    /// operation counts as a change to the order only the first time.
     skipped: u128,
     /// Number of further deviations from the current order that are allowed.
     changes: u32,
 }
 
 impl PartialPermutation {
-    /// Records a visit to this set of chosen operations and `state`. Returns `false` if an earlier
-    /// visit allowed at least as many further deviations, so that this one cannot find anything
-    /// new.
+    /// Marks the combination of the `chosen` operations and `state` as visited. Returns `false` if
+    /// it was already visited with at least as many order changes left, so that exploring it again
+    /// is pointless.
     fn record_visit(&mut self, chosen: PermutationProgress, state: u32) -> bool {
         let steps_left = chosen.changes + 1;
         let key = FxBuildHasher.hash_one((chosen.ops, state));

@@ -61,8 +61,8 @@ struct SearchFrame {
     state: u32,
     /// Number of operations that were linearized when this frame was created.
     order: u32,
-    /// The operation that the parent frame linearized to reach this frame, and the state before
-    /// that operation. Both are `NONE` if this is the first frame at this event.
+    /// `via` is the operation that the parent frame linearized to reach this frame, and `before` is
+    /// the state before `via`. Both are `NONE` if this is the first frame at this event.
     via: u32,
     before: u32,
     /// Offset in `DepthFirstSearch::candidates` at which this frame's untried operations start.
@@ -80,11 +80,13 @@ struct SearchFrame {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FrameStage {
-    /// Try the operation that is completing first, unless the order heuristic prefers another.
+    /// Nothing has been tried yet. Start with the operation that is about to complete, unless the
+    /// order heuristic prefers another.
     Returning,
     /// The order heuristic's choice has been tried, but the operation that is completing has not.
     HeuristicTried,
-    /// The other pending operations are next, but have not been pushed on the candidate stack yet.
+    /// The other pending operations must be tried next, and have yet to be pushed on the candidate
+    /// stack.
     Unlisted,
     /// The remaining operations to try are on the candidate stack.
     Listed,
@@ -99,7 +101,8 @@ struct DepthFirstSearch<'a> {
     memo: MemoTable,
     meter: BudgetMeter<'a>,
     frames: Vec<SearchFrame>,
-    /// One saved copy of `mask` per stack frame, concatenated, for backtracking.
+    /// For backtracking, each stack frame's bit set of the pending operations that have taken
+    /// effect, concatenated.
     masks: Vec<u64>,
     candidates: Vec<u32>,
     /// The operations linearized so far, in order.
@@ -107,14 +110,14 @@ struct DepthFirstSearch<'a> {
     /// Bit set of the pending operations that have taken effect.
     mask: Vec<u64>,
     state: u32,
-    /// The operation with the latest completion that the search has reached, and the index of that
-    /// event.
+    /// The search's furthest progress: the operation whose completion it reached, and the index of
+    /// that event.
     furthest: Option<u32>,
     furthest_at: u32,
     /// Index of the event at which the search stops.
     end: usize,
-    /// Whether to collect into `ends` every way to reach the event `end`, instead of stopping at
-    /// the first one.
+    /// Whether to collect all states that are possible at the last event into `ends`, instead of
+    /// stopping at the first valid order.
     collect: bool,
     ends: Vec<Reachable<u32>>,
     scratch: [Vec<u64>; 2],
@@ -161,8 +164,7 @@ impl<'a> DepthFirstSearch<'a> {
     /// Searches for a linearization of the events before `self.end`. Returns `false` if there is
     /// none.
     fn run(&mut self) -> Result<bool, Resource> {
-        // Reserve the memory that does not depend on the search: for each event, the event itself
-        // and its share of the per-operation tables.
+        // Reserve the fixed part of the memory: the list of events and the per-operation tables.
         self.meter.reserve(self.timeline.len() * size_of::<[u32; 5]>())?;
         if self.advance_to_branch_point(NONE, NONE)? {
             return Ok(true);
@@ -180,9 +182,9 @@ impl<'a> DepthFirstSearch<'a> {
         Ok(false)
     }
 
-    /// Advances over events until an operation completes that is not linearized yet, and pushes a
-    /// frame there unless the memo table covers it. Returns `true` if the search has reached the
-    /// last event and is done.
+    /// Skips events until an operation completes that is not linearized yet. The search must branch
+    /// there, so this pushes a stack frame, unless the configuration was already explored. Returns
+    /// `true` if the search has reached the last event and is done.
     fn advance_to_branch_point(&mut self, mut via: u32, before: u32) -> Result<bool, Resource> {
         while self.window.event_index() < self.end {
             match self.timeline.event(self.window.event_index()) {
@@ -307,8 +309,8 @@ impl<'a> DepthFirstSearch<'a> {
         let Some(mut last) = self.frames.pop() else { return };
         let blame = last.blame;
         loop {
-            // If a branch was pruned, the conflict set is incomplete, so the memo entry must
-            // conservatively list every group of operations.
+            // If a branch was pruned, not all causes of the failure are known. To be safe, record
+            // every group of operations as a cause.
             self.memo
                 .add_to_conflict_set(last.entry, if last.is_pruned { ALL_GROUPS } else { blame });
             self.candidates.truncate(last.candidates as usize);
@@ -408,8 +410,8 @@ impl<'a> DepthFirstSearch<'a> {
         let Some(frame) = self.frames.last() else { return Ok(false) };
         let (state, via, before) = (frame.state, frame.via, frame.before);
         let Some(after) = self.steps.step(state, op, &mut self.meter)? else { return Ok(false) };
-        // With the order heuristic, follow its order even if another branch explores an equivalent
-        // one.
+        // If the order heuristic is in use, do not prune: its suggested order should be tried even
+        // if another branch explores an equivalent one.
         if via == NONE || self.heuristic.is_some() {
             return Ok(true);
         }
@@ -431,10 +433,14 @@ impl<'a> DepthFirstSearch<'a> {
         }
     }
 
-    /// Pushes the pending operations that are possible now on the candidate stack, best last. The
-    /// sort criteria are, in order: likely position in the linearization, how little of the state
-    /// becomes unobservable, whether the completing operation is possible afterwards, and
-    /// completion time. The completing operation itself is included if `with_returning` is set.
+    /// Pushes the pending operations that are valid in the current state on the candidate stack,
+    /// with the most promising on top. The operation that is about to complete is included only if
+    /// `with_returning` is set. Candidates are ranked by:
+    ///
+    /// 1. their likely position in the linearization;
+    /// 2. how little of the resulting state is unobservable;
+    /// 3. whether the completing operation is valid after them;
+    /// 4. their completion time.
     fn push_candidates(&mut self, with_returning: bool) -> Result<(), Resource> {
         let Some(frame) = self.frames.last_mut() else { return Ok(()) };
         frame.stage = FrameStage::Listed;
@@ -461,10 +467,10 @@ impl<'a> DepthFirstSearch<'a> {
         Ok(())
     }
 
-    /// Returns the pending operations worth trying before the completing one: those that are
-    /// possible in the top frame's state and not independent of it. Each is `(class, completion,
-    /// operation, next state)`. Of equal operations, only the first to complete is kept or, if all
-    /// are indeterminate, the first invoked.
+    /// Returns the pending operations worth trying before the operation that is about to complete,
+    /// as `(class, completion, operation, next state)`. They must be valid in the top frame's
+    /// state, and must not be independent of the completing operation. Of identical operations,
+    /// only the first to complete is kept or, if all are indeterminate, the first invoked.
     fn possible_pending_ops(&mut self) -> Result<Vec<(u32, u32, u32, u32)>, Resource> {
         let Some(frame) = self.frames.last() else { return Ok(Vec::new()) };
         let (state, returning) = (frame.state, frame.returning);
@@ -511,9 +517,9 @@ impl<'a> DepthFirstSearch<'a> {
         Ok(self.unobservable_after(self.state, op)? > lost)
     }
 
-    /// Returns `true` if, on the previous attempt, a pending operation that is not independent of
-    /// `returning` was linearized before it. Backjumping also undoes choices that did not cause the
-    /// failure, and the search should make those choices again.
+    /// Returns `true` if a pending operation that conflicts with `returning` was linearized before
+    /// it the last time that the search got here. Backjumping also undoes good choices, and this
+    /// lets the search repeat them.
     fn was_preceded_on_last_attempt(&self, returning: u32) -> bool {
         let Some(places) = &self.metadata.places else { return false };
         let related = places.dependent_pending_ops(returning, &self.window, &self.mask);
@@ -543,8 +549,8 @@ impl<'a> DepthFirstSearch<'a> {
                 satisfied_read |= self.try_linearize_read(self.window.operation_in_slot(slot))?;
             }
         }
-        // The next frame prunes by testing whether `op` could be dropped or deferred. That is
-        // unsound if a read has just observed `op`, so do not pass `op` on in that case.
+        // Passing `op` lets the next frame prune orders in which `op` could be dropped or
+        // postponed. If a read has just observed `op`, neither is possible, so pass `NONE`.
         if satisfied_read {
             self.advance_to_branch_point(NONE, NONE)
         } else {

@@ -148,8 +148,8 @@ impl<'a> TransitionCache<'a> {
         self.states.is_dead_end(state, self.metadata.class(op))
     }
 
-    /// Returns the amount of data in `state` that no operation can observe, which the search uses
-    /// to sort its candidates.
+    /// Returns how much of the data in `state` is never observed by any operation. The search
+    /// prefers states with less such data.
     pub(super) fn unobservable_amount(&self, state: u32) -> usize {
         self.states.unobservable_amount(state)
     }

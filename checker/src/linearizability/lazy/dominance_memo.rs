@@ -33,9 +33,8 @@ pub(super) struct ConfigurationSize {
 }
 
 impl ConfigurationSize {
-    /// Returns the number of words in a search configuration: the bit set of operations that may
-    /// return, the bit set of operations that have taken effect, and the counters of indeterminate
-    /// operations.
+    /// Returns the size of a search configuration in 64-bit words: two bit sets of pending
+    /// operations, plus the counters of indeterminate operations.
     pub(super) fn total_words(self) -> usize {
         2 * self.slots + self.spent
     }
@@ -50,16 +49,16 @@ pub(super) struct MemoEntryId(u32);
 pub(super) enum InsertOutcome {
     /// The configuration was stored in this entry.
     New(MemoEntryId),
-    /// The configuration need not be explored, because this existing entry allows every
-    /// continuation that it does.
+    /// This existing entry holds an equal or more permissive configuration, so the new one need not
+    /// be explored.
     Covered(MemoEntryId),
 }
 
 /// The search configurations visited so far, in one linked list per event.
 #[derive(Debug)]
 pub(super) struct DominanceMemo {
-    /// Number of entries examined by all lookups so far. The search counts these as steps when
-    /// deciding to pause.
+    /// Number of entries that all lookups have compared so far. Each comparison counts as one step
+    /// of work towards the limit at which the search pauses.
     pub(super) compared: u64,
     widths: ConfigurationSize,
     guard_bits: Vec<u64>,
@@ -81,8 +80,8 @@ impl DominanceMemo {
         }
     }
 
-    /// Stores a search configuration for the event `at`, unless a stored one allows every
-    /// continuation that it does.
+    /// Stores a search configuration for the event `at`, unless the table already has an equal or
+    /// more permissive one.
     pub(super) fn insert(
         &mut self,
         at: usize,
@@ -128,17 +127,17 @@ impl DominanceMemo {
         &self.entries[base + 1..base + stride]
     }
 
-    /// Generalises the memo entry of a failed search configuration by dropping all constraints
-    /// except those in the conflict set `blame`. Any configuration with those constraints fails
-    /// too, so the entry then prunes more.
+    /// After the search has failed from `configuration`, reduces its memo entry to the constraints
+    /// that caused the failure (`blame`). Any configuration with those constraints fails too, so
+    /// the entry then prunes more of the search.
     pub(super) fn generalise_failed_entry(
         &mut self,
         entry: MemoEntryId,
         configuration: &[u64],
         blame: &[u64],
     ) {
-        // The entry may have been replaced by a more permissive configuration, to which this
-        // conflict set does not apply.
+        // A more permissive configuration may have overwritten the entry since. `blame` says
+        // nothing about that configuration, so leave it alone.
         if self.get(entry) != configuration {
             return;
         }

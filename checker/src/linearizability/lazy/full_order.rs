@@ -74,8 +74,9 @@ impl OrderBuilder<'_> {
         }
     }
 
-    /// Advances past the event with index `at`. If it invokes an operation that matches the
-    /// register's `value`, that operation is linearized at once.
+    /// Advances past the event with index `at`. If the event is an invocation, and the operation is
+    /// valid for the register's `value` without changing it, appends the operation to the
+    /// linearization.
     fn advance_past_event(&mut self, at: usize, value: u32) {
         self.window.advance_one_event(self.plan);
         match self.plan.events[at] {

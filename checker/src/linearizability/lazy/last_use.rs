@@ -13,16 +13,17 @@ use super::action::RegisterAction;
 /// Sentinel history position for a value that no operation ever observes.
 pub(super) const NEVER_OBSERVED: u32 = 0;
 
-/// Returns, for each value, the history position of the last completion of an operation that could
-/// observe the value. Such positions are always above 0, because an invocation comes first.
+/// Returns, for each value, the last history position at which some operation could still observe
+/// it. Such a position is a completion, so it is never 0.
 pub(super) fn last_observable_positions(
     values: usize,
     completed: impl Iterator<Item = (RegisterAction, u32)>,
     indeterminate: impl Iterator<Item = RegisterAction>,
 ) -> Vec<u32> {
     let mut last = vec![NEVER_OBSERVED; values];
-    // `latest` is the expected value and completion of the last failed compare-and-set. `other` is
-    // the completion of the last one that expected a different value.
+    // A failed compare-and-set can observe any value except the one that it expected. `latest`
+    // holds the expected value and completion of the last failed one. `other` is the completion of
+    // the last failed one with a different expected value.
     let (mut latest, mut other): (Option<(u32, u32)>, u32) = (None, NEVER_OBSERVED);
     for (action, ret) in completed {
         match action {
@@ -51,9 +52,9 @@ pub(super) fn last_observable_positions(
     last
 }
 
-/// Extends the times in `last` through indeterminate compare-and-sets. Such an operation can turn
-/// its expected value into its new value, so the expected value is needed for as long as the new
-/// one is.
+/// Updates `last`, the last position at which each value is needed, for indeterminate
+/// compare-and-sets. Such an operation can turn its expected value into its new value, so the
+/// expected value is needed for as long as the new one is.
 fn propagate_through_indeterminate_cas(
     last: &mut [u32],
     indeterminate: impl Iterator<Item = RegisterAction>,

@@ -41,8 +41,9 @@ pub(super) struct CandidateUpdate {
     is_detour: bool,
     ret: u32,
     op: u32,
-    /// Whether the candidate is a compare-and-set that may return without taking effect now. That
-    /// is only possible in a relaxed search that starts in the middle of the history.
+    /// Whether the candidate is a compare-and-set that the search may skip. That happens only when
+    /// the search starts in the middle of the history, where the operation may already have taken
+    /// effect.
     is_optional: bool,
 }
 
@@ -66,9 +67,9 @@ impl RegisterSearch<'_> {
         is_choice && !self.has_taken_effect(op)
     }
 
-    /// Pushes the updates that could be linearized now on the candidate stack, best last. The
-    /// operation `returning` is best, then the updates that make it possible. Ties go to the
-    /// earliest completion.
+    /// Pushes the updates that could be linearized now on the candidate stack, with the most
+    /// promising on top. The operation `returning` is tried first, then the updates after which it
+    /// is valid. Ties go to the earliest completion.
     pub(super) fn push_candidates(&mut self, returning: u32) {
         let isolated_write = self.isolated_write();
         let mut listed: Vec<CandidateUpdate> = Vec::new();
@@ -134,8 +135,8 @@ impl RegisterSearch<'_> {
         *other = candidate.min(*other);
     }
 
-    /// Returns `true` if the search must try linearizing `op` now: `op` is possible, and postponing
-    /// it could lose a linearization.
+    /// Returns `true` if the search must try linearizing `op` now: `op` is valid for the register's
+    /// value, and postponing it might miss a valid order.
     fn should_try_update(&mut self, op: u32, returning: u32, isolated_write: Option<u32>) -> bool {
         let action = self.plan.actions[op as usize];
         let returning_action = self.plan.actions[returning as usize];
@@ -157,14 +158,14 @@ impl RegisterSearch<'_> {
         }
     }
 
-    /// Returns one word of the bit set of operations that have not taken effect. Unassigned bits
-    /// are set too.
+    /// Returns one 64-bit word of the bit set of pending operations that have not taken effect.
+    /// Bits that belong to no operation are also set.
     fn unapplied_bits(&self, word: usize) -> u64 {
         !self.current[self.plan.widths.slots + word]
     }
 
-    /// Returns one word of the bit set of operations that may not return yet, because they are not
-    /// linearized. Unassigned bits are set too.
+    /// Returns one 64-bit word of the bit set of pending operations that are not linearized yet.
+    /// Bits that belong to no operation are also set.
     fn unlinearized_bits(&self, word: usize) -> u64 {
         !self.current[word]
     }
@@ -178,8 +179,9 @@ impl RegisterSearch<'_> {
         (spent < invoked).then(|| kind.members[spent as usize])
     }
 
-    /// Returns `true` if one of the groups `kinds` has an indeterminate operation that has been
-    /// invoked and has not taken effect. Otherwise adds the used-up groups to the conflict set.
+    /// Returns `true` if an indeterminate operation in one of the groups `kinds` can still take
+    /// effect: it has been invoked, and has not been applied. If there is none, records the used-up
+    /// groups as a cause of failure, for backtracking.
     fn has_unused_indeterminate(&mut self, kinds: &[u32]) -> bool {
         let has_unused_indeterminate =
             kinds.iter().any(|&kind| self.next_unused_indeterminate(kind).is_some());
@@ -233,8 +235,9 @@ impl RegisterSearch<'_> {
         slots.next()
     }
 
-    /// Returns `true` if the write `op` could be observed if it took effect now, either by a
-    /// pending operation or by one invoked before the write is definitely overwritten.
+    /// Returns `true` if some operation could observe the write `op` if it took effect now. The
+    /// observer may be pending, or may be invoked later, before the write is certain to be
+    /// overwritten.
     fn may_be_observed(&mut self, op: u32, value: u32) -> bool {
         let is_awaited = |word| {
             let observers = self.window.pending_on_value(value, word).reads
@@ -252,16 +255,16 @@ impl RegisterSearch<'_> {
         first < self.plan.overwritten[op as usize]
     }
 
-    /// Returns `true` if it is useful to write the register's current value again. That lets
-    /// another pending write be overwritten unobserved, while a pending compare-and-set that
-    /// expects the current value can still succeed afterwards.
+    /// Returns `true` if it is useful to write the value that the register already holds. Another
+    /// pending write can then be linearized just before, unobserved, and a pending compare-and-set
+    /// that expects the current value still succeeds.
     fn is_rewriting_current_value_useful(&mut self) -> bool {
         let waits = |word| self.window.pending_writes(word) & self.unlinearized_bits(word) != 0;
         (0..self.plan.widths.slots).any(waits) && self.has_unapplied_cas_expecting(self.value)
     }
 
-    /// Returns `true` if a pending compare-and-set expects `value` and has not taken effect.
-    /// Otherwise adds those that have taken effect to the conflict set.
+    /// Returns `true` if a pending compare-and-set expects `value` and has not taken effect. If
+    /// there is none, records the already applied ones as a cause of failure, for backtracking.
     fn has_unapplied_cas_expecting(&mut self, value: u32) -> bool {
         let is_unused =
             |word| self.window.pending_on_value(value, word).cas & self.unapplied_bits(word) != 0;
@@ -283,9 +286,9 @@ impl RegisterSearch<'_> {
         }
     }
 
-    /// Returns `true` if a pending operation needs the register to hold `value`, or a value that
-    /// indeterminate compare-and-sets can derive from it. Otherwise adds the constraints that
-    /// prevent this to the conflict set.
+    /// Returns `true` if writing `value` now would help a pending operation, directly or after
+    /// indeterminate compare-and-sets have changed the value further. If not, records the reasons
+    /// for backtracking.
     fn is_value_needed_now(&mut self, value: u32, returning_action: RegisterAction) -> bool {
         let plan = self.plan;
         let mut reachable = vec![value];
@@ -334,9 +337,9 @@ impl RegisterSearch<'_> {
         is_awaited
     }
 
-    /// Returns `true` unless an operation needs the register to hold `value`, and nothing can write
-    /// that value in time. In that case the search is at a dead end, and that operation's
-    /// completion is recorded in `failing_return`.
+    /// Checks that `value` can still be written in time for the operations that need it. If not,
+    /// the search is at a dead end: records the affected operation's completion in
+    /// `failing_return`, and returns `false`.
     pub(super) fn can_still_provide_value(&mut self, value: Option<u32>) -> bool {
         let starved = match value {
             Some(value) if value != self.value => self.find_unsatisfiable_operation(value),

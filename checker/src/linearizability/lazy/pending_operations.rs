@@ -36,8 +36,8 @@ pub(super) struct PendingOperations {
     /// For each group of identical indeterminate operations, how many have been invoked. Reset to 0
     /// once nothing can observe the group's value any more.
     invoked: Vec<u32>,
-    /// For each register value, when operations that have not been invoked yet will next read or
-    /// write it.
+    /// For each register value, the history positions of its next read and write by operations that
+    /// have not been invoked yet.
     ahead: Vec<NextUses>,
     next_mismatch: u32,
 }
@@ -108,7 +108,8 @@ impl PendingOperations {
         self.invoked[kind as usize]
     }
 
-    /// Returns when operations that have not been invoked yet will next read or write `value`.
+    /// Returns the history positions of the next read and write of `value`, among the operations
+    /// that have not been invoked yet.
     pub(super) fn next_uses_of(&self, value: u32) -> NextUses {
         self.ahead[value as usize]
     }
@@ -160,8 +161,7 @@ impl PendingOperations {
         }
     }
 
-    /// Updates the next reads and writes of the values that `op` involves, as the cursor passes the
-    /// invocation of `op`.
+    /// Moves the cursor's lookup table of upcoming reads and writes past the invocation of `op`.
     fn advance_next_uses(&mut self, op: u32, plan: &PreparedHistory) {
         let (action, then) = (plan.actions[op as usize], plan.ahead[op as usize]);
         if let Some(value) = action.required_value() {
@@ -176,8 +176,7 @@ impl PendingOperations {
         }
     }
 
-    /// Restores the next reads and writes of the values that `op` involves, as the cursor moves
-    /// back over the invocation of `op`.
+    /// Undoes [`Self::advance_next_uses`] when the cursor moves back over the invocation of `op`.
     fn rewind_next_uses(&mut self, op: u32, plan: &PreparedHistory) {
         let (action, call) = (plan.actions[op as usize], plan.calls[op as usize]);
         if let Some(value) = action.required_value() {

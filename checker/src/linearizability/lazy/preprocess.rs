@@ -15,16 +15,16 @@ use crate::model::{Call, RegisterOperation};
 /// An event in the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
-    /// The invocation of an operation that completes. An [`RegisterAction::Nothing`] has no
-    /// matching return event.
+    /// The invocation of an operation that is not indeterminate. A matching `Return` event follows,
+    /// except for a no-op ([`RegisterAction::Nothing`]).
     Call(u32),
     /// The completion of an operation.
     Return(u32),
     /// The invocation of an indeterminate operation. Holds the index of its group of identical
     /// operations.
     InvokeIndeterminate(u32),
-    /// The point after which nothing can observe the value that this group of identical
-    /// indeterminate operations writes. The search then stops tracking the group.
+    /// Marks the point at which the search stops tracking a group of identical indeterminate
+    /// operations, because no later operation can observe the value that they write.
     RetireGroup(u32),
 }
 
@@ -67,13 +67,13 @@ pub(super) struct PreparedHistory {
     /// indeterminate operation, the index of its group in `kinds`.
     pub(super) places: Vec<u32>,
     pub(super) kinds: Vec<IdenticalIndeterminateOps>,
-    /// Groups of indeterminate operations (indices into `kinds`), by value. `indeterminate_writers`
-    /// lists the groups that write each value, and `indeterminate_cas` the compare-and-sets that
-    /// expect it.
+    /// For each value, the groups of indeterminate operations that write it, as indices into
+    /// `kinds`. Likewise, `indeterminate_cas` lists the groups of compare-and-sets that expect each
+    /// value.
     pub(super) indeterminate_writers: Vec<Vec<u32>>,
     pub(super) indeterminate_cas: Vec<Vec<u32>>,
-    /// The next uses of each value at the start of the history. `ahead` holds, for each operation,
-    /// the next uses of its values after its invocation.
+    /// For each value, the history positions of its first read and write. `ahead` holds, for each
+    /// operation, the next read and write of the same values after its invocation.
     pub(super) initial_next_uses: Vec<NextUses>,
     pub(super) ahead: Vec<NextUses>,
     /// The history position at which the first failed compare-and-set is invoked.

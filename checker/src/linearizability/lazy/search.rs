@@ -70,8 +70,9 @@ struct SearchFrame {
     entry: MemoEntryId,
     /// The history position of the completion at which this frame branches.
     ret: u32,
-    /// Whether this frame tries every possible move. If not, it skips treating the returning write
-    /// as unobserved, because an earlier frame has already tried that.
+    /// Whether this frame tries every possible move. If `false`, it omits one move that an earlier
+    /// frame has already tried: treating the completing write as overwritten before anything
+    /// observed it.
     is_complete: bool,
 }
 
@@ -105,8 +106,8 @@ pub(super) struct RegisterSearch<'a> {
     pub(super) horizon: u32,
     known: DominanceMemo,
     meter: BudgetMeter<'a>,
-    /// Where the search starts: the index of the first event (`from`), the register values still to
-    /// try there (`roots`), and the initial bit sets and counters (`root`).
+    /// Index of the event at which the search starts. `roots` holds the initial register values
+    /// that are still to be tried, and `root` the rest of the initial search configuration.
     from: usize,
     roots: Vec<u32>,
     root: Vec<u64>,
@@ -114,9 +115,9 @@ pub(super) struct RegisterSearch<'a> {
     frames: Vec<SearchFrame>,
     /// One saved copy of `current` per stack frame, concatenated, for backtracking.
     saved: Vec<u64>,
-    /// Each stack frame's conflict set, concatenated. It holds the constraints that made the
-    /// frame's branches fail: operations that could not return yet, operations that had already
-    /// taken effect, and used-up groups of indeterminate operations.
+    /// For each stack frame, the reasons why its branches failed (its conflict set), concatenated.
+    /// A reason is an operation that was not linearized yet, an operation that had already taken
+    /// effect, or a used-up group of indeterminate operations.
     blames: Vec<u64>,
     pub(super) candidates: Vec<u32>,
     /// The writes and compare-and-sets linearized so far, in order.
@@ -128,8 +129,9 @@ pub(super) struct RegisterSearch<'a> {
     pub(super) current: Vec<u64>,
     /// Index of the latest completion event at which the search had to branch.
     reached: usize,
-    /// The history position of the latest completion that was found to be impossible before the
-    /// search reached it, because nothing could write the required value in time.
+    /// The search detects some dead ends early, when a future operation needs a value that nothing
+    /// can write in time. This is the history position of the latest completion of such an
+    /// operation.
     pub(super) failing_return: u32,
     steps: u64,
 }
@@ -247,8 +249,8 @@ impl<'a> RegisterSearch<'a> {
         self.advance_to_branch_point(true)
     }
 
-    /// Pops the top frame after all its branches failed, and generalises its memo entry to the
-    /// constraints that caused the failure.
+    /// Pops the top frame after all its branches failed. Also reduces its memo entry to the causes
+    /// of the failure, so that the entry prunes more of the search.
     fn pop_frame(&mut self) -> bool {
         let Some(frame) = self.frames.pop() else { return false };
         let base = self.frames.len() * self.current.len();
@@ -262,8 +264,8 @@ impl<'a> RegisterSearch<'a> {
         false
     }
 
-    /// Adds the constraints in `blame` to the top frame's conflict set, ignoring operations that
-    /// were not yet pending in that frame.
+    /// Records the constraints in `blame` as causes of failure in the top stack frame. Operations
+    /// invoked after that frame's event are ignored.
     fn add_to_conflict_set(&mut self, blame: &[u64]) {
         let slots = self.plan.widths.slots;
         for (word, &bits) in blame.iter().enumerate() {
@@ -279,8 +281,8 @@ impl<'a> RegisterSearch<'a> {
         }
     }
 
-    /// Records in the top frame's conflict set that a move failed because the operations in `bits`
-    /// may not return yet.
+    /// Records a cause of failure in the top stack frame: the operations in `bits` are not
+    /// linearized yet.
     pub(super) fn add_unlinearized_to_conflict_set(&mut self, word: usize, bits: u64) {
         let bits = self.pending_at_top_frame(word, bits);
         if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
@@ -288,8 +290,8 @@ impl<'a> RegisterSearch<'a> {
         }
     }
 
-    /// Records in the top frame's conflict set that a move failed because the operations in `bits`
-    /// have already taken effect.
+    /// Records a cause of failure in the top stack frame: the operations in `bits` have already
+    /// taken effect.
     pub(super) fn add_applied_to_conflict_set(&mut self, word: usize, bits: u64) {
         let bits = self.pending_at_top_frame(word, bits);
         if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
@@ -297,8 +299,8 @@ impl<'a> RegisterSearch<'a> {
         }
     }
 
-    /// Records in the top frame's conflict set that a move failed because all invoked indeterminate
-    /// operations in group `kind` have already taken effect.
+    /// Records a cause of failure in the top stack frame: all invoked indeterminate operations in
+    /// group `kind` have already taken effect.
     pub(super) fn add_used_up_group_to_conflict_set(&mut self, kind: u32) {
         if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
             let spent = base + 2 * self.plan.widths.slots;
@@ -328,8 +330,8 @@ impl<'a> RegisterSearch<'a> {
                 Ok(self.can_still_provide_value(lost) && self.advance_to_branch_point(true)?)
             }
             SearchMove::ApplyUpdate(op) => {
-                // If the returning write could already be treated as unobserved, this frame has
-                // tried that. The next frame need not try it again.
+                // If the completing write could already count as overwritten unobserved, this frame
+                // has tried that option, so the next frame can omit it.
                 let was_free = self.may_return(returning);
                 let lost = Some(self.value);
                 self.apply_update(op);
@@ -339,10 +341,12 @@ impl<'a> RegisterSearch<'a> {
         }
     }
 
-    /// Advances over events until the search must branch, and pushes a frame there. Stops early at
-    /// a dead end, or if the memo table covers the configuration. Returns `true` if the search has
-    /// reached its end. If `may_skip_write` is `false`, a write that returns at the very next event
-    /// is not tried as unobserved.
+    /// Skips events until the search must branch, and pushes a stack frame there. Stops early at a
+    /// dead end, or at a configuration that was already explored. Returns `true` if the search has
+    /// reached its end.
+    ///
+    /// `may_skip_write` applies to a write that completes at the very next event. It says whether
+    /// to try treating that write as overwritten before anything observed it.
     fn advance_to_branch_point(&mut self, mut may_skip_write: bool) -> Result<bool, Resource> {
         while let Some(&event) = self.plan.events.get(self.window.event_index()) {
             match event {
@@ -377,7 +381,8 @@ impl<'a> RegisterSearch<'a> {
         Ok(true)
     }
 
-    /// Advances past the completion of `op`, and clears its bits for reuse.
+    /// Advances past the completion of `op`, and frees its position in the bit sets of pending
+    /// operations.
     fn advance_past_return(&mut self, op: u32) {
         let (word, bit) = word_and_mask(self.plan.places[op as usize]);
         self.current[word] &= !bit;
@@ -446,8 +451,8 @@ impl<'a> RegisterSearch<'a> {
         Ok(())
     }
 
-    /// Adds the constraints of the memo `entry` that pruned the current configuration to the top
-    /// frame's conflict set. They are the reason why this branch fails.
+    /// Called when the memo `entry` shows that the current branch must fail. Records the entry's
+    /// constraints as causes of failure in the top stack frame.
     fn add_memo_entry_to_conflict_set(&mut self, entry: MemoEntryId) {
         let slots = self.plan.widths.slots;
         let mut blame = self.known.get(entry).to_vec();

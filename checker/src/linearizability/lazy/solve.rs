@@ -37,8 +37,8 @@ use crate::linearizability::budget::{Budget, Resource};
 pub(super) struct PauseSettings {
     /// Search steps allowed per event before the search of the whole history is first paused.
     pub(super) steps: u64,
-    /// Number of recent events that are first searched on their own, counted back from where the
-    /// paused search got stuck.
+    /// When the search of the whole history is paused, the events just before its furthest point
+    /// are searched on their own. This is the number of events in the first such search.
     pub(super) reach: usize,
 }
 
@@ -108,9 +108,9 @@ fn search_prefix(
     let mut search = RegisterSearch::new(plan, horizon, SearchStart::at_history_start, budget)
         .map_err(exhausted_at_start)?;
     let mut effort = tuning.steps * plan.events.len() as u64;
-    // Skip searches that let indeterminate operations repeat if they start at or after this event
-    // index. They cannot prove a violation: such a search from this index has already found an
-    // order, or the history has no indeterminate operations.
+    // A search in which indeterminate operations may repeat cannot prove a violation if it starts
+    // at or after this event index, because an order was already found from here. The index is 0 if
+    // there are no indeterminate operations, which skips all such searches.
     let mut passes_from = if plan.kinds.is_empty() { 0 } else { usize::MAX };
     loop {
         let progress = search.run(effort);
@@ -153,9 +153,10 @@ fn search_prefix(
     }
 }
 
-/// Runs a relaxed search from the event `from` to the history position `horizon`, for about
-/// `effort` steps. Returns its status and a history position. If the status is
-/// [`SearchStatus::Refuted`], the whole history is not linearizable by that position.
+/// Searches only the part of the history from the event `from` to the position `horizon`, assuming
+/// nothing about earlier events, for about `effort` steps. Returns the search's status and a
+/// history position. If the status is [`SearchStatus::Refuted`], the whole history has a violation
+/// at or before that position.
 pub(super) fn search_relaxed_from(
     plan: &PreparedHistory,
     from: usize,
@@ -203,10 +204,10 @@ fn relaxed_start(
     SearchStart { window, values, configuration, indeterminate }
 }
 
-/// Returns the register values that a search starting at the event `from` must try: those that
-/// pending or soon-invoked operations mention, plus one representative of all others. Later
-/// operations do not matter, because the starting value is gone once an update invoked after `from`
-/// has completed.
+/// Returns the initial register values to try for a search that starts at the event `from`. These
+/// are the values used by operations that could observe the initial value, plus one value that
+/// stands for all others. Operations invoked after a later update has completed cannot observe it,
+/// and are ignored.
 fn distinguishable_start_values(
     plan: &PreparedHistory,
     from: usize,

@@ -17,10 +17,10 @@ const NONE: u32 = INITIAL_VALUE_INDEX;
 /// Summary of the operations that wrote or read one value.
 #[derive(Clone, Copy, Debug)]
 struct ValueSummary {
-    /// Two numbers, whose meaning depends on the phase. At first they are the history positions of
-    /// the first completion and the last invocation on this value. If later values directly replace
-    /// this one, the range is then widened to cover them. Finally they are the indices in the
-    /// linearization of this value's write and of its next read.
+    /// Two numbers that are reused to save memory. At first they are the history positions of the
+    /// first completion and the last invocation on this value, later widened to cover the values
+    /// that directly replace it. While the linearization is built, they are the indices at which
+    /// this value's write and its next read go.
     ends: [u32; 2],
     /// The number of operations in the low bits, and flags in the high bits.
     members: u32,
@@ -33,8 +33,8 @@ impl ValueSummary {
     /// Flag: the value was written by a compare-and-set or append, so it must directly follow one
     /// specific other value.
     const HAS_PREDECESSOR: u32 = 1 << 30;
-    /// Flag: the value was reached by following compare-and-sets or appends from a plain write or
-    /// the initial value.
+    /// Flag: a sequence of compare-and-sets or appends leads to this value from a plain write or
+    /// from the initial value.
     const IN_CHAIN: u32 = 1 << 29;
     const COUNT_MASK: u32 = Self::IN_CHAIN - 1;
 
@@ -58,7 +58,8 @@ pub(super) struct ValueSummaries {
     /// For each indeterminate compare-and-set, the value that it expects, keyed by the value that
     /// it writes.
     indeterminate: FxHashMap<u32, u32>,
-    /// A value that two different operations directly replaced, which is a violation.
+    /// A value that two different compare-and-sets or appends both replaced. That is a violation,
+    /// because each value is written only once.
     replaced_twice: Option<u32>,
     /// The history position at which the prefix being checked ends.
     horizon: u32,
@@ -182,9 +183,9 @@ impl ValueSummaries {
         UniqueValuesError::Contradiction(Contradiction { clusters: [one, other], by: self.horizon })
     }
 
-    /// Joins values that directly replace each other into sequences, and sorts the sequences by
-    /// time. `position_range` holds the history positions of the first and last invocation. Fails
-    /// if a sequence contradicts real time.
+    /// Joins values into chains, in which a compare-and-set or append turns each value into the
+    /// next, and sorts the chains by time. `position_range` holds the history positions of the
+    /// first and last invocation. Fails if a chain contradicts real time.
     pub(super) fn join_replacement_chains(
         &mut self,
         position_range: [u32; 2],
@@ -207,8 +208,9 @@ impl ValueSummaries {
             timeline.insert_zone(slot, zone);
         }
         self.widen_zone_over_successors(INITIAL_VALUE_INDEX)?;
-        // The initial value and the values that directly replace it must come first. So no
-        // operation on another value may complete before an operation on these is invoked.
+        // The initial value comes first, followed by the values that compare-and-sets or appends
+        // derive from it. It is a violation if an operation on any other value completed before an
+        // operation on these was invoked.
         if earliest.0 < self.zone(INITIAL_VALUE_INDEX).last {
             return Err(self.contradiction_error(INITIAL_VALUE_INDEX, earliest.1));
         }
@@ -235,8 +237,9 @@ impl ValueSummaries {
             .map_or(Ok(()), |observed| Err(self.contradiction_error(observed, observed)))
     }
 
-    /// Follows the values that directly replace `head`, one after another, and widens the time
-    /// range of `head` to cover them all. Fails if their order contradicts real time.
+    /// Follows the chain of compare-and-sets or appends that starts at the value `head`, and widens
+    /// the time range of `head` to cover the whole chain. Fails if the chain's order contradicts
+    /// real time.
     #[inline]
     fn widen_zone_over_successors(&mut self, head: u32) -> Result<(), UniqueValuesError> {
         let mut zone = self.zone(head);
@@ -293,8 +296,9 @@ impl ValueSummaries {
         Ok(PartialLinearization { clusters: self, order })
     }
 
-    /// Reserves consecutive ranges of the linearization, starting at `place`, for the operations on
-    /// `head` and on the values that directly replace it.
+    /// Reserves a range of the linearization, starting at index `place`, for the operations on the
+    /// value `head`. Then does the same for each value that compare-and-sets or appends derive from
+    /// it.
     #[inline]
     fn assign_positions(&mut self, head: u32, place: &mut u32) {
         let mut slot = head;
@@ -318,8 +322,8 @@ impl ValueSummaries {
                 .clone()
                 .filter(|&slot| !self.table[slot as usize].has_flag(ValueSummary::HAS_PREDECESSOR))
         };
-        // A sequence of values that directly replace each other can come last unless an operation
-        // on some other value was invoked after the sequence's first completion.
+        // Values linked by compare-and-sets or appends form a chain. A chain can be last in the
+        // order only if no operation outside it was invoked after the chain's first completion.
         let (mut latest, mut other, mut head_of_latest) = (0, 0, INITIAL_VALUE_INDEX);
         for head in heads().filter(|&head| self.must_have_been_held(head)) {
             let last = self.zone(head).last;
@@ -351,8 +355,8 @@ impl ValueSummaries {
         ends
     }
 
-    /// Follows the values that directly replace `head`, one after another, and returns the last
-    /// one.
+    /// Returns the last value in the chain of compare-and-sets or appends that starts at the value
+    /// `head`.
     fn last_successor(&self, head: u32) -> u32 {
         let mut slot = head;
         while self.successor(slot) != NONE {

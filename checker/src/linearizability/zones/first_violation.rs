@@ -20,8 +20,8 @@ pub(super) trait PrefixCheck: Sized {
     /// complete later as indeterminate.
     fn check_prefix(&self, horizon: u32) -> Result<(), UniqueValuesError>;
 
-    /// Returns a smaller history with only the operations involved in `contradiction`, up to the
-    /// position at which the contradiction is certain.
+    /// Returns a smaller history with only the operations involved in `contradiction`. It ends at
+    /// the position by which the contradiction is certain.
     fn contradiction_subhistory(
         &self,
         contradiction: Contradiction,

@@ -60,8 +60,8 @@ fn decide_as_register(calls: &[Op], start: ValueId, budget: &Budget) -> Option<O
     })
 }
 
-/// The history of one key with puts and appends. Writes are numbered, and each number also stands
-/// for the key's value just after that write.
+/// The history of one key with puts and appends. Each write gets a number, which also identifies
+/// the key's value just after that write.
 struct AppendHistory<'a> {
     calls: Cow<'a, [Op]>,
     start: &'a Content,
@@ -78,8 +78,8 @@ const NONE: u32 = u32::MAX;
 struct ObservedWriteOrder {
     /// For each get, the number of the last write that its result contains.
     slots: Vec<u32>,
-    /// Pairs of write numbers where the second write directly follows the first, each with the get
-    /// whose result shows this.
+    /// Entries `([a, b], get)`, each meaning that the result of `get` shows write `b` directly
+    /// after write `a`.
     links: Vec<([u32; 2], u32)>,
 }
 
@@ -163,8 +163,8 @@ impl<'a> AppendHistory<'a> {
         }
     }
 
-    /// Reads the order of the appends after each put from the longest result that starts with that
-    /// put. Then finds the last write that each other get observed.
+    /// Derives the order of the appends that follow each put, from the longest get result that
+    /// starts with the put's value. Then finds the last write that each get observed.
     fn parse_append_order(
         &self,
         roots: &[u32],
@@ -228,8 +228,8 @@ impl<'a> AppendHistory<'a> {
             }
         }
         for &([observed, written], get) in &observations.links {
-            // The get is impossible: it contains an append that had not been invoked yet, or that
-            // also appears in another place.
+            // The get's result is impossible: it contains an append that had not been invoked yet,
+            // or one that some result already shows at a different position.
             if !clusters.lacks_predecessor(written) {
                 return Err(self.contradiction_error(get as usize, get as usize, horizon));
             }
@@ -307,8 +307,8 @@ impl PrefixCheck for AppendHistory<'_> {
         self.calls.iter().position(|call| call.ret == position).map(|index| index as u32)
     }
 
-    /// Returns no states. They cannot be listed, because an append that no get observed could have
-    /// followed any put.
+    /// Always returns an empty list. The possible states cannot be listed, because an append that
+    /// no get observed could have followed any put.
     fn states_after(&self, _horizon: u32) -> Result<Vec<Content>, UniqueValuesError> {
         Ok(Vec::new())
     }

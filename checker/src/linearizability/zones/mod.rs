@@ -34,7 +34,7 @@ pub(crate) use kv::decide as decide_kv;
 pub(crate) use operation_source::ColumnarOperations;
 pub(crate) use register::{decide as decide_register, linearize_from_columns};
 
-/// The reason why the check for unique values returned no linearization.
+/// The reason why the engine for histories with unique written values returned no linearization.
 #[derive(Debug)]
 enum UniqueValuesError {
     /// A value has two writers, or the engine does not support the operations.
