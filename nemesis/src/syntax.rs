@@ -62,6 +62,10 @@ fn join_names(names: &[&str]) -> String {
 fn most_similar_name(word: &str, names: &[&'static str]) -> Option<&'static str> {
     /// Jaro-Winkler threshold that accepts one or two wrong letters and rejects unrelated words.
     const MIN_SIMILARITY: f64 = 0.8;
+    // `--nemesis` calls this kind of fault `partition`, so it is a natural guess for the verb.
+    if word == "partition" && names.contains(&"cut") {
+        return Some("cut");
+    }
     let similarity = |name: &&str| strsim::jaro_winkler(word, name);
     let nearest = names.iter().copied().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
     nearest.filter(|name| similarity(name) > MIN_SIMILARITY)

@@ -157,7 +157,7 @@ fn a_quorum_sweep_fits_on_one_screen_and_verbose_adds_the_details() {
     assert_eq!((raft[2], raft[5], raft[8]), ("linearizable", "0.0 %", "none"), "{summary}");
     assert_eq!((eventual[1], eventual[5]), ("convergence", "100 %"), "{summary}");
     assert!(eventual[2] != "linearizable" && eventual[8].ends_with('%'), "{summary}");
-    assert!(summary.contains("not claim: linearizable"), "{summary}");
+    assert!(summary.contains("not claimed and not met by eventual: linearizable"), "{summary}");
     assert!(!summary.to_lowercase().contains("violat"), "an allowed anomaly is not a violation");
 
     let verbose = output(&["--verbose"]);

@@ -149,7 +149,7 @@ impl TransitionCache {
         }
         if self.memory_left == 0 {
             return Err(self.program.error(
-                "returned so many states that the memory limit was reached; keep states small, or \
+                "returned states that exceeded the memory limit; keep states small, or \
                  use more keys",
             ));
         }

@@ -449,7 +449,8 @@ impl<'a> CauseBuilder<'a> {
             LaterReadEvidence::Gone(reads) => {
                 self.conflict.symptom = Symptom::Lost;
                 let reads = crate::figures::many(reads, "later read");
-                let text = format!("The value is lost: {reads} did not return it either.");
+                let text =
+                    format!("The acknowledged value is lost: {reads} did not return it either.");
                 self.because.push(Statement::new(text, []));
             }
             LaterReadEvidence::Unknown => {}

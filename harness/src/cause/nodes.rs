@@ -228,7 +228,21 @@ impl<'a> ClusterTimeline<'a> {
                         format!("from {} on", format_time(fault.from_ns)),
                     ),
                 };
-            let phrase = format!("{phrase} {when}");
+            let phrase = match (kind, overlap) {
+                // "Served the request: it was down" would read as a contradiction.
+                (EffectKind::Down, FaultOverlap::EndsDuring) => {
+                    format!("restarted at {}, during the operation", format_time(end))
+                }
+                (EffectKind::Down, FaultOverlap::BeginsDuring) if end < during.to => format!(
+                    "went down at {} and restarted at {}, during the operation",
+                    format_time(fault.from_ns),
+                    format_time(end)
+                ),
+                (EffectKind::Down, FaultOverlap::BeginsDuring) => {
+                    format!("went down at {}, during the operation", format_time(fault.from_ns))
+                }
+                _ => format!("{phrase} {when}"),
+            };
             let active_fault = ActiveFault { fault: fault.id, kind, peers, overlap, phrase };
             // Among similar faults, keep the one that involves the most nodes.
             match active_faults.iter_mut().find(|known| known.is_duplicate_of(&active_fault)) {

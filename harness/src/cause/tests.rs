@@ -186,6 +186,23 @@ fn reports_every_kind_of_fault_while_it_is_active() {
 }
 
 #[test]
+fn a_node_that_restarts_during_a_read_is_not_described_as_down() {
+    for (from, expected) in [
+        (2100, "it restarted at 2.70 s, during the operation"),
+        (2600, "it went down at 2.60 s and restarted at 2.70 s, during the operation"),
+    ] {
+        let parts = vec![
+            operation(1, "write", "1", 1000, 1010, "n1"),
+            operation(2, "write", "2", 2000, 2010, "n1"),
+            fault(1, "kill n1", from, 2700),
+            operation(3, "read", "1", 2500, 2800, "n1"),
+        ];
+        let text = diagnose(parts, "linearizable", "single").explanation();
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
 fn distinguishes_lost_writes_from_stale_reads() {
     let mut parts = vec![
         leader_event("n2", 1, 100),
@@ -199,7 +216,10 @@ fn distinguishes_lost_writes_from_stale_reads() {
     let lost = diagnose(parts.clone(), "linearizable", "raft");
     let text = lost.explanation();
     assert!(text.contains("n1 and n2 restarted at 2.30 s (kill)"), "{text}");
-    assert!(text.ends_with("The value is lost: 1 later read did not return it either."), "{text}");
+    assert!(
+        text.ends_with("The acknowledged value is lost: 1 later read did not return it either."),
+        "{text}"
+    );
     assert_eq!(suspect_names(&lost), ["unsynced", "amnesia"]);
     parts.pop();
     parts.push(operation(4, "read", "2", 2600, 2610, "n1"));

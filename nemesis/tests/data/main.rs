@@ -316,6 +316,7 @@ fn errors_give_the_position_and_the_expected_input() {
     let faults = "cut, hold, slow, lose, limit, reset, half-open, heal, kill, stop, power-loss, restart, pause, slow-cpu, squeeze, clock-jump, clock-drift, clock-strobe, stall, full-disk, fsync-failure, resume, steady, clear, flip, truncate, save, rollback, add, remove, retire and transfer";
     for (text, expected) in [
         ("at 3s heal\nat 4s brew tea", format!("line 2: unknown fault \"brew\"; valid names are {faults}")),
+        ("at 4s partition n1", format!("unknown fault \"partition\"; did you mean cut? Valid names are {faults}")),
         ("at 4s puase n1", format!("unknown fault \"puase\"; did you mean pause? Valid names are {faults}")),
         ("at 4s", format!("line 1, column 6: expected a fault: {faults}, found the end")),
         ("at soon heal", "line 1, column 4: expected a duration (write 30s, 500ms, 2m or 1h; a plain number is seconds), found `soon`".to_owned()),

@@ -120,7 +120,7 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
     let stores = &comparison.standings;
     let mut out = String::from(
         "consistency   the strongest guarantee that the store claims, and the strongest\n\
-         \x20             that held in these runs (see `rashomon explain NAME`)\n",
+         \x20             that held in these runs; more --runs may show a weaker one\n",
     );
     out += match has_partition_sides(stores) {
         true => "availability  requests served on the larger and smaller side of a partition\n",
@@ -132,11 +132,7 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
     }
     let mut notes = String::new();
     for (guarantees, names) in group_store_names(stores, list_unmet_unclaimed_guarantees) {
-        let subject = if names.len() == 1 { "it does" } else { "they do" };
-        let note = format!(
-            "{} did not meet guarantees that {subject} not claim: {guarantees}",
-            join_names(&names)
-        );
+        let note = format!("not claimed and not met by {}: {guarantees}", join_names(&names));
         notes += &look.field(Ink::Name, "note", &note);
     }
     let overloaded = stores.iter().filter(|store| store.reading.partition == Choice::Busy);

@@ -130,8 +130,12 @@ fn write_guarantees(page: &mut String, summaries: &[StoreSummary]) {
     }
     *page += "<p class=\"note\"><b>●</b> The store claims this guarantee, so the test fails if \
               it does not hold. Other guarantees are shown for information. Links lead to a minimal \
-              counterexample. With ten or more runs, the anomaly rate is a 95 % confidence interval \
-              for the share of runs with a counterexample.</p></section>";
+              counterexample.";
+    if summaries.iter().any(|store| store.runs.len() as u64 >= MIN_RUNS_FOR_RATE) {
+        *page += " The anomaly rate is a 95 % confidence interval for the share of runs with a \
+                  counterexample.";
+    }
+    *page += "</p></section>";
 }
 
 /// Writes a table of the guarantees whose indices are `rows`.
@@ -163,12 +167,12 @@ fn write_guarantee_cell(
             format!("<br><small>anomaly rate {}</small>", format_interval(rate))
         });
     let (class, words) = match guarantee_summary.status() {
-        Status::Held => ("held", format!("held in {}/{all}", guarantee_summary.held)),
+        Status::Held => ("held", format!("held in {}/{all} runs", guarantee_summary.held)),
         Status::Unknown => ("unsure", "undecided".to_owned()),
         Status::Violated => {
             let class = if guarantee_summary.given { "broken promised" } else { "broken" };
             let words = format!(
-                "{} in {}/{all}",
+                "{} in {}/{all} runs",
                 unmet_guarantee_status(guarantee_summary),
                 guarantee_summary.violated
             );

@@ -416,7 +416,7 @@ fn percent_encode(text: &str) -> String {
 fn describe_minimality(minimal: usize, shown: usize, is_minimal: bool) -> String {
     let operations = figures::many(minimal, "operation");
     let subject = match minimal.cmp(&shown) {
-        Ordering::Less => format!("Of these, {operations}"),
+        Ordering::Less => format!("Of the {shown} operations drawn, {minimal}"),
         Ordering::Equal if minimal == 1 => "This operation".to_owned(),
         Ordering::Equal => format!("These {operations}"),
         Ordering::Greater => {

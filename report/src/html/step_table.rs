@@ -86,7 +86,7 @@ impl StepRenderer<'_> {
             format!("<li class=\"{class}\" data-op=\"{}\">{label}, {why}</li>", operation.0)
         };
         match step.others.is_empty() {
-            true => "none: real-time order allows no other operation".to_owned(),
+            true => "none: all other operations began later".to_owned(),
             false => format!("<ul>{}</ul>", step.others.iter().map(other).collect::<String>()),
         }
     }

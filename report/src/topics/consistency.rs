@@ -7,7 +7,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A guarantee that specifies which results concurrent operations on replicated data may \
          return. Model A is stronger than model B if A allows only a subset of the histories that \
          B allows."
-    "linearizable, linearizability":
+    "linearizable, linearizability, linearized, strong consistency":
         "Every operation appears to take effect atomically at one instant between its invocation \
          and its completion. Equivalently, the operations have a total order that is valid for the \
          data type and respects real time, so a read sees every write that completed before the \
@@ -120,6 +120,18 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "no-order":
         "The history is not linearizable, but the checker could not attribute this to a more \
          specific anomaly. The counterexample shows operations for which no valid order exists."
+    "session guarantees":
+        "The guarantees about one client's view: read-your-writes, monotonic-reads, \
+         monotonic-writes and writes-follow-reads. Terry et al., 1994."
+    "nil":
+        "The value of a key that has never been written, or that was deleted."
+    "set":
+        "As a workload: clients add unique elements to sets and read the sets back, which reveals \
+         lost writes."
+    "engine, zones, elements, lazy, general":
+        "An algorithm of the linearizability checker. `rashomon check` chooses one for each key \
+         and prints its name: zones for registers with unique values, elements for collections, \
+         lazy for registers with repeated values, and general for any model."
     "session order":
         "The order in which one process performed its operations. It is also called program order."
     "read from, reads-from":

@@ -43,10 +43,25 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "During a network partition, a group of nodes that is too small to form a majority, and \
          the clients connected to it. A store that needs majority quorums must reject or delay \
          requests there to stay linearizable."
-    "latency":
+    "raft":
+        "A consensus protocol in which an elected leader replicates a log to a majority (Ongaro \
+         and Ousterhout, 2014). It is the default built-in store, and is linearizable."
+    "paxos, caspaxos":
+        "The built-in store that runs CASPaxos (Rystsov, 2018): one replicated register per key, \
+         without a leader. It is linearizable."
+    "eventual":
+        "The built-in eventually consistent store. Any node serves any request, and replicas \
+         converge after faults are healed, but reads may be stale."
+    "home node":
+        "The node to which a client sends its requests first."
+    "open-loop, coordinated omission":
+        "An open-loop load sends requests at a fixed rate, whether or not earlier ones have \
+         completed. Waiting for each response instead would send fewer requests during an outage \
+         and hide it, which is called coordinated omission."
+    "latency, p50, p99, median":
         "The time from a request to its response. The median (p50) is the time within which half \
          of the responses arrived, and p99 the time within which 99 % did."
-    "staleness":
+    "staleness, max age":
         "How out of date a read is: the number of newer writes that had been acknowledged before \
          the read was invoked, or the time since the returned value was overwritten. \
          Rashomon reports lower bounds."

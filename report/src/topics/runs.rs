@@ -16,7 +16,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
          operation whose outcome is unknown is called indeterminate."
     "finding, findings":
         "A reason why a result is not VALID: either proof of a violation or a gap in the evidence. \
-         The verdict is computed from the findings."
+         The verdict is computed from the findings. In a hunt's summary, a finding is a group of \
+         violations with the same symptom."
     "waived":
         "A waived finding is reported but does not affect the verdict. For example, a comparison \
          waives no-effective-fault for a store that supports none of the requested faults."
@@ -112,6 +113,12 @@ pub(super) const TOPICS: &[Topic] = topics! {
          after a timeout or a lost connection. It may take effect at any time after its \
          invocation, or never, and the checker considers both possibilities. Histories record it \
          as `info`."
+    "line":
+        "A line number in the history file, which is history.jsonl for a run. An explanation \
+         cites the line on which the operation completed."
+    "store file":
+        "A TOML file that describes your own store: how to start its nodes, and how clients send \
+         requests to them. `rashomon init store.toml` writes an example."
     "process":
         "A logical client that performs one operation at a time. After an indeterminate operation, \
          the client continues under a new process number, because the old operation may still take \
@@ -162,7 +169,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "seed":
         "The number that initialises the random choice of operations and faults. A simulated run \
          is reproduced exactly by its seed. In a run on real processes, timing still varies."
-    "simulation, simulator, sim":
+    "simulation, simulator, sim, virtual time":
         "Deterministic simulation testing: the store's protocol code runs in one process against a \
          simulated network, disks and clocks, in virtual time. The same seed always produces the \
          same run."

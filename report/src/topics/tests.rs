@@ -110,6 +110,11 @@ fn terms_of_comparisons_and_campaigns_are_defined() {
 }
 
 #[test]
+fn terms_of_a_first_run_are_defined() {
+    assert_defined(["zones", "raft", "eventual", "nil", "p99", "max age", "line", "store file"]);
+}
+
+#[test]
 fn old_terms_are_aliases_of_the_preferred_ones() {
     for (old, preferred) in [
         ("done", "ok"),
@@ -132,6 +137,7 @@ fn old_terms_are_aliases_of_the_preferred_ones() {
 fn lookup_accepts_other_spellings() {
     let name = |term| find(term).map(|topic| topic.name);
     assert_eq!(name(" Stale_Read "), Some("stale-read"));
+    assert_eq!(name("stale-read-(linearizable)"), Some("stale-read"));
     assert_eq!(name("SI"), Some("snapshot-isolation"));
     assert_eq!(name("strong-session-serializable"), Some("session-LEVEL"));
     assert_eq!(name("session-nonsense"), None);

@@ -183,7 +183,7 @@ fn format_coverage(covered: &Covered) -> String {
         );
     }
     let injected = match covered.crashes_tried {
-        0 => "not tested".to_owned(),
+        0 => "no fault was scheduled at a crash point".to_owned(),
         tried => format!(
             "{} scheduled at crash points, of which {} injected",
             many(tried, "fault"),
