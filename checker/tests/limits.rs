@@ -79,7 +79,8 @@ fn a_stale_read_is_found_even_with_zero_time_and_memory_limits() {
         let violation = report.guarantees[0].transactions.as_ref().unwrap();
         assert!(violation.steps.len() <= 8, "{violation}");
     }
-    // The levels without session order need no vector clocks either.
+    // Serializability without session order needs no vector clocks, so it is decided even with a
+    // memory limit of zero.
     let history = transactions::read_bytes(history.as_bytes(), "history").unwrap();
     let report =
         transactions::check(&history, &transactions::Options { memory: 0, ..Default::default() });

@@ -483,8 +483,8 @@ fn a_predicate_read_also_observes_absent_keys() {
     let report = check_and_verify(text);
     assert_eq!(report.answer("strict-snapshot-isolation".parse().expect("a level")), Answer::Valid);
     assert_eq!(report.first_violation().expect("write skew").anomaly, Anomaly::WriteSkew);
-    // Once a key has two values that do not match, it is ambiguous which one the predicate read
-    // saw.
+    // Key x now gets a second value that fails the predicate `= 0`. A predicate read that omits x
+    // may have seen either value.
     let more = "
 {:process 1, :type :invoke, :f :txn, :value [[:w :x 2]]}
 {:process 1, :type :ok, :f :txn, :value [[:w :x 2]]}

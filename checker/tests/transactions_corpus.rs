@@ -17,7 +17,7 @@ fn level(name: &str) -> Level {
         (_, Some(name)) => (Order::RealTime, name),
         _ => (Order::Free, name),
     };
-    // The index defines the first three levels with session order.
+    // In `index.tsv`, the verdicts for `rc`, `ra` and `cc` always assume session order.
     let (isolation, order) = match name {
         "rc" => (Isolation::ReadCommitted, Order::Session),
         "ra" => (Isolation::ReadAtomic, Order::Session),

@@ -146,7 +146,8 @@ fn a_read_could_have_returned_exactly_the_legal_values() {
     for _ in 0..1_500 {
         let mut events = events(rng, 1, 10);
         let Some(found) = check(&spec("register"), &text(&events)).counterexample else { continue };
-        // The legal values refer to the history up to this completion, where every order fails.
+        // The explanation lists the values that the failing read could legally have returned, given
+        // the history up to its completion. Drop the later events.
         events.truncate(found.explanation.place.line as usize);
         let is_legal = |value: &Value| {
             let mut changed = events.clone();

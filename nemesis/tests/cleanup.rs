@@ -225,8 +225,8 @@ fn heal_removes_every_resource_of_a_killed_harness() {
     let hosts = hosts.filter(|hosts| *hosts != "none");
     let switch = hosts.map(|hosts| PathBuf::from(format!("/run/netns/{hosts}-switch")));
     assert!(switch.iter().all(|switch| switch.exists()), "{switch:?}");
-    // Four sleeping processes. As root, also a writer blocked on the frozen disk, the tracer, the
-    // mount and its loop device.
+    // Expect at least four leftovers, the sleeping processes. As root there are four more: a writer
+    // blocked on the frozen disk, the tracer, the mount and its loop device.
     let before = leftovers(&root);
     assert!(before.len() >= if is_root() { 8 } else { 4 }, "{before:#?}");
 

@@ -212,7 +212,8 @@ fn drift_starts_from_the_current_reading() {
     let [wall, monotonic] = reporter.query("clocks");
     thread::sleep(Duration::from_millis(500));
     let [later, after] = reporter.query("clocks");
-    // Compare with the helper's monotonic clock, which is read just after its wall clock.
+    // Measure the real elapsed time with the helper's monotonic clock, which the drift does not
+    // affect and which is read just after the wall clock.
     let (reading, elapsed) = (later - wall, after - monotonic);
     assert!(reading > elapsed * 3 && reading < elapsed * 30, "{reading} shown in {elapsed}");
     assert!(wall - now() > HOUR - TOLERANCE, "the drift keeps the earlier jump");
@@ -359,7 +360,7 @@ fn redis_sees_a_clock_jump() {
         let length = stream.read(&mut response).expect("read the response");
         String::from_utf8_lossy(&response[..length]).into_owned()
     };
-    // `*2 $10 SECONDS $6 MICROSECONDS`
+    // Redis responds to `TIME` with the lines `*2`, `$10`, seconds, `$6` and microseconds.
     let seconds = |response: &str| {
         let seconds: i64 =
             response.lines().nth(2).and_then(|line| line.parse().ok()).expect("a time");
@@ -406,7 +407,7 @@ fn etcd_sees_a_clock_jump() {
     let log_text = log_text();
     let day = |ahead: i64| date((now() + ahead) / SECOND);
     let last = log_text.lines().rfind(|line| line.contains("closed etcd server")).expect(&log_text);
-    // Midnight may have passed in the meantime.
+    // Accept either date, because midnight may have passed since etcd wrote the log line.
     let days = [day(24 * HOUR), day(24 * HOUR - TOLERANCE)];
     assert!(days.iter().any(|day| last.contains(day)), "{last}");
     assert!(

@@ -356,7 +356,8 @@ async fn a_throttled_node_gets_less_cpu_time_until_healed() {
 async fn a_node_that_runs_out_of_memory_is_restarted_when_healed() {
     let directory = TempDir::new().expect("create a temporary directory");
     let links = Links::open(Node::first(2)).await.expect("links");
-    // The shell itself must allocate. If a child did, only the child would exit.
+    // The shell allocates the memory itself, so that the node's main process exits when memory runs
+    // out, and not just a child.
     let more = "x".repeat(9999);
     let allocating = format!("echo started; while :; do x=${{x}}{more}; sleep .01; done");
     let mut injector =
@@ -432,7 +433,8 @@ async fn a_node_stopped_by_a_full_disk_is_restarted_when_healed() {
     assert!(injector.stop(GRACE).await.is_empty());
 }
 
-/// The node's last write failed, but it exits only after the disk has been healed.
+/// Models a node whose write fails on a full disk, but which exits only after the fault has been
+/// healed.
 #[tokio::test]
 async fn a_node_that_exits_after_its_disk_is_healed_is_restarted_too() {
     let directory = TempDir::new().expect("create a temporary directory");

@@ -219,8 +219,8 @@ async fn not_a_byte_passes_once_cut_returns() {
                 tokio::join!(writing, reading);
             });
         }
-        // A connection accepted after the cut would not be reset, and its writer would run until
-        // healing.
+        // Wait until all writers have connected. A connection accepted after the cut would not be
+        // reset, so its writer would not finish until the link is healed.
         until("every writer", || net.counters(N1, N2).connections == 8 * round).await;
         let before = net.counters(N1, N2).bytes;
         until("traffic", || net.counters(N1, N2).bytes > before + 50_000).await;
@@ -259,7 +259,8 @@ async fn even_the_shortest_cut_resets_connections() {
     let mut net = Net::start(2).await;
     let mut stream = net.connect(N1, N2).await;
     echo(&mut stream, b"before").await.expect("an open link");
-    // The runtime is single-threaded, so the link is healed before the relay can run.
+    // The runtime is single-threaded, so the cut is healed before the proxy task runs. The cut must
+    // still close the existing connection.
     net.links.inject(LinkFault::Cut, &link(N1, N2)).expect("a link");
     net.links.heal();
     expect_end(&mut stream).await;
@@ -322,7 +323,8 @@ async fn a_limited_link_delivers_at_its_rate() {
     let mut net = Net::start(2).await;
     let mut limited = net.connect(N1, N2).await;
     let mut quick = net.connect(N2, N1).await;
-    // At one byte per second, the test tolerates scheduling delays of up to two seconds.
+    // At one byte per second, the first of three bytes arrives two seconds before the last, so even
+    // a busy machine observes the partial message.
     let rate = Rate::new(1).expect("a rate");
     net.links.inject(LinkFault::Limit(rate), &link(N1, N2)).expect("a link");
     let began = std::time::Instant::now();
@@ -417,7 +419,8 @@ async fn a_hold_also_delays_the_end_of_the_stream() {
     echo(&mut stream, b"before").await.expect("an open link");
     net.links.inject(LinkFault::Hold, &link(N1, N2)).expect("a link");
     stream.shutdown().await.expect("the sender's end");
-    // The node would close its side as soon as it saw the end of the stream.
+    // The echo node closes its side as soon as it sees the end of the stream, so silence shows that
+    // the hold is delaying the shutdown.
     expect_silence(&mut stream).await;
     net.links.heal();
     expect_end(&mut stream).await;

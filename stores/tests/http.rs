@@ -432,7 +432,7 @@ async fn three_nodes_elect_replicate_and_survive_leader_failure() {
 async fn follower_redirects_to_the_leader() {
     let cluster = Cluster::start(3).await;
     for method in [Method::GET, Method::DELETE] {
-        // Retry only if the leader changes between these requests.
+        // Repeat the request if the leader or the term changed while it was in flight.
         let (leader, response_body) = loop {
             let leader = cluster.leader().await;
             let follower = (1..=3).map(NodeId).find(|id| *id != leader).expect("two others");
@@ -626,7 +626,8 @@ async fn a_leader_without_a_majority_acknowledges_nothing() {
     let put = cluster.request(leader, Method::PUT, "/kv/x").json(&json!({"value": 1}));
     let get = cluster.request(leader, Method::GET, "/kv/x");
     let ((put_status, put), (get_status, get)) = tokio::join!(cluster.send(put), cluster.send(get));
-    // Check quorum makes the leader step down before the requests time out.
+    // Having lost its majority, the leader steps down (Raft's CheckQuorum) before the requests time
+    // out.
     assert_eq!((put_status.as_u16(), &put["error"]), (503, &json!("lost-leadership")));
     assert_eq!(put["definite"], json!(false), "the write may still take effect");
     assert_eq!((get_status.as_u16(), &get["error"]), (503, &json!("lost-leadership")));

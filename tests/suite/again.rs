@@ -8,7 +8,8 @@ use crate::support::TestDir;
 fn original_and_repeated_plans(dir: &TestDir, arguments: &[&str]) -> [String; 2] {
     let plan = || fs::read_to_string(dir.latest_run().join("plan.toml")).expect("a run has a plan");
     let common = ["test", "--nodes", "3", "--time-limit", "1s", "--rate", "40", "--seed", "8"];
-    // Such a short run may test nothing, and the planted bug may appear in only one of the two.
+    // Accept any verdict: a run this short may be inconclusive, and a planted bug may appear in
+    // only one of the two runs.
     let run = dir.rashomon(&[&common[..], arguments].concat());
     assert!(matches!(run.code(), Some(0 | 1 | 3)), "{}", run.full_output());
     let (first, first_plan) = (dir.latest_run(), plan());

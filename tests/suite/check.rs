@@ -394,7 +394,8 @@ fn an_untested_guarantee_is_not_reported_as_held() {
         "{}",
         check.full_output()
     );
-    // As in a live run, one tested guarantee is enough for a valid verdict.
+    // The verdict is VALID if the history exercises at least one of the requested guarantees, even
+    // if it never tests the others. Live runs follow the same rule.
     dir.write("stale.jsonl", stale());
     let sessions = ["check", "--guarantees", "read-your-writes,no-values-from-nowhere"];
     let check = dir.rashomon(&[&sessions[..], &["stale.jsonl"]].concat());
@@ -573,7 +574,8 @@ fn merged_shards_give_the_verdict_of_the_whole_history() {
     assert!(!dir.path().join("none").exists());
 }
 
-/// Covers edge cases of incremental checking.
+/// Compares `check --follow` with a normal check on edge cases, such as a history without reads, or
+/// final reads that arrive in separate batches.
 #[test]
 fn follow_gives_the_same_verdict_as_a_normal_check() {
     let operation = |process: &str, f: &str, value: &str| {

@@ -181,7 +181,8 @@ fn session_guarantees_hold_for_clients_that_switch_nodes() {
 
 #[test]
 fn overlapping_quorums_are_not_linearizable() {
-    // Slow links keep a write on only some replicas for long enough that a read observes this.
+    // Slow links delay a write's arrival at some replicas, so one read can return the new value and
+    // a later read the old one.
     let more = ["--runs", "2", "--roam", "--nemesis", "link"];
     let run = compare(&TestDir::new(), &["eventual:r=2,w=2"], &more);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
@@ -261,7 +262,7 @@ fn stores_can_be_compared_on_real_processes() {
         for file in ["history.jsonl", "plan.toml", "report.html"] {
             assert!(latest.join(store).join(file).is_file(), "{store}: {file}");
         }
-        // The partition created a minority side, and the plan scheduled requests for that side.
+        // More than 20 requests were scheduled for nodes on the minority side of the partition.
         let cost = &store_entry(&data, store)["cost"];
         assert!(cost["minority"]["due"].as_u64() > Some(20), "{store}: {cost}");
         // Lenient, because a busy machine can stall a node. The simulated tests require 99 %.

@@ -199,7 +199,8 @@ fn a_broken_workload_program_is_an_error_with_its_standard_error() {
     let Some(dir) = lock_example() else { return };
     let workload = fs::read_to_string(dir.path().join("workload.py")).unwrap();
     for (right, wrong, words) in [
-        // The smoke test reports only failures, so this happens during the run.
+        // The smoke test reports only failed operations to the workload program, so the program
+        // first reads `result`, and crashes, during the run itself.
         ("message[\"result\"]", "message[\"oops\"]", "KeyError: 'oops'"),
         ("{\"f\": \"acquire\"", "{\"f\": \"aquire\"", "acquire, release, write"),
     ] {

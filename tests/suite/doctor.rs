@@ -37,7 +37,7 @@ fn doctor_probes_faults_and_explains_unavailable_ones() {
             finished.full_output()
         );
     }
-    // These are the only clock faults that schedules support for external binaries.
+    // Schedules support only two clock faults for external binaries: jumps (`leap`) and drift.
     #[cfg(target_os = "linux")]
     find_finding(&findings, "clocks", "leap, drift");
     for finding in &findings {

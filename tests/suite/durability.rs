@@ -69,8 +69,8 @@ fn a_power_loss_exposes_a_missing_fsync() {
     assert_only_the_bug_loses_writes("log", "missing-fsync", schedule);
 }
 
-/// Only the latest rename is at risk, because the next `fsync` commits it. So the power fails just
-/// before that.
+/// An unsynced rename can be lost only until the next `fsync` makes it durable. The schedule
+/// therefore cuts the power while the node writes its next snapshot, before it syncs that file.
 #[test]
 fn a_power_loss_exposes_an_unsynced_rename() {
     let schedule = "at 1s when n1 calls write on snapshot.new then power-loss n1 for 100ms";

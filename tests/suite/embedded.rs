@@ -117,7 +117,8 @@ async fn a_panic_in_an_operation_is_reported_once_as_a_crash() {
         system.start(&plan, &RunDir::open(runs.path())).await.expect("the cluster starts");
     let mut client = cluster.client(0, 0).expect("a client");
     let write = Operation::new("write", "x".into(), 1);
-    // Printing a backtrace can take longer than the client waits.
+    // Retry until the panic is reported: the operation may time out while the node is still
+    // printing its backtrace.
     let mut findings = Vec::new();
     for _ in 0..60 {
         client.perform(&write).await;

@@ -195,8 +195,8 @@ fn locks_leases_and_watches_of_etcd_survive_a_node_crash() {
     }
 }
 
-/// Without fencing, only the lock keeps these writes from overwriting each other. The caveat about
-/// locks is printed only if a write is lost.
+/// With fencing off, only etcd's lock keeps the clients from overwriting each other's writes. No
+/// write may be lost, so the output must not warn that the lock does not ensure mutual exclusion.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn etcd_locks_give_mutual_exclusion_without_faults() {
@@ -223,7 +223,8 @@ fn a_failed_start_quotes_the_cause_and_not_the_usage_text() {
     assert!(run.stderr.contains("not defined: -no-such-flag"), "{}", run.full_output());
 }
 
-/// Members send constantly, so some packet arrives while the delay is being removed.
+/// Removing a link delay must not leave the link broken, even if a packet arrives during the
+/// removal. etcd members send constantly, so this test exercises that race.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_member_is_reachable_again_after_its_links_were_slow() {

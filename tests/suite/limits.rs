@@ -50,7 +50,8 @@ fn input_files_are_read_in_all_common_encodings() {
         |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
     ];
     let dir = TestDir::new();
-    // Each file has a mistake in its second line, which shows that the text was decoded.
+    // Each file has a mistake in its second line. The error can cite that line only if the file's
+    // encoding was recognised and the first line was parsed.
     for (name, text, arguments, expected) in [
         ("s.txt", "at 1s heal\r\nat 2s größe\r\n", &["sim", "--schedule", "s.txt"][..], "line 2"),
         ("c.toml", "sim = true\r\nrate = \"größe\"\r\n", &["campaign", "c.toml"], "c.toml:2"),

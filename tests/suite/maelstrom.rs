@@ -168,8 +168,8 @@ fn kafka_workload_catches_each_planted_bug() {
         ("skips", "nothing-skipped"),
         ("commits-ahead", "which no consumer had read"),
     ] {
-        // Operations that assign a log to a consumer are rare. With this seed some come early, and
-        // a single client performs them all.
+        // The consumer bugs need `assign` operations, which are rare. Seed 2 generates some early
+        // in the run, and with a concurrency of 1 the same client performs them all.
         let consumer = match bug {
             "repeats" | "skips" | "commits-ahead" => "--seed 2 --concurrency 1 --key-count 1",
             _ => "--key-count 2",

@@ -73,7 +73,8 @@ def handle():
     if let Some((_, run)) = run("broadcast", 1, broadcast, 0, "VALID") {
         assert!(!run.stdout.contains("warning"), "{}", run.full_output());
     }
-    // Null is an empty list, so this node loses messages rather than breaking the protocol.
+    // A read that returns null counts as an empty list, so this node is reported for losing
+    // messages, not for a protocol error.
     run("broadcast", 1, &broadcast.replace("known or ", ""), 1, "no-lost-writes");
     let counter = r#"
 deltas = []

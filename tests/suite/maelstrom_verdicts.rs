@@ -143,8 +143,8 @@ fn every_listed_model_is_checked_also_by_later_commands() {
     assert!(check.stdout.contains("cursor-stability"), "{}", check.full_output());
 }
 
-/// Adya's read committed, unlike the level of `check`, lets a transaction read an older version
-/// after a newer one.
+/// `maelstrom test` uses Adya's definition of read committed, which lets a transaction read an
+/// older version after a newer one. The read committed level of `rashomon check` forbids this.
 #[test]
 fn read_committed_allows_non_monotonic_reads() {
     let node = r#"

@@ -146,7 +146,8 @@ fn a_maelstrom_counter_only_has_to_converge() {
         let check = dir.rashomon(&["check", "run"]);
         assert_eq!(check.code(), Some(code), "{options}: {}", check.full_output());
     }
-    // Without `--bin` this is not a Maelstrom run, so the workload name implies nothing.
+    // Without `--bin` the directory is not recognised as a Maelstrom run, so `-w g-counter` does
+    // not excuse the stale read.
     write_run(&dir, "-w g-counter", &converged);
     assert_eq!(dir.rashomon(&["check", "run"]).code(), Some(1));
 }

@@ -1,6 +1,6 @@
-//! Crashes and log patterns are recorded as findings, exits that faults cause are not, and the
-//! fault commands of a store file count only if their effect is observed. These tests need Python
-//! and user namespaces.
+//! Tests how node failures are reported. A crash, or a log line that matches a configured pattern,
+//! is a finding; an exit caused by an injected fault is not. A store file's fault command counts
+//! only if its effect is observed. These tests need Python and user namespaces.
 #![cfg(target_os = "linux")]
 
 use std::fs;
@@ -146,7 +146,8 @@ fn exits_of_built_in_nodes_that_faults_cause_are_not_findings() {
 fn a_run_continues_without_a_node_that_rejects_corrupted_files() {
     let dir = TestDir::new();
     dir.write("store.py", STORE);
-    // The script passes `node` as the name, so that n2 does not crash on its own.
+    // `store.py` crashes on purpose if its node name is n2. The script passes the name `node`
+    // instead, so that only the injected faults stop n2.
     let start = "mkdir -p $1; [ -e $1/f ] || printf whole > $1/f; grep -qx whole $1/f && exec python3 store.py node $2";
     dir.write("start.sh", start);
     dir.write(
@@ -196,8 +197,8 @@ fn test_running_nodes(faults: &str, schedule: &str) -> (TestDir, CommandOutput) 
 fn fault_commands_that_do_nothing_have_no_effect() {
     let commands =
         ["cut", "heal", "kill", "start", "pause", "resume"].map(|it| format!("{it} = 'true'\n"));
-    // Each fault is too brief to count as a stall, so a busy machine cannot be mistaken for its
-    // effect.
+    // The fault commands do nothing, so no effect may be observed. Each fault is healed at once;
+    // otherwise a stall on a busy machine could be mistaken for the fault's effect.
     let schedule = "at 0.5s cut n1 | n2; at 0.5s heal; at 1s kill n1; at 1s restart; at 2s pause n1; at 2s resume";
     let (dir, run) = test_running_nodes(&commands.concat(), schedule);
     let unobserved =

@@ -207,7 +207,8 @@ fn transactions_are_checked_at_the_requested_isolation_levels() {
         (&[][..], 1),
         (&["--model", "rw-register", "--consistency-models", "snapshot-isolation"], 0),
         (&["-m", "elle-rw-register", "-c", "snapshot-isolation,serializable"], 1),
-        // As in elle-cli, anomalies add to the default level unless that is switched off.
+        // As in elle-cli, `--anomalies` is checked in addition to the default isolation level,
+        // unless `-c ""` disables that level.
         (&["--anomalies", "G1c,G-single"], 1),
         (&["-c", "", "--anomalies", "G1c,G-single"], 0),
         (&["-c", "", "-a", "internal,lost-update,G-single-item-realtime"], 0),

@@ -1,10 +1,9 @@
-//! Sources, messages and documentation name files of this repository. Those that were moved or removed must not
-//! be named any more.
+//! Tests that the repository paths named in source files, messages and documentation exist.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// All sources and pages below a directory.
+/// Adds the paths of all source and documentation files below `directory` to `found`.
 fn texts(directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).expect("it can be listed") {
         let path = entry.expect("an entry").path();
@@ -53,7 +52,8 @@ fn every_path_in_the_contributor_guides_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     for page in ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/extend.md"] {
         let text = fs::read_to_string(root.join(page)).expect("the page is readable");
-        // Every second piece is code. This also holds for fences, which have three backticks.
+        // Splitting at backticks yields prose and code alternately. This also holds for code
+        // fences, because they have an odd number of backticks.
         let code = text.split('`').skip(1).step_by(2);
         let paths: Vec<&str> = code.filter(|code| is_repository_path(code)).collect();
         assert!(!paths.is_empty(), "found no paths in {page}");

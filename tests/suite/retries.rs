@@ -43,7 +43,8 @@ async fn handle_request(
     } else if version != "any" && version != current {
         StatusCode::CONFLICT
     } else {
-        // This version arrives intact only if it is percent-encoded.
+        // The version contains `/`, `?` and `#`, so the client must percent-encode it to send it
+        // back intact.
         store.values.insert(key, (serde_json::from_str(&body).unwrap(), format!("v/{id}?#")));
         store.applied.insert(id, version);
         let is_lost = !is_smoke_test && store.applied.len().is_multiple_of(3);

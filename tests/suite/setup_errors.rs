@@ -49,7 +49,8 @@ fn forbidden_user_namespaces_are_an_infrastructure_error_with_a_hint() {
     for command in
         ["test --store store.toml", "compare store.toml raft", "doctor --store store.toml"]
     {
-        // The limit applies only inside this private namespace.
+        // Forbid new user namespaces. The limit is set inside a private namespace, so it does not
+        // affect the rest of the machine.
         let script =
             format!("echo 0 > /proc/sys/user/max_user_namespaces && exec \"$0\" {command}");
         let mut unshare = std::process::Command::new("unshare");

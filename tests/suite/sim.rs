@@ -168,7 +168,8 @@ fn an_interrupted_zoo_prints_partial_results() {
     while !has_sigint_handler(run.id()) {
         thread::sleep(Duration::from_millis(20));
     }
-    // The first bug is found in about a second. The second is almost never found within this wait.
+    // Interrupt the search midway: `stale-read` is found in about a second, whereas
+    // `vote-forgotten` is almost never found within four.
     thread::sleep(Duration::from_secs(4));
     run.signal("INT");
     let run = run.finish();
@@ -263,8 +264,8 @@ fn merged_shards_match_an_unsharded_search() {
     }
 }
 
-/// None of these bugs appears with the default choices: registers, integer values, sessions and the
-/// store's default settings.
+/// These bugs need something other than registers, integer values, client sessions and the store's
+/// default settings. `rashomon sim` must find them without extra options.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn bugs_that_need_unusual_settings_are_found_by_default_and_replayed() {

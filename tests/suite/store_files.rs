@@ -179,8 +179,8 @@ fn fault_commands_inject_faults_into_external_nodes() {
     dir.write("mine.toml", format!("{nodes}{commands}[read]{requests}"));
     for (steps, code, words) in [
         ("at 0.3s pause n1; at 2s resume", 0, "operations are linearizable"),
-        // The node restarts only for the final reads, because earlier writes could hide the data
-        // loss.
+        // The schedule has no restart, so the node stays down until the final reads. After an
+        // earlier restart, new writes could hide the data loss.
         ("at 1s kill n1", 1, "read nil"),
     ] {
         let arguments = ["test", "--store", "mine.toml", "--time-limit", "3s", "--schedule", steps];

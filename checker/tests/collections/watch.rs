@@ -151,7 +151,8 @@ fn oracle(ops: &[Op]) -> Names {
     let puts: Vec<&Op> = ops.iter().filter(|op| op.is_possible("put")).collect();
     let fits = |event: usize, put: usize| {
         let (event, put) = (&seen[event], puts[put]);
-        // An acknowledged revision can only be matched to the put that returned it.
+        // If an acknowledged put returned this event's revision, the event must match that put.
+        // Otherwise it may match an indeterminate put.
         let produced = |put: &Op| put.end == End::Ok && of(put).any(|it| it == *event);
         let is_free = put.end != End::Ok && !puts.iter().any(|put| produced(put));
         let is_early =

@@ -164,7 +164,8 @@ impl Facts {
         self.has_order(&self.certain(true), &|positions| {
             let processes: BTreeSet<u64> = self.reads.iter().map(|read| read.process).collect();
             processes.into_iter().all(|process| {
-                // Greedily choosing the earliest possible position for each read is optimal.
+                // Match each read to the earliest write that it may have observed without going
+                // back in the write order. This leaves the most choices for the later reads.
                 let mut min_position = 0;
                 self.reads.iter().filter(|read| read.process == process).all(|read| {
                     let sources = self.sources(read);
@@ -195,8 +196,8 @@ impl Facts {
             }
             _ => true,
         };
-        // If the final value is impossible regardless of sessions, the violation is a lost write
-        // instead.
+        // If no order of the writes explains the final value, even without session constraints,
+        // that is a lost write and does not count against this guarantee.
         let certain = self.certain(false);
         if !self.has_order(&certain, &explains_final_value) {
             return true;

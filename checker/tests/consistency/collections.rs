@@ -193,7 +193,8 @@ fn lists_sets_and_counters_match_the_definitions() {
                 Guarantee::NoValuesFromNowhere => facts.nothing_from_nowhere(),
                 Guarantee::ReadYourWrites => is_sum || facts.read_your_writes(),
                 Guarantee::MonotonicReads => is_sum || facts.monotonic_reads(),
-                // These guarantees cannot be violated here.
+                // Histories of lists, sets and counters must never violate the remaining
+                // guarantees.
                 _ => {
                     let is_violated = matches!(row.finding, Finding::Violated(_));
                     assert!(!is_violated, "seed {seed}: {row:?}");

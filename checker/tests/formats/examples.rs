@@ -229,7 +229,8 @@ fn unambiguous_key_value_pairs_are_split() {
 
 #[test]
 fn keys_are_not_guessed() {
-    // Each change makes it ambiguous whether the values are `[key value]` pairs.
+    // After any of these replacements the values may or may not be `[key value]` pairs, so the
+    // reader must not extract keys from them.
     for (unambiguous, ambiguous) in [
         ("[7 nil]", "nil"),
         ("[8 [0 1]]", "[0 1]"),

@@ -89,7 +89,8 @@ fn large_edn_files_are_read_correctly() {
 
 #[test]
 fn nested_text_that_resembles_an_event_does_not_split_a_block() {
-    // Every candidate block boundary falls inside a string, a list or a discarded form.
+    // The reader splits large files at lines that look like events. Here such lines also occur
+    // inside a string, a list and a discarded EDN form (`#_`).
     let inside = format!("\n{}", edn(0, "\\\"")).repeat(30_000);
     let quoted = inside.replace('\\', "").replace('"', "\\\"");
     let text = format!(

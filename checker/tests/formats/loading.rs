@@ -117,8 +117,9 @@ fn pair_events(events: &[Event]) -> Result<Vec<OperationFields>, Place> {
 fn rank(events: &[Event], all: &mut [OperationFields]) {
     let mut of_clients = events.iter().filter(|event| matches!(event.process, Process::Client(_)));
     let has_times = of_clients.all(|event| event.time.is_some());
-    // Among equal times, invocations come first. The exception is the first process that completes
-    // and invokes at that time: its events keep their order.
+    // At equal timestamps, invocations sort before completions. Exception: if a process completes
+    // one operation and invokes the next at the same timestamp, those events keep their file order.
+    // This applies to only the first such process per timestamp.
     let (mut ordered, mut returned) = (HashMap::new(), HashMap::new());
     for fields in all.iter() {
         let ended = fields.times.1.filter(|_| fields.outcome != Outcome::Info);
@@ -249,8 +250,9 @@ pub(crate) fn check_both_ways(bytes: &[u8]) -> Result<(), TestCaseError> {
         for keyed in [None, Some(true), Some(false)] {
             let [direct, by_events] =
                 load_directly_and_through_events(bytes, ReadOptions { format, keyed, share: None });
-            // With these options the events may be part of a larger file, so ignored fields are not
-            // reported.
+            // Skip a known difference: with these options, reading events treats the input as a
+            // possible fragment of a larger file, so only direct loading complains about ignored
+            // fields.
             if (format, keyed) == (Some(Format::Jsonl), Some(false))
                 && direct.contains("would be ignored")
             {

@@ -45,8 +45,8 @@ proptest! {
         let array = format!(r#"[{{"process":0,"type":"ok","f":"f","value":{text}}}]"#);
         let ours = read_bytes(array.as_bytes(), "h", Some(Format::Json));
         match serde_json::from_str::<Value>(text) {
-            // The text may close the enclosing object and continue, which can be valid inside an
-            // event.
+            // Mutated text such as `1,"x":2` is not a single JSON value, but is valid once it is
+            // embedded in the event object.
             Err(error) if error.to_string().contains("trailing characters") => {}
             Err(error) if error.to_string().contains("out of range") => {}
             Err(error) => prop_assert!(ours.is_err(), "{:?} but {}", ours, error),
@@ -78,7 +78,7 @@ fn equals_up_to_rounding(theirs: &Value, ours: &Value) -> bool {
                     .zip(ours.iter())
                     .all(|(theirs, ours)| equals_up_to_rounding(theirs, ours))
         }
-        // Rounded keys may be sorted differently.
+        // Rounding numeric keys may change their sort order, so compare the entries in any order.
         (Value::Map(theirs), Value::Map(ours)) => {
             theirs.len() == ours.len()
                 && theirs.iter().all(|theirs| {
@@ -234,7 +234,7 @@ proptest! {
             let line = written(std::slice::from_ref(event));
             for line in [line.clone(), mutated(line, &mutations)] {
                 let spaced = [b" ", &line[..]].concat();
-                // A mutation may have inserted a newline.
+                // `parse_line` drops error positions, which the leading space would shift.
                 prop_assert_eq!(parse_line(&line), parse_line(&spaced));
             }
         }

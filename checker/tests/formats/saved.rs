@@ -319,7 +319,8 @@ fn transactions_without_invocations_are_concurrent() {
         assert!(report.warnings.iter().any(|it| it.contains("no invocations")));
         report.verdict()
     };
-    // The read may have come first, so strict serializability is undecided.
+    // The history has no invocations, so the empty read may have started before the append. Strict
+    // serializability is therefore undecided.
     let stale = [r#"["append",1,7]"#, r#"["r",1,[]]"#];
     let cycle = [r#"["append",1,7],["r",2,[8]]"#, r#"["append",2,8],["r",1,[7]]"#];
     for (process, is_json) in

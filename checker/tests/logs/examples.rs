@@ -141,8 +141,8 @@ fn a_message_that_was_sent_twice_may_be_stored_twice() {
 #[test]
 fn the_final_phase_of_jepsens_workload_is_accepted() {
     let debug = op(3, "debug-topic-partitions", "[1]", "ok", "{1 {:leader 2}}");
-    // Add enough indeterminate `crash` operations that any other function would be reported as
-    // always failing.
+    // Jepsen's `crash` operations are always indeterminate. Even this many must not be reported as
+    // a function that never succeeds.
     let crashes = (3..30).map(|process| op(process, "crash", "nil", "info", "nil")).collect();
     expect(&[sends(1), debug, crashes, poll(1, "ok", &[0])], Valid, "");
 }

@@ -85,7 +85,8 @@ fn a_correct_log_is_never_a_violation_and_is_valid_after_final_reads() {
     assert_eq!(ends, BTreeSet::from([End::Ok, End::Fail, End::Info, End::Unfinished]));
 }
 
-/// A live run checks its history while it grows, and reports these violations at once.
+/// A live run checks its history while it grows and reports safety violations at once, so no prefix
+/// of a correct history may have one.
 #[test]
 fn safety_properties_hold_on_every_prefix_of_a_correct_history() {
     for seed in 0..cases(800) {

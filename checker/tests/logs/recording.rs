@@ -1,4 +1,5 @@
-//! Writes simulated operations as JSON lines, with numeric keys and Jepsen's transactions.
+//! Converts simulated log operations to a history in JSON lines. Each log is identified by an
+//! integer key, and sends and polls are steps of `txn` operations, as in Jepsen's Kafka workload.
 
 use serde_json::{Value as Json, json};
 
@@ -27,7 +28,7 @@ pub(crate) fn lines(operations: &[Operation]) -> Vec<String> {
     events.into_iter().map(|(_, line)| line).collect()
 }
 
-/// Returns the function, the argument and the result.
+/// Returns the function name, the invocation value and the completion value of `action`.
 fn values(action: &Action) -> (&'static str, Json, Json) {
     match action {
         Action::Txn(steps) => {

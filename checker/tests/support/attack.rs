@@ -37,7 +37,8 @@ fn fuzz_formats(bytes: &[u8]) {
                 Ok(recording) => {
                     assert!(!recording.events.is_empty());
                     let history = History::from_events(&recording.events);
-                    // Only the direct loader synthesises invocations for a file that has none.
+                    // Skip files that have only completions: direct loading synthesises the missing
+                    // invocations, whereas `History::from_events` rejects them.
                     let is_call = |it: &Event| {
                         it.kind == EventType::Invoke && matches!(it.process, Process::Client(_))
                     };

@@ -69,8 +69,9 @@ impl SequentialModel for State {
         op.is_read
     }
 
-    /// Gives the optional pruning hint for only half of the functions, so that the search is tested
-    /// with and without it.
+    /// Returns whether no reachable state lets `op` return `ret`, which allows the search to prune.
+    /// Always `false` for odd-numbered functions, so that the search is also tested without this
+    /// hint.
     fn is_past(&self, op: &Op, ret: &u8) -> bool {
         let can_return = |at: u8| self.steps[at as usize][op.function as usize][*ret as usize] != 0;
         op.function.is_multiple_of(2)

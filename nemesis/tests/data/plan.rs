@@ -56,7 +56,7 @@ proptest! {
         let kinds = plan.kinds().0;
         let injected: BTreeSet<FaultKind> =
             schedule.steps().iter().filter_map(|step| FaultKind::of(&step.fault)).collect();
-        // The restart kind includes crash loops, which kill their node.
+        // A plan with restart faults may also contain kills, because it can generate crash loops.
         let has_crash_loops = kinds.contains(&FaultKind::Restart);
         prop_assert!(injected.iter().all(|kind| kinds.contains(kind) || has_crash_loops && *kind == FaultKind::Kill));
     }

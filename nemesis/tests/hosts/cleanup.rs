@@ -109,7 +109,7 @@ async fn check_cleanup() {
         assert_eq!(after["links"], before["links"]);
         assert_eq!(after["names"].iter().find(named), None, "{name} is still there");
     };
-    // Graceful stop.
+    // Case 1: the injector is stopped gracefully.
     let injector = faulty_cluster(directory.path()).await;
     let name = injector.hosts().name();
     let pids = Node::first(2)
@@ -120,7 +120,7 @@ async fn check_cleanup() {
     assert!(errors.is_empty(), "{errors:?}");
     pids.iter().for_each(|pid| wait_for_exit(*pid));
     assert_removed(&name);
-    // Dropped during a panic.
+    // Case 2: the injector is dropped during a panic.
     let injector = faulty_cluster(directory.path()).await;
     let name = injector.hosts().name();
     let panicked = catch_unwind(AssertUnwindSafe(move || {
@@ -129,7 +129,7 @@ async fn check_cleanup() {
     }));
     assert!(panicked.is_err());
     assert_removed(&name);
-    // Leaked, then removed by name.
+    // Case 3: the injector is leaked, and `hosts::remove` removes its hosts by name.
     let injector = faulty_cluster(directory.path()).await;
     let name = injector.hosts().name();
     let pids = Node::first(2)

@@ -271,8 +271,9 @@ fn etcd_tolerates_pauses_delays_kills_and_one_way_cuts() {
         let error =
             cluster.injector.apply(&stall).await.expect_err("slow disks are unsupported for etcd");
         assert!(matches!(error, InjectError::Deaf(_)), "{error}");
-        // A stopped node shuts down gracefully, which makes the others log its loss. Their
-        // timestamps show that one clock is an hour ahead, even after a restart.
+        // Stop `b` so that the other two nodes log the lost connection. The timestamps of those
+        // lines must show that the clock of `a` is an hour ahead, both before and after `a`
+        // restarts.
         for is_first_pass in [true, false] {
             if is_first_pass {
                 assert_eq!(cluster.apply(&format!("clock-jump {a} by 60m")).await.ailing, [a]);

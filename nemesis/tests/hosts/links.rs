@@ -274,7 +274,7 @@ fn a_reset_aborts_the_next_message() {
         far.write_all(b"?").expect("the kernel accepts the write");
         let error = far.read(&mut [0]).expect_err("a reset connection was readable");
         assert!(ended.contains(&error.kind()), "{error}");
-        // Only one message is affected.
+        // The reset fault triggers only once, so a new connection works.
         let (mut near, mut far) = connection(&hosts, N1, N2);
         transfer(&mut near, &mut far, 1_000);
         // A reset that is healed before any message is sent has no effect.

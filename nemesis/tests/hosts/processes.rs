@@ -58,8 +58,8 @@ fn a_daemon_is_paused_and_killed_with_its_node() {
                 ("kill n2", &none, ["running", "gone"]),
             ] {
                 injector.apply_keeping(&action.parse().expect(action), kept).await.expect(action);
-                // A process that was blocked in the kernel stops a little later. The sandbox limits
-                // the wait.
+                // Poll, because a process that is blocked in the kernel does not stop immediately.
+                // The timeout of the sandboxed test bounds this loop.
                 while [one, other].map(state) != expected {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }

@@ -25,7 +25,8 @@ struct Row {
     text: String,
 }
 
-/// Splits the rows between tests, which run in parallel.
+/// A group of rows in `stored/index.tsv`. Each group has its own test, so that the groups run in
+/// parallel.
 #[derive(PartialEq)]
 enum Group {
     Node,

@@ -27,7 +27,8 @@ fn streaming_and_whole_history_checks_give_the_same_results() {
         let mut run =
             run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING)
                 .expect("the simulation runs");
-        // A core that panics leaves operations pending, which never happens in a live run.
+        // Skip runs that ended early because a simulated node panicked. They leave operations
+        // pending, which never happens in a live run.
         if run.recorded.breach.is_some() {
             continue;
         }

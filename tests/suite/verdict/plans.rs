@@ -83,7 +83,8 @@ fn again_uses_the_store_file_of_the_run_from_any_directory() {
     Mock::describe(&[&broken], &dir, Faults::None);
     let run = dir.rashomon(&words("test --store store.toml --nemesis none --time-limit 2s"));
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
-    // Both the original and the file in the other directory now describe a correct store.
+    // Point `store.toml` in both directories at a correct store. `again` can then find the
+    // violation only by using the copy saved with the original run.
     let (other, correct) = (TestDir::new(), Mock::start(Behaviour::Correct));
     Mock::describe(&[&correct], &dir, Faults::None);
     Mock::describe(&[&correct], &other, Faults::None);

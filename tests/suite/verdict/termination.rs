@@ -37,7 +37,7 @@ fn a_definite_violation_is_printed_and_ends_the_wait_for_recovery() {
     let dir = TestDir::new();
     let nodes = [Behaviour::Forgets, Behaviour::Correct].map(Mock::start);
     Mock::describe(&nodes.each_ref(), &dir, Faults::None);
-    // The test's own deadline is far shorter than this timeout.
+    // If the run waited for the one-hour recovery timeout, this test would time out first.
     let run = dir.rashomon(&words(&format!(
         "{SHORT_TEST} --expect read-your-writes,convergence --recovery-timeout 1h"
     )));

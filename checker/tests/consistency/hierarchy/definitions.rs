@@ -297,8 +297,9 @@ pub(crate) fn min_k(ops: &[Op]) -> Option<u32> {
 pub(crate) fn min_delta(ops: &[Op]) -> Option<u64> {
     let ends = ops.iter().map(|op| op.ret);
     let reads = || ops.iter().filter(|op| op.f == "read");
-    // Intervals that touch are concurrent, so the candidates are the gaps between completions and
-    // reads.
+    // The verdict can change only when a read's invocation moves back to another operation's
+    // completion time, which makes the two concurrent. So only those distances, and 0, are
+    // candidates for Δ.
     let gaps = ends.flat_map(|end| reads().map(move |read| read.call.saturating_sub(end)));
     let mut candidates: Vec<u64> = gaps.chain([0]).collect();
     candidates.sort_unstable();
