@@ -162,40 +162,42 @@ pub(crate) mod environment {
     }
 }
 
-#[doc(hidden)]
 impl Scenario {
+    #[doc(hidden)]
     #[deprecated(note = "use `Scenario::from_plan`")]
     pub fn of(plan: &Plan) -> Self {
         Self::from_plan(plan)
     }
 }
 
-#[doc(hidden)]
 impl RandomFaults {
+    #[doc(hidden)]
     #[deprecated(note = "use `RandomFaults::interval`")]
     pub fn every(&self, fault: RandomFault) -> Option<u64> {
         self.interval(fault)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `RandomFaults::generate`")]
     pub fn draw(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
         Self::generate(kinds, leases, rng)
     }
 }
 
-#[doc(hidden)]
 impl Environment {
+    #[doc(hidden)]
     #[deprecated(note = "use `Environment::FAULT_FREE`")]
     pub const FAIR: Self = Self::FAULT_FREE;
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Environment::generate`")]
     pub fn draw(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
         Self::generate(kinds, leases, rng)
     }
 }
 
-#[doc(hidden)]
 impl RecordOptions {
+    #[doc(hidden)]
     #[deprecated(note = "use `RecordOptions::EVENT_LOG`")]
     pub const STORY: Self = Self::EVENT_LOG;
 }

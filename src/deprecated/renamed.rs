@@ -38,8 +38,8 @@ pub(crate) mod doctor {
     }
 }
 
-#[doc(hidden)]
 impl Index {
+    #[doc(hidden)]
     #[deprecated(note = "use `Index::may_have_changed`")]
     pub fn is_stirred(&self) -> bool {
         self.may_have_changed()

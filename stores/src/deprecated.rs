@@ -49,64 +49,70 @@ pub(crate) mod node {
     }
 }
 
-#[doc(hidden)]
 impl Node {
+    #[doc(hidden)]
     #[deprecated(note = "use `Node::faults`")]
     pub fn ailments(&self) -> &NodeFaults {
         self.faults()
     }
 }
 
-#[doc(hidden)]
 impl NodeFaults {
+    #[doc(hidden)]
     #[deprecated(note = "use `NodeFaults::inject`")]
     pub fn befall(&self, fault: NodeFault) {
         self.inject(fault);
     }
 }
 
-#[doc(hidden)]
 impl Store {
+    #[doc(hidden)]
     #[deprecated(note = "use `matches!(store, Store::Raft(_))`")]
     pub fn chooses_reads(self) -> bool {
         matches!(self, Store::Raft(_))
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Store::is_single_node`")]
     pub fn is_alone(self) -> bool {
         self.is_single_node()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Store::transfers_leadership`")]
     pub fn hands_over(self) -> bool {
         self.transfers_leadership()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Store::supports_transactions`")]
     pub fn transacts(self) -> bool {
         self.supports_transactions()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Store::with_settings_for`")]
     pub fn hunted_with(self, mutant: &Mutant) -> Store {
         self.with_settings_for(mutant)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Store::schedule_for`")]
     pub fn hunted_under(self, mutant: &Mutant) -> Option<&'static str> {
         self.schedule_for(mutant)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Store::survives_minority_disk_loss`")]
     pub fn outlives_disks(self, nodes: u16) -> bool {
         self.survives_minority_disk_loss(nodes)
     }
 }
 
-#[doc(hidden)]
 impl Election {
     /// Returns node timeouts for this election timeout range. The heartbeat interval is at most a
     /// fifth of the minimum election timeout.
+    #[doc(hidden)]
     #[deprecated(note = "use the store setting `raft:election=MIN..MAX`, or build a `Timing`")]
     pub fn timing(self) -> Timing {
         let default = Timing::default();
@@ -247,79 +253,82 @@ pub(crate) mod eventual_mutants {
     }
 }
 
-#[doc(hidden)]
 impl crate::kv::Store {
+    #[doc(hidden)]
     #[deprecated(note = "use `Store::with_full_session_table`")]
     pub fn crowded(self, sessions_max: Option<usize>) -> Self {
         self.with_full_session_table(sessions_max)
     }
 }
 
-#[doc(hidden)]
 impl Lookup {
+    #[doc(hidden)]
     #[deprecated(note = "use `Lookup::cached_output`")]
     pub fn answer(self) -> Option<Output> {
         self.cached_output()
     }
 }
 
-#[doc(hidden)]
 impl crate::kv::View {
+    #[doc(hidden)]
     #[deprecated(note = "use `View::truncate_to_read_limit`")]
     pub fn cut(&mut self) {
         self.truncate_to_read_limit();
     }
 }
 
-#[doc(hidden)]
 impl crate::raft::message::Body {
+    #[doc(hidden)]
     #[deprecated(note = "use `Body::is_request`")]
     pub fn wants_an_answer(&self) -> bool {
         self.is_request()
     }
 }
 
-#[doc(hidden)]
 impl Configuration {
+    #[doc(hidden)]
     #[deprecated(note = "use `Configuration::is_prepare_quorum`")]
     pub fn promised<'a>(&self, by: impl Iterator<Item = &'a NodeId>) -> bool {
         self.is_prepare_quorum(by)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Configuration::is_accept_quorum`")]
     pub fn accepted(&self, by: &NodeSet) -> bool {
         self.is_accept_quorum(by)
     }
 }
 
-#[doc(hidden)]
 impl Object {
+    #[doc(hidden)]
     #[deprecated(note = "use `Object::is_set_or_counter`")]
     pub fn is_grown(&self) -> bool {
         self.is_set_or_counter()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Object::is_tombstone`")]
     pub fn is_dead(&self) -> bool {
         self.is_tombstone()
     }
 }
 
-#[doc(hidden)]
 impl<S, M> Cut<S, M> {
+    #[doc(hidden)]
     #[deprecated(note = "use `Cut::in_flight`")]
     pub fn on_its_way(&self) -> impl Iterator<Item = (NodeId, NodeId, &M)> {
         self.in_flight()
     }
 }
 
-#[doc(hidden)]
 impl<R: Replica> Observer<R> {
+    #[doc(hidden)]
     #[deprecated(note = "use `Observer::add_peer`")]
     pub fn meet(&mut self, peer: NodeId) {
         self.add_peer(peer);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Observer::marker_received`")]
     pub fn marked(
         &mut self,
@@ -331,24 +340,27 @@ impl<R: Replica> Observer<R> {
         self.marker_received(now, from, marker, view);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Observer::request_received`")]
     pub fn asked(&mut self, now: Time, id: RequestId, request: &impl Debug) {
         self.request_received(now, id, request);
     }
 }
 
-#[doc(hidden)]
 impl<S, M: Clone> Recorder<S, M> {
+    #[doc(hidden)]
     #[deprecated(note = "use `Recorder::add_peer`")]
     pub fn meet(&mut self, peer: NodeId) {
         self.add_peer(peer);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Recorder::marker_received`")]
     pub fn marked(&mut self, now: Time, from: NodeId, marker: Marker) {
         self.marker_received(now, from, marker);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Recorder::is_newer`")]
     pub fn is_news(&self, snapshot: u64) -> bool {
         self.is_newer(snapshot)

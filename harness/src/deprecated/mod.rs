@@ -11,16 +11,16 @@ use std::sync::atomic::Ordering;
 use crate::results::Results;
 use crate::run::live::Tally;
 
-#[doc(hidden)]
 impl Results {
+    #[doc(hidden)]
     #[deprecated(note = "use `Results::guarantees_linearizable`")]
     pub fn promises_linearizable(&self) -> bool {
         self.guarantees_linearizable()
     }
 }
 
-#[doc(hidden)]
 impl Tally {
+    #[doc(hidden)]
     #[deprecated(note = "add up `ok`, `fail` and `info`")]
     pub fn ended(&self) -> u64 {
         [&self.ok, &self.fail, &self.info].iter().map(|count| count.load(Ordering::Relaxed)).sum()

@@ -216,80 +216,88 @@ pub(crate) mod comparison_plan {
     pub type Common = crate::comparison::plan::SharedPlan;
 }
 
-#[doc(hidden)]
 impl RetryState {
+    #[doc(hidden)]
     #[deprecated(note = "use `RetryState::with_max_node`")]
     pub fn reaching(self, reachable: u16) -> Self {
         self.with_max_node(reachable)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `RetryState::retry_indeterminate_writes`")]
     pub fn repeating(self, repeats: bool) -> Self {
         self.retry_indeterminate_writes(repeats)
     }
 }
 
-#[doc(hidden)]
 impl Run {
+    #[doc(hidden)]
     #[deprecated(note = "use `Run::executed_steps`")]
     pub fn struck(&self) -> &[Step] {
         self.executed_steps()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Run::record_random_fault`")]
     pub fn mishap(&mut self, now: u64, kind: &'static str, node: Node, sentence: &str) -> u64 {
         self.record_random_fault(now, kind, node, sentence)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Run::invoked`")]
     pub fn begun(&self) -> &[usize] {
         self.invoked()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Run::is_resource_shortage`")]
     pub fn starves(&self, fault: u64) -> bool {
         self.is_resource_shortage(fault)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Run::unobserved_link_faults`")]
     pub fn unproven(&self) -> impl Iterator<Item = u64> {
         self.unobserved_link_faults()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Run::set_progress_timeout`")]
     pub fn set_patience(&mut self, timeout: Duration) {
         self.set_progress_timeout(timeout);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Run::set_verbosity`")]
     pub fn set_loudness(&mut self, verbosity: Verbosity) {
         self.set_verbosity(verbosity);
     }
 }
 
-#[doc(hidden)]
 impl Results {
+    #[doc(hidden)]
     #[deprecated(note = "use `Results::first_violated`")]
     pub fn broken(&self) -> Option<&Row> {
         self.first_violated()
     }
 }
 
-#[doc(hidden)]
 impl Cause {
+    #[doc(hidden)]
     #[deprecated(note = "use `Cause::explanation`")]
     pub fn told(&self) -> String {
         self.explanation()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Cause::add_invariant_violation`")]
     pub fn add_inside(&mut self, what: &str, suspects: &[&str]) {
         self.add_invariant_violation(what, suspects);
     }
 }
 
-#[doc(hidden)]
 impl Script {
+    #[doc(hidden)]
     #[deprecated(note = "use `Script::generate`")]
     pub fn draw(
         workload: WorkloadName,
@@ -301,32 +309,32 @@ impl Script {
     }
 }
 
-#[doc(hidden)]
 impl Hierarchy {
+    #[doc(hidden)]
     #[deprecated(note = "use `Hierarchy::get`")]
     pub fn rung(&self, name: &str) -> Option<&GuaranteeSummary> {
         self.get(name)
     }
 }
 
-#[doc(hidden)]
 impl GuaranteeSummary {
+    #[doc(hidden)]
     #[deprecated(note = "use `GuaranteeSummary::status`")]
     pub fn kept(&self) -> Status {
         self.status()
     }
 }
 
-#[doc(hidden)]
 impl SharedPlan {
+    #[doc(hidden)]
     #[deprecated(note = "use `SharedPlan::generate`")]
     pub fn drawn(&self, seed: u64) -> (Script, Schedule) {
         self.generate(seed)
     }
 }
 
-#[doc(hidden)]
 impl Tradeoff {
+    #[doc(hidden)]
     #[deprecated(note = "use `Tradeoff::pacelc`")]
     pub fn letters(self) -> String {
         self.pacelc()

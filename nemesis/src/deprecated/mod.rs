@@ -37,53 +37,57 @@ pub type Lease = JournalEntry;
 #[deprecated(note = "use `JournalError`")]
 pub type LeaseError = JournalError;
 
-#[doc(hidden)]
 #[allow(non_snake_case, reason = "these functions stand in for renamed variants")]
 impl Fault {
+    #[doc(hidden)]
     #[deprecated(note = "use `Fault::Shutdown`")]
     pub const fn End(shutdown: Shutdown, nodes: NodeSet) -> Self {
         Fault::Shutdown(shutdown, nodes)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Fault::Node`")]
     pub const fn Ail(fault: NodeFault, nodes: NodeSet) -> Self {
         Fault::Node(fault, nodes)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Fault::File`")]
     pub const fn Damage(fault: FileFault, nodes: NodeSet) -> Self {
         Fault::File(fault, nodes)
     }
 }
 
-#[doc(hidden)]
 #[allow(non_snake_case, reason = "these functions stand in for renamed variants")]
 impl Action {
+    #[doc(hidden)]
     #[deprecated(note = "use `Action::Shutdown`")]
     pub const fn End(shutdown: Shutdown, nodes: BTreeSet<Node>) -> Self {
         Action::Shutdown(shutdown, nodes)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Action::Node`")]
     pub const fn Ail(fault: NodeFault, nodes: BTreeSet<Node>) -> Self {
         Action::Node(fault, nodes)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Action::File`")]
     pub const fn Damage(fault: FileFault, nodes: BTreeSet<Node>) -> Self {
         Action::File(fault, nodes)
     }
 }
 
-#[doc(hidden)]
 #[allow(non_upper_case_globals, reason = "this constant stands in for a renamed variant")]
 impl FaultKind {
+    #[doc(hidden)]
     #[deprecated(note = "use `FaultKind::Link`")]
     pub const Network: Self = FaultKind::Link;
 }
 
-#[doc(hidden)]
 impl Mixture {
+    #[doc(hidden)]
     #[deprecated(note = "use `Mixture::kinds`")]
     pub fn packages(&self) -> FaultKinds {
         self.kinds()

@@ -55,35 +55,38 @@ pub(crate) mod hosts {
     }
 }
 
-#[doc(hidden)]
 impl Cluster {
+    #[doc(hidden)]
     #[deprecated(note = "use `Cluster::MIN_MEMBERS`")]
     pub const FLOOR: usize = Cluster::MIN_MEMBERS;
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Cluster::MAX_MEMBERS`")]
     pub const CEILING: usize = Cluster::MAX_MEMBERS;
 }
 
-#[doc(hidden)]
 impl LinkImpact {
+    #[doc(hidden)]
     #[deprecated(note = "use `LinkImpact::took_effect`")]
     pub fn bit(&self) -> bool {
         self.took_effect()
     }
 }
 
-#[doc(hidden)]
 impl Links {
+    #[doc(hidden)]
     #[deprecated(note = "use `Links::impacts`")]
     pub fn bites(&self) -> Vec<LinkImpact> {
         self.impacts()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Links::inject`")]
     pub fn strike(&mut self, link_fault: LinkFault, grudge: &Grudge) -> Result<(), LinkError> {
         self.inject(link_fault, grudge)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Links::close`")]
     pub async fn shut(self) {
         self.close().await;
@@ -91,13 +94,14 @@ impl Links {
 }
 
 #[cfg(target_os = "linux")]
-#[doc(hidden)]
 impl Hosts {
+    #[doc(hidden)]
     #[deprecated(note = "use `Hosts::impacts`")]
     pub async fn bites(&self) -> Result<Vec<LinkImpact>, HostsError> {
         self.impacts().await
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Hosts::inject`")]
     pub async fn strike(
         &mut self,
@@ -107,11 +111,13 @@ impl Hosts {
         self.inject(link_fault, grudge).await
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Hosts::attach_disk`")]
     pub fn equip(&mut self, node: Node, volume: Volume) {
         self.attach_disk(node, volume);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Hosts::open_with_journal`")]
     pub async fn open_under(
         nodes: impl IntoIterator<Item = Node>,
@@ -122,144 +128,152 @@ impl Hosts {
 }
 
 #[cfg(target_os = "linux")]
-#[doc(hidden)]
 impl FsyncInjector {
+    #[doc(hidden)]
     #[deprecated(note = "use `FsyncInjector::attach`")]
     pub fn seize(pid: u32, fault: FsyncFault, journal: &CleanupJournal) -> Result<Self, DiskError> {
         Self::attach(pid, fault, journal)
     }
 }
 
-#[doc(hidden)]
 impl Fault {
+    #[doc(hidden)]
     #[deprecated(note = "use `Fault::is_injection`")]
     pub fn is_strike(&self) -> bool {
         self.is_injection()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Fault::is_reconfiguration`")]
     pub fn is_order(&self) -> bool {
         self.is_reconfiguration()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Fault::healing_step`")]
     pub fn mend(&self) -> Option<Fault> {
         self.healing_step()
     }
 }
 
-#[doc(hidden)]
 impl<W: Network> Injector<W> {
+    #[doc(hidden)]
     #[deprecated(note = "use `Injector::heal_all`")]
     pub async fn mend(&mut self) -> (Outcome, Vec<InjectError>) {
         self.heal_all().await
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Injector::is_corrupted`")]
     pub fn is_spoilt(&self, node: Node) -> bool {
         self.is_corrupted(node)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `Injector::set_removed`")]
     pub fn is_to_leave(&mut self, node: Node, leaves: bool) {
         self.set_removed(node, leaves);
     }
 }
 
-#[doc(hidden)]
 impl FaultKind {
+    #[doc(hidden)]
     #[deprecated(note = "use `FaultKind::healing_step`")]
     pub fn mend(self) -> Fault {
         self.healing_step()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `FaultKind::leader_fault`")]
     pub fn leader_strike(self) -> Fault {
         self.leader_fault()
     }
 }
 
-#[doc(hidden)]
 impl FileFault {
+    #[doc(hidden)]
     #[deprecated(note = "use `FileFault::corrupts`")]
     pub fn spoils(self) -> bool {
         self.corrupts()
     }
 }
 
-#[doc(hidden)]
 impl Grudge {
+    #[doc(hidden)]
     #[deprecated(note = "use `Grudge::contains`")]
     pub fn silences(&self, from: Node, to: Node) -> bool {
         self.contains(from, to)
     }
 }
 
-#[doc(hidden)]
 impl Outcome {
+    #[doc(hidden)]
     #[deprecated(note = "use `Outcome::affected_links`")]
     pub fn bitten(&self) -> usize {
         self.affected_links()
     }
 }
 
-#[doc(hidden)]
 impl CleanupJournal {
+    #[doc(hidden)]
     #[deprecated(note = "use `CleanupJournal::record`")]
     pub fn take(&self, holding: Resource) -> Result<JournalEntry, JournalError> {
         self.record(holding)
     }
 }
 
-#[doc(hidden)]
 impl Identity {
+    #[doc(hidden)]
     #[deprecated(note = "use `Identity::is_running`")]
     pub fn lives(self) -> bool {
         self.is_running()
     }
 }
 
-#[doc(hidden)]
 impl LinkFault {
+    #[doc(hidden)]
     #[deprecated(note = "use `LinkFault::blocks_all_messages`")]
     pub fn closes(self) -> bool {
         self.blocks_all_messages()
     }
 }
 
-#[doc(hidden)]
 impl Part {
+    #[doc(hidden)]
     #[deprecated(note = "use `Part::heal_verb`")]
     pub fn cure(self) -> &'static str {
         self.heal_verb()
     }
 }
 
-#[doc(hidden)]
 impl NodeFault {
+    #[doc(hidden)]
     #[deprecated(note = "use `NodeFault::exhausts_resource`")]
     pub fn starves(self) -> bool {
         self.exhausts_resource()
     }
 }
 
-#[doc(hidden)]
 impl NodeProcess {
+    #[doc(hidden)]
     #[deprecated(note = "use `NodeProcess::send_line`")]
     pub async fn tell(&mut self, line: &str) -> Result<bool, ProcessError> {
         self.send_line(line).await
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `NodeProcess::limit_memory`")]
     pub fn squeeze(&mut self) -> Result<bool, ProcessError> {
         self.limit_memory()
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `NodeProcess::lift_limits`")]
     pub async fn free(&mut self) -> Result<bool, ProcessError> {
         self.lift_limits().await
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "use `NodeProcess::start_with_journal`")]
     pub fn start_under(
         node: Node,
@@ -270,16 +284,16 @@ impl NodeProcess {
     }
 }
 
-#[doc(hidden)]
 impl Schedule {
+    #[doc(hidden)]
     #[deprecated(note = "use `Schedule::without_unknown_nodes`")]
     pub fn sound(self, size: u16) -> Self {
         self.without_unknown_nodes(size)
     }
 }
 
-#[doc(hidden)]
 impl Mixture {
+    #[doc(hidden)]
     #[deprecated(note = "use `Mixture::generate`")]
     pub fn draw(kinds: &FaultKinds, seed: u64) -> Self {
         Self::generate(kinds, seed)
