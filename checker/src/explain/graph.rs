@@ -236,7 +236,7 @@ impl DataDependencyFinder<'_> {
         let node = |call: &Call<_>| self.nodes[&call.id];
         let mut edges = Vec::new();
         for reader in &calls {
-            let sources = possible_sources(&part.specification, &calls, reader);
+            let sources = operations_observable_by(&part.specification, &calls, reader);
             let is_certain =
                 sources.len() == 1 && part.specification.step(&state, &reader.operation).is_none();
             let relation = if is_certain { Relation::ReadsFrom } else { Relation::MayReadFrom };
@@ -262,7 +262,7 @@ impl DataDependencyFinder<'_> {
 
 /// Returns the operations whose effects `reader` may have observed. Removing any other operation
 /// from a valid order leaves `reader` valid.
-fn possible_sources<'a, S: Specification>(
+fn operations_observable_by<'a, S: Specification>(
     specification: &S,
     calls: &[&'a Call<S::Operation>],
     reader: &Call<S::Operation>,

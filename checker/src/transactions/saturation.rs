@@ -76,8 +76,8 @@ pub(super) struct DependencyInference<'a> {
     /// afterwards.
     is_collecting: bool,
     row: Vec<u32>,
-    /// Work done so far, compared with the step limit: roughly the number of vector clocks and
-    /// version groups visited.
+    /// Number of steps used so far, which counts against the step limit. A step is roughly one
+    /// visit to a vector clock or to a group of versions.
     pub(super) steps: u64,
     options: &'a Options,
     budget: &'a Budget,

@@ -86,7 +86,8 @@ impl Guarantees {
         !self.linearizable && self.others.is_empty() && self.isolation.is_none()
     }
 
-    /// Returns the names of the guarantees, separated by commas and without the clock suffix.
+    /// Returns the names of the guarantees, separated by commas. Unlike `Display`, this omits the
+    /// suffix that describes the store's clocks.
     pub fn names(&self) -> String {
         let strongest = self.linearizable.then(|| LINEARIZABLE.to_owned()).into_iter();
         let others = self.others.iter().map(ToString::to_string);

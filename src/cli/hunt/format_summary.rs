@@ -185,7 +185,7 @@ fn format_coverage(covered: &Covered) -> String {
     let injected = match covered.crashes_tried {
         0 => "no fault was scheduled at a crash point".to_owned(),
         tried => format!(
-            "{} scheduled at crash points, of which {} injected",
+            "{} scheduled at crash points; {} injected",
             many(tried, "fault"),
             count(covered.crashes_hit)
         ),

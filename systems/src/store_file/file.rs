@@ -694,7 +694,11 @@ request = "PUT /{key}"
             ("port = 80\nstart = \"./store {adress}\"", Some(2), "{address}"),
             ("nodes = [\"127.0.0.1\"]", Some(1), "write 127.0.0.1:7001"),
             ("start = \"./store\"\n[read]\nrequest = \"/{key}\"", Some(3), "`GET /kv`"),
-            ("start = \"./store\"\nfail = [\"never\"]", Some(2), "write a status as in `409`"),
+            (
+                "start = \"./store\"\nfail = [\"never\"]",
+                Some(2),
+                "expected an HTTP status such as `409`",
+            ),
             ("guarantees = \"speed\"", Some(1), "expected linearizable"),
             ("port = ", Some(1), ""),
             ("log_patterns = ['(']", Some(1), "is not a regular expression: unclosed group"),

@@ -132,7 +132,8 @@ enum BodyCondition {
 }
 
 /// The syntax hint in the error for an invalid condition.
-const SYNTAX_HINT: &str = "write a status as in `409` or `5xx`, or a test of the body: `/error` (the \
+const SYNTAX_HINT: &str = "expected an HTTP status such as `409` or `5xx`, or a test of the body: \
+    `/error` (the \
     field is present), `no /error` (it is absent), `/error = not leader` (it equals the text) \
     or `= false` (the whole body equals the text)";
 

@@ -43,7 +43,7 @@ pub(super) fn proves_violation(
                 metadata.restricted_to_period(anchor, STARTING_OVERWRITE_ID, metadata.ret(stuck));
             match search::decide(
                 &suffix,
-                &mut WildcardStartModel { model, anchor: class },
+                &mut ModelFromAnyState { model, anchor: class },
                 None,
                 budget,
             ) {
@@ -60,13 +60,13 @@ pub(super) fn proves_violation(
 /// chosen overwrite is applied. The wildcard state has ID 0, and the wrapped model's state IDs are
 /// shifted up by one.
 #[derive(Debug)]
-struct WildcardStartModel<'a> {
+struct ModelFromAnyState<'a> {
     model: &'a mut dyn InternedModel,
     /// The ID, in `model`, of the overwrite that ends the wildcard state.
     anchor: u32,
 }
 
-impl InternedModel for WildcardStartModel<'_> {
+impl InternedModel for ModelFromAnyState<'_> {
     fn reset(&mut self) {
         self.model.reset();
     }

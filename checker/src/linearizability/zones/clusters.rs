@@ -238,8 +238,8 @@ impl ValueSummaries {
     }
 
     /// Follows the chain of compare-and-sets or appends that starts at the value `head`, and widens
-    /// the time range of `head` to cover the whole chain. Fails if the chain's order contradicts
-    /// real time.
+    /// the zone of `head` (the time during which the register must hold that value) to cover the
+    /// whole chain. Fails if the chain's order contradicts real time.
     #[inline]
     fn widen_zone_over_successors(&mut self, head: u32) -> Result<(), UniqueValuesError> {
         let mut zone = self.zone(head);
