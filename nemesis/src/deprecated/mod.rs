@@ -16,6 +16,7 @@ pub use renamed::root::*;
 // but would break `use Trouble::*`, `Packages(set)` and `impl Wires`.
 #[cfg(target_os = "linux")]
 pub use crate::FsyncFault as Mishap;
+#[deprecated(note = "see docs/upgrading.md")]
 pub use crate::{
     FaultKind as Package, FaultKinds as Packages, FileFault as Damage, InjectError as HandsError,
     LinkFault as Trouble, Network as Wires, NodeFault as Ailment, Shutdown as Ending,

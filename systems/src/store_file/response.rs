@@ -133,9 +133,8 @@ enum BodyCondition {
 
 /// The syntax hint in the error for an invalid condition.
 const SYNTAX_HINT: &str = "expected an HTTP status such as `409` or `5xx`, or a test of the body: \
-    `/error` (the \
-    field is present), `no /error` (it is absent), `/error = not leader` (it equals the text) \
-    or `= false` (the whole body equals the text)";
+    `/error` (the field is present), `no /error` (it is absent), `/error = not leader` (it equals \
+    the text) or `= false` (the whole body equals the text)";
 
 impl Condition {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
