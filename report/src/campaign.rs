@@ -379,7 +379,7 @@ mod tests {
         let page = crate::html::campaign::render(&summary);
         for expected in [
             "3 violations of 1 kind in 30 runs",
-            "<td>7 ok  3 ✗</td>",
+            "<td>7 ok, 3 ✗</td>",
             "process 1 read &lt;5&gt;",
             "href=\"./run%234/report.html\"",
             "<code>rashomon sim --seed 4</code>",

@@ -63,7 +63,7 @@ fn write_outcome_table(page: &mut String, cells: &[Row]) {
     for (store, outcomes) in &grid.lines {
         *page += "<tr>";
         for cell in [store].into_iter().chain(outcomes) {
-            let _ = write!(page, "<td>{}</td>", escape_html(cell));
+            let _ = write!(page, "<td>{}</td>", escape_html(cell.replace("  ", ", ")));
         }
         *page += "</tr>";
     }
