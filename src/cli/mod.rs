@@ -80,7 +80,7 @@ const VERSION: &str = env!("RASHOMON_VERSION");
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// Print all details: latencies, every fault, every guarantee and the full counterexample
+    /// Print all details: latencies, faults, guarantees and the full counterexample
     #[arg(short, long, global = true, conflicts_with = "quiet")]
     verbose: bool,
     /// Print only the verdict
