@@ -64,7 +64,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
     };
     let left_out = missing_members(&cut);
     for node in &left_out {
-        print_stderr!("{node} is omitted from the snapshot: no node responded with that ID");
+        print_stderr!("{node} is left out of the snapshot: no node responded with that ID");
     }
     if arguments.json {
         print_json(&SnapshotJsonOutput {

@@ -163,7 +163,9 @@ fn directories_are_searched_and_skipped_files_are_counted() {
     assert!(lines[1].starts_with("VALID      all/b/history.jsonl"), "{}", lines[1]);
     let summary = "2 histories, 6 operations: 1 valid, 1 violation; ";
     assert!(lines[2].starts_with(summary), "{}", lines[2]);
-    for note in ["2 files skipped: not named", "2 files skipped: no history", "skipped: hidden"] {
+    for note in
+        ["2 files skipped: not named", "2 files skipped: the content is not", "skipped: hidden"]
+    {
         assert!(check.stderr.contains(note), "{note}\n{}", check.full_output());
     }
 

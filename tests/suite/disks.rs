@@ -72,7 +72,8 @@ fn a_power_loss_exposes_acknowledging_before_fsync() {
     let results = results(&dir);
     assert_eq!(results["verdict"], "violation");
     let minimal = results["finding"]["minimal"].as_array().expect("a minimal counterexample");
-    assert!((2..=10).contains(&minimal.len()), "{results:#}");
+    // One read suffices if the counterexample starts from a state that has the lost element.
+    assert!((1..=10).contains(&minimal.len()), "{results:#}");
 }
 
 /// A node with corrupted data fails to start, and the run continues without that node.

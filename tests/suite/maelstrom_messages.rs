@@ -184,7 +184,8 @@ fn a_large_message_log_gives_a_small_page_that_shows_a_late_counterexample() {
     assert_eq!(report.code(), Some(1), "{}", report.full_output());
     let section = section(&dir, "history.html");
     assert!(section.len() < 1_000_000, "{}", section.len());
-    for part in ["100,000 messages", "#0 ", "#60006 n7 → n10", "#99999 ", "incomplete: a test"] {
+    for part in ["100,000 messages", "#0 ", "#60006 n7 → n10", "#99999 ", "not recorded: a test"]
+    {
         assert!(section.contains(part), "{part}");
     }
     assert!(!section.contains("#60007 "), "a message between unrelated nodes is shown");

@@ -177,7 +177,7 @@ fn maelstrom_transactions_are_checked_at_the_isolation_level_of_their_run() {
         + &jepsen_operation(1, "txn", "[[:r 1 nil]]", "[[:r 1 1]]", "");
     for (levels, flags, code, message) in [
         ("", &[][..], 1, "strict-serializable"),
-        ("--consistency-models read-committed", &[], 0, "is -c read-committed"),
+        ("--consistency-models read-committed", &[], 0, "defaults to -c read-committed"),
         ("--consistency-models read-committed", &["-c", "strict-serializable"], 1, "VIOLATION"),
         (
             "--consistency-models strict-serializable --consistency-models serializable",

@@ -18,7 +18,7 @@ fn snapshot(dir: &TestDir, more: &[&str]) -> CommandOutput {
         let mut arguments = vec!["snapshot", "runs/latest"];
         arguments.extend(more);
         let attempt = dir.rashomon(&arguments);
-        if attempt.code() == Some(0) && !attempt.stderr.contains("omitted from the snapshot") {
+        if attempt.code() == Some(0) && !attempt.stderr.contains("left out of the snapshot") {
             return attempt;
         }
         assert!(started.elapsed() < STARTUP_TIMEOUT, "{}", attempt.full_output());
@@ -64,7 +64,7 @@ fn a_snapshot_captures_every_node_and_channel_of_a_running_cluster() {
         serde_json::json!([2, 3]),
         "nodes without a given address are omitted"
     );
-    assert!(one_node.stderr.contains("n3 is omitted from the snapshot"), "{}", one_node.stderr);
+    assert!(one_node.stderr.contains("n3 is left out of the snapshot"), "{}", one_node.stderr);
     run.signal("INT");
     run.finish();
     let after_exit = dir.rashomon(&["snapshot", "runs/latest"]);

@@ -352,7 +352,7 @@ impl<'a> CauseBuilder<'a> {
         let restarted = self.nodes.restarts_in(Interval { from: 0, to: during.to });
         let Some((names, how, restart_ns)) = restarted.last() else { return };
         let nodes: Vec<String> = names.iter().cloned().collect();
-        let (who, at, how) = (join_with_and(&nodes), format_time(*restart_ns), how.name());
+        let (who, at, how) = (join_with_and(&nodes), format_time(*restart_ns), how.verb());
         self.because.push(Statement {
             text: format!("Before that, {who} restarted at {at} ({how})."),
             nodes,
@@ -384,7 +384,7 @@ impl<'a> CauseBuilder<'a> {
                 "{} restarted at {} ({})",
                 join_with_and(&names),
                 format_time(*restart_ns),
-                how.name()
+                how.verb()
             ));
             nodes.extend(names.into_iter().cloned());
         }

@@ -231,15 +231,15 @@ impl<'a> ClusterTimeline<'a> {
             let phrase = match (kind, overlap) {
                 // "Served the request: it was down" would read as a contradiction.
                 (EffectKind::Down, FaultOverlap::EndsDuring) => {
-                    format!("restarted at {}, during the operation", format_time(end))
+                    format!("restarted at {} (during the operation)", format_time(end))
                 }
                 (EffectKind::Down, FaultOverlap::BeginsDuring) if end < during.to => format!(
-                    "went down at {} and restarted at {}, during the operation",
+                    "went down at {} and restarted at {} (during the operation)",
                     format_time(fault.from_ns),
                     format_time(end)
                 ),
                 (EffectKind::Down, FaultOverlap::BeginsDuring) => {
-                    format!("went down at {}, during the operation", format_time(fault.from_ns))
+                    format!("went down at {} (during the operation)", format_time(fault.from_ns))
                 }
                 _ => format!("{phrase} {when}"),
             };

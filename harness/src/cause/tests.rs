@@ -188,8 +188,8 @@ fn reports_every_kind_of_fault_while_it_is_active() {
 #[test]
 fn a_node_that_restarts_during_a_read_is_not_described_as_down() {
     for (from, expected) in [
-        (2100, "it restarted at 2.70 s, during the operation"),
-        (2600, "it went down at 2.60 s and restarted at 2.70 s, during the operation"),
+        (2100, "it restarted at 2.70 s (during the operation)"),
+        (2600, "it went down at 2.60 s and restarted at 2.70 s (during the operation)"),
     ] {
         let parts = vec![
             operation(1, "write", "1", 1000, 1010, "n1"),
