@@ -185,7 +185,7 @@ fn maelstrom_transactions_are_checked_at_the_isolation_level_of_their_run() {
             0,
             "VALID",
         ),
-        ("--consistency-models frob", &[], 1, "frob is not applied"),
+        ("--consistency-models frob", &[], 1, "--consistency-models frob; pass"),
     ] {
         write_run(&dir, &format!("-w txn-rw-register --bin node {levels}"), &stale);
         let check = dir.rashomon(&[&["check", "run"], flags].concat());
