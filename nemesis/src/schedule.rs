@@ -549,7 +549,7 @@ impl Schedule {
                 }
                 "when" => {
                     steps += ScheduleLine::parse_timed_step(cursor, Duration::ZERO)?
-                        .append_to(&mut lines)
+                        .append_to(&mut lines);
                 }
                 "list" => {
                     cursor.advance();

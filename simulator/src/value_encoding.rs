@@ -69,11 +69,11 @@ impl Values {
                     self.encode_key_and_values(key, [value], false);
                 }
                 Op::Cas { key, expected, new } => {
-                    self.encode_key_and_values(key, [expected, new], false)
+                    self.encode_key_and_values(key, [expected, new], false);
                 }
                 Op::Append { key, value } => self.encode_key_and_values(key, [value], true),
                 Op::Delete { key } | Op::Increment { key, .. } => {
-                    self.encode_key_and_values(key, [], false)
+                    self.encode_key_and_values(key, [], false);
                 }
             },
             Request::Transaction(transaction) => {

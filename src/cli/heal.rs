@@ -98,7 +98,7 @@ pub(super) fn clean_up_doctor_leftovers(print: impl Fn(&str)) -> (Exit, bool) {
 /// not prevent the new run.
 pub(super) fn clean_up_earlier_runs(parent: &Path) {
     clean_up_all_runs(parent, |actions| {
-        write_stderr(&format!("cleaning up after an earlier run: {actions}"))
+        write_stderr(&format!("cleaning up after an earlier run: {actions}"));
     });
 }
 

@@ -103,23 +103,23 @@ impl CaseList {
         add("grow-only-set", WITHOUT_OLDEST_READS, |it| models::growing_set_workload(it, "add"));
         add("counter", ALL_PLACEMENTS, |it| models::counter_workload(it, false));
         add("queue", WITHOUT_OLDEST_READS, |it| {
-            models::container_workload(it, ["enqueue", "dequeue"], RemovalOrder::Oldest)
+            models::container_workload(it, ["enqueue", "dequeue"], RemovalOrder::Oldest);
         });
         add("stack", WITHOUT_OLDEST_READS, |it| {
-            models::container_workload(it, ["push", "pop"], RemovalOrder::Newest)
+            models::container_workload(it, ["push", "pop"], RemovalOrder::Newest);
         });
         add("priority-queue", WITHOUT_OLDEST_READS, |it| {
             models::container_workload(it, ["insert", "poll"], RemovalOrder::Smallest);
         });
         add("fencing-token", ALL_PLACEMENTS, |it| {
-            models::increasing_numbers_workload(it, "acquire")
+            models::increasing_numbers_workload(it, "acquire");
         });
         add("etcd", ALL_PLACEMENTS, models::etcd_workload);
         add("bank", WITHOUT_OLDEST_READS, models::bank_workload);
         add("set-full", WITHOUT_OLDEST_READS, |it| models::growing_set_workload(it, "add"));
         add("total-queue", WITHOUT_OLDEST_READS, models::total_queue_workload);
         add("unique-ids", WITHOUT_OLDEST_READS, |it| {
-            models::increasing_numbers_workload(it, "generate")
+            models::increasing_numbers_workload(it, "generate");
         });
         add("echo", WITHOUT_OLDEST_READS, models::echo_workload);
         add("monotonic", ALL_PLACEMENTS, |it| models::increasing_numbers_workload(it, "increment"));
@@ -162,13 +162,13 @@ impl CaseList {
         // reads again, so such a read would be legal.
         add("pram+crashes", WITHOUT_OLDEST_READS, stale_read);
         add("sequential+store-buffer", VIOLATING_PLACEMENTS, |it| {
-            guarantees::lagging_replicas_workload(it, STORE_BUFFER)
+            guarantees::lagging_replicas_workload(it, STORE_BUFFER);
         });
         add("causal-memory+flip", VIOLATING_PLACEMENTS, |it| {
-            guarantees::lagging_replicas_workload(it, READS_BOTH_ORDERS)
+            guarantees::lagging_replicas_workload(it, READS_BOTH_ORDERS);
         });
         add("causal-convergence+two-orders", VIOLATING_PLACEMENTS, |it| {
-            guarantees::lagging_replicas_workload(it, CLIENTS_DISAGREE_ON_ORDER)
+            guarantees::lagging_replicas_workload(it, CLIENTS_DISAGREE_ON_ORDER);
         });
         for name in ["regular", "safe"] {
             add(name, ALL_PLACEMENTS, |it| models::register_workload(it, false));
@@ -178,20 +178,20 @@ impl CaseList {
         }
         for name in ["no-lost-writes", "monotonic-writes", "writes-follow-reads"] {
             add(name, WITHOUT_OLDEST_READS, |it| {
-                guarantees::lagging_replicas_workload(it, Bug::LostWrite)
+                guarantees::lagging_replicas_workload(it, Bug::LostWrite);
             });
         }
         add("convergence", WITHOUT_OLDEST_READS, |it| {
-            guarantees::lagging_replicas_workload(it, Bug::Divergence)
+            guarantees::lagging_replicas_workload(it, Bug::Divergence);
         });
         add("no-resurrection", WITHOUT_OLDEST_READS, |it| {
-            guarantees::lagging_replicas_workload(it, Bug::Resurrection)
+            guarantees::lagging_replicas_workload(it, Bug::Resurrection);
         });
         add("no-values-from-nowhere", WITHOUT_OLDEST_READS, |it| {
-            guarantees::lagging_replicas_workload(it, READS_UNWRITTEN_VALUE)
+            guarantees::lagging_replicas_workload(it, READS_UNWRITTEN_VALUE);
         });
         add("no-values-from-nowhere+counter", WITHOUT_OLDEST_READS, |it| {
-            models::counter_workload(it, true)
+            models::counter_workload(it, true);
         });
         for name in [
             "no-false-concurrency",
@@ -223,7 +223,7 @@ impl CaseList {
             // A dirty write cannot be observed on registers.
             for (level, placements, anomaly) in anomalies.into_iter().skip(usize::from(!is_list)) {
                 let workload = with_variant(data, move |it| {
-                    transactions::transaction_workload(it, is_list, anomaly)
+                    transactions::transaction_workload(it, is_list, anomaly);
                 });
                 // Skip stale reads of the oldest values: the process that wrote them crashes and
                 // never reads again, so such a read would be legal.

@@ -20,7 +20,7 @@ pub(crate) fn transaction_workload(script: &mut HistoryBuilder, is_list: bool, a
     let mut store = Store { is_list, values: HashMap::new() };
     let first = [script.fresh_value(), script.fresh_value()];
     first.into_iter().for_each(|value| {
-        script.record_isolated(0, store.execute_transaction(&[(0, Some(value))]))
+        script.record_isolated(0, store.execute_transaction(&[(0, Some(value))]));
     });
     while let Some(is_violation) = script.next_step() {
         let base = script.step as u64 / 50;
@@ -52,9 +52,9 @@ pub(crate) fn transaction_workload(script: &mut HistoryBuilder, is_list: bool, a
                 let (input, output) = store.read_step_json(&key.to_string(), &seen);
                 let op = Op::new("txn", list([input]), list([output]));
                 if in_session {
-                    script.record_isolated(0, op)
+                    script.record_isolated(0, op);
                 } else {
-                    script.record_by_new_process(op)
+                    script.record_by_new_process(op);
                 }
             }
         }

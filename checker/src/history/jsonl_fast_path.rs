@@ -239,7 +239,7 @@ impl FastLineParser {
                     f = Some(
                         self.functions
                             .consume_string(rest, |it| Some(intern_function_name(it, tables)))?,
-                    )
+                    );
                 }
                 LineField::Key => key = self.consume_value(rest, tables, 0)?,
                 LineField::Value => value = self.consume_value(rest, tables, 0)?,

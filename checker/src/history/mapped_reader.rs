@@ -72,7 +72,7 @@ pub(super) fn read_records(
         let client = mapping.get(&record.value, RecordField::Process);
         if !client.is_some_and(|client| reader.is_non_client(&client)) {
             mapping.visit_unused_fields(&record.value, &[], &mut |name| {
-                batch.unused.record_unused_field(name, record.line)
+                batch.unused.record_unused_field(name, record.line);
             });
         }
         if let Some(event) = reader
@@ -172,7 +172,7 @@ impl RecordReader<'_> {
                 None if self.has_only_completions => {}
                 None => event.process = self.clients.infer_process(&event)?,
                 Some(client) if event.kind == EventType::Info => {
-                    self.clients.retire_process(&client)
+                    self.clients.retire_process(&client);
                 }
                 Some(_) => {}
             }

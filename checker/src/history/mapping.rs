@@ -229,7 +229,7 @@ impl Mapping {
             match paths.filter(leads_here).map(Vec::len).min() {
                 None => visit(&here.join(".")),
                 Some(length) if length > here.len() => {
-                    self.visit_unused_fields(value, &here, visit)
+                    self.visit_unused_fields(value, &here, visit);
                 }
                 Some(_) => {}
             }

@@ -186,7 +186,7 @@ fn convert_to_transactions(history: &history::History) -> Result<History, Invali
         match event {
             // The loader has already checked that invocations and completions are paired.
             EventKind::Invocation => {
-                builder.record_invocation(process, time, place.effective_line()).unwrap_or(())
+                builder.record_invocation(process, time, place.effective_line()).unwrap_or(());
             }
             EventKind::Completion => {
                 builder

@@ -48,7 +48,7 @@ pub(super) fn infer_edges(
         Isolation::ReadCommitted => infer_read_committed_edges(indexed, dependencies, limits)?,
         Isolation::ReadAtomic => infer_read_atomic_edges(indexed, dependencies, limits)?,
         Isolation::Causal if indexed.has_known_version_order() => {
-            infer_causal_edges_within_cycles(indexed, dependencies, limits)?
+            infer_causal_edges_within_cycles(indexed, dependencies, limits)?;
         }
         Isolation::Causal => return infer_causal_edges(indexed, dependencies, limits),
         _ => {}

@@ -199,7 +199,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.every {
             Some(period) => {
-                write!(f, "every {} from {} ", ScheduleTime(period), ScheduleTime(self.at))?
+                write!(f, "every {} from {} ", ScheduleTime(period), ScheduleTime(self.at))?;
             }
             None if self.is_first_start => f.write_str("at start ")?,
             None => write!(f, "at {} ", ScheduleTime(self.at))?,

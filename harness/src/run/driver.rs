@@ -215,7 +215,7 @@ impl LiveDriver {
                 match effect {
                     Effect::Done(recovery) => return Ok(recovery),
                     Effect::Say(what) => {
-                        watcher.say(began.elapsed(), &run.names.rename_in_text(&what))
+                        watcher.say(began.elapsed(), &run.names.rename_in_text(&what));
                     }
                     Effect::Reader(node) => {
                         let worker = Worker::reader(node, plan.workload);

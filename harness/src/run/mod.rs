@@ -581,11 +581,11 @@ impl Run {
         let (working, out) = (self.is_working(), &mut self.out);
         match alarm {
             Alarm::Operation if self.faults.is_injecting_initial_faults() => {
-                self.first_operation_waits = true
+                self.first_operation_waits = true;
             }
             Alarm::Operation if working => self.clients.on_operation_due(out),
             Alarm::Step(number) if working => {
-                self.faults.on_step_due(number, self.clients.completed_count(), out)
+                self.faults.on_step_due(number, self.clients.completed_count(), out);
             }
             Alarm::Triggered(number) if working => self.faults.on_step_triggered(number, out),
             Alarm::Schedule if working => self.faults.generate_steps(out),

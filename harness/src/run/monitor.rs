@@ -94,7 +94,7 @@ fn check_growing_history(
     while summarizes_long_history || !is_over && on_violation.is_some() {
         match stream.poll().ok()? {
             Some(events) if summarizes_long_history => {
-                events.iter().for_each(|event| digest.add(event))
+                events.iter().for_each(|event| digest.add(event));
             }
             Some(_) => {}
             None if is_over => break,

@@ -178,7 +178,7 @@ impl Run {
                 self.begin_recovery_if_idle();
             }
             (RunPhase::Draining, PhaseEvent::Ended(_) | PhaseEvent::CustomFault) => {
-                self.begin_recovery_if_idle()
+                self.begin_recovery_if_idle();
             }
             (RunPhase::Quiet, PhaseEvent::PauseOver) => self.begin_recovery(),
             (RunPhase::Recovering(_), event) => self.on_recovery_event(event),
@@ -264,21 +264,21 @@ impl Run {
     fn on_recovery_event(&mut self, event: PhaseEvent) {
         match (self.recovery_state().stage, event) {
             (RecoveryStage::AwaitingLateRequests, PhaseEvent::PauseOver) => {
-                self.restore_membership()
+                self.restore_membership();
             }
             (RecoveryStage::Restoring, PhaseEvent::Ordered | PhaseEvent::Applied) => {
-                self.check_membership(false)
+                self.check_membership(false);
             }
             (RecoveryStage::Restoring, PhaseEvent::PauseOver) => self.check_membership(true),
             (RecoveryStage::Settling { after, .. }, PhaseEvent::PauseOver) => {
-                self.query_convergence(after)
+                self.query_convergence(after);
             }
             (RecoveryStage::Settling { after, asked: true }, PhaseEvent::Settled(settled)) => {
                 if let Some(missing) = self.on_convergence_result(settled) {
                     if after {
-                        self.on_converged_after_reads(missing)
+                        self.on_converged_after_reads(missing);
                     } else {
-                        self.begin_final_reads(missing)
+                        self.begin_final_reads(missing);
                     }
                 }
             }
@@ -296,7 +296,7 @@ impl Run {
             }
             (RecoveryStage::NextRound, PhaseEvent::PauseOver) => self.start_final_reader(0),
             (RecoveryStage::Converging { .. }, PhaseEvent::PauseOver) => {
-                self.query_snapshot_convergence()
+                self.query_snapshot_convergence();
             }
             (RecoveryStage::Converging { asked: true }, PhaseEvent::Settled(settled)) => {
                 if let Some(missing) = self.on_convergence_result(settled) {
@@ -459,17 +459,17 @@ impl Run {
             }
         }
         if self.should_check_convergence() {
-            self.query_convergence(true)
+            self.query_convergence(true);
         } else {
-            self.finish_recovery(None)
+            self.finish_recovery(None);
         }
     }
 
     fn on_converged_after_reads(&mut self, missing: Option<String>) {
         if missing.is_none() && !self.linearizable {
-            self.query_snapshot_convergence()
+            self.query_snapshot_convergence();
         } else {
-            self.finish_recovery(missing)
+            self.finish_recovery(missing);
         }
     }
 

@@ -147,7 +147,7 @@ impl<'a> Runner<'a> {
         let (violation_sender, violation) = watch::channel(None);
         control.violation = violation.clone();
         let checker_thread = CheckerThread::start(plan, directory, move |found| {
-            _ = violation_sender.send(Some(found))
+            _ = violation_sender.send(Some(found));
         });
         let stop = control.stop.clone();
         let ending = live::run_and_record(control, system, plan, directory, watcher, tally).await?;

@@ -187,7 +187,7 @@ fn clean_up(
     for holding in resources {
         match holding {
             Resource::Mount { at, image } => {
-                record_cleanup_result(disk::release(at, image), actions, failures)
+                record_cleanup_result(disk::release(at, image), actions, failures);
             }
             Resource::Hosts { name, switch } => {
                 record_cleanup_result(remove_virtual_network(name, *switch), actions, failures);

@@ -121,7 +121,7 @@ impl Tracer {
                 {
                     match Registers::of(thread) {
                         Some(registers) => {
-                            pending.on_return(copy, thread, registers.syscall_result())
+                            pending.on_return(copy, thread, registers.syscall_result());
                         }
                         None => pending.on_thread_killed(copy),
                     }

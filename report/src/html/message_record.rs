@@ -67,7 +67,7 @@ impl MessageRecord {
                 self.messages.push(message);
             }
             Event::Recv { time_ns, id } => {
-                self.set_delivery(id, Delivery::Arrived(time_ns), String::new())
+                self.set_delivery(id, Delivery::Arrived(time_ns), String::new());
             }
             Event::Lost { id, reason, .. } => self.set_delivery(id, Delivery::Lost, reason),
             Event::Gap { reason } => _ = self.gaps.insert(self.messages.len(), reason),

@@ -141,7 +141,7 @@ impl<'a> CampaignExecutor<'a> {
             .map(|record| ((&record.cell, record.seed, record.round), record))
             .collect();
         progress.iter().for_each(|progress| {
-            done.values().for_each(|record| progress.count_run_from_before_resume(record))
+            done.values().for_each(|record| progress.count_run_from_before_resume(record));
         });
         let is_violated = known.iter().any(|record| record.ending == Ending::Violation);
         self.has_violation.store(is_violated, Ordering::Relaxed);

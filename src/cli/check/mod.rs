@@ -159,7 +159,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         match &entry {
             _ if !is_text => {}
             HistoryResult::Checked(checked) if is_one => {
-                print(&format_results::format_details(checked, &look()))
+                print(&format_results::format_details(checked, &look()));
             }
             HistoryResult::Failed(_) if is_one => {}
             entry => print_text(&format_results::format_table_row(entry, width)),

@@ -329,7 +329,7 @@ impl Eventual {
                 self.send(from, Body::Fetched { key, read, object }, out);
             }
             Body::Fetched { key, read, object } => {
-                self.on_read_response(from, &key, read, &object, out)
+                self.on_read_response(from, &key, read, &object, out);
             }
             Body::Leaves(leaves) => self.on_merkle_leaves(from, &leaves, out),
             Body::Keys { leaves, keys } => self.on_key_digests(from, &leaves, keys, out),

@@ -167,7 +167,7 @@ impl<R: Replica> EventLoop<R> {
                 let _ = reply.send(self.observer.snapshot());
             }
             EventLoopCall::Part(reply) => {
-                drop(reply.send(self.observer.part().map(snapshot::to_response_body)))
+                drop(reply.send(self.observer.part().map(snapshot::to_response_body)));
             }
         }
         Ok(())

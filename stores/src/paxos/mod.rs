@@ -456,7 +456,7 @@ impl Paxos {
             Body::TooYoung { ballot } => self.on_stale_gc_generation(from, &key, ballot, out),
             Body::Retire { tombstone } => self.on_drop_cache_request(from, &key, tombstone, out),
             Body::Retired { tombstone, age } => {
-                self.on_drop_cache_response(from, &key, (tombstone, age), out)
+                self.on_drop_cache_response(from, &key, (tombstone, age), out);
             }
             Body::Erase { tombstone, ages } => {
                 let (response, writes) = self.acceptor.erase_tombstone(&key, tombstone, &ages);

@@ -511,7 +511,7 @@ impl Paxos {
             match pending.proposed {
                 true => self.reply_not_chosen(key, &pending, out),
                 false => {
-                    self.reply_to_origin(pending.origin, key, Err(self.not_member_error()), out)
+                    self.reply_to_origin(pending.origin, key, Err(self.not_member_error()), out);
                 }
             }
         }
@@ -610,7 +610,7 @@ impl Paxos {
                 self.send(node, key, Body::Entrusted { ticket, reply: Box::new(reply) }, out);
             }
             RequestOrigin::Change(step) => {
-                self.internal_replies.push_back((step, key.clone(), reply))
+                self.internal_replies.push_back((step, key.clone(), reply));
             }
         }
     }

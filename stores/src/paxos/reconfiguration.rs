@@ -435,7 +435,7 @@ impl Paxos {
             // Nothing to resend: the proposer retries each re-proposed key by itself.
             ChangeStage::Scanning { .. } => {}
             ChangeStage::Listing { .. } | ChangeStage::SendingSessions { .. } => {
-                self.advance_membership_change(out)
+                self.advance_membership_change(out);
             }
         }
         self.schedule_change_timer();

@@ -109,7 +109,7 @@ impl LogTail {
         match self.partial.iter().rposition(|byte| *byte == b'\n') {
             Some(last) => self.append_lines(last + 1, text),
             None if self.partial.len() >= CHUNK_BYTES => {
-                self.append_lines(self.partial.len(), text)
+                self.append_lines(self.partial.len(), text);
             }
             None => {}
         }

@@ -207,7 +207,7 @@ impl Monitor {
             replicas::ReplicaComparison::Done => {}
             replicas::ReplicaComparison::Pending(difference) => return Err(difference),
             replicas::ReplicaComparison::Diverged(finding) => {
-                self.report_replica_finding(finding, excused)
+                self.report_replica_finding(finding, excused);
             }
         }
         Ok(())

@@ -92,7 +92,7 @@ pub(super) async fn perform(
                     break Ok("the target node now leads the stream".into());
                 }
                 Some(_) => {
-                    drop(call_stream_api(&client, "LEADER.STEPDOWN", stream, Json::Null).await)
+                    drop(call_stream_api(&client, "LEADER.STEPDOWN", stream, Json::Null).await);
                 }
                 None => {}
             }

@@ -198,7 +198,7 @@ mod tests {
         let traffic = RequestStats::default();
         let send = |failed: u32| {
             (0..100).for_each(|it| {
-                traffic.on_request_completed(traffic.on_request_sent(Node(1)), it < failed)
+                traffic.on_request_completed(traffic.on_request_sent(Node(1)), it < failed);
             });
         };
         send(before);

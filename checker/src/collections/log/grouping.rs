@@ -214,10 +214,10 @@ impl<'h> LogsByName<'h> {
                     );
                 }
                 (TransactionStep::Poll(Some(output)), Outcome::Ok) => {
-                    self.record_poll(operation, output)?
+                    self.record_poll(operation, output)?;
                 }
                 (TransactionStep::Poll(_), Outcome::Info) => {
-                    self.indeterminate_polls.push(operation)
+                    self.indeterminate_polls.push(operation);
                 }
                 (TransactionStep::Poll(_), _) => {}
             }

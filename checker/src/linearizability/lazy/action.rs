@@ -97,7 +97,7 @@ impl ValueNumbering {
 
     /// Converts an operation to use the consecutive value numbers. A compare-and-set that writes
     /// its expected value becomes a read.
-    pub(super) fn to_action(&mut self, operation: RegisterOperation) -> RegisterAction {
+    pub(super) fn encode_action(&mut self, operation: RegisterOperation) -> RegisterAction {
         match operation {
             RegisterOperation::ReadUnknown => RegisterAction::Nothing,
             RegisterOperation::Read(value) => RegisterAction::Read(self.value_number(value)),

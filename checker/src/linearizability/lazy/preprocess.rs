@@ -109,7 +109,7 @@ impl PreparedHistory {
         let mut actions = Vec::with_capacity(calls.len());
         for call in calls {
             let Some(operation) = as_register(&call.operation) else { return Ok(None) };
-            actions.push(values.to_action(operation));
+            actions.push(values.encode_action(operation));
         }
         // Reserve memory for each value: its ID, its next and last uses, and its lists of
         // indeterminate operations.

@@ -90,7 +90,7 @@ fn first_violating_position<T: PrefixCheck>(
         match subject.check_prefix(horizon) {
             Ok(()) => good = horizon,
             Err(UniqueValuesError::Contradiction(earlier)) => {
-                bad = horizon.min(upper_bound(earlier)?)
+                bad = horizon.min(upper_bound(earlier)?);
             }
             Err(error) => return Err(error),
         }

@@ -142,10 +142,10 @@ impl<'a, R: OperationSource> RegisterHistory<'a, R> {
             position_range = [position_range[0].min(call), call];
             match effect {
                 RegisterEffect::Access(slot, written) => {
-                    clusters.record_access(slot, written, call, ret)?
+                    clusters.record_access(slot, written, call, ret)?;
                 }
                 RegisterEffect::Replace(slots) => {
-                    clusters.record_replacement(slots, call, ret, meter)?
+                    clusters.record_replacement(slots, call, ret, meter)?;
                 }
                 RegisterEffect::Nothing => {}
                 RegisterEffect::Unsupported => return Err(UniqueValuesError::Unsupported),
@@ -173,10 +173,10 @@ impl<'a, R: OperationSource> RegisterHistory<'a, R> {
         self.for_each_operation(NEVER, |op| {
             match op.effect {
                 RegisterEffect::Access(slot, written) => {
-                    arrangement.insert_operation(op.index, slot, written)
+                    arrangement.insert_operation(op.index, slot, written);
                 }
                 RegisterEffect::Replace([_, slot]) => {
-                    arrangement.insert_operation(op.index, slot, true)
+                    arrangement.insert_operation(op.index, slot, true);
                 }
                 RegisterEffect::Nothing | RegisterEffect::Unsupported => no_ops.push(op.index),
             }

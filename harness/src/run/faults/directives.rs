@@ -242,10 +242,10 @@ impl FaultScheduler {
         match report {
             DirectiveReport::Armed { step, result } => self.on_crash_point_armed(step, result, out),
             DirectiveReport::Reached { step, node, stack } => {
-                self.on_crash_point_reached(step, node, stack, out)
+                self.on_crash_point_reached(step, node, stack, out);
             }
             DirectiveReport::Custom { fault, result } => {
-                self.on_custom_fault_result(fault, result, out)
+                self.on_custom_fault_result(fault, result, out);
             }
             DirectiveReport::Administered { fault, result } => {
                 let Some(action) = self.directives.actions.remove(&fault) else { return };

@@ -382,14 +382,14 @@ impl FaultScheduler {
         self.finish_crash_point_fault(out);
         match self.commands.pop_front() {
             Some(FaultCommand::Fire(number)) => {
-                self.current = Some(RunningFaultCommand::Fire(number))
+                self.current = Some(RunningFaultCommand::Fire(number));
             }
             Some(FaultCommand::Inject(number)) => {
                 self.current = Some(RunningFaultCommand::QueryingLeader(number));
                 out.push(Effect::Ask(Query::Strike));
             }
             Some(FaultCommand::Heal(HealAction::Heal)) => {
-                self.start_healing(Action::Heal, None, out)
+                self.start_healing(Action::Heal, None, out);
             }
             Some(FaultCommand::Heal(HealAction::Restart)) => {
                 self.start_healing(Action::Restart(self.cluster.down.clone()), None, out);
@@ -560,7 +560,7 @@ impl FaultScheduler {
                 self.on_injected(id, &resolved, &applied, out);
             }
             Some(RunningFaultCommand::Undoing(asked)) => {
-                self.on_healed(applied, asked.as_ref(), out)
+                self.on_healed(applied, asked.as_ref(), out);
             }
             Some(RunningFaultCommand::Restoring) => {
                 for node in self.cluster.nodes.clone() {
