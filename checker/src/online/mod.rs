@@ -209,7 +209,7 @@ impl Online {
 
     /// Describes `violation` in a sentence. If early events of its key were discarded, the sentence
     /// does not claim where the observed value came from.
-    pub(crate) fn describe(&self, violation: &Violation) -> String {
+    pub fn describe(&self, violation: &Violation) -> String {
         match self.objects.get(&violation.key).is_some_and(|object| !object.values.is_empty()) {
             true => violation.explanation.sentence_for_truncated_history(),
             false => violation.explanation.sentence().to_owned(),
