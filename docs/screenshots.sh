@@ -23,10 +23,10 @@ screenshot() {
 # Exit code 1 is the violation that the page is to show.
 "$RASHOMON" -q sim --bug stale-read --workload register --nemesis none --time-limit 6s --seed 2 --out runs \
   --schedule 'at 2s cut leader | rest; at 5s heal' || [ $? = 1 ]
-screenshot runs/latest/report.html report 600
+screenshot runs/latest/report.html report 620
 
 "$RASHOMON" -q compare --sim --runs 20 --seed 1 raft eventual:r=1,w=1 eventual:r=2,w=2 eventual:r=3,w=3
 screenshot runs/latest/comparison.html compare 420
 
 "$RASHOMON" -q campaign --sim --store raft,paxos --bug stale-read --workload register,set --seeds 1..5 --out campaign || [ $? = 1 ]
-screenshot campaign/index.html campaign 620
+screenshot campaign/index.html campaign 595
