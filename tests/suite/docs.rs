@@ -6,6 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rashomon_report::terminal::Look;
+
 use crate::support::TestDir;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_rashomon");
@@ -76,7 +78,9 @@ fn generated_glossary_is_current() {
     topics.sort_by_key(|(names, _)| names.to_lowercase());
     let entry = |(names, definition): &(String, String)| {
         let term = names.split(", ").next().unwrap_or_default();
-        format!("- **{term}**: {}\n", definition.replace('<', "&lt;"))
+        let wrapped = Look { width: Some(120), ..Look::default() }
+            .paragraph(&format!("**{term}**: {}", definition.replace('<', "&lt;")));
+        format!("- {}", wrapped.trim_start())
     };
     let entries: String = topics.iter().map(entry).collect();
     assert_generated("docs/concepts.md", &format!("\n{entries}\n"));

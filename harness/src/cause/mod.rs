@@ -277,7 +277,7 @@ impl<'a> CauseBuilder<'a> {
             (Some(leader), _) if leader.node == node => {
                 self.facts.new_leader = leader.time_ns > before;
                 clauses.push(format!(
-                    "had been leader of term {} since {}",
+                    "had led term {} since {}",
                     leader.term,
                     format_time(leader.time_ns)
                 ));
@@ -303,8 +303,7 @@ impl<'a> CauseBuilder<'a> {
         }
         if let Some(leader) = leader.filter(|leader| leader.node != node) {
             let since = format_time(leader.time_ns);
-            let text =
-                format!("{} had been leader of term {} since {since}.", leader.node, leader.term);
+            let text = format!("{} had led term {} since {since}.", leader.node, leader.term);
             self.because.push(Statement::new(text, [&*leader.node]));
         }
     }

@@ -109,7 +109,7 @@ fn reports_a_partitioned_former_leader() {
     assert_eq!(
         cause.explanation(),
         "n2 served the request: it was the former leader (term 1) and was cut off from n1 and n3 \
-         since 1.50 s. n3 had been leader of term 2 since 1.90 s. n3 had acknowledged `write 2` at \
+         since 1.50 s. n3 had led term 2 since 1.90 s. n3 had acknowledged `write 2` at \
          2.01 s."
     );
     assert_eq!(suspect_names(&cause), ["unconfirmed-read", "election"]);
@@ -124,7 +124,7 @@ fn likely_bugs_depend_on_the_serving_node() {
     assert!(
         follower
             .explanation()
-            .starts_with("n1 served the request: it was not a known leader. n3 had been"),
+            .starts_with("n1 served the request: it was not a known leader. n3 had led"),
         "{}",
         follower.explanation()
     );

@@ -326,11 +326,11 @@ fn stale_read_run(text: &str) -> (Results, Vec<OperationLine>) {
     .unwrap();
     let minimal = operations.iter().filter(|line| chosen.contains(&line.id)).cloned().collect();
     results.finding = Some(Finding { explanation, minimal, beside: Vec::new() });
-    let message = |ms, from: &str, fate, body: &str| MessageLine {
+    let message = |ms, from: &str, status, body: &str| MessageLine {
         time_ns: ms * NANOS_PER_MS,
         from: format!("{from}{text}"),
         to: format!("n4{text}"),
-        fate,
+        fate: status,
         text: format!("{body}{text}"),
     };
     results.messages = vec![

@@ -69,7 +69,7 @@ fn colourless_look(width: Option<usize>, detail: Detail) -> Look {
 fn a_violation_fits_on_one_screen() {
     let results = check_history(STALE_READ_HISTORY, "raft", "linearizable");
     let text = render(&results, &colourless_look(Some(100), Detail::Normal));
-    assert!(text.lines().count() <= 14, "{text}");
+    assert!(text.lines().count() <= 12, "{text}");
     assert_snapshot("violation.txt", &text);
     assert_snapshot(
         "violation-60.txt",
@@ -109,7 +109,7 @@ fn stale_reads_on_many_keys() -> String {
 fn violations_on_many_keys_fit_on_one_screen() {
     let results = check_history(&stale_reads_on_many_keys(), "raft", "linearizable, sequential");
     let text = render(&results, &colourless_look(Some(100), Detail::Normal));
-    assert!(text.lines().count() <= 14, "{text}");
+    assert!(text.lines().count() <= 12, "{text}");
     assert_snapshot("violation-keys.txt", &text);
 }
 
@@ -119,7 +119,7 @@ fn documented_behaviour_is_shown_with_the_violation() {
     results.warnings =
         vec!["reads may be stale; others are not (https://example.org/reads)".into()];
     let text = render(&results, &colourless_look(Some(100), Detail::Normal));
-    assert!(text.lines().count() <= 14, "{text}");
+    assert!(text.lines().count() <= 12, "{text}");
     assert_snapshot("violation-documented.txt", &text);
 }
 

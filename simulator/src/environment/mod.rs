@@ -126,7 +126,7 @@ impl Environment {
             environment.fsync.spread = rng.random_range(4_000..20_000) * MICROSECOND;
         }
         if kinds.0.contains(&FaultKind::Clock) {
-            // The drift may far exceed that of real hardware. Nodes are told the maximum drift, so
+            // The drift may far exceed that of real hardware. Each node knows the maximum drift, so
             // correct code widens its safety margins, and code without margins is caught.
             environment.drift_ppm = match rng.random_range(0..3) {
                 0 => Self::DRIFT_PPM_MAX,

@@ -32,11 +32,11 @@ impl<R: Replica, W> World<R, W> {
     pub(super) fn record_message(
         &mut self,
         link: (NodeId, NodeId),
-        fate: DeliveryStatus,
+        status: DeliveryStatus,
         message: &R::Message,
     ) {
         if self.event_log.is_some() || self.message_recorder.is_some() {
-            self.format_and_record_message(link, fate, message);
+            self.format_and_record_message(link, status, message);
         }
     }
 
@@ -44,10 +44,10 @@ impl<R: Replica, W> World<R, W> {
     fn format_and_record_message(
         &mut self,
         (from, to): (NodeId, NodeId),
-        fate: DeliveryStatus,
+        status: DeliveryStatus,
         message: &R::Message,
     ) {
-        self.log(|| match fate {
+        self.log(|| match status {
             DeliveryStatus::Arrived => format!("{from} -> {to}  {message:?}"),
             DeliveryStatus::Lost => format!("{from} -> {to}  lost: {message:?}"),
             DeliveryStatus::Cut => format!("{from} -> {to}  lost in a partition: {message:?}"),
@@ -59,7 +59,7 @@ impl<R: Replica, W> World<R, W> {
         {
             let text: String = format!("{message:?}").chars().take(MAX_MESSAGE_CHARS).collect();
             let (from, to) = (from.to_string(), to.to_string());
-            messages.push(MessageLine { time_ns: now, from, to, fate, text });
+            messages.push(MessageLine { time_ns: now, from, to, fate: status, text });
         }
     }
 }
