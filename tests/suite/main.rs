@@ -6,12 +6,15 @@ mod again;
 mod browser;
 mod campaign;
 mod check;
+mod client_errors;
 mod cluster;
 mod compare;
 mod compat;
 #[cfg(target_os = "linux")]
 mod confinement;
 mod convert;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod covering;
 mod custom_workloads;
 mod database_disks;
 mod determinism;
@@ -24,6 +27,8 @@ mod durability;
 mod elections;
 mod embedded;
 mod etcd;
+mod explanations;
+mod fault_options;
 mod first_use;
 mod galera;
 mod heal;
@@ -44,6 +49,8 @@ mod overlapping_faults;
 mod paths;
 mod patroni;
 mod postgres;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod power_loss;
 mod primary_backup;
 mod rabbitmq;
 mod recordings;
