@@ -59,6 +59,7 @@ mod store_file;
 mod stress;
 #[cfg(target_os = "linux")]
 mod supervision;
+mod tool;
 #[cfg(target_os = "linux")]
 mod upgrade;
 #[cfg(all(target_os = "linux", feature = "zookeeper"))]

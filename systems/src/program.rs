@@ -4,13 +4,18 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::system::SystemError;
+use tokio::process::Command;
 
 use crate::configuration::Configuration;
 use crate::stress::{self, Stress};
+use crate::tool;
+
+/// Timeout for a binary to print its version.
+pub(crate) const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A description of a database's server binary.
 #[derive(Debug)]
@@ -192,8 +197,9 @@ pub(crate) fn settings(text: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the major and minor version that `program --version` prints after `prefix`.
 pub(crate) fn version(program: &Path, prefix: &str) -> Option<(u32, u32)> {
-    let output = Command::new(program).arg("--version").stdin(Stdio::null()).output().ok()?;
-    let output = String::from_utf8_lossy(&output.stdout);
+    let output =
+        tool::run_blocking(Command::new(program).arg("--version"), VERSION_TIMEOUT).ok()?;
+    let output = String::from_utf8_lossy(&output);
     let mut numbers = output.split_once(prefix)?.1.split('.').map(|it| it.parse().ok());
     Some((numbers.next()??, numbers.next()??))
 }

@@ -1,20 +1,16 @@
 //! Differences between releases of etcd.
 
 use std::path::Path;
-use std::process::Stdio;
-use std::time::Duration;
 
-/// Timeout for the binary to print its version.
-const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::program::VERSION_TIMEOUT;
+use crate::tool;
 
 /// Runs `program` with `flags` and `--version`, and parses the output. Returns `None` if a flag is
 /// rejected.
 async fn printed_version(program: &Path, flags: &[&str]) -> Option<Version> {
     let mut command = tokio::process::Command::new(program);
-    let output =
-        command.args(flags).arg("--version").stdin(Stdio::null()).kill_on_drop(true).output();
-    let output = tokio::time::timeout(VERSION_TIMEOUT, output).await.ok()?.ok()?;
-    Version::parse(&String::from_utf8_lossy(&output.stdout))
+    let output = tool::run(command.args(flags).arg("--version"), VERSION_TIMEOUT).await.ok()?;
+    Version::parse(&String::from_utf8_lossy(&output))
 }
 
 /// Returns whether the etcd binary `program` accepts `flag`. This runs the binary with the flag,

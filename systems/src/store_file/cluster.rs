@@ -1,7 +1,7 @@
 //! The runtime state of a cluster that a store file describes: its connections, commands and status
 //! queries.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -20,7 +20,9 @@ use super::http_client::{Http, HttpConnection};
 use super::leader::LeaderCache;
 use super::request_stats::RequestStats;
 use super::smoke_test_filter::SmokeTestDataFilter;
-use super::template::{MemberScope, NodePlaceholders, NodeScope, PlaceholderScope, Template};
+use super::template::{
+    ListFormat, MemberScope, NodePlaceholders, NodeScope, PlaceholderScope, Template,
+};
 use super::{custom_faults, generator, steps};
 use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, Target};
 
@@ -86,20 +88,15 @@ impl StoreFileCluster {
         endpoint: Endpoint,
         endpoints: &Endpoints,
     ) -> String {
-        let list_format = self.file.list_format();
-        template.fill(|name| match name {
-            "data" => self.data_directory(endpoint.node).display().to_string(),
-            name => NodePlaceholders { endpoint, endpoints, list_format: &list_format }.get(name),
+        let list_format = self.list_format();
+        template.fill(|name| {
+            NodePlaceholders { endpoint, endpoints, list_format: &list_format }.get(name)
         })
     }
 
-    /// Returns the data directory of `node`; empty for an external node.
-    fn data_directory(&self, node: Node) -> PathBuf {
-        #[cfg(target_os = "linux")]
-        if self.file.starts_nodes() {
-            return crate::managed_cluster::data_directory(&self.run, node);
-        }
-        PathBuf::new()
+    fn list_format(&self) -> ListFormat {
+        let run = self.file.starts_nodes().then(|| self.run.clone());
+        ListFormat { run, ..self.file.list_format() }
     }
 
     /// Runs `command` to completion, and returns its standard output. `pid` is passed as
@@ -110,7 +107,8 @@ impl StoreFileCluster {
         pid: Option<u32>,
         limit: Duration,
     ) -> Result<String, String> {
-        command::run(command, &self.directory, pid, limit).await
+        let output = command::run(command, &self.directory, pid, limit).await?;
+        Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
     /// Runs an SQL statement at a node, and returns the first value of the result.
@@ -133,7 +131,7 @@ impl StoreFileCluster {
         home: Endpoint,
         endpoints: &Endpoints,
     ) -> Result<ClientProcesses, SystemError> {
-        let (list_format, directory) = (self.file.list_format(), self.directory.clone());
+        let (list_format, directory) = (self.list_format(), self.directory.clone());
         let shell = NodeCommandTemplate { command: command.clone(), list_format, directory };
         let errors = self.run.path().join("clients.log");
         ClientProcesses::new(shell, (home, endpoints), self.workload, errors, self.next_id.clone())
@@ -265,7 +263,8 @@ impl DatabaseApi for StoreFileCluster {
             .get()
             .is_some_and(|it| it.iter().filter(|it| self.serves_clients(it.node)).count() == 1);
         self.file.client.as_ref().is_none_or(|command| {
-            is_single_node || MemberScope::NAMES.iter().any(|name| command.uses_placeholder(name))
+            let mut names = MemberScope::NAMES.iter().chain(&["data"]);
+            is_single_node || names.any(|name| command.uses_placeholder(name))
         })
     }
 

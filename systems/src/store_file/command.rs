@@ -1,7 +1,6 @@
 //! Runs the shell commands of a store file, in the file's directory.
 
 use std::path::Path;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use tokio::process::Command;
 
 use super::template::{ListFormat, NodePlaceholders, NodeScope, Template};
 use crate::api::{Endpoint, Endpoints};
-use crate::process_group::ProcessGroup;
+use crate::{command_line, tool};
 
 /// The shell that interprets commands.
 pub(super) const SHELL: &str = "/bin/sh";
@@ -28,10 +27,9 @@ impl NodeCommandTemplate {
     /// itself.
     pub(super) fn command(&self, endpoint: Endpoint, endpoints: &Endpoints) -> Command {
         let names = NodePlaceholders { endpoint, endpoints, list_format: &self.list_format };
-        let value = |name: &str| if name == "data" { String::new() } else { names.get(name) };
+        let script = command_line::exec_last(&self.command.fill(|name| names.get(name)));
         let mut command = Command::new(SHELL);
-        command.arg("-c").arg(format!("cd \"$0\" && exec {}", self.command.fill(value)));
-        command.arg(&*self.directory);
+        command.arg("-c").arg(format!("cd \"$0\" && {script}")).arg(&*self.directory);
         command
     }
 }
@@ -47,22 +45,9 @@ pub(super) async fn run(
     directory: &Path,
     pid: Option<u32>,
     limit: Duration,
-) -> Result<String, String> {
+) -> Result<Vec<u8>, String> {
     let mut command = Command::new(SHELL);
-    command.args(["-c", script]).current_dir(directory).process_group(0);
+    command.args(["-c", script]).current_dir(directory);
     command.envs(pid.map(|pid| ("NODE_PID", pid.to_string())));
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let child = command.spawn().map_err(|error| error.to_string())?;
-    let group = ProcessGroup::of(&child);
-    let output = tokio::time::timeout(limit, child.wait_with_output()).await;
-    let output = output.map_err(|_| format!("the command did not end within {limit:?}"))?;
-    let output = output.map_err(|error| error.to_string())?;
-    // Do not kill the process group: the script may have started a background process on purpose.
-    group.release();
-    match output.status.success() {
-        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        false => {
-            Err(format!("{}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim()))
-        }
-    }
+    tool::run(&mut command, limit).await.map_err(|error| error.to_string())
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -17,14 +17,13 @@ use rashomon_nemesis::{
     Action, FaultKind, FaultKinds, Grudge, KeptFaults, Node, NodeFault, Part, Shutdown,
 };
 use serde::Deserialize;
-use tokio::process::Command;
 use tokio::task::JoinSet;
 
+use super::command;
 use super::template::{
     LinkScope, ListFormat, NodePlaceholders, NodeScope, PlaceholderScope, Template,
 };
 use crate::api::{Endpoint, Endpoints};
-use crate::process_group::ProcessGroup;
 
 /// Timeout of one command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -480,9 +479,14 @@ impl Drop for CommandFaultInjector {
             if scripts.is_empty() {
                 continue;
             }
-            let mut command =
-                shell_command(r#"for script; do /bin/sh -c "$script"; done"#, &self.directory);
-            command.arg("sh").args(scripts).stdout(Stdio::null()).stderr(Stdio::null());
+            // The commands may outlive this process, so they cannot use the async runtime. Their
+            // own process group shields them, and any node that they start, from Ctrl-C.
+            let mut command = Command::new(command::SHELL);
+            command
+                .args(["-c", r#"for script; do /bin/sh -c "$script"; done"#, "sh"])
+                .args(scripts);
+            command.current_dir(&self.directory).process_group(0);
+            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
             match command.spawn() {
                 Ok(child) => children.push(child),
                 Err(error) => eprintln!("cannot heal the faults of {}: {error}", endpoint.node),
@@ -496,30 +500,9 @@ impl Drop for CommandFaultInjector {
     }
 }
 
-/// Returns a command that runs `script` in a new process group, so that Ctrl-C interrupts neither
-/// the script nor a node that the script starts.
-fn shell_command(script: &str, directory: &Path) -> std::process::Command {
-    let mut command = std::process::Command::new("/bin/sh");
-    command.args(["-c", script]).current_dir(directory).stdin(Stdio::null()).process_group(0);
-    command
-}
-
 /// Runs `script`, and returns its standard output if it succeeds.
 async fn run_script(script: &str, directory: &Path) -> Result<Vec<u8>, String> {
-    let mut command = Command::from(shell_command(script, directory));
-    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-    let child = child.map_err(|error| error.to_string())?;
-    // Kill the process group if the command times out or is cancelled, so that it cannot inject its
-    // fault later.
-    let group = ProcessGroup::of(&child);
-    let output = tokio::time::timeout(COMMAND_TIMEOUT, child.wait_with_output()).await;
-    let output = output.map_err(|_| format!("timed out after {COMMAND_TIMEOUT:?}"))?;
-    group.release();
-    let output = output.map_err(|error| error.to_string())?;
-    if output.status.success() {
-        return Ok(output.stdout);
-    }
-    Err(format!("{}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim()))
+    command::run(script, directory, None, COMMAND_TIMEOUT).await
 }
 
 #[cfg(test)]

@@ -531,7 +531,12 @@ impl File {
             (role.name.clone(), nodes, role.member.as_ref().unwrap_or(&self.member).clone())
         };
         let roles = self.numbered_roles().map(role).collect();
-        ListFormat { member: self.member.clone(), separator: self.separator.clone(), roles }
+        ListFormat {
+            member: self.member.clone(),
+            separator: self.separator.clone(),
+            roles,
+            run: None,
+        }
     }
 
     /// Returns the `[read]` request.

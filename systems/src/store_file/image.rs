@@ -5,10 +5,16 @@ use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::time::Duration;
 
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
+use tokio::process::Command;
+
+use crate::tool::{self, ToolError};
+
+/// Timeout for fetching an image, and for unpacking it.
+const TOOL_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// An unpacked image.
 #[derive(Clone, Debug)]
@@ -104,15 +110,12 @@ fn fetch_and_unpack(sources: &[String], bundle: &Path) -> Result<(), String> {
 }
 
 fn run_tool(command: &mut Command) -> Result<(), String> {
-    let tool = command.get_program().display().to_string();
-    match command.output() {
-        Ok(output) if output.status.success() => Ok(()),
-        Ok(output) => {
-            Err(format!("{tool} failed: {}", String::from_utf8_lossy(&output.stderr).trim()))
+    let tool = command.as_std().get_program().display().to_string();
+    tool::run_blocking(command, TOOL_TIMEOUT).map(drop).map_err(|error| match error {
+        ToolError::Io(error) if error.kind() == ErrorKind::NotFound => {
+            format!("{tool} is not installed (on Debian and Ubuntu: apt-get install skopeo umoci)")
         }
-        Err(error) if error.kind() == ErrorKind::NotFound => Err(format!(
-            "{tool} is not installed (on Debian and Ubuntu: apt-get install skopeo umoci)"
-        )),
-        Err(error) => Err(format!("cannot run {tool}: {error}")),
-    }
+        ToolError::Failed { stderr, .. } => format!("{tool} failed: {stderr}"),
+        error => format!("cannot run {tool}: {error}"),
+    })
 }

@@ -7,7 +7,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `file`, `validation`, `settings`, `template`, `response` | parsing and validating the file |
+//! | `file`, `validation`, `placeholder_check`, `settings`, `template`, `response` | parsing and validating the file |
 //! | `custom_workloads`, `generator` | custom operations and workloads |
 //! | `roles`, `launch`, `image` | starting nodes |
 //! | `cluster`, `command`, `leader`, `custom_faults` | querying nodes and running the file's commands |
@@ -33,6 +33,7 @@ mod image;
 mod launch;
 mod leader;
 mod outcome;
+mod placeholder_check;
 mod request_stats;
 mod response;
 mod roles;

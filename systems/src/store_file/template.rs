@@ -10,6 +10,7 @@ use std::ops::RangeInclusive;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_harness::operation::Operation;
+use rashomon_harness::run::run_dir::RunDir;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
 use crate::api::{Endpoint, Endpoints};
@@ -154,7 +155,13 @@ impl<S: PlaceholderScope> Template<S> {
 
     /// Returns the text with its placeholders left in.
     pub(super) fn text(&self) -> String {
-        self.fill(|name| format!("{{{name}}}"))
+        let render = |part: &TemplatePart| match part {
+            TemplatePart::Text(text) => text.clone(),
+            TemplatePart::Role(role) => format!("{{{role}}}"),
+            TemplatePart::Name { name, base64: false } => format!("{{{name}}}"),
+            TemplatePart::Name { name, base64: true } => format!("{{{name}{BASE64_SUFFIX}}}"),
+        };
+        self.parts.iter().map(render).collect()
     }
 
     fn fill_escaped(
@@ -217,7 +224,7 @@ impl<'de, S: PlaceholderScope> Deserialize<'de> for Template<S> {
     }
 }
 
-/// The format of node lists such as `{nodes}` and `{peers}`.
+/// The format of node lists such as `{nodes}` and `{peers}`, and the source of `{data}`.
 #[derive(Clone, Debug)]
 pub(super) struct ListFormat {
     pub(super) member: Template<MemberScope>,
@@ -225,6 +232,8 @@ pub(super) struct ListFormat {
     /// For each role: its name, its node numbers, and the template that formats one of its nodes in
     /// a list.
     pub(super) roles: Vec<(String, RangeInclusive<u16>, Template<MemberScope>)>,
+    /// The run that owns the nodes' data directories. `None` for external nodes.
+    pub(super) run: Option<RunDir>,
 }
 
 /// The placeholder values of one node.
@@ -239,7 +248,12 @@ impl NodePlaceholders<'_> {
     /// Returns the value of the placeholder `name`. In a file with roles, node lists contain only
     /// the nodes of this node's role.
     pub(super) fn get(&self, name: &str) -> String {
-        let ListFormat { member, separator, roles } = self.list_format;
+        let ListFormat { member, separator, roles, run } = self.list_format;
+        #[cfg(target_os = "linux")]
+        if let Some(run) = run.as_ref().filter(|_| name == "data") {
+            let directory = crate::managed_cluster::data_directory(run, self.endpoint.node);
+            return directory.display().to_string();
+        }
         let role = match split_role_placeholder(name) {
             Some((wanted, _)) => match roles.iter().find(|(role, ..)| role == wanted) {
                 // The store file has no roles, so `{role:NAME}` is ordinary text and stays
@@ -308,7 +322,10 @@ pub(super) fn node_placeholder_value(endpoint: &Endpoint, name: &str) -> String 
         "host" => endpoint.address.ip().to_string(),
         "hostname" => host_name(endpoint),
         "port" => endpoint.address.port().to_string(),
-        _ => endpoint.address.to_string(),
+        "address" => endpoint.address.to_string(),
+        // Validation rejects placeholders without a value. Even so, never substitute an empty or
+        // unrelated value, which would turn `rm -rf {data}/*` into another command.
+        _ => format!("{{{name}}}"),
     }
 }
 
@@ -327,7 +344,7 @@ pub(super) mod tests {
 
     fn list_format(member: &str, separator: &str) -> ListFormat {
         let member = Template::parse(member).expect("the placeholders are valid");
-        ListFormat { member, separator: separator.to_owned(), roles: Vec::new() }
+        ListFormat { member, separator: separator.to_owned(), roles: Vec::new(), run: None }
     }
 
     #[test]

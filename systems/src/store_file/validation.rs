@@ -53,6 +53,7 @@ fn locate_error(message: String, text: &str) -> FileError {
 impl File {
     /// Validates the file, which was parsed from `text`.
     pub(super) fn check(&self, text: &str) -> Result<(), FileError> {
+        let missing_heal = self.faults.missing_heal_command();
         let message = match (self.starts_nodes(), self.nodes.is_empty()) {
             (false, true) => {
                 "give the command that starts a node, as in `start = \"./store {address} {peers}\"`, \
@@ -73,7 +74,7 @@ impl File {
             (false, _) if self.confine => {
                 "`confine` applies only to nodes that are started by `start`: remove it when using `nodes`"
             }
-            _ if let Some(message) = self.faults.missing_heal_command() => message,
+            _ if missing_heal.is_some() => missing_heal.unwrap_or_default(),
             _ if self.steps().any(|step| action_count(step) != 1) => {
                 "a step of `setup`, `[admin]` or `[members]` needs exactly one of `request`, `run` and `sql`"
             }
@@ -115,10 +116,10 @@ impl File {
                  every write request"
             }
             _ => {
-                return self
-                    .check_node_settings()
+                self.check_node_settings()
                     .and_then(|()| self.check_client_settings())
-                    .map_err(|message| locate_error(message, text));
+                    .map_err(|message| locate_error(message, text))?;
+                return self.check_placeholders(text);
             }
         };
         Err(message.to_owned().into())
@@ -166,14 +167,6 @@ impl File {
             || !self.after_restart.is_empty();
         let after_restart =
             self.numbered_roles().flat_map(|(role, _)| role.after_restart.iter().flatten());
-        let leader_command = self.leader.iter().flat_map(|it| &it.run);
-        let members =
-            self.numbered_roles().flat_map(|(role, _)| &role.member).chain([&self.member]);
-        let uses_hostname = self.commands().any(|it| it.uses_placeholder("hostname"))
-            || members
-                .chain(leader_command)
-                .chain(&self.sql)
-                .any(|it| it.uses_placeholder("hostname"));
         Err(match () {
             () if self.name.as_ref().is_some_and(|it| it.is_empty() || RunDir::file_name(it) != *it) => {
                 "`name` may contain only letters, digits, hyphens, underscores and dots".into()
@@ -187,7 +180,6 @@ impl File {
                 format!("the roles may have at most {NODES_MAX} nodes in total")
             }
             () if self.host_names && !self.is_confined() => "`host_names` needs `confine = true`".into(),
-            () if uses_hostname && !self.host_names => "`{hostname}` needs `host_names = true`".into(),
             () if after_restart.chain(&self.after_restart).any(|step| step.nodes != NodeSelector::First) => {
                 "an `after_restart` step always runs on the restarted node: remove `for`".into()
             }
