@@ -200,7 +200,7 @@ impl<'a> CauseBuilder<'a> {
         let between = since..=observer.return_time().unwrap_or(u64::MAX);
         let is_power_loss = |fault: &FaultSpan| {
             fault.took_effect
-                && matches!(fault.done.parse(), Ok(Action::Shutdown(Shutdown::Unplug, _)))
+                && matches!(fault.action(), Some(Action::Shutdown(Shutdown::Unplug, _)))
         };
         let facts = ViolationFacts {
             is_built_in: BUILT_IN_STORES

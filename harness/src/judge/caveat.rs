@@ -11,6 +11,7 @@ use rashomon_nemesis::{Action, Shutdown};
 use serde::{Deserialize, Serialize};
 
 use crate::results::{Coverage, Results};
+use crate::run::fault_log::FaultSpan;
 use crate::run::run_dir::RunDir;
 
 /// The guarantees that a lost write violates.
@@ -153,7 +154,7 @@ fn classify_violation(row: &Row, cause: Option<Cause>, rows: &[Row]) -> Option<S
 fn max_nodes_down(coverage: &Coverage) -> usize {
     let mut outages = Vec::new();
     for fault in &coverage.faults {
-        if let Ok(Action::Shutdown(_, nodes)) = fault.done.parse() {
+        if let Some(Action::Shutdown(_, nodes)) = fault.action() {
             outages.push((fault.from_ns..=fault.to_ns.unwrap_or(u64::MAX), nodes));
         }
     }
@@ -166,7 +167,7 @@ fn max_nodes_down(coverage: &Coverage) -> usize {
 
 fn trigger_occurred(trigger: Trigger, coverage: &Coverage) -> bool {
     let faults = coverage.faults.iter().filter(|fault| fault.took_effect);
-    let mut actions = faults.filter_map(|fault| fault.done.parse::<Action>().ok());
+    let mut actions = faults.filter_map(FaultSpan::action);
     match trigger {
         Trigger::Partition => actions.any(|action| matches!(action, Action::Link(..))),
         Trigger::Failover => coverage.leaders.len() > 1,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{History, Outcome};
-use rashomon_nemesis::{Action, Cluster, Fault, LinkFault, Node};
+use rashomon_nemesis::{Action, Cluster, LinkFault, Node};
 
 use crate::figures::{many, span};
 use crate::operation::observes_state;
@@ -53,7 +53,7 @@ impl Coverage {
 pub(super) fn unknown_leader_message(plan: &Plan, coverage: &Coverage) -> Option<String> {
     let leaderless = Cluster::new(plan.nodes);
     let needs_leader = |fault: &&FaultSpan| {
-        let Ok(asked) = fault.asked.parse::<Fault>() else { return false };
+        let Some(asked) = fault.requested_fault() else { return false };
         asked.resolve(&leaderless, &mut plan.faults.rng(0)).is_ok_and(|it| it.stand_in.is_some())
     };
     let aimed = coverage.faults.iter().filter(|_| coverage.leaders.is_empty()).filter(needs_leader);
@@ -81,7 +81,7 @@ pub(super) fn missed_failover_message(
     }
     let leader = Node::first(nodes).find(|node| node.to_string() == *name)?;
     let isolates = |fault: &&FaultSpan| {
-        let Ok(Action::Link(LinkFault::Cut, cut)) = fault.done.parse() else { return false };
+        let Some(Action::Link(LinkFault::Cut, cut)) = fault.action() else { return false };
         let is_cut = |node: &Node| cut.contains(leader, *node) && cut.contains(*node, leader);
         Node::first(nodes).filter(is_cut).count() > usize::from(nodes / 2)
     };

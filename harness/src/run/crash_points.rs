@@ -13,6 +13,8 @@ pub(super) const CRASH_POINT: &str = "crash-point";
 pub(super) const DISK_ERROR: &str = "disk-error";
 /// Fault kind for an admin action.
 pub(super) const ADMIN: &str = "admin";
+/// Fault kind for a fault that a store defines.
+pub(super) const CUSTOM: &str = "custom";
 
 const STACK_PREFIX: &str = "stack: ";
 const FRAME_SEPARATOR: &str = " < ";

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, Process, Value};
 use rashomon_checker::verdict::Finding;
-use rashomon_nemesis::{Action, Node, Resolved, Shutdown, verbs};
+use rashomon_nemesis::{Action, Directive, Fault, Node, Resolved, Schedule, verbs};
 use serde::{Deserialize, Serialize};
 
-use super::crash_points::{ADMIN, CRASH_POINT, DISK_ERROR};
+use super::crash_points::{ADMIN, CRASH_POINT, CUSTOM, DISK_ERROR};
 use super::node_names::replace_words;
 use super::recorder::Entry;
 
@@ -84,25 +84,75 @@ pub enum Impact {
     Disk,
 }
 
+/// The kinds of fault that are recorded as the kind followed by a node, and not as an [`Action`]:
+/// the simulator's random node faults, and the faults of a [`Directive`].
+const KINDS_WITHOUT_ACTION: [(&str, Impact); 10] = [
+    ("clock-jump", Impact::Clock),
+    ("clock-strobe", Impact::Clock),
+    ("slow-cpu", Impact::Slow),
+    ("fsync-failure", Impact::Disk),
+    ("full-disk", Impact::Disk),
+    ("bit-rot", Impact::Disk),
+    (CRASH_POINT, Impact::Slow),
+    (DISK_ERROR, Impact::Disk),
+    (ADMIN, Impact::Slow),
+    (CUSTOM, Impact::Slow),
+];
+
 impl FaultSpan {
     /// Returns what the fault did. Use this instead of parsing [`done`](Self::done);
     /// [`sentence`](Self::sentence) and [`observed`](Self::observed) are only for display.
     pub fn injected(&self) -> Injected {
-        // Tell scheduled faults from the simulator's random ones by name. Scheduled faults are
-        // recorded under their old names (`fill n1`), and random faults under the current ones
-        // (`full-disk n1`). `power-loss` is always scheduled, because no random fault has that
-        // name.
-        let verb = self.done.split_whitespace().next().unwrap_or_default();
-        if (verbs::original(verb) == verb || verb == Shutdown::Unplug.verb())
-            && let Some(action) = self.done.parse().ok().or_else(|| link_fault_with_n0(&self.done))
-        {
+        if let Some(action) = self.action() {
             return Injected::Action(action);
         }
-        // A random fault is recorded as its kind followed by the node.
         let words = self.done.split_whitespace().filter(|word| *word != self.kind);
         let names = words.map(|word| word.trim_matches(|c: char| !c.is_alphanumeric()));
         let nodes = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
-        Injected::Unscheduled { impact: Impact::of(&self.kind), nodes }
+        let impact = self.impact_without_action().unwrap_or_else(|| Impact::guess(&self.kind));
+        Injected::Unscheduled { impact, nodes }
+    }
+
+    /// Returns the action that was injected, unless the fault is [`Injected::Unscheduled`].
+    #[doc(hidden)]
+    pub fn action(&self) -> Option<Action> {
+        if self.impact_without_action().is_some() {
+            return None;
+        }
+        self.done.parse().ok().or_else(|| link_fault_with_n0(&self.done))
+    }
+
+    /// Returns the fault that the schedule asked for, with selectors such as `leader` unresolved.
+    /// Returns `None` if the fault is [`Injected::Unscheduled`].
+    #[doc(hidden)]
+    pub fn requested_fault(&self) -> Option<Fault> {
+        self.asked.parse().ok().filter(|_| self.impact_without_action().is_none())
+    }
+
+    /// Returns the index in [`Schedule::steps`] of the step that this fault belongs to. If several
+    /// steps ask for the same fault, this is the last one that was due when the fault began.
+    ///
+    /// A crash point's step owns the suspension of the thread, whether or not the point
+    /// [was reached](Self::stack), and the error of a failed disk call. It does not own the fault
+    /// after its `then`, which is recorded like the fault of a step without a crash point.
+    #[doc(hidden)]
+    pub fn step_in(&self, schedule: &Schedule) -> Option<usize> {
+        let due = schedule.steps().partition_point(|it| it.at.as_nanos() <= self.from_ns.into());
+        let mut steps = schedule.steps()[..due].iter().enumerate().rev();
+        let found = if let Some(fault) = self.requested_fault() {
+            steps.find(|(index, step)| schedule.directive(*index).is_none() && step.fault == fault)
+        } else {
+            // The fault of a directive is recorded with the whole text of its step.
+            let own: Schedule = self.asked.parse().ok()?;
+            let (directive, own): (&Directive, _) = (own.directive(0)?, own.steps().first()?);
+            steps
+                .find(|(index, step)| schedule.directive(*index) == Some(directive) && *step == own)
+        };
+        found.map(|(index, _)| index)
+    }
+
+    fn impact_without_action(&self) -> Option<Impact> {
+        KINDS_WITHOUT_ACTION.iter().find(|(kind, _)| *kind == self.kind).map(|(_, impact)| *impact)
     }
 }
 
@@ -117,16 +167,14 @@ fn link_fault_with_n0(text: &str) -> Option<Action> {
 }
 
 impl Impact {
-    fn of(kind: &str) -> Self {
+    /// Infers the impact of another tool's fault from its name.
+    fn guess(kind: &str) -> Self {
         let mentions = |parts: &[&str]| parts.iter().any(|part| kind.contains(part));
         match kind {
             // A link fault gets here only if its node names are not valid in a schedule, so that it
             // failed to parse.
             "cut" | "slow" | "lose" => Impact::Links,
             "pause" => Impact::Paused,
-            "slow-cpu" | "custom" | CRASH_POINT | ADMIN => Impact::Slow,
-            "clock-jump" | "clock-strobe" => Impact::Clock,
-            "fsync-failure" | "full-disk" | "bit-rot" | DISK_ERROR => Impact::Disk,
             // Every Jepsen test names its own faults, such as `bump-clock` or `start-partition`.
             _ if mentions(&["clock"]) => Impact::Clock,
             _ if mentions(&["disk", "sync", "rot"]) => Impact::Disk,
@@ -397,6 +445,42 @@ mod tests {
             let expected = Injected::Unscheduled { impact, nodes: vec!["n2".into()] };
             assert_eq!(read_back(random_fault(1, kind, "n2", "")), expected, "{kind}");
         }
+    }
+
+    #[test]
+    fn every_fault_is_traced_to_its_step() {
+        let schedule: Schedule = "at start when n1 calls fsync on * then kill n1
+            at 1s kill leader for 1s; at 3s kill leader; at 3s kill n1
+            at 4s full-disk n2; at 4s power-loss n2; at 4s when leader changes cut leader | rest
+            every 0.25s from 5s until 6s admin compact on leader
+            at 6s inject fill on n1 for 50ms; at 6s inject fill on n1
+            at 7s until 9s when n1 enters f hold 5ms then kill n1 for 1s
+            at 7s when n1 enters f then power-loss n1; at 7s when n1 enters f then full-disk n1
+            at 7s when n2 calls write on wal* fail EIO; at 7s when n2 logs \"a then b\" continue"
+            .parse()
+            .unwrap();
+        for (index, step) in schedule.steps().iter().enumerate() {
+            let text = schedule.step_text(index).unwrap();
+            let entry = match schedule.directive(index) {
+                None if !step.fault.is_injection() => continue,
+                None => injected(1, &resolved(&step.fault.to_string(), "kill n1")),
+                Some(Directive::Admin { .. }) => directive_entry(1, ADMIN, &text, None, ""),
+                Some(Directive::When(_)) => directive_entry(1, CRASH_POINT, &text, None, ""),
+                Some(_) => directive_entry(1, CUSTOM, &text, None, ""),
+            };
+            let span = faults(&[event(0, entry)]).remove(0);
+            let from_ns = u64::try_from(step.at.as_nanos()).unwrap();
+            for delay in [0, 400_000_000] {
+                let span = FaultSpan { from_ns: from_ns + delay, ..span.clone() };
+                assert_eq!(span.step_in(&schedule), Some(index), "{text}");
+            }
+            if let Some(from_ns) = from_ns.checked_sub(1) {
+                assert_ne!(FaultSpan { from_ns, ..span }.step_in(&schedule), Some(index), "{text}");
+            }
+        }
+        // This random fault has the same text as a step.
+        let random = &faults(&[event(9_000_000, random_fault(1, "full-disk", "n2", ""))])[0];
+        assert_eq!((random.step_in(&schedule), random.requested_fault()), (None, None));
     }
 
     #[test]

@@ -5,10 +5,8 @@ use std::time::Duration;
 use rashomon_nemesis::Node;
 
 use super::{DirectiveRequest, FaultScheduler};
+use crate::run::crash_points::CUSTOM;
 use crate::run::{Alarm, EffectQueue, fault_log, nanoseconds};
-
-/// Fault kind for custom faults in the history.
-const CUSTOM_FAULT_KIND: &str = "custom";
 
 /// A custom fault on one node, from its injection until it is healed.
 #[derive(Clone, Debug)]
@@ -40,7 +38,7 @@ impl FaultScheduler {
         out: &mut EffectQueue,
     ) {
         let fault = self.record_directive_fault(
-            CUSTOM_FAULT_KIND,
+            CUSTOM,
             step,
             Some(node),
             &format!("{name} on {node}"),
