@@ -1,8 +1,8 @@
-//! A seed still produces the history that it produced in the release, byte for byte.
+//! A seed still produces the history that it produced in a release, byte for byte.
 //!
 //! The simulator's benchmark hashes `Debug` output with the standard library's hasher, and neither
 //! is stable. These digests are the CRC-32 and the length of the history file instead. Each was
-//! computed from the file that the release's binary wrote for this command:
+//! computed from the file that a release's binary wrote for this command:
 //!
 //! ```text
 //! rashomon sim --store STORE --workload WORKLOAD --nemesis FAULTS --seed SEED \
@@ -24,11 +24,11 @@ use super::{data, read};
 /// settings and the number of nodes.
 fn digest(store: &str, workload: &str, faults: &str, seed: &str) -> String {
     let is_any = workload == "any";
-    let named_workload = WorkloadName::all().find(|it| it.to_string() == workload);
+    let named_workload = workload.parse::<WorkloadName>();
     let profile = Stores.profile(store, 5).expect("a built-in store");
-    let all = "all".parse().expect("valid fault kinds");
+    let kinds = faults.replace("swarm", "all").parse().expect("valid fault kinds");
     let settings = Settings {
-        nemesis: supported_kinds(all, &profile).expect("the store supports some faults"),
+        nemesis: supported_kinds(kinds, &profile).expect("the store supports some faults"),
         profile,
         bug: None,
         workload: if is_any {

@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 
 use rashomon_harness::workload::WorkloadName;
 
-use super::{Workspace, assert_no_failures, data, read};
+use super::{RELEASES, Workspace, assert_no_failures, data, read};
 
 /// Aliases that the release accepted but does not list as flags of their own.
 const ALIASES: [&str; 7] = [
@@ -35,6 +35,7 @@ fn sample_value(flag: &str, placeholder: &str) -> &'static str {
         ("--bug", _) => "stale-read",
         ("--expect", "<STORE=GUARANTEES>" | "<STORE=PROMISES>") => "raft=linearizable",
         ("--expect" | "--guarantees" | "--promises", _) => "linearizable",
+        ("--keyed", _) => "true",
         ("--election", _) => "2s..2.2s",
         ("--workload" | "--model", _) => "register",
         ("--nemesis", _) => "partition",
@@ -66,7 +67,7 @@ fn entries(help: &str) -> Vec<String> {
         let text = line.trim();
         // Descriptions are indented further than the flags they belong to.
         if line.len() - line.trim_start().len() <= 6 {
-            in_entry = text.starts_with(['-', '<', '[']);
+            in_entry = line.starts_with(' ') && text.starts_with(['-', '<', '[']);
             entries.extend(in_entry.then(|| text.to_owned()));
         } else if let Some(entry) = entries.last_mut().filter(|_| in_entry) {
             *entry += &format!(" {text}");
@@ -95,7 +96,9 @@ fn probes_for_entry(entry: &str) -> Vec<String> {
         Some(_) if !values.is_empty() => {}
         Some(placeholder) => {
             values.push(
-                bracketed(entry, "default").unwrap_or_else(|| sample_value(long, placeholder)),
+                bracketed(entry, "default")
+                    .filter(|it| *it != "random")
+                    .unwrap_or_else(|| sample_value(long, placeholder)),
             );
         }
     }
@@ -105,7 +108,7 @@ fn probes_for_entry(entry: &str) -> Vec<String> {
 
 fn probes() -> Vec<String> {
     let mut probes = Vec::from(ALIASES.map(str::to_owned));
-    let help = ["92e839f", "41b64f6"].map(|it| read(&data(&format!("stored/{it}/help.txt"))));
+    let help = RELEASES.map(|it| read(&data(&format!("stored/{it}/help.txt"))));
     for section in help.concat().split("===== rashomon ").skip(1) {
         let (command, help) = section.split_once("--help").expect("a heading");
         probes.push(command.to_owned());

@@ -1,8 +1,9 @@
-//! Every JSON field that the release printed or wrote is still there, with the same type.
+//! Every JSON field that a release printed or wrote is still there, with the same type.
 //!
-//! `json/cases.toml` lists the commands. Each output has a file with one line per field, such as
-//! `.histories[].verdict string`. `[]` stands for any element of an array, and `*` for any key of a
-//! map. The type `any` requires only that the field exists. New fields are allowed.
+//! `json/cases.toml` lists the commands. `json/RELEASE/OUTPUT.txt` has a line for each field that
+//! the release added to an output, such as `.histories[].verdict string`. `[]` stands for any
+//! element of an array, and `*` for any key of a map. The type `any` requires only that the field
+//! exists. New fields are allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,7 +12,7 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Workspace, assert_no_failures, data, lacks_python, read, recording_binary};
+use super::{RELEASES, Workspace, assert_no_failures, data, lacks_python, read, recording_binary};
 
 /// Paths of objects whose keys are data, such as node names, and not field names.
 const MAPS: [&str; 7] = [
@@ -64,6 +65,13 @@ fn collect(value: &Value, path: &str, fields: &mut Fields) {
     fields.extend([format!("{path} {kind}"), format!("{path} any")]);
 }
 
+/// Returns the fields that `releases` had in the output `name`.
+fn pinned_fields(releases: &[&str], name: &str) -> Fields {
+    let paths = releases.iter().map(|release| data(&format!("json/{release}/{name}.txt")));
+    let lists: String = paths.filter(|path| path.exists()).map(|path| read(&path)).collect();
+    lists.lines().map(str::to_owned).collect()
+}
+
 impl Case {
     /// Runs the command, and returns the fields of each output.
     fn run(&self, workspace: &Workspace) -> Result<BTreeMap<&str, Fields>, String> {
@@ -95,9 +103,9 @@ impl Case {
 
     fn failures(&self) -> Vec<String> {
         let failure = |(name, actual): (&str, Fields)| {
-            let expected = read(&data(&format!("json/{name}.txt")));
-            assert!(!expected.is_empty(), "{name}.txt lists no fields");
-            let missing: Vec<&str> = expected.lines().filter(|it| !actual.contains(*it)).collect();
+            let expected = pinned_fields(&RELEASES, name);
+            assert!(!expected.is_empty(), "no release has fields of {name}");
+            let missing: Vec<&str> = expected.difference(&actual).map(String::as_str).collect();
             (!missing.is_empty())
                 .then(|| format!("{}\n{name} lacks:\n  {}", self.command, missing.join("\n  ")))
         };
@@ -107,7 +115,9 @@ impl Case {
         }
     }
 
+    /// Writes the fields that the latest release, whose executable is `binary`, added.
     fn record(&self, binary: &Path) {
+        let [earlier @ .., latest] = RELEASES;
         let run = |_| self.run(&Workspace::with_binary(binary)).unwrap_or_else(|it| panic!("{it}"));
         let runs: Vec<_> = (0..RECORDINGS).map(run).collect();
         for (name, first) in &runs[0] {
@@ -127,9 +137,13 @@ impl Case {
                 };
                 stable.iter().any(|other| *other != field && other.starts_with(path))
             };
-            let lines = stable.iter().filter(|it| !is_implied(it)).map(|it| format!("{it}\n"));
-            fs::write(data(&format!("json/{name}.txt")), lines.collect::<String>())
-                .expect("the source tree is writable");
+            let known = pinned_fields(&earlier, name);
+            let added = stable.iter().filter(|it| !is_implied(it) && !known.contains(**it));
+            let lines: String = added.map(|it| format!("{it}\n")).collect();
+            let path = data(&format!("json/{latest}/{name}.txt"));
+            if !lines.is_empty() || path.exists() {
+                fs::write(path, lines).expect("the source tree is writable");
+            }
         }
     }
 }

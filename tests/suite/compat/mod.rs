@@ -1,15 +1,17 @@
-//! Compatibility with the releases 92e839f and 41b64f6: their stored files, flags, JSON fields and
-//! simulated histories.
+//! Compatibility with the [`RELEASES`]: their stored files, flags, JSON fields, schemas, examples
+//! and simulated histories.
 //!
 //! The expectations in `tests/data/compat` come from those releases. A failure here means that a
 //! change breaks existing users. `CONTRIBUTING.md` explains how to record new expectations.
 
 mod adapters;
 mod digests;
+mod examples;
 mod flags;
 mod json;
 mod moved;
 mod restored;
+mod schemas;
 mod stored;
 mod versions;
 
@@ -24,6 +26,9 @@ use std::{env, fs};
 
 use crate::support::{CommandOutput, TestDir};
 
+/// The commit of each release, oldest first.
+const RELEASES: [&str; 3] = ["92e839f", "41b64f6", "d8b315d"];
+
 /// Returns the path of `name` in the directory of pinned data.
 fn data(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/compat").join(name)
@@ -33,7 +38,13 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Returns the path of the release's binary if expectations are being recorded from it.
+fn files_below(directory: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let paths = paths.filter(|path| !path.is_symlink());
+    paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
+}
+
+/// Returns the path of the latest release's binary if expectations are being recorded from it.
 fn recording_binary() -> Option<PathBuf> {
     let path = env::var_os("RASHOMON_COMPAT_RECORD")?;
     Some(fs::canonicalize(path).expect("RASHOMON_COMPAT_RECORD is the path of a binary"))
@@ -49,8 +60,9 @@ static PYTHON: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
 
 /// Returns `true`, and reports the skip, if `command` needs Python and there is none.
 fn lacks_python(command: &str) -> bool {
-    let needs_python = ["/own-", "/store.toml", "echo.py", "/maelstrom-echo"];
-    let lacks = !command.starts_with("rashomon check")
+    let needs_python =
+        ["/own-", "/power-loss", "/store.toml", "/stale.toml", "echo.py", "/maelstrom-echo"];
+    let lacks = (!command.starts_with("rashomon check") || command.contains("python3"))
         && needs_python.iter().any(|name| command.contains(name))
         && PYTHON.is_none();
     if lacks {
@@ -59,7 +71,7 @@ fn lacks_python(command: &str) -> bool {
     lacks
 }
 
-/// A temporary copy of the release's stored files, in which shell commands can call `rashomon`.
+/// A temporary copy of the releases' stored files, in which shell commands can call `rashomon`.
 struct Workspace {
     dir: TestDir,
     search_path: OsString,

@@ -1,4 +1,4 @@
-//! Files written by the release can still be checked, replayed, merged and opened by a node.
+//! Files written by each release can still be checked, replayed, merged and opened by a node.
 //!
 //! Each row of `stored/index.tsv` has a shell command, its exit code, and text that it must print.
 
@@ -11,7 +11,7 @@ use flate2::read::GzDecoder;
 use reqwest::StatusCode;
 use serde_json::Value;
 
-use super::{Workspace, assert_no_failures, data, lacks_python, read};
+use super::{RELEASES, Workspace, assert_no_failures, data, lacks_python, read};
 
 /// The prefix of rows that start a node on a stored data directory and read its keys.
 const READ_NODE: &str = "read-node ";
@@ -43,7 +43,9 @@ impl Row {
         if command.starts_with(READ_NODE) {
             Group::Node
         } else if command.starts_with("rashomon test --store")
-            || is_again && (command.contains("/own-") || command.contains("/maelstrom-"))
+            || command.starts_with("rashomon hunt")
+            || is_again
+                && ["/own-", "/power-loss", "/maelstrom-"].iter().any(|it| command.contains(it))
         {
             Group::Python
         } else if is_again {
@@ -82,6 +84,7 @@ fn rows(group: &Group) -> Vec<Row> {
     let rows: Vec<Row> =
         index.lines().skip(1).map(parse).filter(|it| it.group() == *group).collect();
     assert!(!rows.is_empty(), "the index has no rows of this group");
+    assert!(RELEASES.iter().all(|release| index.contains(release)), "a release has no rows");
     rows
 }
 

@@ -2,11 +2,11 @@
 //! them.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::Value;
 
-use super::{Workspace, read};
+use super::{Workspace, files_below, read};
 use crate::support::CommandOutput;
 
 #[track_caller]
@@ -20,12 +20,6 @@ fn assert_command(
     let has_texts = texts.iter().all(|text| run.full_output().contains(text));
     assert!(run.code() == Some(code) && has_texts, "{command}: {}", run.full_output());
     run
-}
-
-fn files_below(directory: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    let paths = paths.filter(|path| !path.is_symlink());
-    paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
 }
 
 const SMALL_RUN: &str = "--nodes 3 --rate 20 --concurrency 2 --time-limit 2s";

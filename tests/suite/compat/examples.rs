@@ -1,0 +1,20 @@
+//! The store files among each release's examples still load. `cargo test` compiles its Rust
+//! examples as the targets `compat_examples*`.
+
+use rashomon_harness::plan::Request;
+
+use super::{assert_no_failures, data, files_below};
+
+#[test]
+fn released_store_files_can_be_planned() {
+    let mut files = files_below(&data("examples"));
+    files.retain(|path| path.extension().is_some_and(|it| it == "toml"));
+    assert!(files.len() >= 9, "{files:?}");
+    let plan = |path: &str| -> Result<(), Box<dyn std::error::Error>> {
+        Request::default().plan(&*rashomon_systems::find(path)?)?;
+        Ok(())
+    };
+    let paths = files.iter().map(|path| path.to_str().expect("a UTF-8 path"));
+    let failures = paths.filter_map(|path| Some(format!("{path}: {}", plan(path).err()?)));
+    assert_no_failures(&failures.collect::<Vec<_>>());
+}
