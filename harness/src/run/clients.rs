@@ -10,7 +10,7 @@ use rashomon_checker::history::{EventType, Process, Value};
 use rashomon_nemesis::Node;
 use rustc_hash::FxHashSet;
 
-use super::recorder::Entry;
+use super::entry::Entry;
 use super::{Alarm, Effect, EffectQueue, FINAL_READERS, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;

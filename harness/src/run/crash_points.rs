@@ -3,8 +3,8 @@
 use rashomon_checker::history::{Event, History, Value};
 use rashomon_nemesis::{CrashPoint, Node};
 
+use super::entry::Entry;
 use super::fault_log::{self, FaultSpan};
-use super::recorder::Entry;
 
 /// Fault kind recorded when a thread is suspended at a crash point, or when a crash point was never
 /// reached.

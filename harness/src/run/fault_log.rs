@@ -15,8 +15,8 @@ use rashomon_nemesis::{Action, Directive, Fault, Node, Resolved, Schedule, verbs
 use serde::{Deserialize, Serialize};
 
 use super::crash_points::{ADMIN, CRASH_POINT, CUSTOM, DISK_ERROR};
+use super::entry::Entry;
 use super::node_names::replace_words;
-use super::recorder::Entry;
 
 /// A fault, from injection to healing.
 ///

@@ -13,41 +13,30 @@
 //! | `clients` | assigns operations to clients, and builds their history entries |
 //! | `faults` | injects and heals faults, and tracks whether they took effect |
 //! | `crash_points` | crash points in the history ([`hits`]) |
-//! | `directive_tasks` | live tasks for crash points, admin actions and custom faults |
 //! | [`orders`] | membership changes and leadership transfers |
 //! | `recovery` | healing, the final reads, and the convergence check |
-//! | [`Runner`], [`monitor`] | a live run from plan to verdict, and checking while it runs |
+//! | `live_hooks` | the methods that only the live driver calls |
 //! | [`fault_log`] | fault and leader events in the history |
 //! | `node_names` | node names other than n1, n2 and so on |
 //! | [`jepsen`] | fault events in Jepsen histories |
-//! | [`recorder`], `compressed`, [`run_dir`], [`logs`], [`node_data`] | the files of a live run |
+//!
+//! This module also exports the live driver ([`Runner`], [`monitor`]) and the files of a run
+//! ([`run_dir`], [`recorder`], [`logs`]). Both depend on the state machine, and it on neither.
 
 mod active_faults;
 mod clients;
-mod compressed;
 mod crash_points;
-mod directive_tasks;
-mod driver;
+pub(crate) mod entry;
 pub mod fault_log;
 mod faults;
 mod final_reads;
-pub mod inputs;
 pub mod jepsen;
-pub mod live;
-pub mod logs;
-mod memory;
-pub mod messages;
-pub mod monitor;
-pub mod node_data;
+mod live_hooks;
 mod node_names;
 pub mod orders;
-pub mod recorder;
 mod recovery;
-pub mod run_dir;
-mod runner;
 #[cfg(test)]
 mod tests;
-mod timeouts;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -62,16 +51,23 @@ use crate::system::{Applied, Ending, Leader, Membership, Profile, Unsettled};
 use clients::Clients;
 pub use clients::Worker;
 pub use crash_points::{RecordedHit, hits, hits_in};
-use faults::{DirectiveReport, DirectiveRequest, FaultScheduler};
+use entry::Entry;
+use faults::FaultScheduler;
+pub(crate) use faults::{DirectiveReport, DirectiveRequest};
 pub(crate) use node_names::NodeNames;
 use orders::{Member, Reply, Task};
-use recorder::Entry;
 pub use recovery::PROGRESS_TIMEOUT;
+pub(crate) use recovery::RecoveryBlocker;
 use recovery::{PhaseEvent, RunPhase};
-pub use runner::{Finished, Runner, RunnerError};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::run::*;
+#[doc(inline)]
+pub use crate::live_run::runner::{Finished, Runner, RunnerError};
+#[doc(inline)]
+pub use crate::live_run::{live, monitor};
+#[doc(inline)]
+pub use crate::run_files::{inputs, logs, messages, node_data, recorder, run_dir};
 
 /// First process ID of the clients that perform the final reads. Lower IDs belong to the workload's
 /// clients.
@@ -457,7 +453,7 @@ impl Run {
     }
 
     /// Handles the live driver's response about a crash point, admin action or custom fault.
-    fn on_directive_report(&mut self, now: u64, report: DirectiveReport) {
+    pub(crate) fn on_directive_report(&mut self, now: u64, report: DirectiveReport) {
         self.out.now = now;
         let is_custom = matches!(report, DirectiveReport::Custom { .. });
         self.faults.on_directive_report(report, &mut self.out);
@@ -540,7 +536,7 @@ impl Run {
     }
 
     /// Returns whether the workload and the fault injection are still running.
-    fn is_working(&self) -> bool {
+    pub(crate) fn is_working(&self) -> bool {
         matches!(self.phase, RunPhase::Working)
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rashomon_checker::history::{History, Process, Value};
 use rashomon_nemesis::Node;
 
-use super::recorder::Entry;
+use super::entry::Entry;
 use super::{FINAL_READERS, name_final_readers_with};
 
 /// The cluster's own names for n1, n2 and so on. Empty if it uses the default names.
@@ -16,7 +16,7 @@ use super::{FINAL_READERS, name_final_readers_with};
 pub(crate) struct NodeNames(Arc<[String]>);
 
 impl NodeNames {
-    pub(super) fn new(names: Vec<String>) -> Self {
+    pub(crate) fn new(names: Vec<String>) -> Self {
         NodeNames(names.into())
     }
 
@@ -34,7 +34,7 @@ impl NodeNames {
         NodeNames::new(names)
     }
 
-    pub(super) fn name_of(&self, node: Node) -> String {
+    pub(crate) fn name_of(&self, node: Node) -> String {
         let name = usize::from(node.0).checked_sub(1).and_then(|index| self.0.get(index));
         name.cloned().unwrap_or_else(|| node.to_string())
     }
@@ -45,7 +45,7 @@ impl NodeNames {
     }
 
     /// Renames the nodes in a description of a fault.
-    pub(super) fn rename_in_text(&self, text: &str) -> String {
+    pub(crate) fn rename_in_text(&self, text: &str) -> String {
         if self.0.is_empty() {
             return text.to_owned();
         }
@@ -53,7 +53,7 @@ impl NodeNames {
     }
 
     /// Renames the nodes in a fault's history entry. Other entries are returned unchanged.
-    pub(super) fn rename_in_entry(&self, mut entry: Entry) -> Entry {
+    pub(crate) fn rename_in_entry(&self, mut entry: Entry) -> Entry {
         if let (Process::Named(process), Value::Map(fields)) = (&entry.process, &entry.value)
             && &**process == "nemesis"
             && !self.0.is_empty()
@@ -71,7 +71,7 @@ impl NodeNames {
 }
 
 /// Replaces each alphanumeric word in `text` for which `replacement` returns `Some`.
-pub(super) fn replace_words(text: &str, replacement: impl Fn(&str) -> Option<String>) -> String {
+pub(crate) fn replace_words(text: &str, replacement: impl Fn(&str) -> Option<String>) -> String {
     let is_separator = |it: char| !it.is_alphanumeric();
     let mut replaced = String::with_capacity(text.len());
     for piece in text.split_inclusive(is_separator) {

@@ -122,17 +122,17 @@ impl RecoveryState {
 /// The condition that a recovering run is waiting for. Times are in nanoseconds since the start of
 /// the run.
 #[derive(Debug)]
-pub(super) struct RecoveryBlocker<'a> {
-    pub(super) obstacle: &'a str,
+pub(crate) struct RecoveryBlocker<'a> {
+    pub(crate) obstacle: &'a str,
     /// Start time of the wait.
-    pub(super) since: u64,
+    pub(crate) since: u64,
     /// The deadline, unless the system makes progress.
-    pub(super) limit: u64,
+    pub(crate) limit: u64,
 }
 
 impl Run {
     /// Returns what the run is waiting for, once all faults are healed.
-    pub(super) fn recovery_blocker(&self) -> Option<RecoveryBlocker<'_>> {
+    pub(crate) fn recovery_blocker(&self) -> Option<RecoveryBlocker<'_>> {
         let RunPhase::Recovering(recovering) = &self.phase else { return None };
         let obstacle = match (recovering.stage, &recovering.obstacle) {
             (RecoveryStage::AwaitingLateRequests | RecoveryStage::Restoring, _) => {

@@ -19,7 +19,7 @@ use crate::run::{Alarm, EffectQueue, fault_log, nanoseconds};
 /// A request for a crash point, admin action or custom fault, from the run to the live driver.
 /// These are separate from the public [`Effect`](crate::run::Effect)s.
 #[derive(Debug)]
-pub(in crate::run) enum DirectiveRequest {
+pub(crate) enum DirectiveRequest {
     /// Arm a crash point. The driver responds with [`DirectiveReport::Armed`], and later with
     /// [`DirectiveReport::Reached`] if a node reaches it.
     Arm { step: usize, nodes: BTreeSet<Node>, point: CrashPoint },
@@ -33,7 +33,7 @@ pub(in crate::run) enum DirectiveRequest {
 
 /// The live driver's response to a [`DirectiveRequest`].
 #[derive(Debug)]
-pub(in crate::run) enum DirectiveReport {
+pub(crate) enum DirectiveReport {
     Armed { step: usize, result: Result<(), String> },
     Reached { step: usize, node: Node, stack: Vec<String> },
     Administered { fault: u64, result: Result<String, String> },
@@ -234,11 +234,7 @@ impl FaultScheduler {
     }
 
     /// Handles the live driver's response about a crash point, admin action or custom fault.
-    pub(in crate::run) fn on_directive_report(
-        &mut self,
-        report: DirectiveReport,
-        out: &mut EffectQueue,
-    ) {
+    pub(crate) fn on_directive_report(&mut self, report: DirectiveReport, out: &mut EffectQueue) {
         match report {
             DirectiveReport::Armed { step, result } => self.on_crash_point_armed(step, result, out),
             DirectiveReport::Reached { step, node, stack } => {

@@ -23,7 +23,7 @@ use super::{Alarm, Effect, EffectQueue, Query, fault_log, nanoseconds};
 use crate::plan::Plan;
 use crate::system::{Applied, Leader, Profile};
 use directives::Directives;
-pub(super) use directives::{DirectiveReport, DirectiveRequest};
+pub(crate) use directives::{DirectiveReport, DirectiveRequest};
 use spacing::CrashPointTurnState;
 
 /// How far ahead the steps of the fault schedule are generated.

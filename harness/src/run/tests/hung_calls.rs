@@ -4,10 +4,10 @@ use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use super::*;
+use crate::live_run::timeouts::CallTimeouts;
 use crate::operation::Outcome;
 use crate::run::live::{RunControl, RunError, Tally, run_and_record};
 use crate::run::run_dir::RunDir;
-use crate::run::timeouts::CallTimeouts;
 use crate::system::*;
 
 /// A kind of call into the system.

@@ -15,12 +15,12 @@ const BLOCK_BYTES: usize = 64 << 10;
 
 /// The data directories of a stopped cluster. Dropping this value removes them.
 #[derive(Debug, Default)]
-pub(super) struct NodeDataDirs(pub(super) Vec<(Node, PathBuf)>);
+pub(crate) struct NodeDataDirs(pub(crate) Vec<(Node, PathBuf)>);
 
 impl NodeDataDirs {
     /// Copies the data directories to `nodes/n1/data` and so on in the run directory. Returns a
     /// message for the results that says where the data is, or `None` if there are no directories.
-    pub(super) fn save_to_run_dir(&self, directory: &RunDir) -> Option<String> {
+    pub(crate) fn save_to_run_dir(&self, directory: &RunDir) -> Option<String> {
         let mut problems = String::new();
         for (node, data) in &self.0 {
             match copy(data, &directory.node(&node.to_string()).join("data")) {

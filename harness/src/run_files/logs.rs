@@ -13,8 +13,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use super::nanoseconds;
 use super::run_dir::RunDir;
+use crate::run::nanoseconds;
 
 /// Interval at which log lengths are polled. On an idle machine this bounds the error of a line's
 /// timestamp.
@@ -54,7 +54,7 @@ pub fn nodes(directory: &RunDir) -> Vec<String> {
 /// Records the run's start time, then records the length of each node's log at intervals until the
 /// future is dropped. Errors are ignored, because a log without timestamps is merely omitted from
 /// the report.
-pub(super) async fn record_timestamps(directory: RunDir, origin: Instant) {
+pub(crate) async fn record_timestamps(directory: RunDir, origin: Instant) {
     let start =
         (SystemTime::now() - origin.elapsed()).duration_since(UNIX_EPOCH).unwrap_or_default();
     let start =

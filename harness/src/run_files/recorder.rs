@@ -11,51 +11,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use rashomon_checker::history::{Event, EventType, Process, Rotated, Value, jsonl};
+use rashomon_checker::history::{Event, Rotated, jsonl};
 use rashomon_checker::verdict::Finding;
 use tokio::sync::Notify;
 
 use super::compressed::{CompressedWriter, PART_BYTES};
 use crate::judge::evidence::Evidence;
 use crate::plan::Plan;
-
-/// An event to record. The recorder adds the index and the time.
-#[derive(Clone, Debug)]
-pub struct Entry {
-    /// The client or named process that the event belongs to.
-    pub process: Process,
-    /// Invocation or completion.
-    pub kind: EventType,
-    /// The operation's function name.
-    pub f: Arc<str>,
-    /// The operation's key, if it has one.
-    pub key: Option<Value>,
-    /// Argument or result.
-    pub value: Value,
-    /// The node that the request was sent to.
-    pub node: Option<Arc<str>>,
-    /// The error of a failed or indeterminate operation.
-    pub error: Option<Value>,
-}
-
-impl Entry {
-    /// Converts the entry to an event with `index` and `time`, in nanoseconds since the start of
-    /// the run.
-    pub fn event(self, index: u64, time: u64) -> Event {
-        Event {
-            index,
-            time: Some(time),
-            process: self.process,
-            kind: self.kind,
-            f: self.f,
-            key: self.key,
-            value: self.value,
-            node: self.node,
-            error: self.error,
-            line: 0,
-        }
-    }
-}
+#[doc(inline)]
+pub use crate::run::entry::Entry;
 
 /// An error writing the history, for example because the disk is full.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -171,14 +135,14 @@ impl Recorder {
 
     /// Marks the workload as stopped. Operations that succeed later do not count towards a VALID
     /// verdict.
-    pub(super) fn mark_workload_stopped(&self) {
+    pub(crate) fn mark_workload_stopped(&self) {
         let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
         state.evidence.mark_workload_stopped();
     }
 
     /// Returns a finding for each of reads, writes and faults that the recorded events did not
     /// exercise.
-    pub(super) fn missing_evidence(&self, plan: &Plan) -> Vec<Finding> {
+    pub(crate) fn missing_evidence(&self, plan: &Plan) -> Vec<Finding> {
         let state = self.state.lock().expect("the recorder's lock is not poisoned");
         state.evidence.findings(plan)
     }

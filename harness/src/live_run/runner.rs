@@ -13,10 +13,11 @@ use tokio::sync::{oneshot, watch};
 
 use super::live::{self, RecordedRun, RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::monitor::{CheckerThread, LongRunSummary, final_results};
-use super::run_dir::RunDir;
-use super::{Recovery, inputs};
 use crate::judge::{EvaluationError, Judged, Scope};
 use crate::plan::{Plan, PlanFile};
+use crate::run::Recovery;
+use crate::run_files::inputs;
+use crate::run_files::run_dir::RunDir;
 use crate::system::System;
 
 /// After a stop request, the time allowed for the check in progress to finish. If it does not, a
@@ -118,7 +119,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Sets how long the system may take to recover after all faults are healed; see
-    /// [`Run::set_recovery_timeout`](super::Run::set_recovery_timeout).
+    /// [`Run::set_recovery_timeout`](crate::run::Run::set_recovery_timeout).
     #[must_use]
     pub fn recovery_timeout(mut self, timeout: Option<Duration>) -> Self {
         self.control.recovery_timeout = timeout;

@@ -13,17 +13,17 @@ use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
 
-use super::clients::Worker;
 use super::directive_tasks::DirectiveTasks;
 use super::live::{RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::memory::MemoryMonitor;
-use super::orders::Reply;
-use super::recorder::Recorder;
-use super::recovery::RecoveryBlocker;
 use super::timeouts::{CallTimeouts, with_timeout};
-use super::{Alarm, Effect, Input, NodeNames, Query, Recovery, Run, fault_log, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
+use crate::run::RecoveryBlocker;
+use crate::run::Worker;
+use crate::run::orders::Reply;
+use crate::run::{Alarm, Effect, Input, NodeNames, Query, Recovery, Run, fault_log, nanoseconds};
+use crate::run_files::recorder::Recorder;
 use crate::system::{Applied, Client, Cluster, SystemError, Unsettled};
 
 /// Time allowed for healing and the final reads after a stop request.
@@ -151,7 +151,7 @@ impl LiveDriver {
         let (watched, findings) = (cluster.clone(), journal.clone());
         tasks.spawn(async move {
             loop {
-                tokio::time::sleep(super::WATCH_INTERVAL).await;
+                tokio::time::sleep(crate::run::WATCH_INTERVAL).await;
                 findings.collect_from_cluster(&**watched.read().await);
             }
         });
@@ -199,34 +199,34 @@ impl LiveDriver {
     ) -> Result<Recovery, RunError> {
         let count = run.clients();
         for number in 0..count {
-            self.spawn_client(number, Worker::new(number, count, plan.workload), &run.names)
+            self.spawn_client(number, Worker::new(number, count, plan.workload), run.names())
                 .await?;
         }
         let recorder = self.recorder.clone();
         let began = recorder.began();
         let now = || nanoseconds(began.elapsed());
-        let tick = nanoseconds(super::WATCH_INTERVAL);
+        let tick = nanoseconds(crate::run::WATCH_INTERVAL);
         run.step(0, Input::Begin);
         loop {
-            while let Some(request) = run.out.requests.pop_front() {
+            while let Some(request) = run.next_request() {
                 self.armed.execute_request(request, &mut self.tasks);
             }
             while let Some(effect) = run.next_effect() {
                 match effect {
                     Effect::Done(recovery) => return Ok(recovery),
                     Effect::Say(what) => {
-                        watcher.say(began.elapsed(), &run.names.rename_in_text(&what));
+                        watcher.say(began.elapsed(), &run.names().rename_in_text(&what));
                     }
                     Effect::Reader(node) => {
                         let worker = Worker::reader(node, plan.workload);
-                        self.spawn_client(u64::from(node.0) - 1, worker, &run.names).await?;
+                        self.spawn_client(u64::from(node.0) - 1, worker, run.names()).await?;
                     }
                     effect => self.execute_effect(effect, &run),
                 }
             }
             self.reap_finished_tasks();
             self.journal.check_infrastructure()?;
-            if let Some(why) = run.out.failure.take() {
+            if let Some(why) = run.take_failure() {
                 return Err(SystemError::Missing(why).into());
             }
             if control.until_violation && !self.has_seen_violation && self.journal.has_violation() {
@@ -265,7 +265,7 @@ impl LiveDriver {
                 }
                 Some(found) = first_violation(&mut control.violation), if !self.has_seen_violation => {
                     self.has_seen_violation = true;
-                    let found = run.names.name_final_readers(&found.message);
+                    let found = run.names().name_final_readers(&found.message);
                     watcher.say(began.elapsed(), &format!("a violation was found: {found}"));
                     if !control.until_violation || !run.is_working() {
                         continue;
@@ -355,7 +355,7 @@ impl LiveDriver {
     fn execute_effect(&mut self, effect: Effect, run: &Run) {
         match effect {
             Effect::Record(entry) => {
-                self.recorder.record(run.names.rename_in_entry(entry));
+                self.recorder.record(run.names().rename_in_entry(entry));
             }
             Effect::Wake { at, alarm } => {
                 self.timers_set += 1;
@@ -378,7 +378,7 @@ impl LiveDriver {
             }
             effect => {
                 let (kept, is_urgent) =
-                    (run.kept_faults().clone(), run.faults.is_injecting_at_crash_point());
+                    (run.kept_faults().clone(), run.is_injecting_at_crash_point());
                 let _ = self.commands.send(QueuedClusterChange { effect, kept, is_urgent });
             }
         }

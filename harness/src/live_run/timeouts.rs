@@ -10,17 +10,17 @@ use crate::system::{BoxFuture, SystemError};
 
 /// The timeout for each kind of call into the system under test.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct CallTimeouts {
+pub(crate) struct CallTimeouts {
     /// Timeout for starting the cluster, until all nodes serve requests.
-    pub(super) start: Duration,
+    pub(crate) start: Duration,
     /// Extra time allowed for a client to return, beyond the plan's operation timeout.
-    pub(super) operation: Duration,
+    pub(crate) operation: Duration,
     /// Timeout for a status query, membership change or leadership transfer.
-    pub(super) query: Duration,
+    pub(crate) query: Duration,
     /// Timeout for injecting or healing a fault, which may include restarting a node.
-    pub(super) action: Duration,
+    pub(crate) action: Duration,
     /// Timeout for stopping all processes.
-    pub(super) stop: Duration,
+    pub(crate) stop: Duration,
 }
 
 impl Default for CallTimeouts {
@@ -36,7 +36,7 @@ impl Default for CallTimeouts {
 }
 
 /// Awaits `call`, and fails with [`SystemError::TooLate`] if it takes longer than `limit`.
-pub(super) async fn with_timeout<T>(
+pub(crate) async fn with_timeout<T>(
     limit: Duration,
     what: impl FnOnce() -> String,
     call: BoxFuture<'_, Result<T, SystemError>>,

@@ -1,4 +1,4 @@
-//! Runs a plan in real time, on real processes, and records its history. [`Runner`](super::Runner) also checks it.
+//! Runs a plan in real time, on real processes, and records its history. [`Runner`](crate::run::Runner) also checks it.
 
 use std::error::Error;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,14 +10,15 @@ use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 
 use super::driver::{FindingLog, LiveDriver};
-use super::node_data::NodeDataDirs;
-use super::recorder::{HistoryLost, Recorder};
-use super::run_dir::RunDir;
 use super::timeouts::{CallTimeouts, with_timeout};
-use super::{NodeNames, Recovery, Run, logs};
 use crate::judge::remarks;
 use crate::operation::Outcome;
 use crate::plan::Plan;
+use crate::run::{Recovery, Run};
+use crate::run_files::logs;
+use crate::run_files::node_data::NodeDataDirs;
+use crate::run_files::recorder::{HistoryLost, Recorder};
+use crate::run_files::run_dir::RunDir;
 use crate::system::{System, SystemError};
 
 /// Time allowed for the cluster to shut down after a stop request, before it is killed.
@@ -48,7 +49,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    pub(super) fn count_outcome(&self, outcome: &Outcome) {
+    pub(crate) fn count_outcome(&self, outcome: &Outcome) {
         let count = match outcome {
             Outcome::Ok(_) => &self.ok,
             Outcome::Fail(_) => &self.fail,
@@ -107,17 +108,17 @@ pub async fn run(
 
 /// The stop signals and timeouts of a run.
 #[derive(Debug)]
-pub(super) struct RunControl {
-    pub(super) limits: CallTimeouts,
+pub(crate) struct RunControl {
+    pub(crate) limits: CallTimeouts,
     /// Becomes true to end the run early.
-    pub(super) stop: watch::Receiver<bool>,
+    pub(crate) stop: watch::Receiver<bool>,
     /// Receives the first violation that later events cannot undo.
-    pub(super) violation: watch::Receiver<Option<Finding>>,
+    pub(crate) violation: watch::Receiver<Option<Finding>>,
     /// Whether to stop the workload at the first violation that later events cannot undo.
-    pub(super) until_violation: bool,
-    pub(super) recovery_timeout: Option<Duration>,
+    pub(crate) until_violation: bool,
+    pub(crate) recovery_timeout: Option<Duration>,
     /// Kinds of finding, such as "no fault took effect", that must not affect the verdict.
-    pub(super) waived: Vec<FindingKind>,
+    pub(crate) waived: Vec<FindingKind>,
 }
 
 impl Default for RunControl {
@@ -134,7 +135,7 @@ impl Default for RunControl {
 }
 
 /// Waits until `flag` is true. Never returns if the sender is dropped first.
-pub(super) async fn wait_until_set(flag: &mut watch::Receiver<bool>) {
+pub(crate) async fn wait_until_set(flag: &mut watch::Receiver<bool>) {
     if flag.wait_for(|is_raised| *is_raised).await.is_err() {
         std::future::pending::<()>().await;
     }
@@ -142,18 +143,18 @@ pub(super) async fn wait_until_set(flag: &mut watch::Receiver<bool>) {
 
 /// The final state of a run that got as far as recording a history.
 #[derive(Debug)]
-pub(super) struct RecordedRun {
-    pub(super) recovery: Recovery,
-    pub(super) failure: Option<RunError>,
+pub(crate) struct RecordedRun {
+    pub(crate) recovery: Recovery,
+    pub(crate) failure: Option<RunError>,
     /// The findings that were recorded, or would have been if the history had been writable.
-    pub(super) findings: Findings,
-    pub(super) is_stopped_by_violation: bool,
-    pub(super) data: NodeDataDirs,
+    pub(crate) findings: Findings,
+    pub(crate) is_stopped_by_violation: bool,
+    pub(crate) data: NodeDataDirs,
 }
 
 /// Starts the system, runs the plan, records its findings, and always stops the system afterwards.
 /// Returns `None` if the run was stopped before the system was ready.
-pub(super) async fn run_and_record(
+pub(crate) async fn run_and_record(
     mut control: RunControl,
     system: &dyn System,
     plan: &Plan,
@@ -175,15 +176,7 @@ pub(super) async fn run_and_record(
     cluster.begin(recorder.began());
     let mut stamping = JoinSet::new();
     stamping.spawn(logs::record_timestamps(directory.clone(), recorder.began()));
-    let mut run = Run::new(plan, &profile);
-    run.faults.records_leader_substitutes = true;
-    run.faults.is_live = true;
-    run.ending = cluster.ending();
-    run.names = NodeNames::new(cluster.node_names());
-    run.internal = cluster.internal_nodes();
-    if let Some(generator) = cluster.generator(plan) {
-        run.clients.set_generator(generator);
-    }
+    let mut run = Run::on_cluster(plan, &profile, &*cluster);
     match control.recovery_timeout {
         Some(timeout) => run.set_recovery_timeout(timeout),
         None => run.set_progress_timeout(cluster.patience()),

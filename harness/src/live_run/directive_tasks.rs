@@ -10,7 +10,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
 use super::driver::SharedCluster;
-use super::faults::{DirectiveReport, DirectiveRequest};
+use crate::run::{DirectiveReport, DirectiveRequest};
 
 /// Runs the tasks for crash points, admin actions and custom faults. Also owns the node threads
 /// that are suspended at crash points; dropping this value resumes them.

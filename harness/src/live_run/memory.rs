@@ -8,10 +8,10 @@ use std::time::Duration;
 use rashomon_nemesis::{Node, memory_of, own_memory};
 
 use super::driver::SharedCluster;
-use super::fault_log;
 use super::live::Tally;
-use super::recorder::Recorder;
 use crate::plan::Plan;
+use crate::run::fault_log;
+use crate::run_files::recorder::Recorder;
 
 /// Estimated memory that the checker needs per operation if it loads the whole history, in bytes.
 /// The estimate assumes short transactions.

@@ -9,10 +9,10 @@ use std::thread::{self, JoinHandle};
 use rashomon_checker::verdict::stream::{INTERVAL, StreamResult};
 use rashomon_checker::verdict::{Finding, Findings};
 
-use super::Recovery;
-use super::run_dir::RunDir;
 use crate::judge::{Digest, End, EvaluationError, Judged, Scope, complete, judge_file, live_spec};
 use crate::plan::Plan;
+use crate::run::Recovery;
+use crate::run_files::run_dir::RunDir;
 
 /// A history with at most this many operations is checked again in full when the run ends, which
 /// gives more detail.
@@ -127,7 +127,7 @@ pub(super) fn final_results(
 }
 
 /// Checks a run that the caller executes with [`live::run`](super::live::run). To execute and check
-/// a run in one call, use [`Runner`](super::Runner).
+/// a run in one call, use [`Runner`](crate::run::Runner).
 #[derive(Debug)]
 pub struct Monitor<'a> {
     plan: &'a Plan,

@@ -1,0 +1,18 @@
+//! Executes a [`Run`](crate::run::Run) on real processes, in real time. The public items are
+//! exported from [`run`](crate::run).
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `runner`, `monitor` | a run from plan to verdict, and checking while it runs |
+//! | `live` | starts the system, records its history and stops it |
+//! | `driver` | executes the run's effects |
+//! | `directive_tasks` | tasks for crash points, admin actions and custom faults |
+//! | `memory`, `timeouts` | the memory limit, and timeouts for calls into the system |
+
+mod directive_tasks;
+mod driver;
+pub mod live;
+mod memory;
+pub mod monitor;
+pub(crate) mod runner;
+pub(crate) mod timeouts;

@@ -1,0 +1,43 @@
+//! A history event before it has an index and a time.
+
+use std::sync::Arc;
+
+use rashomon_checker::history::{Event, EventType, Process, Value};
+
+/// An event to record. The recorder adds the index and the time.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// The client or named process that the event belongs to.
+    pub process: Process,
+    /// Invocation or completion.
+    pub kind: EventType,
+    /// The operation's function name.
+    pub f: Arc<str>,
+    /// The operation's key, if it has one.
+    pub key: Option<Value>,
+    /// Argument or result.
+    pub value: Value,
+    /// The node that the request was sent to.
+    pub node: Option<Arc<str>>,
+    /// The error of a failed or indeterminate operation.
+    pub error: Option<Value>,
+}
+
+impl Entry {
+    /// Converts the entry to an event with `index` and `time`, in nanoseconds since the start of
+    /// the run.
+    pub fn event(self, index: u64, time: u64) -> Event {
+        Event {
+            index,
+            time: Some(time),
+            process: self.process,
+            kind: self.kind,
+            f: self.f,
+            key: self.key,
+            value: self.value,
+            node: self.node,
+            error: self.error,
+            line: 0,
+        }
+    }
+}

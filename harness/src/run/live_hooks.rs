@@ -1,0 +1,41 @@
+//! The parts of [`Run`] that only the live driver uses.
+
+use super::{DirectiveRequest, NodeNames, Run};
+use crate::plan::Plan;
+use crate::system::{Cluster, Profile};
+
+impl Run {
+    /// Creates a run of `plan` on a `cluster` of real processes.
+    pub(crate) fn on_cluster(plan: &Plan, profile: &Profile, cluster: &dyn Cluster) -> Self {
+        let mut run = Run::new(plan, profile);
+        run.faults.records_leader_substitutes = true;
+        run.faults.is_live = true;
+        run.ending = cluster.ending();
+        run.names = NodeNames::new(cluster.node_names());
+        run.internal = cluster.internal_nodes();
+        if let Some(generator) = cluster.generator(plan) {
+            run.clients.set_generator(generator);
+        }
+        run
+    }
+
+    /// Returns the cluster's own names for its nodes.
+    pub(crate) fn names(&self) -> &NodeNames {
+        &self.names
+    }
+
+    /// Returns the next crash point, admin action or custom fault to start.
+    pub(crate) fn next_request(&mut self) -> Option<DirectiveRequest> {
+        self.out.requests.pop_front()
+    }
+
+    /// Returns the reason why the test cannot continue, if there is one.
+    pub(crate) fn take_failure(&mut self) -> Option<String> {
+        self.out.failure.take()
+    }
+
+    /// Returns whether the fault that is being injected belongs to a crash point.
+    pub(crate) fn is_injecting_at_crash_point(&self) -> bool {
+        self.faults.is_injecting_at_crash_point()
+    }
+}

@@ -1,0 +1,16 @@
+//! The files that a run stores. The public items are exported from [`run`](crate::run).
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `run_dir` | the directory and the names of its files |
+//! | `recorder`, `compressed` | the history |
+//! | `inputs` | copies and checksums of the system's input files |
+//! | `logs`, `messages`, `node_data` | the nodes' logs, network messages and data |
+
+mod compressed;
+pub mod inputs;
+pub mod logs;
+pub mod messages;
+pub mod node_data;
+pub mod recorder;
+pub mod run_dir;
