@@ -548,4 +548,58 @@ pub trait Client: Send {
 
     /// Performs one operation, within the client's own timeout.
     fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer>;
+
+    /// Returns the session in which the next operation will run. Each session is a separate process
+    /// in the history. Called once before each recorded operation.
+    #[doc(hidden)]
+    fn next_session(&mut self) -> SessionId {
+        SessionId::default()
+    }
+
+    /// Returns the client's own problems since the last call.
+    #[doc(hidden)]
+    fn take_problems(&mut self) -> Vec<ClientProblem> {
+        Vec::new()
+    }
+
+    /// Ends the client's sessions after its last operation, which may reveal further problems.
+    #[doc(hidden)]
+    fn close(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+}
+
+/// Identifies one of a client's sessions, such as a connection or a running client program.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SessionId {
+    /// The node that the session belongs to, unless it can reach several.
+    pub node: Option<Node>,
+    /// Distinguishes the client's sessions with the same `node`.
+    pub number: u64,
+}
+
+/// A problem of a client rather than of the store, such as a client program that crashed.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientProblem {
+    /// What happened, such as `the client program exited`. The summary counts equal texts.
+    pub what: &'static str,
+    /// The details of this occurrence, and the remedy.
+    pub detail: String,
+    /// The consequence for the run.
+    pub effect: ProblemEffect,
+}
+
+/// The consequence of a [`ClientProblem`], besides its line in the summary.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProblemEffect {
+    /// The operation's recorded outcome already accounts for the problem.
+    Harmless,
+    /// The problem may hide a violation, so the run cannot be VALID.
+    Inconclusive,
+    /// The client's outcomes since this instant may belong to other operations. They are discarded,
+    /// and the run cannot be VALID.
+    DiscardsOutcomesSince(std::time::Instant),
 }
