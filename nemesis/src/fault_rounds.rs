@@ -26,6 +26,8 @@ const ROUND_LENGTH_RANGE: (Duration, Duration) =
     (Duration::from_millis(2800), Duration::from_millis(4200));
 /// Number of 32-bit words of the random stream used for the times of one round: two 64-bit numbers.
 const RNG_WORDS_PER_ROUND: u128 = 4;
+/// Minimum length of the last round, if a fixed interval cuts it short.
+const PARTIAL_ROUND_MIN: Duration = Duration::from_millis(100);
 
 impl Schedule {
     /// Generates a random schedule with faults of `kinds`, for a run of duration `run` on `nodes`
@@ -47,6 +49,10 @@ pub(crate) struct FaultRounds {
     /// Start time of the first round.
     warm_up: Duration,
     length: Duration,
+    /// The ranges in which a fault is injected and healed, as fractions of its round.
+    phases: [Range<f64>; 2],
+    /// Time at which the last round is cut short.
+    end: Duration,
     times: ChaCha8Rng,
     faults: ChaCha8Rng,
     nodes: u16,
@@ -55,37 +61,77 @@ pub(crate) struct FaultRounds {
     turn: usize,
 }
 
+/// Returns the start of the first round of a run, and the time available for rounds. If the run is
+/// too short for one round, the warm-up and recovery times are scaled down proportionally.
+fn fault_window(run: Duration) -> (Duration, Duration) {
+    let shortest = WARM_UP_TIME + ROUND_LENGTH_RANGE.1 + RECOVERY_TIME;
+    let scale = (run.as_secs_f64() / shortest.as_secs_f64()).min(1.0);
+    let warm_up = WARM_UP_TIME.mul_f64(scale);
+    (warm_up, run.saturating_sub(warm_up + RECOVERY_TIME.mul_f64(scale)))
+}
+
 impl FaultRounds {
     /// Divides the time between warm-up and recovery into equal rounds of one fault each, with at
-    /// least one round per fault kind. If the run is too short for one round, all times are scaled
-    /// down proportionally.
+    /// least one round per fault kind.
     pub(crate) fn new(kinds: &FaultKinds, seed: u64, run: Duration, nodes: u16) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let pickers: Vec<FaultPicker> =
-            kinds.0.iter().map(|kind| FaultPicker::new(*kind)).collect();
-        let shortest = WARM_UP_TIME + ROUND_LENGTH_RANGE.1 + RECOVERY_TIME;
-        let scale = (run.as_secs_f64() / shortest.as_secs_f64()).min(1.0);
-        let warm_up = WARM_UP_TIME.mul_f64(scale);
-        let window = run.saturating_sub(warm_up + RECOVERY_TIME.mul_f64(scale));
+        let (warm_up, window) = fault_window(run);
         let rounds_that_fit = |round: Duration| window.as_secs_f64() / round.as_secs_f64();
         let wanted =
             rounds_that_fit(rng.random_range(ROUND_LENGTH_RANGE.0..=ROUND_LENGTH_RANGE.1)).round();
         let count =
-            wanted.min(rounds_that_fit(ROUND_LENGTH_RANGE.0).floor()).max(pickers.len() as f64);
-        let (length, rounds) = match pickers.len() {
+            wanted.min(rounds_that_fit(ROUND_LENGTH_RANGE.0).floor()).max(kinds.0.len() as f64);
+        let (length, rounds) = match kinds.0.len() {
             0 => (Duration::ZERO, 0),
             _ => (window.div_f64(count), count as u32),
         };
+        FaultRounds::of_length(kinds, rng, nodes, warm_up, length, rounds)
+    }
+
+    /// Makes rounds in which a fault lasts for `interval` on average, and so does the quiet period
+    /// that follows it.
+    pub(crate) fn at_interval(
+        kinds: &FaultKinds,
+        seed: u64,
+        run: Duration,
+        nodes: u16,
+        interval: Duration,
+    ) -> Self {
+        let (rng, (warm_up, window)) = (ChaCha8Rng::seed_from_u64(seed), fault_window(run));
+        let rounds = if kinds.0.is_empty() { 0 } else { FaultRounds::fitting(run, interval) };
+        FaultRounds {
+            phases: [0.0..0.25, 0.5..0.75],
+            end: warm_up + window,
+            ..FaultRounds::of_length(kinds, rng, nodes, warm_up, 2 * interval, rounds)
+        }
+    }
+
+    /// Returns the number of rounds that [`FaultRounds::at_interval`] makes.
+    pub(crate) fn fitting(run: Duration, interval: Duration) -> u32 {
+        let window = fault_window(run).1.saturating_sub(PARTIAL_ROUND_MIN);
+        window.div_duration_f64(2 * interval).ceil() as u32
+    }
+
+    fn of_length(
+        kinds: &FaultKinds,
+        mut rng: ChaCha8Rng,
+        nodes: u16,
+        warm_up: Duration,
+        length: Duration,
+        rounds: u32,
+    ) -> Self {
         let times = rng.clone();
         rng.set_word_pos(rng.get_word_pos() + RNG_WORDS_PER_ROUND * u128::from(rounds));
         FaultRounds {
             remaining: 0..rounds,
             warm_up,
             length,
+            phases: [0.05..0.15, 0.75..0.88],
+            end: Duration::MAX,
             times,
             faults: rng,
             nodes,
-            pickers,
+            pickers: kinds.0.iter().map(|kind| FaultPicker::new(*kind)).collect(),
             turn: 0,
         }
     }
@@ -94,9 +140,10 @@ impl FaultRounds {
     /// round.
     fn next_fault_interval(&mut self) -> Option<(Duration, Duration)> {
         let start = self.warm_up + self.length * self.remaining.next()?;
-        let within = |fraction| round_to_10ms(start + self.length.mul_f64(fraction));
-        let begins = within(self.times.random_range(0.05..0.15));
-        Some((begins, within(self.times.random_range(0.75..0.88))))
+        let [begins, ends] = self.phases.clone().map(|phase| self.times.random_range(phase));
+        let begins = start + self.length.min(self.end.saturating_sub(start)).mul_f64(begins);
+        let ends = self.end.min(start + self.length.mul_f64(ends));
+        Some((round_to_10ms(begins), round_to_10ms(ends)))
     }
 }
 

@@ -342,7 +342,7 @@ fn slow_links(links: Partition, by: Duration) -> Fault {
 pub struct FaultKinds(pub BTreeSet<FaultKind>);
 
 impl FaultKinds {
-    fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
+    pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         if cursor.consume_if("none") {
             return Ok(FaultKinds::default());
         }

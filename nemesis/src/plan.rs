@@ -104,10 +104,12 @@ impl FaultPlan {
         self.explicit_schedule()?.step_text(number)
     }
 
-    fn explicit_schedule(&self) -> Option<&Schedule> {
+    /// Returns the schedule, unless the faults are random.
+    #[doc(hidden)]
+    pub fn explicit_schedule(&self) -> Option<&Schedule> {
         match self {
             FaultPlan::Drawn { .. } => None,
-            FaultPlan::Given(schedule) => Some(schedule),
+            FaultPlan::Given(schedule) => schedule.random_faults().is_none().then_some(schedule),
         }
     }
 
@@ -118,7 +120,8 @@ impl FaultPlan {
             FaultPlan::Drawn { kinds, swarm: true, seed, .. } => {
                 Some(Mixture::generate(kinds, *seed))
             }
-            _ => None,
+            FaultPlan::Drawn { .. } => None,
+            FaultPlan::Given(schedule) => schedule.random_faults()?.mixture(schedule.seed()),
         }
     }
 
@@ -129,6 +132,9 @@ impl FaultPlan {
             (_, Some(mixture)) => mixture.kinds(),
             (FaultPlan::Drawn { kinds, .. }, None) => kinds.clone(),
             (FaultPlan::Given(schedule), None) => {
+                if let Some(faults) = schedule.random_faults() {
+                    return faults.kinds().clone();
+                }
                 let kinds = schedule.steps().iter().filter_map(|step| FaultKind::of(&step.fault));
                 FaultKinds(
                     kinds.chain(schedule.fails_disk_calls().then_some(FaultKind::Disk)).collect(),
@@ -140,7 +146,7 @@ impl FaultPlan {
     /// Returns `true` if an explicit schedule contains a power loss or a full disk, for which
     /// external nodes need dedicated disks.
     pub fn needs_disks(&self) -> bool {
-        let FaultPlan::Given(schedule) = self else { return false };
+        let Some(schedule) = self.explicit_schedule() else { return false };
         let needs_disk = |step: &Step| {
             let fault = &step.fault;
             matches!(fault, Fault::Shutdown(Shutdown::Unplug, _) | Fault::Node(NodeFault::Fill, _))
@@ -189,6 +195,9 @@ impl FaultPlan {
             FaultPlan::Drawn { swarm: true, .. } => "--nemesis swarm".to_owned(),
             FaultPlan::Drawn { kinds, .. } => format!("--nemesis {kinds}"),
             FaultPlan::Given(schedule) => {
+                if let Some(arguments) = schedule.random_arguments() {
+                    return arguments;
+                }
                 let steps = schedule.lines().into_iter().map(|line| format!("; {line}"));
                 let steps = steps.collect::<String>().replace('\'', r"'\''");
                 format!("--schedule 'seed {}{steps}'", schedule.seed())

@@ -28,6 +28,8 @@
 //!
 //! A `;` ends a step like a newline, and `#` starts a comment. Steps may appear in any order.
 
+mod interval;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -43,6 +45,7 @@ use crate::shutdown::Shutdown;
 use crate::syntax::{
     Cursor, ParseError, display_short_time, display_time, impl_from_str_and_serde,
 };
+pub(crate) use interval::RandomFaults;
 
 /// Maximum number of steps in a schedule after its `every` lines are expanded.
 const MAX_STEPS: usize = 1_000_000;
@@ -270,6 +273,8 @@ pub struct Schedule {
     lists_crash_points: bool,
     /// The minimum interval between crash points, set by `space crash-points by`.
     spacing: Option<Duration>,
+    /// The parameters from which the steps were generated, for random faults at an interval.
+    random: Option<Box<RandomFaults>>,
 }
 
 impl Schedule {
@@ -352,10 +357,14 @@ impl Schedule {
         self.with_lines(self.lines_after_editing_steps(edit))
     }
 
-    /// Returns the same steps with another seed.
+    /// Returns the same steps with another seed. Random faults at an interval
+    /// (`--nemesis-interval`) are generated again from that seed.
     #[must_use]
     pub fn with_seed(self, seed: u64) -> Self {
-        Schedule { seed, ..self }
+        match self.random {
+            Some(faults) => faults.schedule(seed),
+            None => Schedule { seed, ..self },
+        }
     }
 
     /// Returns the schedule's lines as text, without the seed. A fault with a `for` clause and its
@@ -533,6 +542,15 @@ impl Schedule {
                     cursor.advance();
                     seed = Some(cursor.parse_number("a whole number")?);
                 }
+                "random" if lines.is_empty() && !lists_crash_points && spacing.is_none() => {
+                    cursor.advance();
+                    let faults = RandomFaults::parse(cursor)?;
+                    while cursor.consume_if("\n") || cursor.consume_if(";") {}
+                    cursor.parse_token("no steps after random faults", |it| {
+                        it.is_empty().then_some(())
+                    })?;
+                    return Ok(faults.schedule(seed.unwrap_or(0)));
+                }
                 "at" => {
                     cursor.advance();
                     let line = if cursor.peek() == "start" {
@@ -682,9 +700,12 @@ impl fmt::Display for Step {
 }
 
 impl fmt::Display for Schedule {
-    /// Writes the seed, followed by one step per line.
+    /// Writes the seed, followed by one step per line, or by the parameters of random faults.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "seed {}", self.seed)?;
+        if let Some(faults) = &self.random {
+            return writeln!(f, "{faults}");
+        }
         self.lines().iter().try_for_each(|line| writeln!(f, "{line}"))
     }
 }

@@ -112,17 +112,20 @@ impl Settings {
     pub fn command(&self, seed: u64) -> String {
         let Settings { profile, workload, nodes, concurrency, rate, .. } = self;
         let faults = if self.swarm { "swarm".to_owned() } else { self.nemesis.to_string() };
+        let random = self.schedule.as_ref().and_then(Schedule::random_arguments);
+        let schedule = self.schedule.as_ref().filter(|_| random.is_none());
+        let faults = random.unwrap_or_else(|| format!("--nemesis {faults}"));
         let options = match &self.choices {
-            Some(choices) => format!("{} --nemesis {faults}", choices.command_line_options()),
+            Some(choices) => format!("{} {faults}", choices.command_line_options()),
             None => format!(
-                "--store {} --workload {workload} --nemesis {faults} --nodes {nodes} \
+                "--store {} --workload {workload} {faults} --nodes {nodes} \
                  --concurrency {concurrency} --rate {rate}",
                 profile.name
             ),
         };
         let seconds = self.time_limit.as_secs_f64();
         let mut command = format!("rashomon sim {options} --time-limit {seconds}s --seed {seed}");
-        if let Some(schedule) = &self.schedule {
+        if let Some(schedule) = schedule {
             let steps = schedule.lines();
             let seed = match schedule.seed() {
                 0 => String::new(),

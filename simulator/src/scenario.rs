@@ -198,12 +198,11 @@ impl Scenario {
             }
         }
         if let Some(given) = &settings.schedule {
-            let within_limit =
-                given.filter_map(|step| (step.at <= time_limit).then(|| step.clone()));
             // If the given schedule specifies its own seed, that seed determines its random
             // choices.
             let schedule_seed = if given.seed() == 0 { seed } else { given.seed() };
-            schedule = within_limit.with_seed(schedule_seed);
+            let seeded = given.clone().with_seed(schedule_seed);
+            schedule = seeded.filter_map(|step| (step.at <= time_limit).then(|| step.clone()));
         }
         Scenario {
             store: profile.name.clone(),

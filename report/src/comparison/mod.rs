@@ -56,10 +56,12 @@ pub(crate) fn comparison_title(comparison: &Comparison) -> String {
         Mode::Sim => "in simulation",
     };
     let faults = match (&plan.schedule, plan.nemesis.to_string().as_str()) {
-        (Some(_), _) => "a fixed fault schedule".to_owned(),
-        (None, "partition") => "network partitions".to_owned(),
-        (None, "none") => "no faults".to_owned(),
-        (None, kinds) => format!("faults ({kinds})"),
+        (Some(schedule), _) if schedule.random_arguments().is_none() => {
+            "a fixed fault schedule".to_owned()
+        }
+        (_, "partition") => "network partitions".to_owned(),
+        (_, "none") => "no faults".to_owned(),
+        (_, kinds) => format!("faults ({kinds})"),
     };
     let stores = many(comparison.standings.len(), "store");
     format!("Comparing {stores} {mode}: {} workload, {faults}", plan.workload)
