@@ -485,6 +485,13 @@ impl Run {
         (self.progress_timeout, self.progress_extends_deadline) = (nanoseconds(timeout), false);
     }
 
+    /// Declares that the system may reject a membership or leadership request whose change has
+    /// already happened. See [`System::rejects_repeated_orders`](crate::system::System).
+    #[doc(hidden)]
+    pub fn expect_repeated_orders_to_fail(&mut self) {
+        self.faults.expect_repeated_requests_to_fail();
+    }
+
     /// Sets the verbosity of progress messages ([`Effect::Say`]). Lower it to avoid formatting
     /// messages that are never shown.
     pub fn set_verbosity(&mut self, verbosity: Verbosity) {

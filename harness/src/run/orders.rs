@@ -18,6 +18,9 @@ const RESPONSE_TIMEOUT: u64 = 1_000 * MILLISECOND;
 /// Delay before retrying a rejected request. It is short so that requests can reach a newly elected
 /// leader.
 const RETRY_DELAY: u64 = 15 * MILLISECOND;
+/// Delay before retrying a request that the system may reject every time, because an earlier
+/// attempt took effect.
+const UNSURE_RETRY_DELAY: u64 = 250 * MILLISECOND;
 /// Time after which a request is abandoned.
 const REQUEST_TIMEOUT: u64 = 6_000 * MILLISECOND;
 
@@ -108,6 +111,8 @@ pub(super) struct FinishedRequest {
     pub(super) fault: Option<u64>,
     /// Whether the request succeeded.
     pub(super) done: bool,
+    /// Whether an attempt was sent and not definitely rejected.
+    pub(super) may_have_applied: bool,
     /// Whether the last attempt asked the leader to remove itself.
     pub(super) of_leader: bool,
 }
@@ -122,6 +127,8 @@ struct PendingRequest {
     hint: Option<Node>,
     /// ID of the attempt that is awaiting a response.
     asked: Option<u64>,
+    /// IDs of the attempts that were sent and not definitely rejected.
+    unrejected: Vec<u64>,
     of_leader: bool,
     /// Generation counter, used to ignore stale timers.
     age: u64,
@@ -133,6 +140,9 @@ pub(super) struct RequestTracker {
     orders: Vec<PendingRequest>,
     submitted: u64,
     requests: u64,
+    /// Whether the system may reject a request whose change has already happened. A retry then
+    /// cannot confirm an earlier attempt.
+    pub(super) rejects_repeats: bool,
 }
 
 impl RequestTracker {
@@ -148,6 +158,7 @@ impl RequestTracker {
             deadline,
             hint,
             asked,
+            unrejected: Vec::new(),
             of_leader,
             age,
         });
@@ -205,6 +216,7 @@ impl RequestTracker {
         };
         self.requests += 1;
         order.asked = Some(self.requests);
+        order.unrejected.push(self.requests);
         order.of_leader = matches!(order.task, Task::Remove(it) | Task::Retire(it) if it == node);
         out.push(Effect::Order { request: self.requests, node, task: order.task });
         order.set_timer(RESPONSE_TIMEOUT, out);
@@ -218,8 +230,16 @@ impl RequestTracker {
         reply: Reply,
         out: &mut EffectQueue,
     ) -> Option<FinishedRequest> {
-        let index = self.orders.iter().position(|order| order.asked == Some(request))?;
+        let index = self.orders.iter().position(|order| order.unrejected.contains(&request))?;
         let order = &mut self.orders[index];
+        if matches!(reply, Reply::Impossible | Reply::Elsewhere(_)) {
+            order.unrejected.retain(|attempt| *attempt != request);
+        }
+        // If retries are rejected, a late response is the only proof of success.
+        let is_only_proof = self.rejects_repeats && reply == Reply::Done;
+        if order.asked != Some(request) && !is_only_proof {
+            return None;
+        }
         order.asked = None;
         let done = match reply {
             Reply::Done => true,
@@ -232,7 +252,8 @@ impl RequestTracker {
                 return None;
             }
             Reply::Unfinished | Reply::Unknown => {
-                order.set_timer(RETRY_DELAY, out);
+                let delay = if self.rejects_repeats { UNSURE_RETRY_DELAY } else { RETRY_DELAY };
+                order.set_timer(delay, out);
                 return None;
             }
         };
@@ -268,7 +289,9 @@ impl PendingRequest {
     }
 
     fn into_finished(self, done: bool) -> FinishedRequest {
-        FinishedRequest { task: self.task, fault: self.fault, done, of_leader: self.of_leader }
+        let PendingRequest { task, fault, of_leader, .. } = self;
+        let may_have_applied = !self.unrejected.is_empty();
+        FinishedRequest { task, fault, done, may_have_applied, of_leader }
     }
 }
 

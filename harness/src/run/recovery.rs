@@ -316,6 +316,9 @@ impl Run {
     /// Checks whether the cluster's membership has been restored, and tries again if not. A retry
     /// waits first, because a rejection may be immediate and would cause a busy loop.
     fn check_membership(&mut self, has_paused: bool) {
+        if self.faults.rejects_repeated_requests() {
+            return self.accept_membership_when_requests_end();
+        }
         let has_recovery_timed_out = self.has_recovery_timed_out(None);
         self.pause = self.recovery_state().limit;
         if self.faults.is_membership_restored() {
@@ -324,6 +327,18 @@ impl Run {
             self.on_members_restored(Some("the cluster's membership could not be restored".into()));
         } else if self.faults.has_no_pending_requests() {
             if has_paused { self.restore_membership() } else { self.pause_for(POLL_INTERVAL) }
+        }
+    }
+
+    /// Continues the recovery once every request has succeeded or timed out. A failed request
+    /// proves nothing against a system that rejects repeated requests, so the time that it took
+    /// does not count towards the recovery deadline.
+    fn accept_membership_when_requests_end(&mut self) {
+        if self.faults.has_no_pending_requests() {
+            self.faults.leave_out_doubtful_members(&mut self.out);
+            let now = self.out.now;
+            self.recovery_state().extend_deadline(now);
+            self.on_members_restored(None);
         }
     }
 
@@ -382,12 +397,13 @@ impl Run {
 
     /// Starts the final reads of the reader at index `reader`, or ends the round after the last
     /// reader. If possible, first transfers leadership to the reader's node, because diverged
-    /// replicas look identical while one leader serves all reads.
+    /// replicas look identical while one leader serves all reads. A system that rejects repeated
+    /// requests is not asked, because its failures would use up the time for recovery.
     fn start_final_reader(&mut self, reader: usize) {
         let Some((_, node)) = self.recovery_state().readers.get(reader).copied() else {
             return self.finish_final_read_round();
         };
-        if self.profile.hands_over {
+        if self.profile.hands_over && !self.faults.rejects_repeated_requests() {
             self.enter_stage(RecoveryStage::Leading(reader));
             self.pause = self.recovery_state().limit;
             self.faults.transfer_leadership(node, &mut self.out);

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_nemesis::{Action, FaultKind, Node};
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_nemesis::{Action, FaultKind, Node, NodeSet};
 
 use super::{FaultScheduler, OpenFault, RequestCounts, RunningFaultCommand};
 use crate::run::orders::{FinishedRequest, Member, Reply, Task};
@@ -10,6 +11,15 @@ use crate::run::{Effect, EffectQueue, fault_log};
 use crate::system::{Applied, Membership};
 
 impl FaultScheduler {
+    /// Returns whether the system may reject a request whose change has already happened.
+    pub(in crate::run) fn rejects_repeated_requests(&self) -> bool {
+        self.orders.rejects_repeats
+    }
+
+    pub(in crate::run) fn expect_repeated_requests_to_fail(&mut self) {
+        self.orders.rejects_repeats = true;
+    }
+
     /// Starts restoring the cluster to at least `size` members.
     pub(in crate::run) fn restore_membership(&mut self, size: u16, out: &mut EffectQueue) {
         // Replace a node that lost its data, because it must not rejoin under its old ID.
@@ -22,6 +32,7 @@ impl FaultScheduler {
         while self.cluster.nodes.len() < usize::from(size) {
             let node = self.cluster.next();
             self.cluster.nodes.insert(node);
+            self.in_doubt.insert(node);
             joining.insert(node);
         }
         self.restore_failed = false;
@@ -32,6 +43,40 @@ impl FaultScheduler {
             let action = Action::Add(joining);
             out.push(Effect::Apply { action, fault: None, ends: Vec::new() });
         }
+    }
+
+    /// Requests the addition of the nodes whose membership is in doubt. If the system accepts
+    /// repeated requests, the other nodes are included, which confirms that they are members.
+    pub(super) fn add_missing_members(&mut self, out: &mut EffectQueue) {
+        for node in &self.cluster.nodes {
+            if self.in_doubt.contains(node) || !self.orders.rejects_repeats {
+                self.orders.submit_request(Task::Add(*node), None, out);
+            }
+        }
+    }
+
+    /// Excludes the nodes whose membership is still in doubt from the final reads and the
+    /// convergence check, and records that. They keep running, because they may be voters.
+    pub(in crate::run) fn leave_out_doubtful_members(&mut self, out: &mut EffectQueue) {
+        let doubtful = &self.living_members() & &self.in_doubt;
+        if doubtful.is_empty() {
+            return;
+        }
+        self.cluster.nodes.retain(|node| !doubtful.contains(node));
+        let message = format!(
+            "the final reads omit {}, whose membership is unknown: adding a node also fails if it \
+             is already a member",
+            NodeSet::nodes(doubtful)
+        );
+        out.print_progress(|| message.clone());
+        let finding = if self.living_members().is_empty() {
+            Finding::new(FindingKind::NotExercised, message)
+        } else {
+            let mut finding = Finding::new(FindingKind::NotRecovered, message);
+            finding.waived = true;
+            finding
+        };
+        out.record(fault_log::finding(&finding.named("membership-unknown")));
     }
 
     /// Starts transferring leadership to `node`.
@@ -94,7 +139,15 @@ impl FaultScheduler {
         concluded: FinishedRequest,
         out: &mut EffectQueue,
     ) {
-        let FinishedRequest { task, fault, done, of_leader } = concluded;
+        let FinishedRequest { task, fault, done, may_have_applied, of_leader } = concluded;
+        match task {
+            Task::Add(node) if done => _ = self.in_doubt.remove(&node),
+            Task::Add(node) => _ = self.in_doubt.insert(node),
+            Task::Remove(node) | Task::Retire(node) if !done && may_have_applied => {
+                self.in_doubt.insert(node);
+            }
+            _ => {}
+        }
         if fault.is_some() {
             out.print_progress(|| format!("{task}: {}", if done { "done" } else { "given up" }));
         }

@@ -63,6 +63,8 @@ pub(super) struct FaultScheduler {
     counts: RequestCounts,
     /// Whether a request was abandoned during the last attempt to restore the cluster's membership.
     restore_failed: bool,
+    /// The nodes that should be members, but whose last addition or removal did not succeed.
+    in_doubt: BTreeSet<Node>,
     /// Whether the run is transferring leadership to each node for the final reads.
     is_rotating: bool,
     /// Whether to record that a fault aimed at `leader` hit a random node instead, even if the
@@ -184,6 +186,7 @@ impl FaultScheduler {
             orders: RequestTracker::default(),
             counts: RequestCounts::default(),
             restore_failed: false,
+            in_doubt: BTreeSet::new(),
             is_rotating: false,
             records_leader_substitutes: false,
             is_live: false,
@@ -562,11 +565,7 @@ impl FaultScheduler {
             Some(RunningFaultCommand::Undoing(asked)) => {
                 self.on_healed(applied, asked.as_ref(), out);
             }
-            Some(RunningFaultCommand::Restoring) => {
-                for node in self.cluster.nodes.clone() {
-                    self.orders.submit_request(Task::Add(node), None, out);
-                }
-            }
+            Some(RunningFaultCommand::Restoring) => self.add_missing_members(out),
             Some(
                 RunningFaultCommand::QueryingLeader(_)
                 | RunningFaultCommand::Fire(_)

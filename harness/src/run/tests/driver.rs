@@ -43,6 +43,16 @@ pub(super) trait ClusterBehaviour {
         Some((MS, Reply::Done))
     }
 
+    /// Returns whether the cluster may reject a request whose change has already happened.
+    fn rejects_repeated_orders(&self) -> bool {
+        false
+    }
+
+    /// Returns whether `node` can serve clients.
+    fn serves(&self, _node: Node) -> bool {
+        true
+    }
+
     fn leader(&mut self, _now: u64) -> Option<Leader> {
         Some(Leader { node: Node(1), term: 1 })
     }
@@ -133,6 +143,11 @@ pub(super) fn drive_until(
 ) -> RecordedTestRun {
     let mut run = Run::new(plan, profile);
     run.set_verbosity(Verbosity::Everything);
+    if behaviour.rejects_repeated_orders() {
+        run.expect_repeated_orders_to_fail();
+        // Shorter than the time for which a request is retried.
+        run.set_recovery_timeout(Duration::from_secs(2));
+    }
     let mut driver = TestDriver {
         clients: (0..run.clients()).map(|number| FakeClient::new(plan, number, &run)).collect(),
         plan,
@@ -251,8 +266,11 @@ impl TestDriver<'_> {
     }
 
     fn invoke_operation(&mut self, number: usize, operation: Operation) {
-        let completion = self.behaviour.perform(self.now, number, &operation);
         let client = &mut self.clients[number];
+        let completion = match self.behaviour.serves(client.node) {
+            true => self.behaviour.perform(self.now, number, &operation),
+            false => Completion::Failed(MS),
+        };
         assert_eq!(client.operation, None, "client {number} has two operations");
         let entry = client.worker.begins(&operation, client.name());
         let (latency, outcome) = match completion {

@@ -8,6 +8,7 @@ mod evidence;
 #[cfg(target_os = "linux")]
 mod history_file;
 mod hung_calls;
+mod membership_in_doubt;
 mod membership_requests;
 mod properties;
 mod recovery;
