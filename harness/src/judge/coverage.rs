@@ -74,11 +74,6 @@ pub(super) fn missed_failover_message(
     if coverage.leaders.iter().any(|leader| leader.time_ns <= limit && leader.node != *name) {
         return None;
     }
-    // A change of leader is recorded only if the term grows. If the system has no terms, a failover
-    // could have gone unrecorded.
-    if coverage.leaders.iter().all(|leader| leader.term == 0) {
-        return None;
-    }
     let leader = Node::first(nodes).find(|node| node.to_string() == *name)?;
     let isolates = |fault: &&FaultSpan| {
         let Some(Action::Link(LinkFault::Cut, cut)) = fault.action() else { return false };
@@ -175,7 +170,7 @@ pub(super) mod tests {
         for (fault, leaders, is_reported) in [
             ("cut n1 | n2, n3", &[(1, "n1")][..], true),
             // The leader's term is 0, as in a system without terms.
-            ("cut n1 | n2, n3", &[(0, "n1")], false),
+            ("cut n1 | n2, n3", &[(0, "n1")], true),
             ("cut n1 | n2, n3", &[(0, "n1"), (9, "n1"), (11, "n2")], true),
             ("cut n1 | n2, n3", &[(0, "n1"), (9, "n2")], false),
             ("cut n2 | n1, n3", &[(1, "n1")], false),

@@ -192,8 +192,19 @@ pub struct LeaderChange {
     pub time_ns: u64,
     /// The new leader, such as `n3`.
     pub node: String,
-    /// The new leader's term.
+    /// The new leader's term, or 0 if the system reports none.
     pub term: u64,
+}
+
+impl LeaderChange {
+    /// Returns the term between `before` and `after`, or nothing if the system reports no terms.
+    #[doc(hidden)]
+    pub fn term_text(&self, before: &str, after: &str) -> String {
+        match self.term {
+            0 => String::new(),
+            term => format!("{before}term {term}{after}"),
+        }
+    }
 }
 
 /// A sample of the memory use of a run's processes.

@@ -197,7 +197,7 @@ impl<'a> FigureLayout<'a> {
         for leader in &self.leaders {
             let x = self.x_of((leader.time_ns, 0));
             let top = self.fault_height();
-            let leader_label = format!("{} is leader, term {}", leader.node, leader.term);
+            let leader_label = format!("{} is leader{}", leader.node, leader.term_text(", ", ""));
             let _ = write!(
                 svg,
                 r#"<g class="leader"><path d="M{x:.1} {:.1}V{:.1}"/><title>{} from {}</title>"#,

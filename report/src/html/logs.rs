@@ -167,11 +167,9 @@ impl<'a> SelectedLogs<'a> {
             events.extend(fault.to_ns.map(|to| (to, "fault", format!("end of {label}"))));
         }
         let leaders = self.page.coverage.leaders.iter();
-        events.extend(
-            leaders.map(|it| {
-                (it.time_ns, "leader", format!("{} is leader, term {}", it.node, it.term))
-            }),
-        );
+        events.extend(leaders.map(|it| {
+            (it.time_ns, "leader", format!("{} is leader{}", it.node, it.term_text(", ", "")))
+        }));
         events.sort_by_key(|(time, ..)| time.abs_diff(*self.focus.end()));
         events.truncate(MAX_INTERLEAVED_EVENTS);
         for operation in &self.evidence {

@@ -141,11 +141,11 @@ fn draw_faults_and_leaders(svg: &mut String, buckets: &TimeBuckets, coverage: &C
         let x = buckets.x_of_time(leader.time_ns);
         let _ = write!(
             svg,
-            r#"<g class="leader"><path d="M{x:.1} {}V{}"/><title>{} is leader, term {}, from {}</title></g>"#,
+            r#"<g class="leader"><path d="M{x:.1} {}V{}"/><title>{} is leader{}, from {}</title></g>"#,
             LATENCY_PANEL.top,
             THROUGHPUT_PANEL.bottom(),
             escape_html(&leader.node),
-            leader.term,
+            leader.term_text(", ", ""),
             figures::instant(leader.time_ns),
         );
     }

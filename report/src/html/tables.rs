@@ -220,7 +220,7 @@ pub(super) fn render_fault_table(coverage: &Coverage) -> String {
 fn leaders_elected_during(fault: &FaultSpan, coverage: &Coverage) -> String {
     let during = fault.from_ns..=fault.to_ns.unwrap_or(u64::MAX);
     let leaders = coverage.leaders.iter().filter(|leader| during.contains(&leader.time_ns));
-    let names = leaders.map(|leader| format!("{} (term {})", leader.node, leader.term));
+    let names = leaders.map(|leader| leader.node.clone() + &leader.term_text(" (", ")"));
     names.collect::<Vec<_>>().join(", ")
 }
 

@@ -159,7 +159,8 @@ fn fault_and_leader_rows(shown: &[(&OperationLine, bool)], coverage: &Coverage) 
     let is_new = |ns: u64| first <= ns && ns <= last;
     let leaders = coverage.leaders.iter().filter(|leader| is_new(leader.time_ns));
     let leaders = leaders.map(|it| {
-        row(format!("term {}", it.term), it.time_ns, None, format!("{} is leader", it.node))
+        let name = if it.term == 0 { "leader".to_owned() } else { it.term_text("", "") };
+        row(name, it.time_ns, None, format!("{} is leader", it.node))
     });
     // Keep only the last rows. Leader changes come first and faults last, each in time order, so
     // this prefers faults and recent events.

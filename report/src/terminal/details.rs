@@ -195,7 +195,7 @@ fn write_faults_and_elections(
             .filter(|leader| {
                 fault.from_ns < leader.time_ns && leader.time_ns <= fault.to_ns.unwrap_or(u64::MAX)
             })
-            .map(|leader| format!("{} in term {}", leader.node, leader.term))
+            .map(|leader| leader.node.clone() + &leader.term_text(" in ", ""))
             .collect();
         let elected = match elected.as_slice() {
             [] => String::new(),

@@ -47,7 +47,7 @@ pub(super) struct Leader {
     pub(super) role: Option<String>,
     /// The condition that the leader's response satisfies, as in `/role = leader`.
     is: Condition,
-    /// The location of the term in the response. Default: the term is 0.
+    /// The location of the term in the response. Without it, reports show no terms.
     term: Option<Pointer>,
     /// The location of the node's log position in the response. Default: the position is 0.
     index: Option<Pointer>,

@@ -8,6 +8,7 @@ mod directives;
 mod membership;
 mod spacing;
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter::Peekable;
 use std::time::Duration;
@@ -319,15 +320,24 @@ impl FaultScheduler {
         }
         self.cluster.leader = leader.map(|leader| leader.node);
         let Some(leader) = leader else { return };
-        // Ignore stale leaders, so that the recorded term only increases.
-        if self.last_leader.is_none_or(|known| leader.term > known.term) {
+        // A lower term belongs to a former leader. A system without terms always reports the same
+        // one, so another node in the same term is a change. In the simulator, that can only be a
+        // second leader of one term, which its invariants report.
+        let is_change = |known: Leader| match leader.term.cmp(&known.term) {
+            Ordering::Equal => leader.node != known.node && (self.is_live || leader.term == 0),
+            order => order.is_gt(),
+        };
+        if self.last_leader.is_none_or(is_change) {
             self.last_leader = Some(leader);
             for (number, delay) in self.awaiting_leader.drain(..) {
                 out.set_timer(out.now.saturating_add(delay), Alarm::Triggered(number));
             }
             let Leader { node, term } = leader;
             out.record(fault_log::new_leader(&node.to_string(), term));
-            let message = || format!("{node} leads, term {term}");
+            let message = || match term {
+                0 => format!("{node} leads"),
+                term => format!("{node} leads, term {term}"),
+            };
             if self.is_rotating { out.print_detail(message) } else { out.print_progress(message) }
         }
     }

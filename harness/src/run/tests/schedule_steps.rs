@@ -98,6 +98,40 @@ fn a_step_may_wait_for_the_next_change_of_leader() {
     assert_eq!(run.actions_before(WORKLOAD_END), done, "there is no leader change after n2");
 }
 
+/// Leaders with their start times in milliseconds and their terms. Node 0 means no leader.
+struct ReportedLeaders(&'static [(u64, u16, u64)]);
+
+impl ClusterBehaviour for ReportedLeaders {
+    fn leader(&mut self, now: u64) -> Option<Leader> {
+        let (_, node, term) = self.0.iter().rfind(|(from, ..)| from * MS <= now)?;
+        (*node != 0).then_some(Leader { node: Node(*node), term: *term })
+    }
+}
+
+#[test]
+fn every_change_of_leader_is_recorded_with_or_without_terms() {
+    let cases: [(&[_], &[&str]); 5] = [
+        (&[(0, 1, 0), (600, 2, 0), (1_200, 1, 0)], &["n1 leads", "n2 leads", "n1 leads"]),
+        (&[(0, 1, 0), (600, 0, 0), (1_200, 3, 0)], &["n1 leads", "n3 leads"]),
+        (&[(0, 1, 0), (600, 0, 0), (1_200, 1, 0)], &["n1 leads"]),
+        (&[(0, 1, 1), (600, 2, 2), (1_200, 1, 1)], &["n1 leads, term 1", "n2 leads, term 2"]),
+        (&[(0, 1, 1), (600, 1, 2)], &["n1 leads, term 1", "n1 leads, term 2"]),
+    ];
+    for (reported, expected) in cases {
+        let plan = plan("at 0.3s when leader changes pause leader");
+        let run = drive(&plan, &profile(), &mut ReportedLeaders(reported));
+        let changes = fault_log::leader_changes(&run.events);
+        let text =
+            |it: &fault_log::LeaderChange| format!("{} leads{}", it.node, it.term_text(", ", ""));
+        assert_eq!(changes.iter().map(text).collect::<Vec<_>>(), expected);
+        let printed: Vec<_> = run.messages.iter().filter(|it| it.contains(" leads")).collect();
+        assert_eq!(printed, expected);
+        let paused: Vec<_> = run.faults().into_iter().map(|fault| fault.done).collect();
+        let second = changes.get(1).map(|change| format!("pause {}", change.node));
+        assert_eq!(paused, Vec::from_iter(second), "{reported:?}");
+    }
+}
+
 #[test]
 fn re_election_of_the_same_node_counts_as_a_leader_change() {
     let plan = plan("at 0.5s when leader changes kill leader");

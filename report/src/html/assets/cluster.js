@@ -46,7 +46,8 @@ export function paintNodes(c, state) {
     }
     for (const spell of node.leads) {
       const [x, width] = box(spell);
-      const words = [`leader, term ${spell.term}`, `term ${spell.term}`, `${spell.term}`].find((it) => it.length * CHARACTER < width - 8);
+      const labels = spell.term ? [`leader, term ${spell.term}`, `term ${spell.term}`, `${spell.term}`] : ["leader"];
+      const words = labels.find((it) => it.length * CHARACTER < width - 8);
       if (!words) continue;
       const end = x + words.length * CHARACTER + 6;
       const isCovered = node.spells.some((it) => it.condition !== "impaired" && view.x(it.from) < end && view.x(it.to) > x);
