@@ -24,6 +24,9 @@ pub use crate::deprecated::renamed::results::*;
 /// saved.
 pub const NODE_DATA_NOTE: &str = "the nodes' data is kept in nodes/*/data";
 
+/// The text at the start of each line in [`Results::figures`] that limits what the verdict shows.
+const WARNING_PREFIX: &str = "warning: ";
+
 /// The outcome of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -59,7 +62,8 @@ pub struct Results {
     /// Statements from the system's documentation about the reported anomaly, one per line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// Additional measurements and notes, one per line.
+    /// Additional measurements and notes, one per line. A line that starts with `warning: ` limits
+    /// what the verdict shows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub figures: Vec<String>,
     /// Outcome counts and latencies for each operation type.
@@ -165,6 +169,24 @@ impl Results {
         // Isolation levels are ordered so that the weakest violated one comes first.
         let is_example = |row: &&Row| row.guarantee == LINEARIZABLE || row.transactions.is_some();
         rows.filter(is_example).find(|row| !row.given && row.verdict == Status::Violated)
+    }
+
+    /// Adds a warning that limits what the verdict shows. Reports print it next to the verdict.
+    #[doc(hidden)]
+    pub fn add_warning(&mut self, warning: &str) {
+        self.figures.push(format!("{WARNING_PREFIX}{warning}"));
+    }
+
+    /// Returns the [warnings about the verdict](Self::add_warning).
+    #[doc(hidden)]
+    pub fn verdict_warnings(&self) -> impl Iterator<Item = &str> {
+        self.figures.iter().filter_map(|figure| figure.strip_prefix(WARNING_PREFIX))
+    }
+
+    /// Returns the lines of [`figures`](Self::figures) that are not warnings.
+    #[doc(hidden)]
+    pub fn measurements(&self) -> impl Iterator<Item = &String> {
+        self.figures.iter().filter(|figure| !figure.starts_with(WARNING_PREFIX))
     }
 
     /// Returns the file name of the run's history.

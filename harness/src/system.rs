@@ -20,7 +20,7 @@ use rashomon_nemesis::{
 use crate::guarantees::Guarantees;
 use crate::judge::Judged;
 use crate::operation::{Answer, Operation};
-use crate::plan::Plan;
+use crate::plan::{Hosting, MissingOperation, Plan};
 use crate::run::PROGRESS_TIMEOUT;
 use crate::run::inputs::Inputs;
 use crate::run::orders::{Member, Reply, Task};
@@ -56,6 +56,19 @@ pub trait System: Send + Sync {
     /// If so, the whole run takes place in a sandbox, which does not need root.
     fn needs_hosts(&self) -> bool {
         false
+    }
+
+    /// Returns where the nodes run and keep their data.
+    #[doc(hidden)]
+    fn hosting(&self) -> Hosting {
+        if self.needs_hosts() { Hosting::Sandbox } else { Hosting::Processes }
+    }
+
+    /// Returns the operations in the [profile](Self::profile) that the store lacks, including those
+    /// that the smoke test of a started cluster has found missing.
+    #[doc(hidden)]
+    fn missing_operations(&self) -> Vec<MissingOperation> {
+        Vec::new()
     }
 
     /// Returns the path of the external binary that the nodes run, if any.

@@ -77,6 +77,8 @@ pub use link_fault::{LinkFault, Rate};
 pub use memory::{memory_of, own_memory};
 #[allow(deprecated, reason = "the deprecated type must stay exported")]
 pub use mutate::Breeder;
+#[doc(hidden)]
+pub use namespace::is_real_root;
 pub use network::Network;
 pub use node_fault::{KeptFaults, NodeFault, Part, Percent};
 pub use nodes::{Cluster, Node, NodeSet, Pick};

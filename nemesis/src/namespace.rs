@@ -94,3 +94,10 @@ fn signal_all(processes: &BTreeSet<i32>, signal: Signal) {
         let _ = kill_process(pid, signal);
     }
 }
+
+/// Whether this process is root on the machine, not only in a user namespace.
+pub fn is_real_root() -> bool {
+    let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    let is_initial_namespace = map.split_whitespace().eq(["0", "0", "4294967295"]);
+    is_initial_namespace && rustix::process::geteuid().is_root()
+}

@@ -5,8 +5,7 @@ use std::path::{self, Path, PathBuf};
 use std::{env, fs};
 
 use clap::Args;
-use rashomon_harness::comparison::summary::MeasuredRun;
-use rashomon_harness::plan::PlanFile;
+use rashomon_harness::plan::{Capabilities, PlanFile};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::inputs;
 use rashomon_harness::run::run_dir::RunDir;
@@ -86,8 +85,8 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         }
         print_commands_to_be_executed(&store);
         output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
-        let profile = store.0.profile(plan.nodes).ok().filter(|_| is_compared);
-        let waiver = profile.and_then(|profile| MeasuredRun::waiver(plan, &profile));
+        let capabilities = Capabilities::of(&*store.0, Some(plan.nodes)).ok();
+        let waiver = capabilities.filter(|_| is_compared).and_then(|it| it.comparison_waiver(plan));
         execute_plan(&*store.0, plan, &output, |runner| runner.waive(waiver))
     })
 }

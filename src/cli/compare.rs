@@ -10,7 +10,7 @@ use rashomon_harness::comparison::plan::{Mode, SharedPlan};
 use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary};
 use rashomon_harness::format1::with_old_names;
 use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::plan::{Plan, check_directives, check_schedule, random_seed};
+use rashomon_harness::plan::{Capabilities, Plan, check_schedule, random_seed};
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
@@ -18,7 +18,7 @@ use rashomon_harness::version::Versioned;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule, parse_duration};
 use rashomon_report::comparison::text;
-use rashomon_report::html::comparison::{render, verdict};
+use rashomon_report::html::comparison::render;
 
 use rashomon_report::terminal::Detail;
 
@@ -50,12 +50,14 @@ pub(super) struct CompareArguments {
     /// eventual=linearizable
     #[arg(long, value_name = "STORE=GUARANTEES", value_parser = parse_expectation)]
     expect: Vec<(SelectedStore, Guarantees)>,
-    /// Number of nodes; ignored for single-node stores
-    #[arg(long, default_value_t = 5, value_parser = system::parse_node_count, help_heading = "Stores")]
-    nodes: u16,
-    /// Operations that the clients perform; see `rashomon list workloads`
-    #[arg(long, value_parser = system::workload_parser(), default_value = "register", help_heading = "Workload")]
-    workload: WorkloadName,
+    /// Number of nodes; ignored for single-node stores. Default: 5, or the closest number that all
+    /// stores support
+    #[arg(long, value_parser = system::parse_node_count, help_heading = "Stores")]
+    nodes: Option<u16>,
+    /// Operations that the clients perform; see `rashomon list workloads`. Default: register, or
+    /// the first workload that all stores support
+    #[arg(long, value_parser = system::workload_parser(), help_heading = "Workload")]
+    workload: Option<WorkloadName>,
     /// Let clients pick a node for each operation, instead of always using the same node.
     /// Partitions then do not cut clients off from nodes
     #[arg(long, help_heading = "Workload")]
@@ -98,7 +100,7 @@ fn parse_expectation(text: &str) -> Result<(SelectedStore, Guarantees), String> 
 }
 
 pub(super) fn run(arguments: &CompareArguments) -> Exit {
-    let (shared, candidates) = match resolve_arguments(arguments) {
+    let (shared, candidates, capabilities) = match resolve_arguments(arguments) {
         Ok(resolved) => resolved,
         Err(error) => {
             print_error(&*error, None);
@@ -109,6 +111,10 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
     let needs_disks = shared.schedule.clone().is_some_and(|it| FaultPlan::Given(it).needs_disks());
     if let Some(exit) = needs.and_then(|store| store.enter_sandbox(needs_disks)) {
         return exit;
+    }
+    for (store, candidate) in capabilities.iter().zip(&candidates) {
+        let notes = store.notes(&shared.plan_of(candidate, shared.seed));
+        notes.iter().for_each(|note| print_stderr!("note: {}: {note}", candidate.profile.name));
     }
     match run_comparison(arguments, shared, &candidates) {
         Ok(exit) => exit,
@@ -124,29 +130,43 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
 
 type Failure = Box<dyn std::error::Error>;
 
+/// The number of nodes, if all stores support it.
+const DEFAULT_NODES: u16 = 5;
+
+/// Returns the cluster size closest to [`DEFAULT_NODES`] that all replicated `stores` support.
+fn common_size(stores: &[SelectedStore]) -> u16 {
+    let sizes = stores.iter().map(|store| store.0.nodes().0).filter(|sizes| *sizes.end() > 1);
+    sizes.fold(DEFAULT_NODES, |nodes, sizes| nodes.clamp(*sizes.start(), *sizes.end()))
+}
+
+/// Returns the shared plan, and each store as a candidate and with its capabilities.
 fn resolve_arguments(
     arguments: &CompareArguments,
-) -> Result<(SharedPlan, Vec<Candidate>), Failure> {
-    let nodes = arguments.nodes;
+) -> Result<(SharedPlan, Vec<Candidate>, Vec<Capabilities>), Failure> {
+    let nodes = arguments.nodes.unwrap_or_else(|| common_size(&arguments.stores));
     if arguments.sim && arguments.recovery.timeout.is_some() {
         return Err(
             "--recovery-timeout applies only to runs on real processes; remove it, or remove --sim"
                 .into(),
         );
     }
-    let mut candidates: Vec<Candidate> = Vec::new();
+    let (mut candidates, mut capabilities): (Vec<Candidate>, Vec<_>) = Default::default();
     for selected in &arguments.stores {
         let name = selected.to_string();
         if candidates.iter().any(|known| known.profile.name == name) {
             return Err(format!("the store {name} is listed twice").into());
         }
         let is_single_node = *selected.0.nodes().0.end() == 1;
-        let (nodes, profile) = selected.nodes_and_profile((!is_single_node).then_some(nodes))?;
-        profile.check_workload(arguments.workload)?;
+        let store = Capabilities::of(&*selected.0, (!is_single_node).then_some(nodes))?;
         let expect = arguments.expect.iter().find(|(store, _)| store.to_string() == name);
         let expect = expect.map(|(_, guarantees)| guarantees.clone());
-        candidates.push(Candidate { profile, nodes, expect });
+        candidates.push(Candidate { profile: store.profile.clone(), nodes: store.nodes, expect });
+        capabilities.push(store);
     }
+    let check = |workload| candidates.iter().try_for_each(|it| it.profile.check_workload(workload));
+    let common = || WorkloadName::all().find(|workload| check(*workload).is_ok());
+    let workload = arguments.workload.or_else(common).unwrap_or_default();
+    check(workload)?;
     for (store, _) in &arguments.expect {
         if !candidates.iter().any(|known| known.profile.name == store.to_string()) {
             return Err(format!(
@@ -165,7 +185,8 @@ fn resolve_arguments(
         if arguments.sim {
             schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))?;
         }
-        arguments.stores.iter().try_for_each(|store| check_directives(schedule, &*store.0))?;
+        capabilities.iter().try_for_each(|store| store.check_directives(schedule))?;
+        Capabilities::check_faults_of_any(&capabilities, schedule)?;
     }
     let mut nemesis = arguments.nemesis.clone();
     if nemesis.0.len() == FaultKind::ALL.len() {
@@ -174,8 +195,19 @@ fn resolve_arguments(
     if nemesis.0.contains(&FaultKind::Membership) {
         return Err("--nemesis membership: compare does not support membership changes".into());
     }
+    // Partitions are the default, which a store without a network meets by running without faults.
+    let is_supported = |kind: &&FaultKind| {
+        **kind == FaultKind::Partition
+            || capabilities.iter().any(|it| it.why_unsupported(&kind.leader_fault()).is_none())
+            || **kind == FaultKind::Disk && capabilities.iter().any(Capabilities::can_trace)
+    };
+    let is_requested = arguments.schedule.is_none() && nemesis == arguments.nemesis;
+    if let Some(kind) = nemesis.0.iter().find(|kind| is_requested && !is_supported(kind)) {
+        return Err(format!("--nemesis {}: not supported by any of the stores", kind.name()).into());
+    }
+    let timeouts = arguments.stores.iter().map(|store| store.0.operation_timeout().as_millis());
     let shared = SharedPlan {
-        workload: arguments.workload,
+        workload,
         nemesis,
         schedule: arguments.schedule.clone(),
         roam: arguments.roam,
@@ -183,11 +215,13 @@ fn resolve_arguments(
         concurrency: arguments.concurrency,
         rate: arguments.rate,
         time_limit_s: arguments.time_limit.as_secs_f64(),
-        operation_timeout_ms: Plan::OPERATION_TIMEOUT_MS,
+        operation_timeout_ms: timeouts
+            .map(|it| it as u64)
+            .fold(Plan::OPERATION_TIMEOUT_MS, u64::max),
         seed: arguments.seed.unwrap_or_else(random_seed),
         runs: arguments.runs,
     };
-    Ok((shared, candidates))
+    Ok((shared, candidates, capabilities))
 }
 
 fn run_comparison(
@@ -236,7 +270,7 @@ fn run_comparison(
     } else {
         print_text(&text);
     }
-    Ok(exit.worst(verdict(&comparison.standings).into()))
+    Ok(exit.worst(comparison.verdict().into()))
 }
 
 /// Runs every store on real processes, one after the other. Returns their summaries and the worst
@@ -261,7 +295,7 @@ fn run_on_real_processes(
             let runner = Runner::new(&*store.0, &plan)
                 .stop_on(stop.clone())
                 .recovery_timeout(arguments.recovery.timeout)
-                .waive(MeasuredRun::waiver(&plan, &candidate.profile));
+                .waive(Capabilities::of(&*store.0, Some(plan.nodes))?.comparison_waiver(&plan));
             let (finished, exit) =
                 runtime.block_on(run_and_save(runner, &plan, &directory, &signals));
             worst = worst.worst(exit);

@@ -176,10 +176,7 @@ pub(super) fn run(arguments: &TestArguments) -> Exit {
     };
     // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
     store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
-        let skipped = request.skipped_faults(&plan);
-        if !skipped.0.is_empty() {
-            print_stderr!("--nemesis all: skipping {skipped}, which {store} does not support");
-        }
+        request.notes(&plan).iter().for_each(|note| print_stderr!("note: {note}"));
         execute_plan(&*store.0, &plan, &arguments.output, |runner| runner)
     })
 }
@@ -292,13 +289,14 @@ mod tests {
         )
     }
 
-    /// A fault that etcd does not support is skipped at run time but stays in the saved plan, so
-    /// `rashomon again` must accept such a plan.
+    /// A fault that etcd does not support is refused by `rashomon test`, but stored plans may have
+    /// one, so `rashomon again` must accept such a plan.
     #[cfg(target_os = "linux")]
     #[test]
     fn plan_with_unsupported_faults_can_be_repeated() {
         let steps = "at 1s stall leader by 120ms; at 2s slow-cpu leader at 10%";
-        let plan = plan_from_command(&format!("rashomon test --store etcd --schedule '{steps}'"));
+        let faults = FaultPlan::Given(steps.parse().expect("a schedule"));
+        let plan = Plan { faults, ..plan_from_command("rashomon test --store etcd") };
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), toml::to_string_pretty(&plan).expect("a text"))
             .expect("written");

@@ -26,7 +26,7 @@ use std::time::Duration;
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::plan::Plan;
+use rashomon_harness::plan::{Hosting, Plan};
 use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
@@ -98,6 +98,10 @@ impl<E: Embedded> System for InProcess<E> {
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
         (2..=9, 3)
+    }
+
+    fn hosting(&self) -> Hosting {
+        Hosting::Embedded
     }
 
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {

@@ -294,13 +294,6 @@ fn save_caveats(database: &impl Database, directory: &RunDir) -> Result<(), Syst
     Caveat::save(&caveats, directory).map_err(|source| SystemError::Io { what, source })
 }
 
-/// Whether this process is root on the machine, not only in a user namespace.
-fn is_real_root() -> bool {
-    let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
-    let is_initial_namespace = map.split_whitespace().eq(["0", "0", "4294967295"]);
-    is_initial_namespace && rustix::process::geteuid().is_root()
-}
-
 /// Mounts a separate file system for a node's data, so that full-disk and power-loss faults can be
 /// injected. The file system is backed by a sparse file.
 fn attach_disk(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), InjectError> {
@@ -376,7 +369,7 @@ impl<D: Database> ManagedCluster<D> {
     ) -> Result<Self, SystemError> {
         save_caveats(&database, directory)?;
         let mut hosts = Hosts::open(Node::first(plan.nodes)).await.map_err(InjectError::from)?;
-        let has_disks = plan.faults.needs_disks() && is_real_root();
+        let has_disks = plan.faults.needs_disks() && rashomon_nemesis::is_real_root();
         if has_disks {
             Node::first(plan.nodes)
                 .try_for_each(|node| attach_disk(&mut hosts, directory, node))?;

@@ -5,6 +5,8 @@ mod admin;
 mod again;
 mod browser;
 mod campaign;
+#[cfg(target_os = "linux")]
+mod capabilities;
 mod check;
 mod client_errors;
 mod cluster;

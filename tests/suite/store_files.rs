@@ -34,25 +34,25 @@ pub(crate) fn python() -> Option<String> {
 }
 
 /// Returns a test directory with the example files from the guide.
-fn with_guide_files() -> TestDir {
+pub(crate) fn with_guide_files() -> TestDir {
     let dir = TestDir::new();
     let init = dir.rashomon(&["init", "store.py", "store.toml", "client.py", "client.js"]);
     assert_eq!(init.code(), Some(0), "{}", init.full_output());
     dir
 }
 
-fn read(dir: &TestDir, name: &str) -> String {
+pub(crate) fn read(dir: &TestDir, name: &str) -> String {
     fs::read_to_string(dir.path().join(name)).expect("the file exists")
 }
 
 /// One node of the guide's store, started outside Rashomon. It is killed on drop.
-struct Node {
+pub(crate) struct Node {
     process: Child,
-    address: String,
+    pub(crate) address: String,
 }
 
 impl Node {
-    fn start(dir: &TestDir, python: &str) -> Self {
+    pub(crate) fn start(dir: &TestDir, python: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("a local address").to_string();
         drop(listener);

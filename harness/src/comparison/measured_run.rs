@@ -6,7 +6,7 @@ use rashomon_checker::verdict::FindingKind;
 
 use super::measure::Measures;
 use crate::judge::{EvaluationError, Judged, Scope, judge_events};
-use crate::plan::Plan;
+use crate::plan::{Capabilities, Plan};
 use crate::run::Recovery;
 use crate::script::Script;
 use crate::system::Profile;
@@ -60,7 +60,6 @@ impl MeasuredRun {
     /// support none of the requested faults, as with a single node under partitions. It is then
     /// compared without faults, and "no fault took effect" is ignored.
     pub fn waiver(plan: &Plan, profile: &Profile) -> Option<FindingKind> {
-        let (supported, _) = profile.split_faults(&plan.faults.kinds());
-        supported.0.is_empty().then_some(FindingKind::NoEffectiveFault)
+        Capabilities::of_profile(profile.clone(), plan.nodes).comparison_waiver(plan)
     }
 }

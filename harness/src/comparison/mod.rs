@@ -19,6 +19,7 @@ pub mod plan;
 pub mod summary;
 pub mod tradeoff;
 
+use rashomon_checker::verdict::VerdictKind;
 use serde::Serialize;
 
 use summary::StoreSummary;
@@ -61,4 +62,16 @@ impl Comparison {
         let (schema, digest) = (Self::SCHEMA, plan.digest());
         Comparison { schema, manner, plan, digest, reproduce, standings, sentences }
     }
+
+    /// Returns the worst verdict of any store.
+    #[doc(hidden)]
+    pub fn verdict(&self) -> VerdictKind {
+        worst_verdict(&self.standings)
+    }
+}
+
+/// Returns the worst verdict of any store.
+#[doc(hidden)]
+pub fn worst_verdict(summaries: &[StoreSummary]) -> VerdictKind {
+    summaries.iter().map(|store| store.verdict).fold(VerdictKind::Valid, VerdictKind::worst)
 }

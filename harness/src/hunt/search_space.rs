@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::patterns;
 use super::trial::POWER_LOSS;
-use crate::plan::profile;
+use crate::plan::{Capabilities, profile};
 use crate::system::{Profile, System, Unsuitable};
 use crate::workload::WorkloadName;
 
@@ -94,8 +94,8 @@ pub(super) struct StoreConfig {
     /// single node. It also estimates start-up time, since stores that elect slowly usually start
     /// slowly.
     pub(super) uncapped_election_time: u64,
-    /// Whether each node runs in its own network namespace, which crash points require.
-    pub(super) has_hosts: bool,
+    /// Whether the nodes can be held at crash points.
+    pub(super) can_trace: bool,
     pub(super) has_client_processes: bool,
 }
 
@@ -105,7 +105,7 @@ impl StoreConfig {
     }
 
     pub(super) fn supports_crash_points(&self) -> bool {
-        self.has_hosts && self.supports_fault(FaultKind::Kill)
+        self.can_trace && self.supports_fault(FaultKind::Kill)
     }
 
     /// Returns whether power loss can be injected and the store claims that acknowledged writes are
@@ -177,7 +177,8 @@ impl Space {
                 sizes.push((usual, DEFAULT_SIZE_WEIGHT));
             }
             for (nodes, weight) in sizes {
-                let Ok((_, profile)) = profile(*system, Some(nodes)) else { continue };
+                let Ok(capabilities) = Capabilities::of(*system, Some(nodes)) else { continue };
+                let (can_trace, profile) = (capabilities.can_trace(), capabilities.profile);
                 let (upgrade, actions): (Vec<_>, _) = system
                     .admin_actions()
                     .into_iter()
@@ -204,7 +205,7 @@ impl Space {
                         uncapped_election_time
                     },
                     uncapped_election_time,
-                    has_hosts: system.needs_hosts(),
+                    can_trace,
                     has_client_processes: system.has_client_processes(),
                 });
             }

@@ -390,7 +390,7 @@ impl Trial {
             seed: Some(timeline.seed),
             ..Request::default()
         };
-        request.plan(system)
+        request.plan_with_any_faults(system)
     }
 }
 

@@ -8,6 +8,7 @@ mod caveat;
 mod coverage;
 pub(crate) mod evidence;
 mod long_runs;
+mod warnings;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -154,6 +155,10 @@ pub fn complete(
     let documented = caveat::matching_caveats(directory, results);
     results.warnings.extend(documented);
     if results.verdict == VerdictKind::Valid {
+        let unavailable = warnings::mostly_unavailable(results, &judged.history);
+        for warning in unavailable.into_iter().chain(warnings::ineffective_faults(results)) {
+            results.add_warning(&warning);
+        }
         let Results { plan, coverage, figures, .. } = results;
         figures.extend(coverage::missed_failover_message(plan.nodes, plan.time_limit(), coverage));
     }

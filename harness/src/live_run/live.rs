@@ -13,7 +13,7 @@ use super::driver::{FindingLog, LiveDriver};
 use super::timeouts::{CallTimeouts, with_timeout};
 use crate::judge::remarks;
 use crate::operation::Outcome;
-use crate::plan::Plan;
+use crate::plan::{Capabilities, Plan};
 use crate::run::{Recovery, Run};
 use crate::run_files::logs;
 use crate::run_files::node_data::NodeDataDirs;
@@ -150,6 +150,8 @@ pub(crate) struct RecordedRun {
     pub(crate) findings: Findings,
     pub(crate) is_stopped_by_violation: bool,
     pub(crate) data: NodeDataDirs,
+    /// The parts of the plan that could not be tested on this store.
+    pub(crate) notes: Vec<String>,
 }
 
 /// Starts the system, runs the plan, records its findings, and always stops the system afterwards.
@@ -163,7 +165,8 @@ pub(crate) async fn run_and_record(
     tally: Arc<Tally>,
 ) -> Result<Option<RecordedRun>, RunError> {
     let limits = control.limits;
-    let profile = system.profile(plan.nodes).map_err(SystemError::from)?;
+    let capabilities = || Capabilities::of(system, Some(plan.nodes)).map_err(SystemError::from);
+    capabilities()?;
     let starting =
         with_timeout(limits.start, || "start its nodes".into(), system.start(plan, directory));
     let cluster = tokio::select! {
@@ -171,12 +174,14 @@ pub(crate) async fn run_and_record(
         // Dropping the future kills the nodes that have already started.
         () = wait_until_set(&mut control.stop) => return Ok(None),
     };
+    // The smoke test has completed the capabilities.
+    let capabilities = capabilities()?;
     let recorder = Arc::new(Recorder::create(&directory.new_history(plan.is_long()))?);
     tally.began.get_or_init(|| recorder.began());
     cluster.begin(recorder.began());
     let mut stamping = JoinSet::new();
     stamping.spawn(logs::record_timestamps(directory.clone(), recorder.began()));
-    let mut run = Run::on_cluster(plan, &profile, &*cluster);
+    let mut run = Run::on_cluster(plan, &capabilities, &*cluster);
     match control.recovery_timeout {
         Some(timeout) => run.set_recovery_timeout(timeout),
         None => run.set_progress_timeout(cluster.patience()),
@@ -217,7 +222,8 @@ pub(crate) async fn run_and_record(
     if let (Err(lost), None) = (recorder.finish(), &failure) {
         findings.add(run_failure_finding(failure.insert(lost.into())));
     }
-    Ok(Some(RecordedRun { recovery, failure, findings, is_stopped_by_violation, data }))
+    let notes = capabilities.notes(plan);
+    Ok(Some(RecordedRun { recovery, failure, findings, is_stopped_by_violation, data, notes }))
 }
 
 fn run_failure_finding(failure: &RunError) -> Finding {

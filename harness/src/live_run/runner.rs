@@ -152,7 +152,7 @@ impl<'a> Runner<'a> {
         });
         let stop = control.stop.clone();
         let ending = live::run_and_record(control, system, plan, directory, watcher, tally).await?;
-        let RecordedRun { recovery, failure, findings, is_stopped_by_violation, data } =
+        let RecordedRun { recovery, failure, findings, is_stopped_by_violation, data, notes } =
             ending.ok_or(RunnerError::Stopped)?;
         let check = FinalCheck { plan, directory, recovery, findings };
         let mut judged = match check.check_until_stopped(checker_thread, stop).await {
@@ -168,6 +168,9 @@ impl<'a> Runner<'a> {
         }
         if results.verdict == VerdictKind::Violation {
             results.figures.extend(data.save_to_run_dir(directory));
+        }
+        if results.verdict != VerdictKind::Violation {
+            notes.iter().for_each(|note| results.add_warning(note));
         }
         results.stopped_by = is_stopped_by_violation.then(|| STOPPED_BY_VIOLATION.to_owned());
         if let Some(timeout) = file.recovery_timeout() {

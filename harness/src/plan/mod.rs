@@ -1,5 +1,6 @@
 //! The plan of a run, with every choice resolved so that the run can be inspected and repeated.
 
+mod capabilities;
 mod file;
 pub(crate) mod models;
 mod request;
@@ -20,6 +21,8 @@ use crate::subject::Subject;
 use crate::system::Profile;
 use crate::workload::{Reads, WorkloadName};
 
+#[doc(hidden)]
+pub use capabilities::{Capabilities, Hosting, MissingOperation};
 pub use file::{Claims, PlanFile, PlanFileError};
 pub use models::ConsistencyModel;
 pub use request::{

@@ -5,9 +5,9 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use rashomon_nemesis::{Directive, Fault, FaultKind, FaultKinds, FaultPlan, ParseError, Schedule};
+use rashomon_nemesis::{Fault, FaultKind, FaultKinds, FaultPlan, ParseError, Schedule};
 
-use super::Plan;
+use super::{Capabilities, Plan};
 use crate::guarantees::Guarantees;
 use crate::system::{Profile, System, Unsuitable};
 use crate::workload::{Custom, WorkloadName};
@@ -109,6 +109,16 @@ impl Request {
     /// # Errors
     /// Fails if the system cannot be tested as requested.
     pub fn plan(&self, system: &dyn System) -> Result<Plan, Unsuitable> {
+        let plan = self.plan_with_any_faults(system)?;
+        if let Some(Nemesis::Schedule(schedule)) = &self.nemesis {
+            Capabilities::of(system, Some(plan.nodes))?.check_faults(schedule)?;
+        }
+        Ok(plan)
+    }
+
+    /// Like [`plan`](Self::plan), but accepts scheduled faults that cannot act on this machine, as
+    /// a stored schedule may have. The run skips them, with a warning.
+    pub(crate) fn plan_with_any_faults(&self, system: &dyn System) -> Result<Plan, Unsuitable> {
         let (nodes, profile) = profile(system, self.nodes)?;
         let time = self.time_limit;
         if !(Duration::from_secs(1)..=TIME_LIMIT_MAX).contains(&time) {
@@ -158,6 +168,19 @@ impl Request {
             return Err(Unsuitable("--operation-timeout must be from 100ms to 10m".into()));
         }
         plan.validate(system).map(|()| plan)
+    }
+
+    /// Returns a sentence for each default, and each kind in `--nemesis all`, that `plan` omits
+    /// because the system does not support it.
+    #[doc(hidden)]
+    pub fn notes(&self, plan: &Plan) -> Vec<String> {
+        let (store, skipped) = (super::as_given(&plan.store), self.skipped_faults(plan));
+        let has_no_faults = self.nemesis.is_none() && plan.faults.kinds().0.is_empty();
+        let no_faults = || format!("no faults: {store} supports neither partitions nor kills");
+        let skipping =
+            || format!("--nemesis all: skipping {skipped}, which {store} does not support");
+        let notes = [has_no_faults.then(no_faults), (!skipped.0.is_empty()).then(skipping)];
+        notes.into_iter().flatten().collect()
     }
 
     /// Returns the fault kinds that `--nemesis all` requested but `plan` omits, because the system
@@ -229,8 +252,9 @@ pub fn check_bug(system: &dyn System, bug: Option<&str>) -> Result<(), Unsuitabl
     bug.map_or(Ok(()), |bug| system.check_bug(bug)).map_err(unknown)
 }
 
-/// Checks that a schedule fits a cluster of `nodes` nodes and ends within `time_limit`. Unsupported
-/// process and disk faults are accepted here, and skipped with a message when they are due.
+/// Checks that a schedule fits a cluster of `nodes` nodes and ends within `time_limit`. Only
+/// membership changes are checked for support here, because a stored plan may have other faults
+/// that its run skips. [`Request::plan`] refuses those.
 ///
 /// # Errors
 /// Names the first step that does not fit.
@@ -267,27 +291,7 @@ pub fn check_schedule(
 /// # Errors
 /// Names the first unsupported one.
 pub fn check_directives(schedule: &Schedule, system: &dyn System) -> Result<(), Unsuitable> {
-    let name = super::as_given(&system.name()).to_owned();
-    if schedule.needs_supervisor() && !system.needs_hosts() {
-        return Err(Unsuitable(format!(
-            "--schedule: crash points need each node to run on a separate host, and the nodes of \
-             {name} do not; use a database, or a store file that starts its nodes"
-        )));
-    }
-    for directive in schedule.directives() {
-        let (kind, action, actions) = match directive {
-            Directive::Admin { action, .. } => ("admin action", action, system.admin_actions()),
-            Directive::Inject { fault, .. } => ("custom fault", fault, system.custom_faults()),
-            _ => continue,
-        };
-        if !actions.contains(action) {
-            let has = if actions.is_empty() { "none".to_owned() } else { actions.join(", ") };
-            return Err(Unsuitable(format!(
-                "--schedule: {name} has no {kind} `{action}`; available: {has}"
-            )));
-        }
-    }
-    Ok(())
+    Capabilities::of(system, None)?.check_directives(schedule)
 }
 
 impl Plan {
@@ -327,7 +331,8 @@ impl Plan {
     /// Names the first setting that the system does not support.
     pub fn validate(&self, system: &dyn System) -> Result<(), Unsuitable> {
         check_bug(system, self.bug.as_deref())?;
-        let (_, profile) = profile(system, Some(self.nodes))?;
+        let capabilities = Capabilities::of(system, Some(self.nodes))?;
+        let profile = &capabilities.profile;
         profile.check_workload(self.workload)?;
         self.check_workload_options(system)?;
         let (lowest, highest) = RATE_RANGE;
@@ -343,8 +348,8 @@ impl Plan {
         }
         match &self.faults {
             FaultPlan::Given(steps) => {
-                check_schedule(steps, &profile, self.nodes, self.time_limit())?;
-                check_directives(steps, system)
+                check_schedule(steps, profile, self.nodes, self.time_limit())?;
+                capabilities.check_directives(steps)
             }
             FaultPlan::Drawn { .. } => profile.check_faults(&self.faults),
         }

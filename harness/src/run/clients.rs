@@ -13,7 +13,7 @@ use rustc_hash::FxHashSet;
 use super::entry::Entry;
 use super::{Alarm, Effect, EffectQueue, FINAL_READERS, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
-use crate::plan::Plan;
+use crate::plan::{MissingOperation, Plan};
 use crate::script::Script;
 use crate::streams::{Stream, stream};
 use crate::workload::{Generator, WorkloadName};
@@ -31,6 +31,8 @@ pub(super) struct Clients {
     ended: u64,
     /// The keys used so far.
     keys: FxHashSet<Value>,
+    /// The operations that the store lacks, which are replaced before they are invoked.
+    pub(super) missing_operations: Vec<MissingOperation>,
 }
 
 /// The source of a run's operations.
@@ -79,6 +81,7 @@ impl Clients {
             busy: 0,
             ended: 0,
             keys: FxHashSet::default(),
+            missing_operations: Vec::new(),
         }
     }
 
@@ -98,7 +101,13 @@ impl Clients {
             due: *due,
             invoked: invoked.clone(),
         };
-        Some(Clients { source, current: self.current.clone(), keys: self.keys.clone(), ..*self })
+        Some(Clients {
+            source,
+            current: self.current.clone(),
+            keys: self.keys.clone(),
+            missing_operations: self.missing_operations.clone(),
+            ..*self
+        })
     }
 
     /// Returns the number of completed operations.
@@ -190,9 +199,10 @@ impl Clients {
     pub(super) fn invoke_operation(
         &mut self,
         client: usize,
-        operation: Operation,
+        mut operation: Operation,
         out: &mut EffectQueue,
     ) {
+        self.missing_operations.iter().for_each(|missing| missing.substitute(&mut operation));
         if !operation.key.as_ref().is_some_and(|key| self.keys.contains(key)) {
             self.keys.extend(operation.keys());
         }

@@ -1,13 +1,18 @@
 //! The parts of [`Run`] that only the live driver uses.
 
 use super::{DirectiveRequest, NodeNames, Run};
-use crate::plan::Plan;
-use crate::system::{Cluster, Profile};
+use crate::plan::{Capabilities, Plan};
+use crate::system::Cluster;
 
 impl Run {
     /// Creates a run of `plan` on a `cluster` of real processes.
-    pub(crate) fn on_cluster(plan: &Plan, profile: &Profile, cluster: &dyn Cluster) -> Self {
-        let mut run = Run::new(plan, profile);
+    pub(crate) fn on_cluster(
+        plan: &Plan,
+        capabilities: &Capabilities,
+        cluster: &dyn Cluster,
+    ) -> Self {
+        let mut run = Run::new(plan, &capabilities.profile);
+        run.clients.missing_operations = capabilities.missing_operations(plan);
         run.faults.records_leader_substitutes = true;
         run.faults.is_live = true;
         run.ending = cluster.ending();

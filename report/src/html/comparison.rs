@@ -52,12 +52,7 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
 
 /// Returns the worst verdict of any store.
 pub fn verdict(summaries: &[StoreSummary]) -> VerdictKind {
-    let any = |word| summaries.iter().any(|store_summary| store_summary.verdict == word);
-    match () {
-        () if any(VerdictKind::Violation) => VerdictKind::Violation,
-        () if any(VerdictKind::Unknown) => VerdictKind::Unknown,
-        () => VerdictKind::Valid,
-    }
+    rashomon_harness::comparison::worst_verdict(summaries)
 }
 
 fn write_header(page: &mut String, comparison: &Comparison) {

@@ -256,6 +256,9 @@ fn write_explanation(
     log_lines: &str,
 ) {
     let _ = write!(html, "<p class=\"why\">{}</p>", escape_html(page.why));
+    for warning in page.run.into_iter().flat_map(Results::verdict_warnings) {
+        let _ = write!(html, "<p><b>Warning:</b> {}.</p>", escape_html(warning));
+    }
     if let Some(hint) = page.hint {
         let _ = write!(html, "<p>Hint: {}.</p>", escape_html(hint));
     }

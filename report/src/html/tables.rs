@@ -49,7 +49,7 @@ pub(super) fn render_statistics(page: &Page<'_>) -> String {
     facts.extend(page.run.map(recovery_statistic));
     let warnings = page.run.into_iter().flat_map(|run| &run.warnings);
     facts.extend(warnings.map(|warning| ("documented".to_owned(), warning.clone())));
-    let figures = page.run.into_iter().flat_map(|run| &run.figures);
+    let figures = page.run.into_iter().flat_map(|run| run.measurements());
     facts.extend(figures.map(|figure| ("measured".to_owned(), figure.clone())));
     let mut html = String::from("<ul class=\"facts\">");
     for (figure, rest) in facts {

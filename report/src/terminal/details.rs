@@ -56,7 +56,7 @@ fn write_details(out: &mut String, results: &Results) -> fmt::Result {
     for warning in &results.warnings {
         write_field(out, "documented", warning)?;
     }
-    for (index, figure) in results.figures.iter().enumerate() {
+    for (index, figure) in results.measurements().enumerate() {
         write_field(out, measurement_label(index, figure), figure)?;
     }
     if let Some(signal) = &results.stopped_by {

@@ -49,7 +49,7 @@ pub fn print(results: &Results) -> String {
 /// Formats the summary of a run. The text ends in a newline and contains no escape sequences other
 /// than colours.
 pub fn render(results: &Results, look: &Look) -> String {
-    let headline = look.field(
+    let mut headline = look.field(
         verdict_colour(results.verdict),
         results.verdict.as_str(),
         &verdict_headline(results),
@@ -57,6 +57,7 @@ pub fn render(results: &Results, look: &Look) -> String {
     if look.detail == Detail::Quiet {
         return headline;
     }
+    headline.extend(results.verdict_warnings().map(|it| look.field(Ink::Open, "warning", it)));
     let mut text = String::new();
     if look.detail == Detail::Verbose {
         text += &printable(&details::format_details(results));
@@ -143,7 +144,7 @@ fn format_footer(results: &Results, look: &Look) -> String {
         text += &look.field(Ink::Faint, "tested", &tested);
         text += &look.field(Ink::Faint, "faults", &faults);
     }
-    for (index, figure) in results.figures.iter().enumerate() {
+    for (index, figure) in results.measurements().enumerate() {
         if look.detail == Detail::Normal {
             text += &look.field(Ink::Name, details::measurement_label(index, figure), figure);
         }

@@ -2,9 +2,13 @@
 //! and fault kinds. A job is equivalent to a `rashomon test` or `rashomon sim` command, run once
 //! per seed.
 
+use std::collections::BTreeSet;
+use std::num::NonZeroU16;
+
 use rashomon_harness::campaign::{Cell, Part};
-use rashomon_harness::plan::{self, Nemesis, Plan, Request};
+use rashomon_harness::plan::{self, Capabilities, Nemesis, Plan, Request};
 use rashomon_harness::workload;
+use rashomon_nemesis::{Fault, NodeFault, Step};
 use rashomon_simulator::Settings;
 
 use super::{CampaignArguments, Failure};
@@ -40,10 +44,36 @@ impl Job {
     /// its exit code. Returns `None` if this process should run the job.
     pub(super) fn enter_sandbox(&self) -> Option<Exit> {
         match &self.work {
-            JobKind::Live(store, _) => store.enter_sandbox(false),
+            // A power loss is simulated even for root, but a full disk needs a volume.
+            JobKind::Live(store, request) => {
+                let fills = |step: &Step| matches!(step.fault, Fault::Node(NodeFault::Fill, _));
+                let needs_disks = matches!(&request.nemesis, Some(Nemesis::Schedule(it)) if it.steps().iter().any(fills));
+                store.enter_sandbox(needs_disks)
+            }
             JobKind::Sim(_) | JobKind::Hunt(_) => None,
         }
     }
+}
+
+/// Lowers `concurrent`, the number of concurrent runs, to what the stores of `jobs` allow. Returns
+/// a note for each default that a store cannot meet.
+pub(super) fn fit_to_stores(
+    jobs: &[Job],
+    concurrent: &mut Option<NonZeroU16>,
+) -> Result<Vec<String>, Failure> {
+    let (mut notes, requested) = (BTreeSet::new(), *concurrent);
+    for job in jobs {
+        let JobKind::Live(store, request) = &job.work else { continue };
+        let plan = build_live_run_plan(store, request, 0)?;
+        let capabilities = Capabilities::of(&*store.0, Some(plan.nodes))?;
+        if let Some((limit, note)) = capabilities.job_limit(requested)? {
+            *concurrent = Some(limit);
+            notes.insert(note);
+        }
+        notes.extend(request.notes(&plan));
+        notes.extend(capabilities.notes(&plan).iter().map(|note| format!("{store}: {note}")));
+    }
+    Ok(notes.iter().map(|note| format!("note: {note}")).collect())
 }
 
 /// Builds the plan of a run on real processes, for `seed`.
@@ -74,12 +104,14 @@ pub(super) fn expand_jobs(
             .iter()
             .map(|it| it.name)
             .filter(|name| own.iter().all(|it| it.name != *name));
+        let supported = || {
+            let (_, profile) = store.nodes_and_profile(arguments.size.nodes).ok()?;
+            profile.workload(None).ok()
+        };
+        let default = own.first().copied().or_else(supported).unwrap_or_default();
         match is_all {
             true => own.iter().map(|it| it.name).chain(built_in).map(str::to_owned).collect(),
-            false => or_default(
-                &rejoin_workload_options(&arguments.workload),
-                own.first().map_or("register", |it| it.name),
-            ),
+            false => or_default(&rejoin_workload_options(&arguments.workload), default.name),
         }
     };
     let faults: Vec<Option<&str>> = match &*arguments.nemesis {

@@ -28,7 +28,7 @@ use super::{heal, print, print_error, print_json, print_text, printable, write_s
 use crate::exit::Exit;
 use crate::output::OutputKind;
 use executor::{CampaignExecutor, CampaignLimits};
-use jobs::{Job, expand_jobs};
+use jobs::{Job, expand_jobs, fit_to_stores};
 use rashomon_harness::shell::quote;
 
 /// Test many combinations of stores, workloads, faults and seeds
@@ -52,8 +52,8 @@ pub(super) struct CampaignArguments {
     /// every selected store that supports it. See `rashomon list bugs`
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Runs")]
     bug: Vec<String>,
-    /// Comma-separated workloads, or `all`. Default: register, or the first custom workload in the
-    /// store's TOML file
+    /// Comma-separated workloads, or `all`. Default: the first custom workload in the store's TOML
+    /// file, or else the first built-in workload that the store supports
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Runs")]
     workload: Vec<String>,
     /// Comma-separated fault kinds, as for `rashomon test` or `rashomon sim`. Repeat the option to
@@ -75,7 +75,8 @@ pub(super) struct CampaignArguments {
     expect: Option<Guarantees>,
     #[command(flatten)]
     recovery: RecoveryTimeout,
-    /// Number of concurrent runs. Default: half the number of CPUs, or one per CPU with --sim
+    /// Number of concurrent runs. Default: half the number of CPUs, or one per CPU with --sim. Nodes
+    /// that are already running allow only one
     #[arg(long, value_name = "N", help_heading = "Limits")]
     jobs: Option<NonZeroU16>,
     /// Stop starting new runs after this time, such as 2h. Default: no limit
@@ -202,9 +203,10 @@ impl CampaignArguments {
 pub(super) type Failure = Box<dyn std::error::Error>;
 
 pub(super) fn run(arguments: CampaignArguments) -> Exit {
-    let resolved = resolve_arguments(arguments).and_then(|(arguments, warning)| {
+    let resolved = resolve_arguments(arguments).and_then(|(mut arguments, warning)| {
         let mut jobs = expand_jobs(&arguments)?;
         jobs.1.extend(warning);
+        jobs.1.extend(fit_to_stores(&jobs.0, &mut arguments.jobs)?);
         let baseline = arguments.summary_options.baseline()?;
         Ok((arguments, jobs, baseline))
     });

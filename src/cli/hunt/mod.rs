@@ -15,6 +15,7 @@ use std::time::Duration;
 use clap::Args;
 use rashomon_harness::campaign::{self, Loaded, Log, LogError, Record, Shard, runs_of};
 use rashomon_harness::hunt::{self, Hunt, Space};
+use rashomon_harness::plan::Capabilities;
 use rashomon_harness::shell::quote;
 use rashomon_harness::system::System;
 use rashomon_nemesis::parse_duration;
@@ -50,7 +51,8 @@ pub(super) struct HuntArguments {
     /// Stop once the first violation has been minimised
     #[arg(long, help_heading = "Limits")]
     until_violation: bool,
-    /// Number of concurrent runs. Default: one per CPU, more while CPUs are idle, and at most 8
+    /// Number of concurrent runs. Default: one per CPU, more while CPUs are idle, and at most 8.
+    /// Nodes that are already running allow only one
     #[arg(long, value_name = "N", help_heading = "Limits")]
     jobs: Option<NonZeroU16>,
     /// Split the hunt into N shards and execute only shard I, such as 3/64. Combine the results
@@ -75,7 +77,11 @@ pub(super) struct HuntArguments {
 const MAX_DEFAULT_JOBS: usize = 8;
 
 pub(super) fn run(arguments: &HuntArguments) -> Exit {
-    let (stores, space) = match search_space(arguments) {
+    let resolved = search_space(arguments).and_then(|(stores, space)| {
+        let limit = Capabilities::of(&*stores[0].0, arguments.nodes)?.job_limit(arguments.jobs)?;
+        Ok((stores, space, limit))
+    });
+    let (stores, space, limit) = match resolved {
         Ok(resolved) => resolved,
         Err(error) => {
             print_error(&*error, None);
@@ -89,7 +95,10 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
     // Entering the sandbox re-executes the command, so print nothing before this point: it would
     // appear twice.
     stores[0].enter_sandbox(false).unwrap_or_else(|| {
-        run_hunt(arguments, stores, space).unwrap_or_else(|error| report_failure(&error))
+        limit.iter().for_each(|(_, note)| print_stderr!("note: {note}"));
+        let jobs = limit.map(|(jobs, _)| jobs).or(arguments.jobs);
+        run_hunt(&HuntArguments { jobs, ..arguments.clone() }, stores, space)
+            .unwrap_or_else(|error| report_failure(&error))
     })
 }
 

@@ -17,7 +17,7 @@ use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled,
 };
 use rashomon_harness::workload::Generator;
-use rashomon_nemesis::{Action, KeptFaults, Node};
+use rashomon_nemesis::{Action, KeptFaults, Node, NodeFault};
 use tokio::task::JoinSet;
 
 use super::crash_detection::{CrashDetector, PortState, probe};
@@ -88,6 +88,13 @@ impl<A: DatabaseApi> ExternalCluster<A> {
         let is_injected = description.as_ref().is_some_and(|description| !description.is_empty());
         for id in ends.iter().copied().chain(fault.filter(|_| !is_injected)) {
             self.traffic.on_fault_healed(id);
+        }
+        // If the client program chooses the node, another one may answer for a paused node.
+        if let (Action::Node(NodeFault::Pause, nodes), Some(id)) = (action, fault)
+            && is_injected
+            && self.handle.api.caller_selects_node()
+        {
+            self.traffic.on_nodes_paused(id, nodes.clone());
         }
         if is_injected {
             self.ports.record_action(action);

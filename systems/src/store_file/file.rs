@@ -185,7 +185,8 @@ pub(super) struct File {
     write: Option<Request>,
     /// The HTTP request that deletes a key. Default: `[write]` with the value `null`.
     delete: Option<Request>,
-    /// The HTTP request for the `cas` (compare-and-set) operation. Without it, every `cas` fails.
+    /// The HTTP request for the `cas` (compare-and-set) operation. Without it, clients only read and
+    /// write.
     cas: Option<Request>,
     /// The HTTP request for the `append` operation.
     append: Option<Request>,
@@ -338,11 +339,12 @@ pub(super) struct Step {
     pub(super) ok: Vec<Condition>,
     /// The nodes for which a step of `setup` runs, each with its own placeholder values. They are
     /// chosen from the role's nodes or, at the top level, from the nodes that serve clients.
-    /// Default: `first`.
+    /// Default: `first`. In `[members]`, the default is the node that joins, leaves or takes over,
+    /// `others` are the other members, and `all` are the members after the change.
     #[serde(default, rename = "for")]
     pub(super) nodes: NodeSelector,
     /// Whether the request or statement is sent to the first node instead of the node that the step
-    /// runs for. It has no effect in `[members]`. Default: false.
+    /// runs for. In `[members]`, this is the first member. Default: false.
     #[serde(default)]
     pub(super) at_first: bool,
 }
@@ -577,8 +579,7 @@ impl File {
 
     /// Returns the names of the operations that clients can perform. A client program is assumed to
     /// support all operations unless `[operations]` lists them, and must reject the unsupported
-    /// ones. `cas` is included whenever `write` is, and always fails if the store does not support
-    /// it.
+    /// ones. `cas` is included whenever `write` is, because a write can stand in for it.
     pub(super) fn functions(&self) -> Vec<&str> {
         let known = workload::ALL.iter().flat_map(|workload| workload.functions).copied();
         let allows_any = self.client.is_some() && self.operations.is_empty();

@@ -50,10 +50,10 @@ mod validation;
 
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use rashomon_harness::plan::Plan;
+use rashomon_harness::plan::{Hosting, MissingOperation, Plan};
 use rashomon_harness::run::inputs::{self, Inputs};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
@@ -80,6 +80,8 @@ pub(crate) struct StoreFileDefinition {
     directory: Arc<Path>,
     functions: &'static [&'static str],
     workloads: Vec<WorkloadName>,
+    /// The operation that the latest smoke test found missing, if any.
+    found_missing: Mutex<Option<MissingOperation>>,
 }
 
 /// Whether `text` names a store file rather than a registered system.
@@ -135,6 +137,7 @@ impl StoreFileDefinition {
             directory: directory.into(),
             functions,
             workloads,
+            found_missing: Mutex::default(),
         })
     }
 }
@@ -234,6 +237,15 @@ impl System for StoreFileDefinition {
         self.file.starts_nodes()
     }
 
+    fn hosting(&self) -> Hosting {
+        if self.file.starts_nodes() { Hosting::Sandbox } else { Hosting::External }
+    }
+
+    fn missing_operations(&self) -> Vec<MissingOperation> {
+        let found = self.found_missing.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        self.undeclared_operation().or(found).into_iter().collect()
+    }
+
     fn has_client_processes(&self) -> bool {
         self.file.client.is_some()
     }
@@ -287,7 +299,15 @@ impl System for StoreFileDefinition {
                 Some(sample) => {
                     smoke_test::custom::run(&mut *client, &sample, deadline).await?;
                 }
-                None => smoke_test::run(&mut *client, plan, deadline).await?,
+                None => {
+                    let has_cas = self.undeclared_operation().is_none();
+                    let missing = smoke_test::run(&mut *client, plan.workload, has_cas, deadline);
+                    let missing = missing.await?;
+                    if plan.workload.functions.contains(&"cas") {
+                        *self.found_missing.lock().unwrap_or_else(PoisonError::into_inner) =
+                            missing;
+                    }
+                }
             }
             Ok(cluster)
         })
@@ -315,6 +335,18 @@ async fn start_nodes(
 }
 
 impl StoreFileDefinition {
+    /// Returns compare-and-set if the file lists its operations, and that is not among them.
+    fn undeclared_operation(&self) -> Option<MissingOperation> {
+        let (file, is_cas) = (&self.file, |f: &str| f == "cas");
+        let why = match (&file.client, &file.sql) {
+            _ if file.declared_operations().any(is_cas) => return None,
+            (Some(_), _) if !file.operations.is_empty() => "`[operations]` has no `cas`",
+            (None, None) => "the store file has no `[cas]`",
+            _ => return None,
+        };
+        Some(MissingOperation::Cas(why.into()))
+    }
+
     fn supported_faults(&self, nodes: u16) -> FaultKinds {
         let mut faults = match self.file.starts_nodes() {
             #[cfg(target_os = "linux")]

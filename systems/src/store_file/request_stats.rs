@@ -2,7 +2,7 @@
 //!
 //! A fault command can succeed without having any effect. A fault therefore counts as effective
 //! only if the requests to some node failed or stalled significantly more often during the fault
-//! than without faults.
+//! than without faults. A paused node must also have failed or stalled most of its requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,6 +19,10 @@ use crate::api::{Connection, Endpoint};
 /// A request counts as stalled once it has been pending this long, which is half of the default
 /// operation timeout.
 const STALL_THRESHOLD: Duration = Duration::from_millis(500);
+
+/// One slow request is no evidence of a fault. Fewer than this many are evidence only if they are a
+/// tenth of the requests.
+const CONVINCING_COUNT: u64 = 5;
 
 /// Statistics on the requests of all clients. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +46,8 @@ struct StatsState {
 #[derive(Debug)]
 struct FaultWindow {
     began: Instant,
+    /// The nodes that the fault has paused. If there are any, only their requests are evidence.
+    paused: BTreeSet<Node>,
     counts: BTreeMap<Node, RequestCounts>,
 }
 
@@ -61,8 +67,12 @@ impl RequestCounts {
     /// Whether significantly more requests failed or stalled than the fault-free `baseline`
     /// predicts.
     fn exceeds_baseline(self, baseline: RequestCounts) -> bool {
+        let is_frequent = 10 * self.failed_or_stalled >= self.requests;
+        if self.failed_or_stalled < if is_frequent { 2 } else { CONVINCING_COUNT } {
+            return false;
+        }
         if baseline.failed_or_stalled == 0 {
-            return self.failed_or_stalled > 0;
+            return true;
         }
         let expected =
             (self.requests * baseline.failed_or_stalled) as f64 / baseline.requests as f64;
@@ -82,7 +92,12 @@ impl RequestStats {
 
     /// Starts counting the requests that are made while `fault` is active.
     pub(super) fn on_fault_injected(&self, fault: u64) {
-        let window = FaultWindow { began: Instant::now(), counts: BTreeMap::new() };
+        self.on_nodes_paused(fault, BTreeSet::new());
+    }
+
+    /// Starts the count for `fault` again, now that its command claims to have paused some nodes.
+    pub(super) fn on_nodes_paused(&self, fault: u64, paused: BTreeSet<Node>) {
+        let window = FaultWindow { began: Instant::now(), paused, counts: BTreeMap::new() };
         self.state().windows.insert(fault, window);
     }
 
@@ -105,8 +120,12 @@ impl RequestStats {
             }
         }
         let baseline = |node: &Node| state.baseline.get(node).copied().unwrap_or_default();
-        let (node, counts) =
-            counts.iter().find(|(node, counts)| counts.exceeds_baseline(baseline(node)))?;
+        let is_evidence = |(node, counts): &(&Node, &RequestCounts)| {
+            let is_silent =
+                window.paused.contains(node) && 2 * counts.failed_or_stalled >= counts.requests;
+            (is_silent || window.paused.is_empty()) && counts.exceeds_baseline(baseline(node))
+        };
+        let (node, counts) = counts.iter().find(is_evidence)?;
         let RequestCounts { requests, failed_or_stalled } = counts;
         Some(format!("{failed_or_stalled} of {requests} requests to {node} failed or stalled"))
     }
@@ -127,7 +146,7 @@ impl RequestStats {
     fn on_request_completed(&self, request: u64, has_failed: bool) {
         let state = &mut *self.state();
         let Some((node, sent)) = state.pending.remove(&request) else { return };
-        for FaultWindow { began, counts } in state.windows.values_mut() {
+        for FaultWindow { began, counts, .. } in state.windows.values_mut() {
             let has_stalled = sent.max(*began).elapsed() >= STALL_THRESHOLD;
             // Ignore the failure of a request that was sent before this fault began, because an
             // earlier fault may have caused it.
@@ -210,21 +229,28 @@ mod tests {
     #[test]
     fn a_fault_takes_effect_only_if_failures_exceed_the_baseline() {
         assert_eq!(effect(0, 0), None);
-        assert_eq!(effect(0, 2).as_deref(), Some("2 of 100 requests to n1 failed or stalled"));
+        assert_eq!(effect(0, 4), None);
+        assert_eq!(effect(0, 5).as_deref(), Some("5 of 100 requests to n1 failed or stalled"));
         assert_eq!(effect(20, 26), None);
         assert!(effect(20, 60).is_some());
         assert_eq!(effect(100, 100), None);
     }
 
     #[test]
-    fn a_stalled_request_shows_that_the_fault_took_effect() {
-        let traffic = RequestStats::default();
-        traffic.on_request_sent(Node(2));
-        traffic.on_fault_injected(1);
+    fn a_pause_takes_effect_only_if_the_paused_node_stalls_most_of_several_requests() {
+        let cases = [(1, 0, 2, false), (2, 0, 2, true), (2, 0, 3, false), (6, 7, 2, false)];
+        let cases = cases.map(|(stalled, answered, paused, is_effective)| {
+            let traffic = RequestStats::default();
+            (0..stalled).for_each(|_| _ = traffic.on_request_sent(Node(2)));
+            traffic.on_nodes_paused(1, [Node(paused)].into());
+            for _ in 0..answered {
+                traffic.on_request_completed(traffic.on_request_sent(Node(2)), false);
+            }
+            (traffic, is_effective.then_some("2 of 2 requests to n2 failed or stalled"))
+        });
         std::thread::sleep(STALL_THRESHOLD);
-        assert_eq!(
-            traffic.describe_fault_effect(1).as_deref(),
-            Some("1 of 1 requests to n2 failed or stalled")
-        );
+        for (traffic, expected) in cases {
+            assert_eq!(traffic.describe_fault_effect(1).as_deref(), expected);
+        }
     }
 }

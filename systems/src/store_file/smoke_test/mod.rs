@@ -13,9 +13,10 @@ pub(super) mod custom;
 
 use std::time::{Duration, Instant};
 
+use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Outcome, Step, TRANSACTION, steps};
-use rashomon_harness::plan::Plan;
+use rashomon_harness::plan::MissingOperation;
 use rashomon_harness::system::{Client, SystemError};
 use rashomon_harness::workload::WorkloadName;
 
@@ -25,38 +26,37 @@ use crate::api::TIMEOUT;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Time that a write may take to become visible before the smoke test treats it as missing.
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(3);
+/// Number of rejections after which the store is taken to lack compare-and-set.
+const CAS_REJECTIONS: u32 = 5;
 /// The key that the smoke test writes. No workload uses it.
 pub(super) const SMOKE_TEST_KEY: &str = "rehearsal";
 /// The queue message that the smoke test sends. No workload uses it.
 pub(super) const SMOKE_TEST_MESSAGE: Value = Value::Int(2_000_000_007);
 
-/// Tries each operation of the plan's workload. The store has until `deadline` to start serving.
+/// Tries each operation of `workload`, with compare-and-set only if `has_cas`. The store has until
+/// `deadline` to start serving. Returns an operation that the store lacks, if the workload can run
+/// without it.
 pub(super) async fn run(
     client: &mut dyn Client,
-    plan: &Plan,
-    deadline: Instant,
-) -> Result<(), SystemError> {
-    run_workload(client, plan.workload, deadline).await
-}
-
-async fn run_workload(
-    client: &mut dyn Client,
     workload: WorkloadName,
+    has_cas: bool,
     deadline: Instant,
-) -> Result<(), SystemError> {
+) -> Result<Option<MissingOperation>, SystemError> {
     let Some(probe) = WriteReadCheck::of(workload) else {
         let read = workload.reads.of(&[SMOKE_TEST_KEY.into()]).remove(0);
-        return SmokeTest { client, deadline, read }.test_collection_workload(workload).await;
+        SmokeTest { client, deadline, read }.test_collection_workload(workload).await?;
+        return Ok(None);
     };
     let mut test = SmokeTest { client, deadline, read: probe.read.clone() };
     test.write_and_read(probe, &(workload.initial)()).await?;
-    if workload.functions.contains(&"cas") {
-        test.compare_and_set().await?;
-    }
+    let missing = match has_cas && workload.functions.contains(&"cas") {
+        true => test.compare_and_set().await?,
+        false => None,
+    };
     if workload.name == "delete" {
         test.retry_until_ok(&Operation::new("write", SMOKE_TEST_KEY.into(), Value::Nil)).await?;
     }
-    Ok(())
+    Ok(missing)
 }
 
 /// A write, a read of the same key, and the value that the read should return.
@@ -174,12 +174,26 @@ impl SmokeTest<'_> {
         )))
     }
 
-    /// Tests compare-and-set. The test also passes if the first compare-and-set fails, because the
-    /// store may not support the operation.
-    async fn compare_and_set(&mut self) -> Result<(), SystemError> {
-        if self.retry_until_definite(&cas(7, 8)).await?.is_err() {
-            return Ok(());
+    /// Tests compare-and-set. The store lacks that operation if it rejects it several times in a
+    /// row for another reason than a mismatch, although it serves reads in between.
+    async fn compare_and_set(&mut self) -> Result<Option<MissingOperation>, SystemError> {
+        let mut rejections = 0;
+        while let Err(why) = self.retry_until_definite(&cas(7, 8)).await? {
+            rejections += 1;
+            if why.starts_with(MISMATCH) || self.read_until(|_| true).await? != Value::Int(7) {
+                return Ok(None);
+            }
+            if rejections == CAS_REJECTIONS {
+                let why = format!("the smoke test's `cas` failed with {why:?}");
+                return Ok(Some(MissingOperation::Cas(why)));
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
         }
+        self.check_cas_compares().await.map(|()| None)
+    }
+
+    /// Tests the effect of a compare-and-set that has succeeded, and that a second one fails.
+    async fn check_cas_compares(&mut self) -> Result<(), SystemError> {
         if self.read_until(|value| *value == Value::Int(8)).await? != Value::Int(8) {
             return Err(setup_error(
                 "a compare-and-set from 7 to 8 succeeds, but reads do not return 8",
@@ -291,6 +305,8 @@ mod tests {
         skips_comparison: bool,
         /// Whether every read returns nil.
         reads_nil: bool,
+        /// The number of compare-and-sets to reject, and the error.
+        cas_rejections: (u32, &'static str),
     }
 
     impl MockClient {
@@ -299,6 +315,10 @@ mod tests {
             match (&*operation.f, operation.expected_and_new()) {
                 ("read" | "get", _) if self.reads_nil => return Outcome::Ok(Value::Nil),
                 ("read" | "get", _) => return Outcome::Ok(found),
+                ("cas", _) if self.cas_rejections.0 > 0 => {
+                    self.cas_rejections.0 -= 1;
+                    return Outcome::Fail(self.cas_rejections.1.into());
+                }
                 ("cas", Some((old, new))) if *old == found || self.skips_comparison => {
                     self.data.insert(operation.key_name(), new.clone());
                 }
@@ -351,8 +371,8 @@ mod tests {
     async fn smoke_test_result(workload: &str, mut client: MockClient) -> Result<(), String> {
         let workload: WorkloadName = workload.parse().expect(workload);
         let deadline = Instant::now() + Duration::from_millis(100);
-        let outcome = run_workload(&mut client, workload, deadline).await;
-        outcome.map_err(|error| error.to_string())
+        let outcome = run(&mut client, workload, true, deadline).await;
+        outcome.map(drop).map_err(|error| error.to_string())
     }
 
     #[tokio::test]
@@ -381,6 +401,20 @@ mod tests {
         )
         .await;
         assert_eq!(skips_comparison, Ok(()), "a bug in the store is left for the run to find");
+    }
+
+    #[tokio::test]
+    async fn only_a_cas_that_is_always_rejected_without_a_mismatch_is_missing() {
+        for (cas_rejections, is_missing) in [
+            ((0, ""), false),
+            ((CAS_REJECTIONS - 1, "no leader"), false),
+            ((u32::MAX, MISMATCH), false),
+            ((u32::MAX, "unknown operation"), true),
+        ] {
+            let mut client = MockClient { cas_rejections, ..MockClient::default() };
+            let missing = run(&mut client, WorkloadName::default(), true, Instant::now()).await;
+            assert_eq!(missing.unwrap().is_some(), is_missing, "{cas_rejections:?}");
+        }
     }
 
     /// A client that rejects one operation, and returns a plausible result for all others.
@@ -418,15 +452,11 @@ mod tests {
             |it: &WorkloadName| WriteReadCheck::of(*it).is_none() && it.name != "long-watch";
         for workload in WorkloadName::all().filter(is_other) {
             let complete =
-                run_workload(&mut ClientLackingOperation(""), workload, Instant::now()).await;
+                run(&mut ClientLackingOperation(""), workload, true, Instant::now()).await;
             assert!(complete.is_ok(), "{workload}: {complete:?}");
             for &f in workload.functions {
                 cases.spawn(async move {
-                    (
-                        f,
-                        run_workload(&mut ClientLackingOperation(f), workload, Instant::now())
-                            .await,
-                    )
+                    (f, run(&mut ClientLackingOperation(f), workload, true, Instant::now()).await)
                 });
             }
         }

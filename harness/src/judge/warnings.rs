@@ -1,0 +1,87 @@
+//! Warnings that qualify a VALID verdict: the store was mostly unavailable, or a requested fault
+//! never took effect.
+
+use std::collections::BTreeSet;
+
+use rashomon_checker::history::{History, Outcome};
+use rashomon_nemesis::FaultPlan;
+
+use crate::figures::{count, span};
+use crate::results::Results;
+
+/// A period without a successful operation is an outage if it lasts this many nanoseconds, and
+/// [`OUTAGE_OPERATIONS`] operations were due in it.
+const OUTAGE_MIN_NS: f64 = 0.5e9;
+const OUTAGE_OPERATIONS: f64 = 10.0;
+
+/// Returns a warning if most of the workload's time had no successful operation, or most of its
+/// operations did not succeed.
+pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option<String> {
+    let [total, ok, ..] = results.totals();
+    // The history of a long run holds only its last operations.
+    let (total, ok, outage) = match history.len() < total {
+        true => (total, ok, None),
+        false => {
+            let ends = history.working_operations().filter(|it| it.outcome() == Outcome::Ok);
+            let ends: Vec<u64> = ends.filter_map(|it| it.return_time()).collect();
+            let last = history.working_operations().filter_map(|it| it.return_time()).max()?;
+            let length = last.min((results.plan.time_limit_s * 1e9) as u64);
+            let shortest = OUTAGE_MIN_NS.max(OUTAGE_OPERATIONS * 1e9 / results.plan.rate) as u64;
+            let total = history.working_operations().count();
+            (total, ends.len(), Some((outage_time(ends, length, shortest), length)))
+        }
+    };
+    let operations = format!("{} of {} operations succeeded", count(ok), count(total));
+    match outage.filter(|(outage, length)| 2 * outage > *length) {
+        Some((outage, length)) => Some(format!(
+            "the store was mostly unavailable, so this run tested little: no operation succeeded \
+             during {} of {}, and {operations}",
+            span(outage),
+            span(length)
+        )),
+        None => (2 * ok < total)
+            .then(|| format!("most operations failed, so this run tested little: {operations}")),
+    }
+}
+
+/// Returns the total length of the periods before `length` that contain none of `successes` and
+/// last at least `shortest`.
+fn outage_time(mut successes: Vec<u64>, length: u64, shortest: u64) -> u64 {
+    successes.retain(|time| *time < length);
+    successes.extend([0, length]);
+    successes.sort_unstable();
+    successes.windows(2).map(|pair| pair[1] - pair[0]).filter(|gap| *gap >= shortest).sum()
+}
+
+/// Returns a warning that names the requested faults of which none took effect.
+pub(super) fn ineffective_faults(results: &Results) -> Option<String> {
+    let faults = &results.coverage.faults;
+    let injected = faults.iter().filter_map(|it| Some((it.requested_fault()?.verb(), it)));
+    let mut verbs: BTreeSet<&str> = injected.clone().map(|(verb, _)| verb).collect();
+    if let FaultPlan::Given(schedule) = &results.plan.faults {
+        let scheduled = schedule.steps().iter().map(|step| &step.fault);
+        verbs.extend(scheduled.filter(|fault| fault.is_injection()).map(|fault| fault.verb()));
+    }
+    injected.filter(|(_, fault)| fault.took_effect).for_each(|(verb, _)| _ = verbs.remove(verb));
+    let verbs: Vec<&str> = verbs.into_iter().collect();
+    let names = verbs.join(", ");
+    (!verbs.is_empty())
+        .then(|| format!("these faults never took effect, so they were not tested: {names}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_long_periods_without_a_success_are_outages() {
+        for (successes, expected) in [
+            (vec![], 100),
+            (vec![5, 95], 90),
+            (vec![99, 50, 45, 300], 94),
+            ((0..100).step_by(9).collect(), 0),
+        ] {
+            assert_eq!(outage_time(successes.clone(), 100, 10), expected, "{successes:?}");
+        }
+    }
+}

@@ -1,0 +1,371 @@
+//! What a store can do on this machine. Every command plans its runs from this one value.
+//!
+//! A request that the store cannot meet is refused before anything starts. A default that it cannot
+//! meet is narrowed, and [`Capabilities::notes`] says what is then not tested.
+
+use std::num::NonZeroU16;
+
+use rashomon_checker::verdict::FindingKind;
+use rashomon_nemesis::{Directive, Fault, FaultKind, FaultPlan, NodeFault, Schedule, Shutdown};
+
+use super::{Plan, as_given};
+use crate::operation::Operation;
+use crate::system::{Profile, System, Unsuitable};
+
+/// Where a store's nodes run and keep their data, which decides the faults that can act on them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Hosting {
+    /// Each run starts its own processes, or simulates them. The system injects the faults itself.
+    Processes,
+    /// Each run starts unmodified binaries in a sandbox, where they can be traced. Their data is in
+    /// directories of the run.
+    Sandbox,
+    /// The nodes are tasks in this process.
+    Embedded,
+    /// The nodes are already running. Their data is out of reach, and all runs share them.
+    External,
+}
+
+/// An operation that a store lacks, although its workloads can run without it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MissingOperation {
+    /// Compare-and-set, with the evidence that it is missing. Clients write the new value instead.
+    Cas(String),
+}
+
+impl MissingOperation {
+    /// Replaces `operation` with one that the store has, if necessary.
+    pub(crate) fn substitute(&self, operation: &mut Operation) {
+        let MissingOperation::Cas(_) = self;
+        if let Some((_, new)) = operation.expected_and_new() {
+            *operation = Operation { f: "write".into(), value: new.clone(), ..operation.clone() };
+        }
+    }
+}
+
+/// The features of this machine that faults in the sandbox need.
+#[derive(Clone, Copy, Debug)]
+struct Machine {
+    /// Whether volumes can be mounted, which needs root.
+    has_volumes: bool,
+    /// Whether processes can be traced and their clocks changed, which needs x86-64.
+    can_trace: bool,
+}
+
+/// What a store can do on this machine, at one cluster size.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Capabilities {
+    /// The store's operations, guarantees and kinds of random fault.
+    pub profile: Profile,
+    /// The cluster size.
+    pub nodes: u16,
+    hosting: Hosting,
+    machine: Machine,
+    admin_actions: Vec<String>,
+    custom_faults: Vec<String>,
+    missing_operations: Vec<MissingOperation>,
+}
+
+impl Capabilities {
+    /// Returns the capabilities of `system` with `nodes` nodes, or with its usual number. Once a
+    /// cluster has started, they include what its smoke test found.
+    ///
+    /// # Errors
+    /// Fails if the system cannot run on that many nodes.
+    pub fn of(system: &dyn System, nodes: Option<u16>) -> Result<Self, Unsuitable> {
+        let (nodes, profile) = super::profile(system, nodes)?;
+        Ok(Capabilities {
+            hosting: system.hosting(),
+            admin_actions: system.admin_actions(),
+            custom_faults: system.custom_faults(),
+            missing_operations: system.missing_operations(),
+            ..Capabilities::of_profile(profile, nodes)
+        })
+    }
+
+    /// Returns the capabilities of a built-in or simulated store, which its `profile` describes
+    /// completely.
+    pub fn of_profile(profile: Profile, nodes: u16) -> Self {
+        Capabilities {
+            profile,
+            nodes,
+            hosting: Hosting::Processes,
+            machine: Machine {
+                has_volumes: rashomon_nemesis::is_real_root(),
+                can_trace: cfg!(target_arch = "x86_64"),
+            },
+            admin_actions: Vec::new(),
+            custom_faults: Vec::new(),
+            missing_operations: Vec::new(),
+        }
+    }
+
+    fn name(&self) -> &str {
+        as_given(&self.profile.name)
+    }
+
+    /// Returns whether the nodes can be held at crash points.
+    pub fn can_trace(&self) -> bool {
+        self.hosting == Hosting::Sandbox && self.machine.can_trace
+    }
+
+    /// Returns the reason why `fault` cannot act on the nodes, or `None` if it can.
+    pub fn why_unsupported(&self, fault: &Fault) -> Option<String> {
+        let Capabilities { profile, machine, .. } = self;
+        let is_listed = FaultKind::of(fault).is_some_and(|kind| profile.faults.0.contains(&kind));
+        let why = match (fault, self.hosting) {
+            _ if !fault.is_injection() => return None,
+            (Fault::Transfer(_), _) if profile.hands_over => return None,
+            _ if fault.is_reconfiguration() => match profile.changes_members {
+                true => return None,
+                false => "does not support membership changes",
+            },
+            (Fault::Link(..), _) if self.nodes == 1 && !profile.changes_members => {
+                "has no network links with one node"
+            }
+            (_, Hosting::Processes) => return None,
+            (Fault::Node(NodeFault::Stall(_) | NodeFault::Balk | NodeFault::Strobe(_), _), _) => {
+                "does not support this fault, which only the built-in stores have"
+            }
+            (Fault::Node(NodeFault::Fill, _), Hosting::Sandbox) if !machine.has_volumes => {
+                "supports this fault only as root; try a crash point with `then fail ENOSPC`"
+            }
+            (Fault::Shutdown(Shutdown::Unplug, _), Hosting::Sandbox)
+                if !machine.has_volumes && !machine.can_trace =>
+            {
+                "supports this fault only as root, or on x86-64"
+            }
+            (Fault::Node(NodeFault::Leap(_) | NodeFault::Drift(_), _), Hosting::Sandbox)
+                if !machine.can_trace =>
+            {
+                "supports this fault only on x86-64"
+            }
+            (_, Hosting::Sandbox) => return None,
+            _ if is_listed && !matches!(fault, Fault::Node(NodeFault::Squeeze, _)) => return None,
+            (_, Hosting::Embedded) => "does not support this fault, because it is embedded",
+            (_, Hosting::External) => {
+                "has no command for this fault in `[faults]`; nodes that are already running can \
+                 have `kill`, `stop`, `pause`, `cut` and custom faults"
+            }
+        };
+        Some(format!("{} {why}", self.name()))
+    }
+
+    /// Checks that every fault of `schedule` can act on the nodes.
+    ///
+    /// # Errors
+    /// Names the first step that cannot.
+    pub fn check_faults(&self, schedule: &Schedule) -> Result<(), Unsuitable> {
+        Self::check_faults_of_any(std::slice::from_ref(self), schedule)
+    }
+
+    /// Checks that every fault of `schedule` can act on the nodes of at least one of `stores`.
+    ///
+    /// # Errors
+    /// Names the first step that cannot.
+    pub fn check_faults_of_any(stores: &[Self], schedule: &Schedule) -> Result<(), Unsuitable> {
+        for (index, step) in schedule.steps().iter().enumerate() {
+            let reasons: Option<Vec<String>> =
+                stores.iter().map(|store| store.why_unsupported(&step.fault)).collect();
+            if let Some(reasons) = reasons {
+                let text = schedule.step_text(index).unwrap_or_default();
+                return Err(Unsuitable(format!("--schedule: `{text}`: {}", reasons.join("; "))));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the store has the crash points, admin actions and custom faults of `schedule`.
+    ///
+    /// # Errors
+    /// Names the first one that it lacks.
+    pub fn check_directives(&self, schedule: &Schedule) -> Result<(), Unsuitable> {
+        let name = self.name();
+        if schedule.needs_supervisor() && !self.can_trace() {
+            return Err(Unsuitable(match self.hosting {
+                Hosting::Sandbox => "--schedule: crash points work only on x86-64".into(),
+                _ => format!(
+                    "--schedule: crash points need each node to run on a separate host, and the \
+                     nodes of {name} do not; use a database, or a store file that starts its nodes"
+                ),
+            }));
+        }
+        for directive in schedule.directives() {
+            let (kind, action, actions) = match directive {
+                Directive::Admin { action, .. } => ("admin action", action, &self.admin_actions),
+                Directive::Inject { fault, .. } => ("custom fault", fault, &self.custom_faults),
+                _ => continue,
+            };
+            if !actions.contains(action) {
+                let has = if actions.is_empty() { "none".to_owned() } else { actions.join(", ") };
+                return Err(Unsuitable(format!(
+                    "--schedule: {name} has no {kind} `{action}`; available: {has}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the number of concurrent runs to which the store is limited, if any, and a note that
+    /// says so.
+    ///
+    /// # Errors
+    /// Fails if more runs are `requested`.
+    pub fn job_limit(
+        &self,
+        requested: Option<NonZeroU16>,
+    ) -> Result<Option<(NonZeroU16, String)>, Unsuitable> {
+        if self.hosting != Hosting::External {
+            return Ok(None);
+        }
+        let why = format!(
+            "the nodes of {} are already running, so concurrent runs would suffer each other's \
+             faults",
+            self.name()
+        );
+        match requested.filter(|jobs| *jobs > NonZeroU16::MIN) {
+            Some(jobs) => Err(Unsuitable(format!("--jobs {jobs}: {why}; use --jobs 1"))),
+            None => {
+                let note = format!("one run at a time, and shards must not overlap either: {why}");
+                Ok(Some((NonZeroU16::MIN, note)))
+            }
+        }
+    }
+
+    /// Returns the operations of the plan's workload that the store lacks.
+    pub(crate) fn missing_operations(&self, plan: &Plan) -> Vec<MissingOperation> {
+        let uses_cas = plan.workload.custom().is_none() && plan.workload.functions.contains(&"cas");
+        let is_used = |MissingOperation::Cas(_): &&MissingOperation| uses_cas;
+        self.missing_operations.iter().filter(is_used).cloned().collect()
+    }
+
+    /// Returns a sentence for each part of `plan` that cannot be tested on this store.
+    pub fn notes(&self, plan: &Plan) -> Vec<String> {
+        let describe = |MissingOperation::Cas(why)| {
+            format!("compare-and-set is not tested, only reads and writes: {why}")
+        };
+        let mut notes: Vec<String> =
+            self.missing_operations(plan).into_iter().map(describe).collect();
+        let FaultPlan::Given(schedule) = &plan.faults else { return notes };
+        for fault in schedule.steps().iter().map(|step| &step.fault) {
+            let note = |why| format!("`{}` is not tested: {why}", fault.verb());
+            notes.extend(self.why_unsupported(fault).map(note).filter(|it| !notes.contains(it)));
+        }
+        notes
+    }
+
+    /// Returns the kind of finding that must not affect the verdict of a run in a comparison, if
+    /// any. A store may support none of the faults, as with a single node under partitions. It is
+    /// then compared without faults.
+    pub fn comparison_waiver(&self, plan: &Plan) -> Option<FindingKind> {
+        let can_act = |fault: &Fault| {
+            let kinds = &self.profile.faults.0;
+            let is_listed = FaultKind::of(fault).is_none_or(|kind| kinds.contains(&kind));
+            fault.is_injection()
+                && self.why_unsupported(fault).is_none()
+                && (is_listed || self.hosting == Hosting::Sandbox)
+        };
+        let is_tested = |(number, step): (usize, rashomon_nemesis::Step)| {
+            plan.faults.directive(number).is_some() || can_act(&step.fault)
+        };
+        (!plan.faults.steps().any(is_tested)).then_some(FindingKind::NoEffectiveFault)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use rashomon_nemesis::FaultKinds;
+
+    use super::*;
+    use crate::guarantees::Guarantees;
+
+    /// One step for each verb that injects a fault.
+    const STEPS: &str = "cut n1 | rest; hold n1 | rest; slow n1 | rest by 1ms; lose n1 | rest at 5%; \
+        limit n1 | rest to 1kB/s; reset n1 | rest; half-open n1 | rest; kill n1; stop n1; \
+        power-loss n1; pause n1; slow-cpu n1 at 5%; squeeze n1; clock-jump n1 by 1s; \
+        clock-drift n1 at 5%; clock-strobe n1 every 1s; stall n1 by 1s; full-disk n1; \
+        fsync-failure n1; flip n1; truncate n1; save n1; rollback n1; add; remove n1; retire n1; \
+        transfer to n1";
+
+    fn store(hosting: Hosting, kinds: &str, nodes: u16, machine: (bool, bool)) -> Capabilities {
+        let profile = Profile {
+            name: "store".into(),
+            functions: &["read", "write", "cas"],
+            faults: kinds.parse::<FaultKinds>().unwrap(),
+            guarantees: Guarantees::linearizable(),
+            has_leader: false,
+            changes_members: false,
+            hands_over: false,
+            retries_safe: false,
+            survives_disk_loss: false,
+            trusts_clocks: false,
+        };
+        let machine = Machine { has_volumes: machine.0, can_trace: machine.1 };
+        Capabilities { hosting, machine, ..Capabilities::of_profile(profile, nodes) }
+    }
+
+    fn plan(store: &Capabilities, step: &str) -> (Plan, Schedule) {
+        let schedule: Schedule = format!("at 1s {step}").parse().expect(step);
+        let plan = Plan::new(store.profile.clone(), store.nodes, 1, Duration::from_secs(5));
+        (Plan { faults: FaultPlan::Given(schedule.clone()), ..plan }, schedule)
+    }
+
+    #[test]
+    fn every_fault_is_either_supported_or_refused_noted_and_waived() {
+        let links = "cut hold slow lose limit reset half-open";
+        let (process, files) = ("kill stop", "flip truncate save rollback");
+        let signals = "pause slow-cpu squeeze";
+        let clocks = "clock-jump clock-drift";
+        let sandbox = |nodes, machine| store(Hosting::Sandbox, "kill", nodes, machine);
+        for (store, supported) in [
+            (store(Hosting::External, "none", 3, (true, true)), String::new()),
+            (store(Hosting::External, "partition,pause", 3, (true, true)), "cut hold pause".into()),
+            (store(Hosting::Embedded, "kill,pause", 3, (true, true)), "kill pause".into()),
+            (sandbox(1, (false, false)), format!("{process} {signals} {files}")),
+            (
+                sandbox(3, (false, true)),
+                format!("{links} {process} power-loss {signals} {clocks} {files}"),
+            ),
+            (
+                sandbox(1, (true, false)),
+                format!("{process} power-loss {signals} full-disk {files}"),
+            ),
+        ] {
+            let mut accepted = Vec::new();
+            for step in STEPS.split("; ") {
+                let (plan, schedule) = plan(&store, step);
+                let is_refused = store.check_faults(&schedule).is_err();
+                assert_eq!(store.notes(&plan).len(), usize::from(is_refused), "{step}");
+                assert_eq!(store.comparison_waiver(&plan).is_some(), is_refused, "{step}");
+                accepted.extend(step.split(' ').next().filter(|_| !is_refused));
+            }
+            assert_eq!(accepted.join(" "), supported, "{:?}", store.hosting);
+        }
+    }
+
+    #[test]
+    fn a_comparison_waives_no_fault_that_lacks_a_kind() {
+        let store = store(Hosting::Processes, "kill", 3, (false, true));
+        for step in ["flip n1", "admin compact on n1", "inject burn on n1", "kill n1"] {
+            assert_eq!(store.comparison_waiver(&plan(&store, step).0), None, "{step}");
+        }
+        assert!(store.comparison_waiver(&plan(&store, "cut n1 | rest").0).is_some());
+    }
+
+    #[test]
+    fn only_external_nodes_limit_concurrent_runs() {
+        for hosting in [Hosting::Processes, Hosting::Sandbox, Hosting::Embedded, Hosting::External]
+        {
+            let store = store(hosting, "kill", 3, (false, true));
+            let limit = |jobs| store.job_limit(NonZeroU16::new(jobs)).map(|it| Some(it?.0.get()));
+            let expected = (hosting == Hosting::External).then_some(1);
+            assert_eq!([limit(0), limit(1)], [Ok(expected), Ok(expected)]);
+            assert_eq!(limit(2).is_err(), expected.is_some());
+        }
+    }
+}
