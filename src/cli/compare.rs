@@ -74,6 +74,10 @@ pub(super) struct CompareArguments {
     /// Comma-separated kinds of fault, or all or none; see `rashomon list faults`
     #[arg(long, default_value = "partition", help_heading = "Faults")]
     nemesis: FaultKinds,
+    /// Mean duration of a random fault, and mean time between faults, such as 5s. Default: a fault
+    /// every 3 to 4 seconds
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "schedule", help_heading = "Faults")]
+    nemesis_interval: Option<Duration>,
     /// Fault schedule, as a file or as text such as 'at 2s cut leader | rest; at 4s heal'
     #[arg(long, value_name = "STEPS", value_parser = system::parse_schedule, help_heading = "Faults")]
     schedule: Option<Schedule>,
@@ -206,10 +210,12 @@ fn resolve_arguments(
         return Err(format!("--nemesis {}: not supported by any of the stores", kind.name()).into());
     }
     let timeouts = arguments.stores.iter().map(|store| store.0.operation_timeout().as_millis());
+    let (kinds, time) = (nemesis.clone(), arguments.time_limit);
+    let random = FaultPlan::Drawn { kinds, swarm: false, seed: 0, time, nodes };
     let shared = SharedPlan {
         workload,
         nemesis,
-        schedule: arguments.schedule.clone(),
+        schedule: arguments.schedule.clone().or(random.schedule_at(arguments.nemesis_interval)?),
         roam: arguments.roam,
         nodes,
         concurrency: arguments.concurrency,
@@ -335,7 +341,10 @@ fn reproduce_command(arguments: &CompareArguments, shared: &SharedPlan) -> Strin
     if shared.roam {
         command += " --roam";
     }
-    if let Some(schedule) = &shared.schedule {
+    if let Some(interval) = arguments.nemesis_interval {
+        command += &format!(" --nemesis-interval {}s", interval.as_secs_f64());
+    }
+    if let Some(schedule) = &arguments.schedule {
         let steps = schedule.lines();
         command += &format!(
             " --schedule {}",

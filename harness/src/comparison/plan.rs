@@ -119,7 +119,7 @@ impl SharedPlan {
         let delayed = |step: &Step| {
             (step.at <= time_limit).then(|| Step { at: WARM_UP + step.at, ..step.clone() })
         };
-        (operations, schedule.filter_map(delayed).with_seed(schedule_seed))
+        (operations, schedule.with_seed(schedule_seed).filter_map(delayed))
     }
 
     /// Returns the plan of one run of the store `candidate`. Partitions also separate clients from

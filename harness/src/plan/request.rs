@@ -45,6 +45,8 @@ pub struct Request {
     pub roam: bool,
     /// The faults; by default partitions, or kills for a system that cannot be partitioned.
     pub nemesis: Option<Nemesis>,
+    /// The mean duration of a random fault, and the mean time between faults.
+    pub nemesis_interval: Option<Duration>,
     /// Whether a partition also cuts each client off from the nodes that its assigned node cannot
     /// reach.
     pub client_links: bool,
@@ -94,6 +96,7 @@ impl Default for Request {
             operation_timeout: None,
             roam: false,
             nemesis: None,
+            nemesis_interval: None,
             client_links: false,
             trace_nodes: false,
             memory_limit_mib: None,
@@ -156,7 +159,7 @@ impl Request {
             client_links: self.client_links,
             trace_nodes: self.trace_nodes,
             memory_limit_mib: self.memory_limit_mib,
-            faults,
+            faults: faults.with_interval(self.nemesis_interval).map_err(Unsuitable)?,
             ..Plan::new(profile, nodes, seed, time)
         };
         if self.concurrency > CONCURRENCY_MAX {
@@ -346,12 +349,12 @@ impl Plan {
         if self.concurrency == 0 {
             return Err(Unsuitable("--concurrency must be at least 1".into()));
         }
-        match &self.faults {
-            FaultPlan::Given(steps) => {
+        match self.faults.explicit_schedule() {
+            Some(steps) => {
                 check_schedule(steps, profile, self.nodes, self.time_limit())?;
                 capabilities.check_directives(steps)
             }
-            FaultPlan::Drawn { .. } => profile.check_faults(&self.faults),
+            None => profile.check_faults(&self.faults),
         }
     }
 }
