@@ -104,6 +104,14 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// Returns whether the system may reject a membership or leadership request whose change has
+    /// already happened, such as adding a member. Recovery then sends no request that it can avoid,
+    /// and a failed request is not a violation.
+    #[doc(hidden)]
+    fn rejects_repeated_orders(&self) -> bool {
+        false
+    }
+
     /// Returns whether the clients support the workload option `value-size`, which pads values.
     fn pads_values(&self) -> bool {
         false

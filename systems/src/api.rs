@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::consistency::{Guarantee, MISMATCH};
@@ -17,6 +17,8 @@ use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::system::{BoxFuture, Client, Leader, SystemError, Unsettled};
 use rashomon_harness::workload::{Generator, WorkloadName};
 use rashomon_nemesis::Node;
+
+use crate::leader_claims::LeaderClaims;
 
 /// The error text of an operation that timed out.
 pub(crate) const TIMEOUT: &str = "timeout";
@@ -273,6 +275,7 @@ pub(crate) type NodeStatuses = BTreeMap<Node, Option<NodeStatus>>;
 pub(crate) struct ClusterHandle<A> {
     pub(crate) api: A,
     pub(crate) members: SharedMembership,
+    leader_claims: Arc<Mutex<LeaderClaims>>,
     timeout: Duration,
     workload: WorkloadName,
     /// Whether each client contacts only the node that it is assigned to, so that both are on the
@@ -291,6 +294,7 @@ impl<A: DatabaseApi> ClusterHandle<A> {
         ClusterHandle {
             api,
             members,
+            leader_claims: Arc::default(),
             timeout,
             workload,
             sticky: plan.client_links,
@@ -373,7 +377,13 @@ impl<A: DatabaseApi> ClusterHandle<A> {
 
     /// Returns the current leader, if there is one.
     pub(crate) async fn leader(&self, unresponsive: &BTreeSet<Node>) -> Option<Leader> {
-        if self.api.has_leader() { leader(&self.statuses(unresponsive).await) } else { None }
+        if !self.api.has_leader() {
+            return None;
+        }
+        let sent_at = Instant::now();
+        let statuses = self.statuses(unresponsive).await;
+        let mut claims = self.leader_claims.lock().unwrap_or_else(PoisonError::into_inner);
+        claims.observe(&statuses, sent_at)
     }
 
     /// Whether all nodes respond and, if the database needs a leader, one is elected.
@@ -389,6 +399,8 @@ impl<A: DatabaseApi> ClusterHandle<A> {
         unresponsive: &BTreeSet<Node>,
     ) -> Result<(), Unsettled> {
         let mut statuses = self.query_statuses(A::final_status, unresponsive).await;
+        // The leader may be a node whose membership is in doubt, and which is not among `nodes`.
+        let lacks_leader = self.lacks_leader(&statuses);
         statuses.retain(|node, _| nodes.contains(node));
         let state = recovery_fingerprint(&statuses);
         let unsettled = |why: String| Err(Unsettled { why, state });
@@ -411,13 +423,13 @@ impl<A: DatabaseApi> ClusterHandle<A> {
                     "{first} and {node} have not applied the same entries ({values})"
                 ))
             }
-            None if self.lacks_leader(&statuses) => unsettled("no node is the leader".into()),
+            None if lacks_leader => unsettled("no node is the leader".into()),
             None => Ok(()),
         }
     }
 
     fn lacks_leader(&self, statuses: &NodeStatuses) -> bool {
-        self.api.has_leader() && leader(statuses).is_none()
+        self.api.has_leader() && !statuses.values().flatten().any(|status| status.leads)
     }
 
     /// Creates a client. `number` selects the node that the client contacts first, so that clients
@@ -461,15 +473,6 @@ fn recovery_fingerprint(statuses: &NodeStatuses) -> u64 {
     slowest.wrapping_add((responding as u64) << 56)
 }
 
-/// Returns the leader. If several nodes claim to lead, the one with the highest term wins.
-fn leader(statuses: &NodeStatuses) -> Option<Leader> {
-    let leads = |(node, status): (&Node, &Option<NodeStatus>)| {
-        let status = status.filter(|status| status.leads)?;
-        Some(Leader { node: *node, term: status.term })
-    };
-    statuses.iter().filter_map(leads).max_by_key(|leader| leader.term)
-}
-
 /// A client that retries an operation at other nodes until it has an outcome or times out.
 struct RetryingClient<A> {
     handle: ClusterHandle<A>,
@@ -482,7 +485,8 @@ struct RetryingClient<A> {
 
 impl<A: DatabaseApi> RetryingClient<A> {
     async fn perform_with_retries(&mut self, operation: &Operation) -> Answer {
-        let ClusterHandle { api, members, timeout, workload, sticky, rotates_home } = &self.handle;
+        let ClusterHandle { api, members, timeout, workload, sticky, rotates_home, .. } =
+            &self.handle;
         let endpoints = members.client_endpoints();
         let deadline = Instant::now() + *timeout;
         let remaining = || deadline.saturating_duration_since(Instant::now());

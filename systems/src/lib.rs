@@ -30,6 +30,7 @@ mod faults;
 mod first_start_crash;
 #[cfg(all(target_os = "linux", feature = "galera"))]
 mod galera;
+mod leader_claims;
 pub mod maelstrom;
 #[cfg(target_os = "linux")]
 mod managed_cluster;

@@ -182,6 +182,9 @@ pub(crate) async fn run_and_record(
     let mut stamping = JoinSet::new();
     stamping.spawn(logs::record_timestamps(directory.clone(), recorder.began()));
     let mut run = Run::on_cluster(plan, &capabilities, &*cluster);
+    if system.rejects_repeated_orders() {
+        run.expect_repeated_orders_to_fail();
+    }
     match control.recovery_timeout {
         Some(timeout) => run.set_recovery_timeout(timeout),
         None => run.set_progress_timeout(cluster.patience()),

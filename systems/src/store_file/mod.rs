@@ -200,6 +200,10 @@ impl System for StoreFileDefinition {
         self.workloads.clone()
     }
 
+    fn rejects_repeated_orders(&self) -> bool {
+        true
+    }
+
     fn pads_values(&self) -> bool {
         self.file.sql.is_none() || self.file.client.is_some()
     }
