@@ -4,10 +4,9 @@
 //! end of its standard error.
 
 mod deprecated;
+mod standard_error;
 
-use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -15,6 +14,9 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
+
+#[doc(hidden)]
+pub use standard_error::StandardError;
 
 /// Timeout for each response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,7 +52,7 @@ pub struct Program {
     child: Child,
     input: ChildStdin,
     output: ChildStdout,
-    errors: File,
+    errors: StandardError,
     unsent: Vec<u8>,
     received: Vec<u8>,
     /// Offset of the next line in `received`.
@@ -60,7 +62,7 @@ pub struct Program {
 
 impl Program {
     /// Runs `command` with the shell in `directory`. Error messages refer to it as "the `role`
-    /// program". Its standard error goes to the file `log`, or else to a temporary file.
+    /// program". Its standard error is appended to the file `log`, if any, up to 64 MiB.
     ///
     /// # Errors
     /// When the shell cannot be started, or the file cannot be created.
@@ -72,13 +74,12 @@ impl Program {
     ) -> Result<Self, ProgramError> {
         let title = format!("the {role} program `{command}`");
         let start = || -> io::Result<Self> {
-            let open = |path| File::options().read(true).append(true).create(true).open(path);
-            let errors = log.map_or_else(tempfile::tempfile, open)?;
+            let (errors, error_pipe) = StandardError::capture(log)?;
             let mut shell = Command::new("/bin/sh");
             // Use a separate process group, so that Ctrl-C does not kill the program while it is
             // still needed to check the history.
             shell.args(["-c", command]).current_dir(directory).process_group(0);
-            shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
+            shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(error_pipe);
             let mut child = shell.spawn()?;
             let pipes = child.stdin.take().zip(child.stdout.take());
             let (input, output) = pipes.ok_or(ErrorKind::BrokenPipe)?;
@@ -156,11 +157,7 @@ impl Program {
     /// Returns an error with the program's name, the description `what`, and the end of its
     /// standard error.
     pub fn error(&self, what: &str) -> ProgramError {
-        let length = self.errors.metadata().map_or(0, |file| file.len());
-        let mut tail = vec![0; length.min(16 << 10) as usize];
-        let offset = length - tail.len() as u64;
-        let count = self.errors.read_at(&mut tail, offset).unwrap_or(0);
-        let tail = String::from_utf8_lossy(&tail[..count]);
+        let tail = self.errors.tail();
         let lines: Vec<&str> = tail.lines().filter(|line| !line.trim().is_empty()).collect();
         let mut message = format!("{} {what}", self.title);
         if !lines.is_empty() {
