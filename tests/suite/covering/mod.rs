@@ -1,1 +1,200 @@
-//! The covering array.
+//! Tests Rashomon against a reference store, in every pair of their features.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `dimensions`, `faults` | what varies, and which combinations cannot work |
+//! | `generator`, `array` | the cells |
+//! | `store`, `commands` | running a cell; the store's Python sources are in `store/` |
+//! | `rules`, `oracle`, `reports` | what every cell must satisfy |
+
+mod array;
+mod commands;
+mod dimensions;
+mod faults;
+mod generator;
+mod oracle;
+mod reports;
+mod rules;
+mod store;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::time::Instant;
+use std::{env, thread};
+
+use array::{CELLS, Cell, DIMENSIONS};
+use generator::matches;
+use rules::Outcome;
+use store::Programs;
+
+/// Selects the cells to run: `all`, or numbers, ranges and conditions, as in `7,20..30` or
+/// `fault=kill|pause bug=none`. Default: a slice.
+const SELECTION: &str = "RASHOMON_CELLS";
+/// Names the binary to test. Default: the one that Cargo built.
+const BINARY: &str = "RASHOMON_CELLS_BINARY";
+/// Names a directory that receives a copy of the files of each failed cell.
+const KEEP: &str = "RASHOMON_CELLS_KEEP";
+/// Sets the number of cells that run at once.
+const JOBS: &str = "RASHOMON_CELLS_JOBS";
+
+const SLICE_CELLS: usize = 18;
+/// A cell mostly waits, so several can share a CPU.
+const JOBS_PER_CPU: usize = 3;
+const JOBS_MAX: usize = 16;
+
+#[test]
+fn cells_satisfy_the_rules() {
+    check_cells(env::var(SELECTION).ok().as_deref());
+}
+
+#[test]
+#[ignore = "takes ten minutes: .ci/slow array"]
+fn whole_array_satisfies_the_rules() {
+    check_cells(Some("all"));
+}
+
+fn check_cells(selection: Option<&str>) {
+    let binary = env::var_os(BINARY).unwrap_or(env!("CARGO_BIN_EXE_rashomon").into());
+    let Some(programs) = Programs::new(&PathBuf::from(binary).canonicalize().unwrap()) else {
+        return;
+    };
+    let mut cells = selection.map_or_else(|| array::slice(SLICE_CELLS), select);
+    assert!(!cells.is_empty(), "{SELECTION} selects none of the {} cells", CELLS.len());
+    if !store::is_root() {
+        rashomon_prerequisite::missing("the cells with user=root need root");
+        cells.retain(|cell| cell.is("user=ordinary"));
+    }
+    let outcomes = run_all(&cells, &programs);
+    let failed = outcomes.iter().filter(|(_, outcome)| !outcome.failures.is_empty());
+    let mut failures: Vec<String> = failed
+        .map(|(cell, outcome)| {
+            let command =
+                format!("{SELECTION}={} cargo test --test suite covering::cells", cell.number);
+            format!("FAILED {cell}\nrepeat: {command}\n{}", outcome.failures.join("\n"))
+        })
+        .collect();
+    match selection {
+        None => failures.extend(too_little_evidence(&outcomes)),
+        Some("all") => {
+            failures.extend(too_little_evidence(&outcomes));
+            failures.extend(values_without_evidence(&outcomes));
+        }
+        Some(_) => {}
+    }
+    let (count, total) = (failures.len(), cells.len());
+    assert!(failures.is_empty(), "{}\n{count} failures in {total} cells", failures.join("\n\n"));
+}
+
+fn select(selection: &str) -> Vec<&'static Cell> {
+    let number = |text: &str| -> usize {
+        text.parse().unwrap_or_else(|_| panic!("{SELECTION}: {text:?} is not a cell's number"))
+    };
+    let is_selected = |cell: &Cell, word: &str| match word {
+        "all" => true,
+        _ if word.contains('=') => cell.is(word),
+        _ => word.split(',').any(|range| {
+            let (first, last) = range.split_once("..").unwrap_or((range, range));
+            (number(first)..=number(last)).contains(&cell.number)
+        }),
+    };
+    CELLS
+        .iter()
+        .filter(|it| selection.split_whitespace().all(|word| is_selected(it, word)))
+        .collect()
+}
+
+fn run_all<'a>(cells: &[&'a Cell], programs: &Programs) -> Vec<(&'a Cell, Outcome)> {
+    let cpus = thread::available_parallelism().map_or(1, usize::from);
+    let jobs = env::var(JOBS).map(|it| it.parse().expect("a number of jobs"));
+    let (waiting, outcomes) = (Mutex::new(cells.iter()), Mutex::new(Vec::new()));
+    let next = || waiting.lock().unwrap().next().copied();
+    let work = || {
+        while let Some(cell) = next() {
+            let started = Instant::now();
+            let outcome = catch_unwind(AssertUnwindSafe(|| rules::run_cell(cell, programs)));
+            let outcome = outcome.unwrap_or_else(|panic| {
+                let message = panic.downcast_ref::<String>().map_or("a panic", String::as_str);
+                Outcome { failures: vec![message.to_owned()], ..Outcome::default() }
+            });
+            let status = if outcome.failures.is_empty() { "passed" } else { "failed" };
+            println!("{status} in {:.1?}, {cell}\n   {}", started.elapsed(), outcome.summary);
+            outcomes.lock().unwrap().push((cell, outcome));
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 0..jobs.clone().unwrap_or((JOBS_PER_CPU * cpus).min(JOBS_MAX)) {
+            scope.spawn(work);
+        }
+    });
+    let mut outcomes = outcomes.into_inner().unwrap();
+    outcomes.sort_by_key(|(cell, _)| cell.number);
+    outcomes
+}
+
+/// Returns, for each cell that matches `pattern` and has no obstacle, whether it gave positive
+/// evidence: a correct store was VALID, or a bug showed in the history.
+fn evidence(outcomes: &[(&Cell, Outcome)], pattern: &str) -> Vec<bool> {
+    let cells = outcomes.iter().filter(|(cell, _)| cell.is(pattern) && cell.obstacles().is_empty());
+    cells.map(|(cell, it)| if cell.is("bug=none") { it.is_valid } else { it.shows_bug }).collect()
+}
+
+/// UNKNOWN breaks no rule, so this check keeps the array from passing without verdicts.
+fn too_little_evidence(outcomes: &[(&Cell, Outcome)]) -> Vec<String> {
+    let kinds = [("bug=none", "were VALID", 60), ("bug=!none", "showed their bug", 20)];
+    let shortfall = |(pattern, what, percent): (&str, &str, usize)| {
+        let evidence = evidence(outcomes, pattern);
+        let count = evidence.iter().filter(|it| **it).count();
+        let text = format!("{count} of {} testable cells with {pattern} {what}", evidence.len());
+        println!("{text}");
+        (100 * count < percent * evidence.len()).then(|| format!("only {text}"))
+    };
+    kinds.into_iter().filter_map(shortfall).collect()
+}
+
+/// Lists the values that were never part of a VALID run, and the bugs that never showed.
+fn values_without_evidence(outcomes: &[(&Cell, Outcome)]) -> Vec<String> {
+    let patterns = DIMENSIONS.iter().flat_map(|dimension| {
+        let others = if dimension.name == "bug" { "" } else { " bug=none" };
+        dimension.values.iter().map(move |value| format!("{}={value}{others}", dimension.name))
+    });
+    let lacks_evidence = |pattern: &String| {
+        let evidence = evidence(outcomes, pattern);
+        !evidence.is_empty() && !evidence.contains(&true)
+    };
+    patterns.filter(lacks_evidence).map(|it| format!("no cell with {it} gave evidence")).collect()
+}
+
+#[test]
+fn every_pair_occurs_where_nothing_masks_it() {
+    let masks = array::masks();
+    let is_masked = |cell: &Cell| masks.iter().any(|mask| matches(&cell.row, mask));
+    let unmasked: Vec<&Cell> = CELLS.iter().filter(|cell| !is_masked(cell)).collect();
+    for pair in array::required() {
+        let Some(cell) = CELLS.iter().find(|cell| matches(&cell.row, &pair)) else {
+            panic!("no cell has {pair:?}");
+        };
+        if unmasked.iter().any(|cell| matches(&cell.row, &pair)) {
+            continue;
+        }
+        // The pair must be masked by itself, whatever the other values are.
+        for other in unmasked.iter().take(20) {
+            let mut row = other.row.clone();
+            pair.iter().for_each(|(dimension, _)| row[*dimension] = cell.row[*dimension]);
+            assert!(is_masked(&Cell { number: 0, row }), "{pair:?} is masked in {cell}");
+        }
+    }
+    // The pairs are listed again here, without the generator's code.
+    for (first, one) in DIMENSIONS.iter().enumerate() {
+        for (second, other) in DIMENSIONS.iter().enumerate().take(first) {
+            let family =
+                |cell: &Cell| (&one.families[cell.row[first]], &other.families[cell.row[second]]);
+            let seen: std::collections::BTreeSet<_> = CELLS.iter().map(family).collect();
+            for pair in one.families.iter().flat_map(|a| other.families.iter().map(move |b| (a, b)))
+            {
+                assert!(seen.contains(&pair), "{} and {} lack {pair:?}", one.name, other.name);
+            }
+        }
+    }
+    println!("{} cells, of which {} have no bug or obstacle", CELLS.len(), unmasked.len());
+}

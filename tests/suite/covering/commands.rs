@@ -1,0 +1,130 @@
+//! Runs a cell's commands, and collects the runs that they record.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+use super::array::Cell;
+use super::dimensions::Response;
+use super::store::{Programs, Store};
+use crate::support::CommandOutput;
+
+/// The number of shards among which a hunt's cell picks one. Each starts with another kind of run.
+const HUNT_SHARDS: usize = 12;
+
+/// A finished command.
+pub(super) struct Execution {
+    pub(super) arguments: Vec<String>,
+    pub(super) output: CommandOutput,
+    pub(super) runs: Vec<Run>,
+}
+
+/// A run that a command started.
+pub(super) struct Run {
+    /// The run's directory, which a hunt may have deleted.
+    pub(super) directory: PathBuf,
+    pub(super) history: String,
+}
+
+/// Runs the cell's command, after the run that it repeats if it is `again`.
+pub(super) fn execute(cell: &Cell, store: &Store<'_>, programs: &Programs) -> Vec<Execution> {
+    let first = execute_one(arguments(cell), "runs", store, programs);
+    let repeated = first.runs.first().filter(|_| cell.is("command=again"));
+    let second = repeated.map(|run| {
+        let arguments = vec!["again".to_owned(), run.directory.display().to_string()];
+        execute_one(arguments, "repeated", store, programs)
+    });
+    [first].into_iter().chain(second).collect()
+}
+
+fn arguments(cell: &Cell) -> Vec<String> {
+    let seed = cell.number;
+    let shard = seed % HUNT_SHARDS + 1;
+    let store = "--store store.toml";
+    let mut line = match cell.get("command") {
+        "test" | "again" => format!("test {store} --seed {seed}"),
+        "compare" => format!("compare store.toml --seed {seed}"),
+        "campaign" => format!("campaign {store} --seeds {seed}..{seed} --keep-valid --retries 0"),
+        "parallel-campaign" => {
+            format!(
+                "campaign {store} --seeds {seed}..{} --keep-valid --retries 0 --jobs 2",
+                seed + 1
+            )
+        }
+        "hunt" => {
+            format!("hunt {store} --seed {seed} --time-budget 1s --shard {shard}/{HUNT_SHARDS}")
+        }
+        other => panic!("add the arguments of the command `{other}` to {}", file!()),
+    };
+    // A cluster keeps at least three members.
+    line += if cell.is("fault=remove|retire access=tables|program") {
+        " --nodes 4"
+    } else {
+        " --nodes 3"
+    };
+    let is_refused = cell.obstacles().iter().any(|it| it.response == Response::Refuse);
+    if cell.is("command=!hunt") {
+        let length = if cell.is("fault=random-pause") { "3s" } else { "2s" };
+        line += &format!(" --concurrency 3 --rate 60 --time-limit {length}");
+    } else if cell.is("access=tables|program") {
+        line += " --jobs 1";
+    }
+    // A hunt takes no workload, which it must say if that is the only obstacle.
+    if cell.is("command=!hunt") || is_refused && cell.is("fault=default roam=no") {
+        line += &format!(" --workload {}", cell.get("workload"));
+    }
+    line += if cell.is("roam=yes") { " --roam" } else { "" };
+    let mut arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
+    if let Some((option, value)) = &cell.fault().option {
+        let leader = if cell.is("leader=undeclared") { "n1" } else { "leader" };
+        arguments.extend([(*option).to_owned(), value.replace("LEADER", leader)]);
+    }
+    arguments
+}
+
+fn execute_one(
+    mut arguments: Vec<String>,
+    out: &str,
+    store: &Store<'_>,
+    programs: &Programs,
+) -> Execution {
+    arguments.extend(["--out".to_owned(), out.to_owned()]);
+    let running = store.dir.spawn(store.command(&programs.rashomon).args(&arguments));
+    let finished = thread::spawn(move || running.finish());
+    // A hunt deletes the runs that it considers valid, so open each history while it exists.
+    let mut histories = BTreeMap::new();
+    loop {
+        let is_finished = finished.is_finished();
+        open_histories(&store.dir.path().join(out), &mut histories);
+        if is_finished {
+            break;
+        }
+        thread::sleep(Duration::from_millis(100));
+    }
+    let output = finished.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    let run = |(directory, mut file): (PathBuf, File)| {
+        let mut history = String::new();
+        file.read_to_string(&mut history).expect("a history is text");
+        Run { directory, history }
+    };
+    Execution { arguments, output, runs: histories.into_iter().map(run).collect() }
+}
+
+/// Opens the histories below `directory` that are not yet in `histories`.
+fn open_histories(directory: &Path, histories: &mut BTreeMap<PathBuf, File>) {
+    if histories.contains_key(directory) {
+        return;
+    }
+    if let Ok(file) = File::open(directory.join("history.jsonl")) {
+        histories.insert(directory.to_owned(), file);
+        return;
+    }
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if entry.file_type().is_ok_and(|it| it.is_dir()) {
+            open_histories(&entry.path(), histories);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The dimensions of the array, and the combinations of their values that cannot be tested in full.
+//!
+//! To add a dimension, add a line to [`dimensions`]. A switch reaches the reference store by
+//! itself; read any other value with `cell.get(NAME)` in `store.rs` or `commands.rs`.
+
+use rashomon_harness::workload;
+
+use super::faults;
+
+pub(super) struct Dimension {
+    pub(super) name: &'static str,
+    pub(super) values: Vec<String>,
+    /// The family of each value. Two dimensions that both have many values are paired by family.
+    pub(super) families: Vec<String>,
+    /// Whether the value is passed to the reference store, as `NAME=VALUE`.
+    pub(super) is_switch: bool,
+}
+
+fn dimension(name: &'static str, values: &str) -> Dimension {
+    let values: Vec<String> = values.split_whitespace().map(str::to_owned).collect();
+    Dimension { name, families: values.clone(), values, is_switch: false }
+}
+
+fn switch(name: &'static str, values: &str) -> Dimension {
+    Dimension { is_switch: true, ..dimension(name, values) }
+}
+
+/// The ways to make a write durable, which `store/disk.py` implements.
+const DURABILITY: &str = "fsync fdatasync syncfs dup child o-dsync rwf-dsync copy-file-range \
+                          sendfile splice msync mprotect rename exchange link o-tmpfile";
+
+pub(super) fn dimensions() -> Vec<Dimension> {
+    let (values, families) = faults::all().into_iter().map(|it| (it.name, it.kind.into())).unzip();
+    vec![
+        dimension("command", "test again compare campaign parallel-campaign hunt"),
+        dimension("access", "tables program external external-program"),
+        dimension("workload", &workload::WorkloadName::names().join(" ")),
+        Dimension { name: "fault", values, families, is_switch: false },
+        dimension("roam", "no yes"),
+        // Root gets real volumes, and an ordinary user the simulated power loss.
+        dimension("user", "root ordinary"),
+        // The format to which the history is converted.
+        dimension("format", "edn json rash"),
+        dimension("leader", "with-term without-term undeclared"),
+        dimension("cas", "declared missing"),
+        // Where a started node keeps its log. It is confined, except with `unconfined`.
+        dimension("data", "unconfined confined private-directory working-directory"),
+        switch("bug", "none stale-read lost-write missing-fsync duplicate damaged-value crash"),
+        switch("durability", DURABILITY),
+        // Some operations are performed, and then answered after the timeout or with status 302.
+        switch("reply", "prompt late found"),
+        switch("followers", "forward redirect"),
+        switch("encoding", "plain gzip chunked"),
+        // A strict store rejects the addition of a member that it already has.
+        switch("members", "lenient strict"),
+        switch("start", "fast slow"),
+        switch("process", "single forked"),
+    ]
+}
+
+/// Returns combinations of more than two values that must also occur. In a pattern, `|` separates
+/// alternatives, `!` negates them, and `@` selects a family.
+pub(super) fn required_combinations() -> Vec<String> {
+    let power_loss = "fault=power-loss access=tables|program data=!working-directory";
+    let mut combinations = vec![
+        "workload=log access=program|external-program roam=yes".to_owned(),
+        "workload=log access=program|external-program reply=late".to_owned(),
+        "workload=append access=tables|external reply=found".to_owned(),
+        "workload=append access=tables|external encoding=gzip".to_owned(),
+        "workload=set access=tables|external bug=damaged-value".to_owned(),
+        "workload=list-append bug=crash access=tables|program fault=none".to_owned(),
+        "command=parallel-campaign access=external|external-program fault=kill".to_owned(),
+        "fault=transfer leader=without-term".to_owned(),
+    ];
+    for user in ["root", "ordinary"] {
+        let visible = format!("{power_loss} user={user} workload=set|append|list-append|log");
+        combinations.push(format!("{visible} bug=missing-fsync"));
+        combinations.push(format!("fault=power-loss data=working-directory user={user}"));
+        let methods = DURABILITY.split_whitespace();
+        combinations.extend(methods.map(|method| format!("{visible} durability={method}")));
+    }
+    combinations
+}
+
+/// What Rashomon must do about a combination that it cannot test in full.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Response {
+    /// Exit with code 2 before any run.
+    Refuse,
+    /// Refuse, or run and report that the result is limited.
+    Admit,
+    /// Test the rest as usual, and say so.
+    Narrow,
+}
+
+/// A combination that cannot be tested in full.
+pub(super) struct Obstacle {
+    pub(super) pattern: String,
+    pub(super) response: Response,
+    /// Alternative texts, separated by `|`, one of which the output must contain. `VERB` stands
+    /// for the verb or kind of the cell's fault.
+    pub(super) words: &'static str,
+}
+
+pub(super) fn obstacles() -> Vec<Obstacle> {
+    use Response::{Admit, Narrow, Refuse};
+    let needing = |function: &str| {
+        let workloads = workload::ALL.iter().filter(|it| it.functions.contains(&function));
+        workloads.map(|it| it.name).collect::<Vec<_>>().join("|")
+    };
+    let (started, external) = ("access=tables|program", "access=external|external-program");
+    let by_command =
+        "default|none|admin|inject|inject-data|@partition|@kill|@restart|pause|random-pause";
+    let stateful = [workload::LOCKS, workload::LONG_WATCHES].map(needing).join("|");
+    let obstacles = [
+        (format!("workload={stateful}"), Refuse, "workload"),
+        ("command=campaign|parallel-campaign|hunt roam=yes".into(), Refuse, "--roam"),
+        ("command=hunt fault=!default".into(), Refuse, "--nemesis|--schedule"),
+        ("command=compare fault=@membership".into(), Refuse, "member"),
+        ("fault=stall|fsync-failure|clock-strobe|random-disk".into(), Refuse, "VERB"),
+        ("fault=full-disk user=ordinary".into(), Refuse, "root"),
+        (format!("{external} fault=!{by_command}"), Refuse, "VERB|member"),
+        (format!("{external} fault=inject-data"), Refuse, "{data}"),
+        (format!("{external} command=parallel-campaign"), Admit, "--jobs|one job|at a time"),
+        (
+            format!("{started} data=working-directory fault=power-loss"),
+            Admit,
+            "first.log|second.log|{data}",
+        ),
+        (format!("{started} data=working-directory fault=full-disk|@file"), Admit, "VERB"),
+        // The limit applies only to the process that Rashomon started.
+        (format!("{started} process=forked fault=squeeze"), Admit, "VERB"),
+        (format!("cas=missing workload={}", needing("cas")), Narrow, "compare-and-set|`cas`|[cas]"),
+    ];
+    obstacles.map(|(pattern, response, words)| Obstacle { pattern, response, words }).into()
+}

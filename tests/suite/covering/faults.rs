@@ -1,0 +1,115 @@
+//! The values of the dimension `fault`: every kind that `--nemesis` accepts and every verb of a
+//! schedule, both taken from the nemesis, and the steps that a store file adds.
+
+use rashomon_nemesis::{Fault, FaultKind, ParseError};
+
+/// One way to request faults.
+pub(super) struct FaultChoice {
+    pub(super) name: String,
+    /// The kind of fault, or a name for a family of steps that have no kind.
+    pub(super) kind: &'static str,
+    /// The option and its value. `LEADER` stands for a selector of the leader.
+    pub(super) option: Option<(&'static str, String)>,
+    /// Text that some node of the reference store logs if the fault happens, and how often it is
+    /// logged in a run without faults, per node.
+    pub(super) trace: Option<(&'static str, usize)>,
+}
+
+/// The time of a scheduled fault. Enough writes precede it for a loss to be visible.
+const AT: &str = "at 600ms";
+const RESTARTED: Option<(&str, usize)> = Some(("starting", 1));
+
+/// The arguments of each verb that takes other arguments than `LEADER`.
+const ARGUMENTS: [(&str, &str); 19] = [
+    ("cut", "LEADER | rest"),
+    ("hold", "LEADER | rest"),
+    ("slow", "LEADER | rest by 50ms"),
+    ("lose", "LEADER | rest at 30%"),
+    ("limit", "LEADER -> rest to 2kB/s"),
+    ("reset", "LEADER | rest"),
+    ("half-open", "LEADER | rest"),
+    ("slow-cpu", "LEADER at 10%"),
+    ("clock-jump", "LEADER by 3s"),
+    ("clock-drift", "LEADER at 150%"),
+    ("clock-strobe", "LEADER every 100ms"),
+    ("stall", "LEADER by 100ms"),
+    ("add", ""),
+    ("transfer", "to n2"),
+    ("remove", "n1"),
+    ("retire", "n1"),
+    ("flip", "n1"),
+    ("truncate", "n1"),
+    ("save", "n1"),
+];
+
+pub(super) fn all() -> Vec<FaultChoice> {
+    let choice = |name: &str, kind, option, trace| FaultChoice {
+        name: name.to_owned(),
+        kind,
+        option,
+        trace,
+    };
+    let schedule = |steps: &str| Some(("--schedule", format!("{AT} {steps}")));
+    let mut choices = vec![
+        choice("default", "default", None, None),
+        choice("none", "none", Some(("--nemesis", "none".into())), None),
+        choice("admin", "admin", schedule("admin compact on LEADER"), Some(("compact", 0))),
+        choice("inject", "custom", schedule("inject busy on n2 for 400ms"), Some(("busy", 0))),
+        choice("inject-data", "custom", schedule("inject inspect on n1 for 400ms"), None),
+        choice(
+            "crash-point",
+            "crash-point",
+            schedule(
+                "when n1 calls create on * then kill n1 for 200ms; at 800ms admin compact on n1",
+            ),
+            RESTARTED,
+        ),
+    ];
+    for kind in FaultKind::ALL.map(FaultKind::name) {
+        let option = Some(("--nemesis", kind.to_owned()));
+        choices.push(choice(&format!("random-{kind}"), kind, option, None));
+    }
+    choices.extend(verbs().into_iter().filter_map(scheduled));
+    choices
+}
+
+/// Returns the verbs of schedules, which the parser lists when it rejects another.
+fn verbs() -> Vec<&'static str> {
+    match "no-such-verb".parse::<Fault>() {
+        Err(ParseError::Unknown { names, .. }) => names,
+        other => panic!("the parser does not list its verbs: {other:?}"),
+    }
+}
+
+/// Returns a schedule that injects the fault `verb`, or `None` if the verb heals faults.
+fn scheduled(verb: &'static str) -> Option<FaultChoice> {
+    if verb.parse::<Fault>().is_ok_and(|fault| !fault.is_injection()) {
+        return None;
+    }
+    let arguments = ARGUMENTS.iter().find(|it| it.0 == verb).map_or("LEADER", |it| it.1);
+    let step = format!("{verb} {arguments}");
+    let fault: Fault = step.replace("LEADER", "leader").parse().unwrap_or_else(|error| {
+        panic!("add the arguments of the fault `{verb}` to ARGUMENTS in {}: {error}", file!())
+    });
+    let (steps, trace) = match (verb, &fault) {
+        // The leader has the only replica, so only a follower may be rolled back.
+        ("rollback", _) => {
+            let save = "at 300ms kill n2; at 310ms save n2; at 320ms restart";
+            (format!("{save}; at 900ms kill n2; at 910ms rollback n2; at 920ms restart"), RESTARTED)
+        }
+        // These faults act only when the node needs more memory or space.
+        ("squeeze" | "full-disk", _) => {
+            (format!("{AT} {step} for 600ms; at 800ms admin compact on n1"), RESTARTED)
+        }
+        (_, Fault::File(..)) => {
+            (format!("{AT} kill n1; at 700ms {step}; at 800ms restart"), RESTARTED)
+        }
+        (_, Fault::Shutdown(..)) => (format!("{AT} {step} for 200ms"), RESTARTED),
+        (_, Fault::Add(_)) => (format!("{AT} {step}"), Some(("join", 0))),
+        _ if fault.is_reconfiguration() => (format!("{AT} {step}"), Some(("took over", 0))),
+        // A fault of an external node counts only if requests stall for half a second.
+        _ => (format!("{AT} {step} for 900ms"), None),
+    };
+    let kind = FaultKind::of(&fault).map_or("file", FaultKind::name);
+    Some(FaultChoice { name: verb.to_owned(), kind, option: Some(("--schedule", steps)), trace })
+}

@@ -1,0 +1,201 @@
+//! The rules that every cell must satisfy.
+
+use std::fs;
+
+use rashomon_nemesis::verbs;
+use serde_json::Value;
+
+use super::array::Cell;
+use super::commands::{self, Execution, Run};
+use super::dimensions::Response;
+use super::store::{Programs, Store};
+use super::{oracle, reports};
+
+const NO_FALSE_ALARM: &str = "a correct store is never a VIOLATION, and nothing exits with 70";
+const NO_MISSED_BUG: &str = "a bug that the history shows is never VALID";
+const NO_EMPTY_PASS: &str = "a combination that cannot work is refused, or the output says so";
+const REALLY_TESTED: &str = "a combination that can work is tested";
+const SAME_REPORT: &str = "a history gets the same report however it is read";
+
+/// The findings that a short run on a busy machine can have by chance.
+const CHANCE_FINDINGS: [&str; 5] =
+    ["no-effective-fault", "not-exercised", "undecided", "no-reads", "no-writes"];
+/// The faults during which a node may exit, or an external node's crash cannot be told apart.
+const EXCUSES_FOR_A_CRASH: [&str; 2] = [
+    "fault=@membership|@file|full-disk|squeeze",
+    "access=external|external-program fault=!none|admin|inject",
+];
+
+/// The result of one cell.
+#[derive(Default)]
+pub(super) struct Outcome {
+    /// The broken rules, with their evidence.
+    pub(super) failures: Vec<String>,
+    /// Whether some run was VALID, with the cell's fault in effect.
+    pub(super) is_valid: bool,
+    /// Whether some run showed the store's bug.
+    pub(super) shows_bug: bool,
+    /// The exit code of each command, and the reasons for its runs' verdicts.
+    pub(super) summary: String,
+}
+
+pub(super) fn run_cell(cell: &Cell, programs: &Programs) -> Outcome {
+    let store = Store::new(cell, programs);
+    let mut outcome = Outcome::default();
+    for execution in commands::execute(cell, &store, programs) {
+        let mut judge = Judge { cell, execution: &execution, broken: Vec::new() };
+        outcome.summary += &format!(" exit {}", execution.output.code().unwrap_or(-1));
+        judge.check_exit_code();
+        judge.check_obstacles();
+        for run in &execution.runs {
+            let results = fs::read(run.directory.join("results.json")).unwrap_or_default();
+            let results: Value = serde_json::from_slice(&results).unwrap_or_default();
+            // A hunt deletes the runs that it considers valid.
+            let is_valid = results["verdict"] == "valid" || !run.directory.exists();
+            outcome.is_valid |= is_valid && has_effective_fault(cell, &results);
+            outcome.shows_bug |= judge.check_bug(run, is_valid);
+            if results.is_object() {
+                outcome.summary += &format!(" {}", results["why"]);
+                judge.check_results(run, &results);
+                let differences = reports::differences((cell, &store, programs), run, &results);
+                differences.into_iter().for_each(|it| judge.fail(SAME_REPORT, &it));
+            }
+        }
+        if !judge.broken.is_empty() {
+            let line = shlex::try_join(execution.arguments.iter().map(String::as_str)).unwrap();
+            let output = execution.output.full_output();
+            outcome
+                .failures
+                .push(format!("{}\n$ rashomon {line}\n{output}", judge.broken.join("\n")));
+        }
+    }
+    if let Some(directory) = std::env::var_os(super::KEEP).filter(|_| !outcome.failures.is_empty())
+    {
+        let target = std::path::Path::new(&directory).join(cell.number.to_string());
+        let mut copy = std::process::Command::new("cp");
+        fs::create_dir_all(&target).unwrap();
+        copy.arg("-rT").arg(store.dir.path()).arg(target).status().unwrap();
+    }
+    outcome
+}
+
+struct Judge<'a> {
+    cell: &'a Cell,
+    execution: &'a Execution,
+    broken: Vec<String>,
+}
+
+impl Judge<'_> {
+    fn fail(&mut self, rule: &str, evidence: &str) {
+        self.broken.push(format!("broken rule: {rule}\n  {evidence}"));
+    }
+
+    /// Returns whether the cell has no obstacle that may keep it from being tested.
+    fn can_work(&self) -> bool {
+        self.cell.obstacles().iter().all(|it| it.response == Response::Narrow)
+    }
+
+    fn check_exit_code(&mut self) {
+        let (output, is_correct) = (&self.execution.output, self.cell.is("bug=none"));
+        let evidence = output.status.to_string();
+        match output.code() {
+            _ if output.stderr.contains("panicked") => self.fail(NO_FALSE_ALARM, "a panic"),
+            Some(1) if is_correct => self.fail(NO_FALSE_ALARM, &evidence),
+            Some(2) if self.can_work() => self.fail(REALLY_TESTED, &evidence),
+            // The smoke test may meet the bug, and a crashed external node stays down.
+            Some(4) if is_correct => self.fail(REALLY_TESTED, &evidence),
+            Some(0 | 1 | 3) if self.execution.runs.is_empty() => self.fail(REALLY_TESTED, "no run"),
+            Some(0..=4) => {}
+            _ => self.fail(NO_FALSE_ALARM, &evidence),
+        }
+    }
+
+    fn check_obstacles(&mut self) {
+        let Execution { output, runs, .. } = self.execution;
+        let verb = self.cell.fault().name.trim_start_matches("random-").replace("-point", " point");
+        let mut obstacles = self.cell.obstacles();
+        if obstacles.iter().any(|it| it.response == Response::Refuse) {
+            obstacles.retain(|it| it.response == Response::Refuse);
+            if output.code() != Some(2) || !runs.is_empty() {
+                return self.fail(NO_EMPTY_PASS, "expected exit code 2 before any run");
+            }
+        }
+        let words = obstacles.iter().flat_map(|it| it.words.split('|'));
+        let words: Vec<String> = words.map(|it| it.replace("VERB", &verb)).collect();
+        let is_named =
+            words.iter().any(|it| output.stdout.contains(it) || output.stderr.contains(it));
+        if !obstacles.is_empty() && matches!(output.code(), Some(0 | 2)) && !is_named {
+            self.fail(NO_EMPTY_PASS, &format!("the output has none of {words:?}"));
+        }
+    }
+
+    /// Returns whether the run shows a bug.
+    fn check_bug(&mut self, run: &Run, is_valid: bool) -> bool {
+        // The logs of external nodes include earlier runs, but a node that crashed stays down.
+        let is_excused = EXCUSES_FOR_A_CRASH.iter().any(|it| self.cell.is(it));
+        let crash = (!is_excused && self.cell.is("command=!hunt") && logged(run, "crashing") > 0)
+            .then(|| "a node crashed".to_owned());
+        let Some(evidence) = oracle::wrong_answer(&run.history).or(crash) else { return false };
+        if self.cell.is("bug=none") {
+            self.fail(NO_FALSE_ALARM, &format!("the reference store is correct, but {evidence}"));
+        } else if is_valid || self.execution.output.code() == Some(0) {
+            self.fail(NO_MISSED_BUG, &format!("{evidence}, in {}", run.directory.display()));
+        }
+        true
+    }
+
+    fn check_results(&mut self, run: &Run, results: &Value) {
+        let findings = results["findings"].as_array().into_iter().flatten();
+        let mut unexpected = findings.filter(|it| {
+            it["waived"] != true && !CHANCE_FINDINGS.iter().any(|kind| it["kind"] == *kind)
+        });
+        if self.cell.is("bug=none") && results["verdict"] == "violation" {
+            self.fail(NO_FALSE_ALARM, &results["why"].to_string());
+        } else if let Some(finding) = unexpected.next()
+            && self.cell.is("bug=none")
+            && self.can_work()
+        {
+            self.fail(REALLY_TESTED, &finding.to_string());
+        }
+        if results["verdict"] == "valid" && self.can_work() && self.cell.is("command=!hunt") {
+            self.check_evidence(run, results);
+        }
+    }
+
+    /// Checks that a VALID run tested what the cell asks for.
+    fn check_evidence(&mut self, run: &Run, results: &Value) {
+        let events: Vec<Value> = oracle::events(&run.history).collect();
+        if !events.iter().any(|it| it["type"] == "ok") {
+            self.fail(NO_EMPTY_PASS, "no operation succeeded");
+        }
+        let mut faults = results["coverage"]["faults"].as_array().into_iter().flatten();
+        if self.cell.is("fault=!none") && !faults.any(|it| it["took_effect"] == true) {
+            self.fail(NO_EMPTY_PASS, "no fault took effect");
+        }
+        if let Some((text, usual)) = self.cell.fault().trace
+            && has_effective_fault(self.cell, results)
+            && logged(run, text) <= 3 * usual
+        {
+            self.fail(NO_EMPTY_PASS, &format!("the fault did not make a node log {text:?}"));
+        }
+        let leaders = results["coverage"]["leaders"].as_array().map_or(0, Vec::len);
+        if self.cell.is("fault=transfer leader=!undeclared") && leaders < 2 {
+            self.fail(REALLY_TESTED, "the change of leader was not recorded");
+        }
+    }
+}
+
+/// Returns `false` if `results` say that the cell's fault had no effect. Another step of its
+/// schedule may still have made the run VALID.
+fn has_effective_fault(cell: &Cell, results: &Value) -> bool {
+    let faults = results["coverage"]["faults"].as_array().into_iter().flatten();
+    let mut own = faults.filter(|it| it["kind"] == verbs::original(&cell.fault().name));
+    own.all(|it| it["took_effect"] == true)
+}
+
+/// Counts the lines with which the run's nodes reported `event`.
+fn logged(run: &Run, event: &str) -> usize {
+    let nodes = fs::read_dir(run.directory.join("nodes")).into_iter().flatten().flatten();
+    let logs = nodes.filter_map(|node| fs::read_to_string(node.path().join("log")).ok());
+    logs.map(|log| log.matches(&format!("reference store: {event}")).count()).sum()
+}

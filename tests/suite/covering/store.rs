@@ -1,0 +1,226 @@
+//! Sets up the reference store for a cell: its sources, its store file and any external nodes.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use rashomon_harness::workload::{self, WorkloadName};
+
+use super::array::Cell;
+use crate::support::TestDir;
+
+const SOURCES: [(&str, &str); 6] = [
+    ("client.py", include_str!("store/client.py")),
+    ("disk.py", include_str!("store/disk.py")),
+    ("external.py", include_str!("store/external.py")),
+    ("machine.py", include_str!("store/machine.py")),
+    ("node.py", include_str!("store/node.py")),
+    ("wire.py", include_str!("store/wire.py")),
+];
+/// The user and group ID of the ordinary user, if the tests run as root.
+const NOBODY: u32 = 65534;
+
+/// The programs that all cells use, in places that an ordinary user can reach.
+pub(super) struct Programs {
+    pub(super) rashomon: PathBuf,
+    python: String,
+    _directory: TestDir,
+}
+
+impl Programs {
+    /// Returns `None` if a prerequisite is missing.
+    pub(super) fn new(binary: &Path) -> Option<Self> {
+        let directory = TestDir::new();
+        fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        let rashomon = directory.path().join("rashomon");
+        // A copy that this process had open for writing could not be executed while another
+        // thread forks, so another process makes it.
+        if fs::hard_link(binary, &rashomon).is_err() {
+            let copied = Command::new("cp").arg(binary).arg(&rashomon).status();
+            assert!(copied.is_ok_and(|it| it.success()), "cannot copy {}", binary.display());
+        }
+        let works = |program: &str, arguments: &[&str]| {
+            let output = as_ordinary_user(&mut Command::new(program)).args(arguments).output();
+            output.is_ok_and(|it| it.status.success())
+        };
+        let has_splice = |python: &String| works(python, &["-c", "from os import splice"]);
+        let python =
+            ["/usr/bin/python3", "python3"].map(str::to_owned).into_iter().find(has_splice);
+        let has_sandbox = works("unshare", &["--user", "--map-root-user", "--net", "true"])
+            && works("sh", &["-c", "PATH=$PATH:/usr/sbin:/sbin; nft -v && iptables -V && tc -V"]);
+        if python.is_none() || !has_sandbox {
+            rashomon_prerequisite::missing(
+                "an ordinary user needs Python 3.10, user namespaces, nft, iptables and tc",
+            );
+            return None;
+        }
+        Some(Programs { rashomon, python: python?, _directory: directory })
+    }
+}
+
+pub(super) fn is_root() -> bool {
+    rustix::process::geteuid().is_root()
+}
+
+fn as_ordinary_user(command: &mut Command) -> &mut Command {
+    if is_root() { command.uid(NOBODY).gid(NOBODY).current_dir("/") } else { command }
+}
+
+/// The reference store of one cell, described by `store.toml` in `dir`.
+pub(super) struct Store<'a> {
+    cell: &'a Cell,
+    /// The parent of the external nodes, and the directory with their data.
+    external: Option<(Child, tempfile::TempDir)>,
+    pub(super) dir: TestDir,
+}
+
+impl<'a> Store<'a> {
+    pub(super) fn new(cell: &'a Cell, programs: &Programs) -> Self {
+        let mut store = Store { cell, external: None, dir: TestDir::new() };
+        store.give_to_user(store.dir.path());
+        SOURCES.iter().for_each(|(name, text)| _ = store.dir.write(name, text));
+        let python = format!("{} -BES", programs.python);
+        let nodes = match cell.is("access=external|external-program") {
+            true => external_nodes(&store.start_external_nodes(&programs.python)),
+            false => started_nodes(cell),
+        };
+        store.dir.write("store.toml", store_file(cell, &nodes).replace("PYTHON", &python));
+        store
+    }
+
+    fn give_to_user(&self, directory: &Path) {
+        if self.cell.is("user=ordinary") && is_root() {
+            chown(directory, Some(NOBODY), Some(NOBODY)).unwrap();
+        }
+    }
+
+    /// Returns a command that runs as the cell's user.
+    pub(super) fn command(&self, program: impl AsRef<Path>) -> Command {
+        let mut command = Command::new(program.as_ref());
+        if self.cell.is("user=ordinary") {
+            as_ordinary_user(&mut command);
+        }
+        command.current_dir(self.dir.path()).env("HOME", self.dir.path()).stdin(Stdio::null());
+        command
+    }
+
+    /// Starts the nodes on free loopback ports, and returns their addresses.
+    fn start_external_nodes(&mut self, python: &str) -> String {
+        // In memory, `syncfs` does not wait for the writes of the whole machine.
+        let data = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        self.give_to_user(data.path());
+        let mut command = self.command(python);
+        command.args(["-BES", "external.py", "serve", "3"]).arg(data.path());
+        command.args(self.cell.settings(|it| it.is_switch));
+        let parent = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let (parent, _) = self.external.insert((parent, data));
+        let mut addresses = String::new();
+        BufReader::new(parent.stdout.take().unwrap()).read_line(&mut addresses).unwrap();
+        addresses
+    }
+}
+
+impl Drop for Store<'_> {
+    fn drop(&mut self) {
+        // Waiting closes the parent's input, upon which it kills the nodes.
+        self.external.iter_mut().for_each(|(parent, _)| _ = parent.wait());
+    }
+}
+
+/// Returns the part of a store file that makes Rashomon start the nodes.
+fn started_nodes(cell: &Cell) -> String {
+    let (directory, confinement) = match cell.get("data") {
+        "unconfined" => ("{data}", ""),
+        "confined" => ("{data}", "confine = true"),
+        "private-directory" => ("state", "confine = true\nprivate_directories = ['state']"),
+        _ => ("state", "confine = true"),
+    };
+    let switches = cell.settings(|it| it.is_switch).join(" ");
+    format!(
+        r#"start = "PYTHON node.py {{address}} {{nodes}} {directory} number={{number}} {switches}"
+{confinement}
+
+[members]
+add = [{{ request = "POST /do/join/{{address}}" }}]
+remove = [{{ request = "POST /do/leave/{{address}}" }}]
+lead = [{{ request = "POST /do/lead/{{address}}" }}]
+"#
+    )
+}
+
+/// Returns the part of a store file that describes running nodes, whose `addresses` are separated
+/// by commas.
+fn external_nodes(addresses: &str) -> String {
+    let addresses: Vec<&str> = addresses.trim().split(',').collect();
+    let signals = ["start", "kill", "stop", "pause", "resume"]
+        .map(|action| format!("{action} = 'PYTHON external.py {action} {{number}}'\n"));
+    format!(
+        r#"nodes = {addresses:?}
+
+[faults]
+{}cut = "touch cut-{{from}}-{{host}}"
+heal = "rm -f cut-*-{{host}} dropped-{{host}}"
+dropped = "wc -l < dropped-{{host}}"
+logs = "cat n{{number}}.log"
+"#,
+        signals.concat()
+    )
+}
+
+fn store_file(cell: &Cell, nodes: &str) -> String {
+    let has_program = cell.is("access=program|external-program");
+    let client = if has_program { "client = 'PYTHON client.py {address}'" } else { "" };
+    let mut text = format!(
+        r#"ready = "GET /status"
+operation_timeout_ms = 500
+election_time_ms = 500
+fail = ["409"]
+elsewhere = ["503"]
+{client}
+{nodes}
+[admin]
+compact = [{{ request = "POST /compact" }}]
+
+[custom_faults.busy]
+inject = "PYTHON client.py {{address}} /busy"
+heal = "PYTHON client.py {{address}} /idle || true"
+"#
+    );
+    if cell.is("fault=inject-data") {
+        // An empty `{data}` makes `heal` fail, which ends the run.
+        text += "\n[custom_faults.inspect]\ninject = 'true'\nheal = 'test -d \"{data}\"'\n";
+    }
+    if cell.is("leader=!undeclared") {
+        text += "\n[leader]\nrequest = 'GET /status'\nis = '/leads = true'\n";
+        text += if cell.is("leader=with-term") { "term = '/term'\n" } else { "" };
+    }
+    let declared = operations(cell);
+    // Without a list, a client program is assumed to support every operation.
+    if !has_program || cell.is("command=hunt") || cell.is("cas=missing") {
+        text += "\n[operations]\n";
+        for f in declared {
+            let request = format!("request = 'POST /do/{f}/{{key}}', body = '{{value}}'");
+            text += &format!("{f} = {{ {} }}\n", if has_program { "" } else { &request });
+        }
+    }
+    text
+}
+
+/// Returns the operations that the store file declares. A hunt has no `--workload`, so it is
+/// steered by declaring only the operations of the cell's workload.
+fn operations(cell: &Cell) -> Vec<&'static str> {
+    let is_wanted = |it: &WorkloadName| {
+        cell.is("command=!hunt") || !cell.obstacles().is_empty() || it.name == cell.get("workload")
+    };
+    let functions = WorkloadName::all().filter(is_wanted).flat_map(|it| it.functions).copied();
+    let mut functions: Vec<&str> = functions
+        .filter(|f| ![workload::LOCKS, workload::LONG_WATCHES].contains(f))
+        .filter(|f| *f != "cas" || cell.is("cas=declared"))
+        .collect();
+    functions.sort_unstable();
+    functions.dedup();
+    functions
+}
