@@ -34,6 +34,8 @@ mod injector;
 mod journal;
 mod link;
 mod link_fault;
+#[cfg(target_os = "linux")]
+mod mappings;
 mod memory;
 #[deprecated(
     note = "unused by Rashomon; use `Schedule::generate` or `Mixture` for random schedules"
@@ -87,6 +89,6 @@ pub use process::{Launch, NodeProcess, ProcessError};
 pub use schedule::{Schedule, Scope, Step, Trigger};
 pub use shutdown::Shutdown;
 #[cfg(target_os = "linux")]
-pub use supervisor::{PowerLoss, Supervisor};
+pub use supervisor::{PowerLoss, RefusedCall, Supervisor};
 pub use swarm::Mixture;
 pub use syntax::{ParseError, TextDuration};

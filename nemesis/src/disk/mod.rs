@@ -18,7 +18,7 @@ use crate::journal::JournalError;
 
 pub use fsync_faults::{FsyncFault, FsyncInjector};
 pub use volume::Volume;
-pub(crate) use volume::{release, thaw};
+pub(crate) use volume::{FILLER_FILE, release, thaw};
 
 /// An error from injecting or healing a disk fault.
 #[derive(Debug, thiserror::Error)]

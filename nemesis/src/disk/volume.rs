@@ -20,7 +20,7 @@ use crate::journal::{CleanupJournal, JournalEntry, Resource};
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Name of the file that is used to fill the disk.
-const FILLER_FILE: &str = ".rashomon-ballast";
+pub(crate) const FILLER_FILE: &str = ".rashomon-ballast";
 
 /// An ext4 file system in an image file, mounted through a loop device. Dropping it heals all
 /// faults and unmounts it, but keeps the image file.

@@ -13,6 +13,7 @@ use rand_chacha::ChaCha8Rng;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
+use super::memory_budget::MemoryBudget;
 use super::tracked_files::{copy_attributes, proc_fd_path};
 use crate::syntax::count_with_noun;
 
@@ -38,20 +39,27 @@ pub(super) struct DurableFile {
     len: u64,
     /// The durable pages that are not all zeros. Bytes from `len` on are zero.
     pages: Pages,
+    budget: MemoryBudget,
     /// Numbers of the pages that were written and not synced.
     dirty: BTreeSet<u64>,
+    /// Numbers of the pages that were dirty when a sync failed. Linux marks such pages clean, so
+    /// later syncs skip them until they are written again.
+    abandoned: BTreeSet<u64>,
     /// The highest file offset that a write has reached since the last sync.
     written_end: u64,
     /// If set, the real file's size, and any page from this page number on, may differ from the
     /// durable copy.
     dirty_from: Option<u64>,
+    /// Whether a mapping or an interrupted call may have written any bytes since the last sync.
+    has_unknown_changes: bool,
     mapped: bool,
     /// The smallest size that the file was truncated to since the last file system journal commit,
     /// if below `len`.
     shrunk_to: Option<u64>,
     /// The size to which the file was preallocated since the last file system journal commit.
     grown_to: Option<u64>,
-    /// An I/O error from reading the real file, after which the durable copy is unreliable.
+    /// An error from reading the real file or from the memory limit, after which there is no
+    /// durable copy.
     error: Option<io::Error>,
 }
 
@@ -62,15 +70,24 @@ impl fmt::Debug for DurableFile {
     }
 }
 
+impl Drop for DurableFile {
+    fn drop(&mut self) {
+        self.change_pages(Pages::clear);
+    }
+}
+
 impl DurableFile {
-    pub(super) fn new(file: File) -> DurableFile {
+    pub(super) fn new(file: File, budget: MemoryBudget) -> DurableFile {
         DurableFile {
             file,
             len: 0,
             pages: Pages::new(),
+            budget,
             dirty: BTreeSet::new(),
+            abandoned: BTreeSet::new(),
             written_end: 0,
             dirty_from: None,
+            has_unknown_changes: false,
             mapped: false,
             shrunk_to: None,
             grown_to: None,
@@ -88,7 +105,26 @@ impl DurableFile {
 
     pub(super) fn on_mapped(&mut self) {
         self.mapped = true;
-        self.dirty_from = Some(0);
+        self.on_unknown_change();
+        self.retry_abandoned_pages();
+    }
+
+    /// Records that any of the file's contents may have changed.
+    pub(super) fn on_unknown_change(&mut self) {
+        (self.dirty_from, self.has_unknown_changes) = (Some(0), true);
+    }
+
+    /// Records a sync that failed while writing. A mapped file is exempt, because later writes to
+    /// its pages cannot be observed.
+    pub(super) fn on_failed_sync(&mut self) {
+        if !self.mapped {
+            self.abandoned.append(&mut self.dirty);
+        }
+    }
+
+    /// Lets the next sync write the pages that failed syncs have left behind.
+    pub(super) fn retry_abandoned_pages(&mut self) {
+        self.dirty.append(&mut self.abandoned);
     }
 
     /// Records that the file is not memory-mapped any more. The whole file stays dirty until the
@@ -100,19 +136,24 @@ impl DurableFile {
     pub(super) fn on_write(&mut self, range: Range<u64>) {
         if !range.is_empty() {
             self.written_end = self.written_end.max(range.end);
-            self.dirty.extend(range.start / PAGE_SIZE..range.end.div_ceil(PAGE_SIZE));
+            for page in range.start / PAGE_SIZE..range.end.div_ceil(PAGE_SIZE) {
+                self.dirty.insert(page);
+                self.abandoned.remove(&page);
+            }
         }
     }
 
-    pub(super) fn on_change_from_offset(&mut self, offset: u64) {
+    /// Records that the size may have changed, and that bytes from `offset` on may be zeros.
+    pub(super) fn on_resize(&mut self, offset: u64) {
         self.run_and_record_error(|this| {
             let size = this.size_on_disk()?;
             this.dirty_from =
                 Some(this.dirty_from.unwrap_or(MAX_PAGE).min(offset.min(size) / PAGE_SIZE));
+            this.dirty.append(&mut this.abandoned.split_off(&(offset / PAGE_SIZE)));
             this.written_end = this.written_end.min(size);
             this.grown_to = this.grown_to.map(|grown| grown.min(size));
             let base = this.shrunk_to.unwrap_or(this.len);
-            let end = base.max(this.written_end);
+            let end = base.max(this.written_end).max(this.grown_to.unwrap_or(0));
             if size < base {
                 this.shrunk_to = Some(size);
             } else if size > end && this.is_zero(end..size)? {
@@ -176,26 +217,41 @@ impl DurableFile {
     }
 
     /// Compares the real file with the durable copy, and describes any difference that the observed
-    /// writes do not explain.
-    pub(super) fn audit(&self) -> Option<String> {
+    /// writes do not explain. Adds the size of all differences to `unsynced_bytes`, which must fit
+    /// in the memory limit.
+    pub(super) fn audit(&self, unsynced_bytes: &mut usize) -> Option<String> {
+        let describe = |error: &io::Error| match error.kind() {
+            io::ErrorKind::OutOfMemory => error.to_string(),
+            _ => format!("cannot be read: {error}"),
+        };
         if let Some(error) = &self.error {
-            return Some(format!("cannot be read: {error}"));
+            return Some(describe(error));
         }
-        self.find_unobserved_change()
-            .unwrap_or_else(|error| Some(format!("cannot be read: {error}")))
+        self.find_unobserved_change(unsynced_bytes).unwrap_or_else(|error| Some(describe(&error)))
     }
 
-    fn find_unobserved_change(&self) -> io::Result<Option<String>> {
+    fn find_unobserved_change(&self, unsynced_bytes: &mut usize) -> io::Result<Option<String>> {
         let (size, expected) = (self.size_on_disk()?, self.len.max(self.written_end));
         if self.dirty_from.is_none() && size != expected {
             return Ok(Some(format!(
                 "the file has {size} bytes, but its traced writes imply {expected} bytes"
             )));
         }
-        let changes = self.changed_pages(0..self.dirty_from.unwrap_or(MAX_PAGE), size)?;
-        let page = changes.keys().find(|page| !self.dirty.contains(page));
-        Ok(page.map(|page| {
-            format!("the page at byte {} changed without an observed write", page * PAGE_SIZE)
+        let changes = self.changed_pages(0..MAX_PAGE, size)?;
+        *unsynced_bytes += bytes_in(&changes);
+        self.budget.check(*unsynced_bytes)?;
+        let is_explained = |number: u64, page: &Page| {
+            let is_zeroed = || {
+                let mut bytes = page.iter().zip(self.durable_page(number));
+                bytes.all(|(new, old)| *new == 0 || new == old)
+            };
+            self.has_unknown_changes
+                || self.dirty.contains(&number)
+                || self.dirty_from.is_some_and(|first| number >= first) && is_zeroed()
+        };
+        let page = changes.iter().find(|(number, page)| !is_explained(**number, page));
+        Ok(page.map(|(number, _)| {
+            format!("the page at byte {} changed without an observed write", number * PAGE_SIZE)
         }))
     }
 
@@ -280,8 +336,11 @@ impl DurableFile {
     }
 
     fn run_and_record_error(&mut self, action: impl FnOnce(&mut Self) -> io::Result<()>) {
-        if let Err(error) = action(self) {
+        if self.error.is_none()
+            && let Err(error) = action(self)
+        {
             self.error = Some(error);
+            self.change_pages(Pages::clear);
         }
     }
 
@@ -295,23 +354,33 @@ impl DurableFile {
 
     fn clear_dirty_state(&mut self) {
         self.dirty.clear();
-        self.dirty_from = self.mapped.then_some(0);
+        (self.dirty_from, self.has_unknown_changes) = (self.mapped.then_some(0), self.mapped);
         (self.written_end, self.shrunk_to, self.grown_to) = (0, None, None);
     }
 
-    fn store_pages(&mut self, changes: Pages) {
-        for (number, page) in changes {
-            if *page == ZERO_PAGE {
-                self.pages.remove(&number);
-            } else {
-                self.pages.insert(number, page);
+    /// Applies `change` to the durable pages, and accounts for their memory.
+    fn change_pages(&mut self, change: impl FnOnce(&mut Pages)) {
+        let old = bytes_in(&self.pages);
+        change(&mut self.pages);
+        self.budget.update(old, bytes_in(&self.pages));
+    }
+
+    fn store_pages(&mut self, mut changes: Pages) {
+        changes.retain(|number, _| !self.abandoned.contains(number));
+        self.change_pages(|pages| {
+            for (number, page) in changes {
+                if *page == ZERO_PAGE {
+                    pages.remove(&number);
+                } else {
+                    pages.insert(number, page);
+                }
             }
-        }
+        });
     }
 
     fn resize(&mut self, len: u64) {
         if len < self.len {
-            self.pages.split_off(&len.div_ceil(PAGE_SIZE));
+            self.change_pages(|pages| drop(pages.split_off(&len.div_ceil(PAGE_SIZE))));
             if let Some(page) = self.pages.get_mut(&(len / PAGE_SIZE)) {
                 page[(len % PAGE_SIZE) as usize..].fill(0);
             }
@@ -332,6 +401,7 @@ impl DurableFile {
                 end += 1;
             }
             changes.extend(self.changed_pages(start..end, size)?);
+            self.budget.check(bytes_in(&changes))?;
         }
         Ok(changes)
     }
@@ -351,6 +421,7 @@ impl DurableFile {
                 changes.insert(number, Box::new(*page));
             }
             next = number + 1;
+            self.budget.check(bytes_in(&changes))
         })?;
         changes.extend(zeroed(next..pages.end));
         Ok(changes)
@@ -361,6 +432,7 @@ impl DurableFile {
         self.visit_pages(bytes.start / PAGE_SIZE..MAX_PAGE, bytes.end, |number, page| {
             let skip = bytes.start.saturating_sub(number * PAGE_SIZE) as usize;
             zero &= page[skip..] == ZERO_PAGE[skip..];
+            Ok(())
         })?;
         Ok(zero)
     }
@@ -370,7 +442,7 @@ impl DurableFile {
         &self,
         pages: Range<u64>,
         size: u64,
-        mut visit: impl FnMut(u64, &Page),
+        mut visit: impl FnMut(u64, &Page) -> io::Result<()>,
     ) -> io::Result<()> {
         let (mut next, end) = (pages.start, pages.end.min(size.div_ceil(PAGE_SIZE)));
         while next < end {
@@ -395,12 +467,16 @@ impl DurableFile {
                 }
             }
             for (number, page) in (next..).zip(buffer.as_chunks().0) {
-                visit(number, page);
+                visit(number, page)?;
             }
             next += count;
         }
         Ok(())
     }
+}
+
+fn bytes_in(pages: &Pages) -> usize {
+    pages.len() * size_of::<Page>()
 }
 
 /// Chooses a file's size after a power loss, given that the file grew from `old` to `new` bytes

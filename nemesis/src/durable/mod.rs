@@ -10,18 +10,22 @@
 //!   earlier creations, renames, links, removals, truncations and preallocations durable.
 //! - If a file replaces another under the same name, or is truncated to nothing and rewritten, its
 //!   data is durable with the same commit, as with ext4's `auto_da_alloc`.
+//! - If a sync fails with an I/O error, later syncs skip its pages until they are written again, as
+//!   on Linux. This ends when the process that saw the error exits.
 //! - The seed chooses one [`SurvivingChanges`] for the whole directory.
 //! - An overwritten sector of 512 bytes is either old or new. Appended data survives as a prefix,
 //!   so it never has gaps or garbage.
 //!
 //! Before anything is lost, an audit compares every file with the copy. If a file differs where no
-//! write was reported, or could not be read, it is listed as unmodelled and nothing is lost.
+//! write was reported, could not be read, or exceeds the memory limit, it is listed as unmodelled
+//! and nothing is lost.
 //!
 //! Changes of modes, owners and times are never lost. Sockets, pipes and the targets of symbolic
 //! links are left alone.
 
 mod directory_tree;
 mod durable_file;
+mod memory_budget;
 #[cfg(test)]
 mod tests;
 mod tracked_files;
@@ -43,8 +47,8 @@ use tracked_files::{FileId, TrackedFiles};
 pub(crate) struct PowerLossEffect {
     /// One line for each file that lost data and each directory entry that was reverted.
     pub dropped: Vec<String>,
-    /// One line for each file that was unreadable or changed without an observed write. If there is
-    /// such a file, no data was dropped at all.
+    /// One line for each file that was unreadable, too large, or changed without an observed write.
+    /// If there is such a file, no data was dropped at all.
     pub unmodelled: Vec<String>,
 }
 
@@ -72,6 +76,7 @@ pub(crate) struct DurableCopy {
     /// Whether the directory tree kept changing, or could not be read, during the last modelled
     /// journal commit. If so, that listing is unreliable, and a power loss must not revert to it.
     is_listing_unreliable: bool,
+    has_read_only_mappings: bool,
 }
 
 impl DurableCopy {
@@ -83,6 +88,7 @@ impl DurableCopy {
             tree: DirectoryTree::new(root),
             resized: HashSet::new(),
             is_listing_unreliable: false,
+            has_read_only_mappings: false,
         };
         copy.is_listing_unreliable = !copy.tree.scan(&mut copy.files)?.consistent;
         copy.files.iter_mut().for_each(DurableFile::sync);
@@ -96,17 +102,21 @@ impl DurableCopy {
         }
     }
 
-    /// Records that the size of `file`, and its contents from `offset` on, may have changed.
-    pub(crate) fn on_change_from_offset(&mut self, file: &Path, offset: u64) {
+    /// Records that the size of `file` may have changed, and that its bytes from `offset` on may
+    /// have become zeros.
+    pub(crate) fn on_resize(&mut self, file: &Path, offset: u64) {
         if let Ok(Some((id, contents))) = self.find_tracked_file(file) {
-            contents.on_change_from_offset(offset);
+            contents.on_resize(offset);
             self.resized.insert(id);
         }
     }
 
-    /// Records a write to `file` that was in flight when the node was killed.
-    pub(crate) fn on_interrupted_write(&mut self, file: &Path) {
-        self.on_change_from_offset(file, 0);
+    /// Records that any part of `file` may have changed, as when the node is killed during a write.
+    pub(crate) fn on_unknown_change(&mut self, file: &Path) {
+        self.on_resize(file, 0);
+        if let Ok(Some((_, contents))) = self.find_tracked_file(file) {
+            contents.on_unknown_change();
+        }
     }
 
     /// Records a shared writable memory mapping of `file`, which is assumed to last until the node
@@ -117,7 +127,34 @@ impl DurableCopy {
         }
     }
 
-    /// Records the start of `fsync` or `fdatasync` on a file or directory.
+    /// Records a shared read-only mapping of `file`, which `mprotect` can make writable.
+    pub(crate) fn on_read_only_mmap(&mut self, file: &Path) {
+        self.has_read_only_mappings |= matches!(self.find_tracked_file(file), Ok(Some(_)));
+    }
+
+    pub(crate) fn has_read_only_mappings(&self) -> bool {
+        self.has_read_only_mappings
+    }
+
+    /// Records that a shared mapping of the file with this `inode` has become writable.
+    pub(crate) fn on_mapping_made_writable(&mut self, inode: u64) {
+        self.files.with_inode(inode).for_each(DurableFile::on_mapped);
+    }
+
+    /// Records an `fsync` or `fdatasync` of `file` that failed with an I/O error.
+    pub(crate) fn on_failed_sync(&mut self, file: &Path) {
+        if let Ok(Some((_, contents))) = self.find_tracked_file(file) {
+            contents.on_failed_sync();
+        }
+    }
+
+    /// Records the exit of a process whose sync had failed. Exiting is the accepted response to
+    /// that error, so the model lets later syncs write the data.
+    pub(crate) fn on_exit_after_failed_sync(&mut self) {
+        self.files.iter_mut().for_each(DurableFile::retry_abandoned_pages);
+    }
+
+    /// Records a successful `fsync` or `fdatasync` on a file or directory.
     pub(crate) fn on_sync(&mut self, file: &Path) {
         self.sync_with(file, DurableFile::sync);
     }
@@ -127,10 +164,16 @@ impl DurableCopy {
         self.sync_with(file, |contents| contents.sync_range(range));
     }
 
-    /// Records an `msync` call. All memory-mapped files become durable.
-    pub(crate) fn on_msync(&mut self) {
+    /// Records a successful `msync` of `ranges` of the files with the given inodes. If the ranges
+    /// are unknown, all mapped files become durable.
+    pub(crate) fn on_msync(&mut self, ranges: Option<Vec<(u64, Range<u64>)>>) {
         self.commit_journal();
-        self.files.iter_mut().filter(|contents| contents.is_mapped()).for_each(DurableFile::sync);
+        let Some(ranges) = ranges else {
+            return self.files.iter_mut().filter(|it| it.is_mapped()).for_each(DurableFile::sync);
+        };
+        for (inode, range) in ranges {
+            self.files.with_inode(inode).for_each(|contents| contents.sync_range(range.clone()));
+        }
     }
 
     /// Records a `sync` or `syncfs` call. Rereads all files, so unobserved changes become durable
@@ -145,6 +188,7 @@ impl DurableCopy {
     /// becomes durable.
     pub(crate) fn on_killed(&mut self) {
         self.files.iter_mut().for_each(DurableFile::on_unmapped);
+        self.on_exit_after_failed_sync();
     }
 
     /// Rewrites the directory as a power loss could have left it. All of the node's processes must
@@ -214,13 +258,13 @@ impl DurableCopy {
         Ok(PowerLossEffect { dropped, unmodelled })
     }
 
-    /// Returns a line for each file in either listing that is unreadable or changed without an
-    /// observed write.
+    /// Returns a line for each file in either listing that is unreadable, too large, or changed
+    /// without an observed write.
     fn audit(&self, current: &TreeListing, durable: &TreeListing) -> Vec<String> {
-        let mut seen = HashSet::new();
+        let (mut seen, mut unsynced_bytes) = (HashSet::new(), 0);
         let problems = current.iter().chain(durable).filter_map(|(path, entry)| match entry {
             Entry::File(id) if seen.insert(*id) => {
-                Some(format!("{}: {}", path.display(), self.files.audit(*id)?))
+                Some(format!("{}: {}", path.display(), self.files.audit(*id, &mut unsynced_bytes)?))
             }
             _ => None,
         });

@@ -39,7 +39,7 @@ impl TestDisk {
 
     fn truncate(&mut self, name: &str, len: u64) {
         self.open(name).set_len(len).unwrap();
-        self.copy.on_change_from_offset(&self.root.join(name), len);
+        self.copy.on_resize(&self.root.join(name), len);
     }
 
     fn sync(&mut self, name: &str) {
@@ -48,6 +48,10 @@ impl TestDisk {
 
     fn rename(&self, from: &str, to: &str) {
         fs::rename(self.root.join(from), self.root.join(to)).unwrap();
+    }
+
+    fn inode(&self, name: &str) -> u64 {
+        fs::metadata(self.root.join(name)).unwrap().ino()
     }
 
     fn read(&self, name: &str) -> Vec<u8> {
@@ -229,15 +233,106 @@ fn power_loss_drops_nothing_if_a_file_changed_unobserved() {
 }
 
 #[test]
+fn no_observed_call_hides_an_unobserved_write_from_the_audit() {
+    let calls: [fn(&mut TestDisk); 6] = [
+        |disk| disk.truncate("a", 0),
+        |disk| disk.truncate("a", 1),
+        |disk| disk.truncate("a", 20_000),
+        |disk| disk.write("a", 9_000, b"x"),
+        |disk| disk.copy.on_read_only_mmap(&disk.root.join("a")),
+        |disk| disk.copy.on_failed_sync(&disk.root.join("a")),
+    ];
+    for (index, call) in calls.into_iter().enumerate() {
+        for has_unobserved_write in [false, true] {
+            let mut disk = TestDisk::with_files(&[("a", &[1; 5_000])]);
+            call(&mut disk);
+            if has_unobserved_write {
+                disk.open("a").write_all_at(b"x", 2).unwrap();
+            }
+            let loss = disk.copy.lose_power(0).unwrap();
+            assert_eq!(loss.unmodelled.len(), usize::from(has_unobserved_write), "call {index}");
+        }
+    }
+}
+
+#[test]
+fn msync_makes_only_its_own_range_durable() {
+    let mut disk = TestDisk::with_files(&[("synced", &[1; 12_288]), ("other", b"1")]);
+    for name in ["synced", "other"] {
+        disk.copy.on_read_only_mmap(&disk.root.join(name));
+        disk.copy.on_mapping_made_writable(disk.inode(name));
+        disk.open(name).write_all_at(&vec![2; disk.read(name).len()], 0).unwrap();
+    }
+    disk.copy.on_msync(Some(vec![(disk.inode("synced"), 4_096..4_100)]));
+    disk.simulate_power_loss(SurvivingChanges::Nothing);
+    assert_eq!(disk.read("synced"), [[1; 4_096], [2; 4_096], [1; 4_096]].concat());
+    assert_eq!(disk.read("other"), b"1");
+}
+
+#[test]
+fn a_mapped_file_that_grows_twice_keeps_its_size_after_a_partial_msync() {
+    let mut disk = TestDisk::with_files(&[]);
+    disk.truncate("a", 4_096);
+    disk.copy.on_mmap(&disk.root.join("a"));
+    disk.open("a").write_all_at(b"x", 0).unwrap();
+    disk.truncate("a", 8_192);
+    disk.copy.on_msync(Some(vec![(disk.inode("a"), 0..1)]));
+    assert_eq!(disk.simulate_power_loss(SurvivingChanges::Nothing), [""; 0]);
+}
+
+#[test]
+fn data_whose_sync_failed_is_durable_only_after_a_rewrite_or_an_exit() {
+    let responses: [(fn(&mut TestDisk), &[u8]); 5] = [
+        (|_| {}, b"old"),
+        (|disk| disk.copy.on_sync_all(), b"old"),
+        (|disk| disk.write("a", 0, b"new"), b"new"),
+        (|disk| disk.truncate("a", 1), b"n"),
+        (|disk| disk.copy.on_exit_after_failed_sync(), b"new"),
+    ];
+    for (index, (respond, expected)) in responses.into_iter().enumerate() {
+        let mut disk = TestDisk::with_files(&[("a", b"old")]);
+        disk.write("a", 0, b"new");
+        disk.copy.on_failed_sync(&disk.root.join("a"));
+        respond(&mut disk);
+        disk.sync("a");
+        disk.simulate_power_loss(SurvivingChanges::Nothing);
+        assert_eq!(disk.read("a"), expected, "response {index}");
+    }
+}
+
+#[test]
+fn files_beyond_the_memory_limit_are_reported_and_left_alone() {
+    let data = vec![1; 600 << 10];
+    for (is_synced, is_first_deleted) in [(false, false), (true, false), (true, true)] {
+        let mut disk = TestDisk::with_files(&[]);
+        disk.copy.files.budget = memory_budget::MemoryBudget::new(1 << 20);
+        for name in ["a", "b"] {
+            disk.write(name, 0, &data);
+            if is_synced {
+                disk.sync(name);
+            }
+            if is_first_deleted && name == "a" {
+                fs::remove_file(disk.root.join(name)).unwrap();
+            }
+        }
+        let loss = disk.copy.lose_power(0).unwrap();
+        let expected = ["b: the node's files exceed the limit of 1 MiB"];
+        assert_eq!(loss.unmodelled, expected[..usize::from(!is_first_deleted)]);
+        assert_eq!(disk.read("b"), data);
+        assert!(disk.copy.files.budget.check(0).is_ok());
+    }
+}
+
+#[test]
 fn mmap_and_interrupted_writes_become_durable_on_sync() {
     let mut disk = TestDisk::with_files(&[("map", b"000"), ("lost", b"0"), ("synced", b"0")]);
     disk.copy.on_mmap(&disk.root.join("map"));
     disk.open("map").write_all_at(b"1", 0).unwrap();
-    disk.copy.on_msync();
+    disk.copy.on_msync(None);
     disk.open("map").write_all_at(b"2", 1).unwrap();
     for name in ["lost", "synced"] {
         disk.open(name).write_all_at(b"1", 0).unwrap();
-        disk.copy.on_interrupted_write(&disk.root.join(name));
+        disk.copy.on_unknown_change(&disk.root.join(name));
     }
     disk.copy.on_killed();
     disk.sync("synced");

@@ -12,6 +12,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::durable_file::DurableFile;
+use super::memory_budget::MemoryBudget;
 
 /// Identifies a file or directory by device and inode. The model keeps the file open, so that the
 /// inode is not reused.
@@ -34,6 +35,7 @@ pub(super) struct TrackedFiles {
     failed: HashMap<FileId, String>,
     /// Number of tracked files that remained after the last `forget_deleted_files`.
     count_after_pruning: usize,
+    pub(super) budget: MemoryBudget,
 }
 
 impl TrackedFiles {
@@ -46,7 +48,7 @@ impl TrackedFiles {
         let id = FileId::of(metadata);
         if let Entry::Vacant(slot) = self.open.entry(id) {
             match open(path, id) {
-                Ok(file) => _ = slot.insert(DurableFile::new(file)),
+                Ok(file) => _ = slot.insert(DurableFile::new(file, self.budget.clone())),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(error),
                 Err(error) => _ = self.failed.insert(id, format!("cannot be opened: {error}")),
             }
@@ -62,16 +64,20 @@ impl TrackedFiles {
         self.open.get_mut(&id)
     }
 
+    pub(super) fn with_inode(&mut self, inode: u64) -> impl Iterator<Item = &mut DurableFile> {
+        self.open.iter_mut().filter(move |(id, _)| id.inode == inode).map(|(_, file)| file)
+    }
+
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut DurableFile> {
         self.open.values_mut()
     }
 
-    /// Returns the reason why a power loss cannot be simulated for a file (it is unreadable, or
-    /// changed unobserved), or `None` if it can.
-    pub(super) fn audit(&self, id: FileId) -> Option<String> {
+    /// Returns the reason why a power loss cannot be simulated for a file (it is unreadable,
+    /// too large, or changed unobserved), or `None` if it can. See [`DurableFile::audit`].
+    pub(super) fn audit(&self, id: FileId, unsynced_bytes: &mut usize) -> Option<String> {
         match (self.failed.get(&id), self.open.get(&id)) {
             (Some(error), _) => Some(error.clone()),
-            (None, Some(contents)) => contents.audit(),
+            (None, Some(contents)) => contents.audit(unsynced_bytes),
             (None, None) => Some("cannot be opened".to_owned()),
         }
     }

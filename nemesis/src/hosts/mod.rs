@@ -16,10 +16,12 @@ mod delay;
 mod external_tool;
 mod half_open;
 mod host_names;
+mod mount_watch;
 mod network;
 mod packet_filter;
 mod sandbox;
 mod tcp_reset;
+mod written_files;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -50,6 +52,7 @@ pub(crate) use confinement::ConfinedHost;
 pub use confinement::Confinement;
 pub use host_names::publish_names;
 pub use sandbox::{privileged_sandbox, sandbox};
+pub use written_files::WrittenFiles;
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::hosts::*;

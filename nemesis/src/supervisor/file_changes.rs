@@ -1,11 +1,11 @@
 //! Records a node's file system calls in its [`DurableCopy`], the model of what survives a power
 //! loss.
 //!
-//! A sync is recorded when it starts, because it covers only earlier writes. A write is recorded
-//! when it returns, because a sync in another thread could otherwise mark its pages clean before
-//! the data is written.
+//! A call is recorded when it returns. A sync that fails must not count, and if a write were
+//! recorded earlier, a sync in another thread could mark its pages clean before the data is written.
 
 use std::fs::{self, File};
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -13,24 +13,38 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Mode, OFlags};
 
 use super::ptrace::Tid;
-use super::syscalls::{FileEffect, FileSyscall};
+use super::syscalls::{FileEffect, FileSyscall, read_word};
 use crate::durable::DurableCopy;
+use crate::mappings::shared_mappings;
 
-/// A call that changes a file, and has not returned yet.
+/// A call that changes or syncs files, and has not returned yet.
 #[derive(Debug)]
-pub(super) struct InFlightFileChange {
-    /// An open handle, which keeps the file reachable if the writing thread is killed.
-    file: File,
-    change: FileChange,
+pub(super) enum InFlightFileChange {
+    /// A call on one file. The open handle keeps the file reachable if the thread is killed.
+    File(File, FileChange),
+    /// An `msync` of these ranges of the files with these inodes; `None` if they are unknown.
+    SyncMappings(Option<Vec<(u64, Range<u64>)>>),
+    SyncAll,
 }
 
 #[derive(Debug)]
-enum FileChange {
+pub(super) enum FileChange {
     /// A write that begins at the offset `start`. If `descriptor` is given, the write ends at that
     /// descriptor's file position after the call.
-    Write { start: u64, descriptor: Option<i32>, appends: bool, is_synchronous: bool },
-    /// The file's size, and any of its contents from this offset on, may change.
-    From(u64),
+    Write {
+        start: u64,
+        descriptor: Option<i32>,
+        appends: bool,
+        is_synchronous: bool,
+    },
+    /// The file's size may change, and its contents from `offset` on may become zeros.
+    Resize {
+        offset: u64,
+        is_synchronous: bool,
+    },
+    /// Any of the file's contents may change.
+    Rewrite,
+    Sync,
 }
 
 /// Records the start of `call` in the power-loss model, if the call's file is on `device`. Returns
@@ -41,89 +55,157 @@ pub(super) fn on_syscall_entry(
     thread: Tid,
     call: &FileSyscall,
 ) -> Option<InFlightFileChange> {
-    let [_, second, third, offset, _, write_flags] = call.arguments;
+    let [_, second, third, ..] = call.arguments;
     match call.effect {
         FileEffect::None => return None,
         FileEffect::Open(flags) if call.arguments[flags] as i32 & libc::O_TRUNC == 0 => {
             return None;
         }
-        FileEffect::SyncMappings if third as i32 & libc::MS_SYNC != 0 => copy.on_msync(),
-        FileEffect::SyncAll => copy.on_sync_all(),
+        FileEffect::SyncMappings => {
+            let is_synchronous = third as i32 & libc::MS_SYNC != 0;
+            return is_synchronous
+                .then(|| InFlightFileChange::SyncMappings(mapped_ranges(thread, call)));
+        }
+        FileEffect::SyncAll => return Some(InFlightFileChange::SyncAll),
+        FileEffect::Protect => {
+            // Memory allocators make this call often, so read the mappings only if necessary.
+            if copy.has_read_only_mappings() {
+                let ranges = mapped_ranges(thread, call).unwrap_or_default();
+                ranges.into_iter().for_each(|(inode, _)| copy.on_mapping_made_writable(inode));
+            }
+            return None;
+        }
         _ => {}
-    }
-    if call.path.as_os_str().is_empty() {
-        return None;
     }
     let flags = OFlags::PATH | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::open(call.proc_path(thread), flags, Mode::empty()).ok()?);
     let status = file.metadata().ok().filter(|status| status.dev() == device)?;
     let size = status.len();
+    let open_flags =
+        || call.descriptor.and_then(|it| position_and_flags(thread, it)).map(|it| it.1);
+    let resize = |offset: u64| FileChange::Resize {
+        offset: offset.min(size),
+        is_synchronous: open_flags().is_some_and(|flags| flags & libc::O_DSYNC != 0),
+    };
     let change = match call.effect {
-        FileEffect::Sync => {
-            copy.on_sync(&proc_fd_path(&file));
-            return None;
-        }
+        FileEffect::Sync => FileChange::Sync,
         _ if !status.is_file() => return None,
         FileEffect::Map => {
-            copy.on_mmap(&proc_fd_path(&file));
+            if third as i32 & libc::PROT_WRITE != 0 {
+                copy.on_mmap(&proc_fd_path(&file));
+            } else if open_flags()? & libc::O_ACCMODE == libc::O_RDWR {
+                copy.on_read_only_mmap(&proc_fd_path(&file));
+            }
             return None;
         }
-        FileEffect::Write | FileEffect::WriteAt | FileEffect::WriteWithFlags => {
-            let (position, flags) = position_and_flags(thread, call.descriptor?)?;
-            let extra =
-                if call.effect == FileEffect::WriteWithFlags { write_flags as i32 } else { 0 };
-            let appends = flags & libc::O_APPEND != 0 || extra & libc::RWF_APPEND != 0;
-            let has_offset = call.effect != FileEffect::Write && offset != u64::MAX;
-            FileChange::Write {
-                start: if appends {
-                    size
-                } else if has_offset {
-                    offset
-                } else {
-                    position
-                },
-                descriptor: call.descriptor.filter(|_| !appends && !has_offset),
-                appends,
-                is_synchronous: flags & libc::O_DSYNC != 0
-                    || extra & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0,
-            }
-        }
-        FileEffect::Truncate => FileChange::From(size.min(second)),
-        // `fallocate` with mode 0 only extends the file.
-        FileEffect::Allocate => FileChange::From(if second == 0 { size } else { size.min(third) }),
-        _ => FileChange::From(0),
+        FileEffect::Write
+        | FileEffect::WriteAt
+        | FileEffect::WriteWithFlags
+        | FileEffect::Copy
+        | FileEffect::CopyTo => decode_write(thread, call, size)?,
+        FileEffect::Truncate => resize(second),
+        FileEffect::Allocate => match second as i32 {
+            0 | libc::FALLOC_FL_KEEP_SIZE => resize(size),
+            libc::FALLOC_FL_COLLAPSE_RANGE | libc::FALLOC_FL_INSERT_RANGE => FileChange::Rewrite,
+            _ => resize(third),
+        },
+        _ => resize(0),
     };
-    Some(InFlightFileChange { file, change })
+    Some(InFlightFileChange::File(file, change))
+}
+
+/// Determines where a call writes to a file of `size` bytes, and whether it also syncs the data.
+fn decode_write(thread: Tid, call: &FileSyscall, size: u64) -> Option<FileChange> {
+    let [_, _, _, fourth, _, sixth] = call.arguments;
+    let (position, flags) = position_and_flags(thread, call.descriptor?)?;
+    let extra = if call.effect == FileEffect::WriteWithFlags { sixth as i32 } else { 0 };
+    let appends = flags & libc::O_APPEND != 0 && extra & libc::RWF_NOAPPEND == 0
+        || extra & libc::RWF_APPEND != 0;
+    let offset = match call.effect {
+        FileEffect::WriteAt | FileEffect::WriteWithFlags if fourth != u64::MAX => Some(fourth),
+        FileEffect::CopyTo if fourth != 0 => Some(read_word(thread, fourth)?),
+        _ => None,
+    };
+    Some(FileChange::Write {
+        start: if appends { size } else { offset.unwrap_or(position) },
+        descriptor: call.descriptor.filter(|_| !appends && offset.is_none()),
+        appends,
+        // `O_SYNC` includes the bit of `O_DSYNC`.
+        is_synchronous: flags & libc::O_DSYNC != 0
+            || extra & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0,
+    })
+}
+
+/// Returns the inodes and ranges of the files that are mapped at the address and length in the
+/// first two arguments of `call`. Asking the kernel accounts for `mremap`, `munmap` and `fork`.
+fn mapped_ranges(thread: Tid, call: &FileSyscall) -> Option<Vec<(u64, Range<u64>)>> {
+    let [address, length, ..] = call.arguments;
+    let addresses = address..address.saturating_add(length);
+    let mappings = shared_mappings(thread)?;
+    Some(mappings.iter().filter_map(|it| Some((it.inode, it.file_range(&addresses)?))).collect())
 }
 
 impl InFlightFileChange {
-    /// Records the completed call in the power-loss model. `result` is its return value, or `None`
-    /// if it failed.
-    pub(super) fn on_return(self, copy: &mut DurableCopy, thread: Tid, result: Option<u64>) {
-        let path = proc_fd_path(&self.file);
-        match (self.change, result) {
-            (_, None) => {}
-            (FileChange::From(offset), _) => copy.on_change_from_offset(&path, offset),
-            (FileChange::Write { start, descriptor, appends, is_synchronous }, Some(count)) => {
+    /// Records the completed call in the power-loss model. `result` is its return value or error
+    /// number. Returns `true` if a failed sync has left data that later syncs will not write.
+    pub(super) fn on_return(
+        self,
+        copy: &mut DurableCopy,
+        thread: Tid,
+        result: Result<u64, i32>,
+    ) -> bool {
+        match (self, result) {
+            (Self::File(file, FileChange::Sync), Err(libc::EIO | libc::ENOSPC | libc::EDQUOT)) => {
+                copy.on_failed_sync(&proc_fd_path(&file));
+                return true;
+            }
+            (Self::File(file, change), Ok(count)) => {
+                change.record(copy, &proc_fd_path(&file), thread, count);
+            }
+            // `msync` reports a gap between mappings with `ENOMEM`, but still syncs them.
+            (Self::SyncMappings(ranges), Ok(_) | Err(libc::ENOMEM)) => copy.on_msync(ranges),
+            (Self::SyncAll, Ok(_)) => copy.on_sync_all(),
+            (_, Err(_)) => {}
+        }
+        false
+    }
+
+    /// Records that the thread was killed during the call, so a file may be partly written.
+    pub(super) fn on_thread_killed(self, copy: &mut DurableCopy) {
+        match self {
+            Self::File(_, FileChange::Sync) | Self::SyncMappings(_) | Self::SyncAll => {}
+            Self::File(file, _) => copy.on_unknown_change(&proc_fd_path(&file)),
+        }
+    }
+}
+
+impl FileChange {
+    /// Records a successful call on the file at `path`, which returned `count`.
+    fn record(self, copy: &mut DurableCopy, path: &Path, thread: Tid, count: u64) {
+        match self {
+            FileChange::Sync => copy.on_sync(path),
+            FileChange::Rewrite => copy.on_unknown_change(path),
+            FileChange::Resize { offset, is_synchronous } => {
+                copy.on_resize(path, offset);
+                if is_synchronous {
+                    copy.on_sync(path);
+                }
+            }
+            FileChange::Write { start, descriptor, appends, is_synchronous } => {
                 // Concurrent writes by other threads may have moved this write's offset.
                 let end = match descriptor {
                     Some(descriptor) => position_and_flags(thread, descriptor).map(|it| it.0),
-                    None if appends => fs::metadata(&path).ok().map(|status| status.len()),
+                    None if appends => fs::metadata(path).ok().map(|status| status.len()),
                     None => None,
                 };
                 let end = end.unwrap_or(start + count);
                 let range = start.min(end.saturating_sub(count))..end.max(start + count);
-                copy.on_write(&path, range.clone());
+                copy.on_write(path, range.clone());
                 if is_synchronous {
-                    copy.on_synchronous_write(&path, range);
+                    copy.on_synchronous_write(path, range);
                 }
             }
         }
-    }
-
-    /// Records that the thread was killed during the call, so the file may be partly written.
-    pub(super) fn on_thread_killed(self, copy: &mut DurableCopy) {
-        copy.on_interrupted_write(&proc_fd_path(&self.file));
     }
 }
 

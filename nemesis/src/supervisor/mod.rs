@@ -8,16 +8,20 @@
 mod file_changes;
 mod process_image;
 mod ptrace;
+mod refused_calls;
 mod seen_points;
 mod symbols;
 mod syscalls;
+#[cfg(all(test, target_arch = "x86_64"))]
+mod tests;
 mod tracer;
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, Command, ExitStatus};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -28,12 +32,19 @@ use crate::crash_point::{CrashPoint, Hit, SeenPoint};
 use crate::durable::DurableCopy;
 use crate::nodes::Node;
 use crate::process::Launch;
+use process_image::ProcessImage;
+use refused_calls::RefusedCalls;
 use seen_points::SeenCrashPoints;
 use symbols::SymbolTable;
+use syscalls::{FileEffect, FileSyscall};
 use tracer::Tracer;
+
+pub use refused_calls::RefusedCall;
 
 /// Timeout for the tracer to observe that all killed processes have exited.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of paths that are kept until [`Supervisor::take_written_paths`] is called.
+const MAX_WRITTEN_PATHS: usize = 4_096;
 
 /// Traces one node with ptrace, across its restarts, for crash points and simulated power loss.
 /// Clones share their state. Give it to [`Hosts::supervise`](crate::hosts::Hosts::supervise) before
@@ -52,14 +63,16 @@ struct SupervisorState {
     lists_functions: bool,
     has_cluster_started: bool,
     armed: Vec<ArmedCrashPoint>,
-    /// Incremented whenever a crash point that names a function is armed, so that the tracer knows
-    /// to set new breakpoints.
-    generation: u64,
+    /// The node's processes whose functions are known. The tracer owns them.
+    processes: Vec<Weak<ProcessImage>>,
     /// The symbol tables of the executables that the node has run.
     programs: Vec<Arc<SymbolTable>>,
     seen_points: SeenCrashPoints,
     copy: Option<DurableCopy>,
     losses: Vec<PowerLoss>,
+    /// The paths outside the data directory that the node has written to.
+    written_paths: BTreeSet<PathBuf>,
+    refused_calls: RefusedCalls,
     seed: u64,
     tracers: Vec<JoinHandle<()>>,
 }
@@ -76,15 +89,47 @@ struct ArmedCrashPoint {
 pub struct PowerLoss {
     /// A line for each file that lost unsynced changes.
     pub dropped: Vec<String>,
-    /// The files that were changed in a way that the supervisor did not see. If there are any,
-    /// nothing was dropped.
+    /// The files that were changed in a way that the supervisor did not see, or that exceed its
+    /// memory limit. If there are any, nothing was dropped.
     pub unmodelled: Vec<String>,
 }
 
 impl SupervisorState {
-    fn record_executable(&mut self, symbols: &Arc<SymbolTable>) {
-        if !self.programs.iter().any(|known| Arc::ptr_eq(known, symbols)) {
-            self.programs.push(symbols.clone());
+    /// Registers a new process, and sets the breakpoints of the armed crash points in it.
+    fn add_process(&mut self, image: ProcessImage) -> Arc<ProcessImage> {
+        if !self.programs.iter().any(|known| Arc::ptr_eq(known, &image.symbols)) {
+            self.programs.push(image.symbols.clone());
+        }
+        self.armed.iter().for_each(|armed| image.break_at(&armed.point));
+        let image = Arc::new(image);
+        self.processes.retain(|process| process.strong_count() > 0);
+        self.processes.push(Arc::downgrade(&image));
+        image
+    }
+
+    fn processes(&self) -> impl Iterator<Item = Arc<ProcessImage>> {
+        self.processes.iter().filter_map(Weak::upgrade)
+    }
+
+    /// Sets all breakpoints again, if functions are being listed.
+    fn list_functions_again(&self) {
+        if self.lists_functions {
+            self.processes().for_each(|process| process.break_everywhere());
+        }
+    }
+
+    /// Records a call that the node is about to make.
+    fn record_call(&mut self, call: &FileSyscall) {
+        if matches!(call.effect, FileEffect::Sync | FileEffect::SyncMappings) {
+            self.refused_calls.on_sync();
+        }
+        if self.copy.is_some()
+            && self.has_cluster_started
+            && call.writes_to_path()
+            && !call.path.starts_with(&self.data)
+            && self.written_paths.len() < MAX_WRITTEN_PATHS
+        {
+            self.written_paths.insert(call.path.clone());
         }
     }
 }
@@ -111,11 +156,13 @@ impl Supervisor {
             lists_functions: false,
             has_cluster_started: false,
             armed: Vec::new(),
-            generation: 0,
+            processes: Vec::new(),
             programs: Vec::new(),
             seen_points: SeenCrashPoints::default(),
             copy: None,
             losses: Vec::new(),
+            written_paths: BTreeSet::new(),
+            refused_calls: RefusedCalls::default(),
             seed: 0,
             tracers: Vec::new(),
         }))))
@@ -148,6 +195,8 @@ impl Supervisor {
     pub fn begin_work(&self) {
         let mut state = self.state();
         state.has_cluster_started = true;
+        state.refused_calls.on_first_start_finished();
+        state.list_functions_again();
         state.copy.iter_mut().for_each(DurableCopy::on_sync_all);
     }
 
@@ -182,8 +231,9 @@ impl Supervisor {
                     state.node
                 ));
             }
-            state.generation += 1;
         }
+        // Do not leave this to the tracer, which sleeps for as long as the node makes no traced call.
+        state.processes().for_each(|process| process.break_at(point));
         state.armed.push(ArmedCrashPoint { point: point.clone(), hits });
         Ok(())
     }
@@ -196,6 +246,18 @@ impl Supervisor {
     /// Returns the effects of the simulated power losses since the last call.
     pub fn take_losses(&self) -> Vec<PowerLoss> {
         std::mem::take(&mut self.state().losses)
+    }
+
+    /// Returns the asynchronous I/O call that was last refused since the node started, if any.
+    #[doc(hidden)]
+    pub fn refused_call(&self) -> Option<RefusedCall> {
+        self.state().refused_calls.last(Instant::now())
+    }
+
+    /// Returns the paths outside the data directory that the node has written to since the last
+    /// call, as the node sees them.
+    pub(crate) fn take_written_paths(&self) -> BTreeSet<PathBuf> {
+        std::mem::take(&mut self.state().written_paths)
     }
 
     pub(crate) fn can_lose_power(&self) -> bool {
@@ -222,7 +284,7 @@ impl Supervisor {
 
     /// Returns a shell command that waits for a line on its standard input and then executes
     /// `launch`. The wait gives the tracer time to attach. Until then the seccomp filter makes
-    /// traced system calls fail, but the shell makes none of them before it reads the line.
+    /// traced system calls fail, but the shell needs none of them before it reads the line.
     pub(crate) fn command(launch: &Launch) -> Command {
         let mut command = Command::new("/bin/sh");
         command
@@ -258,6 +320,7 @@ impl Supervisor {
         let mut state = self.state();
         state.tracers.retain(|tracer| !tracer.is_finished());
         state.tracers.push(tracer);
+        state.refused_calls.on_start();
         input.write_all(b"\n")?;
         Ok(status)
     }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::ptrace::{Registers, Tid};
 use super::symbols::{Function, SymbolTable};
+use crate::crash_point::CrashPoint;
 
 /// The instruction `int3`.
 const BREAKPOINT: u8 = 0xcc;
@@ -61,8 +62,20 @@ impl ProcessImage {
         })
     }
 
-    /// Sets a breakpoint at the start of each of `functions`.
-    pub(super) fn set_breakpoints<'a>(&self, functions: impl Iterator<Item = &'a Function>) {
+    /// Sets the breakpoints that `point` needs, if it is the start of a function.
+    pub(super) fn break_at(&self, point: &CrashPoint) {
+        if let CrashPoint::Function(name) = point {
+            self.set_breakpoints(self.symbols.named(name));
+        }
+    }
+
+    /// Sets a breakpoint at every function of the application's own code.
+    pub(super) fn break_everywhere(&self) {
+        self.set_breakpoints(self.symbols.functions.iter().filter(|it| it.is_application_code));
+    }
+
+    /// Sets a breakpoint at the start of each of `functions`. The process need not be stopped.
+    fn set_breakpoints<'a>(&self, functions: impl Iterator<Item = &'a Function>) {
         for function in functions {
             // An error means that the process is gone.
             let _ = self.memory.write_at(&[BREAKPOINT], function.start.wrapping_add(self.bias));

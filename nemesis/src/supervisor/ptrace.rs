@@ -101,9 +101,12 @@ impl Registers {
         [14, 13, 12, 7, 9, 8].map(|index| self.0[index])
     }
 
-    /// Returns the result of a system call that has returned, or `None` if it failed.
-    pub(super) fn syscall_result(&self) -> Option<u64> {
-        Some(self.0[Self::RAX_INDEX]).filter(|result| result.cast_signed() >= 0)
+    /// Returns the result of a system call that has returned, or its error number.
+    pub(super) fn syscall_result(&self) -> Result<u64, i32> {
+        match self.0[Self::RAX_INDEX].cast_signed() {
+            error @ ..0 => Err(error.wrapping_neg() as i32),
+            result => Ok(result.cast_unsigned()),
+        }
     }
 
     pub(super) fn instruction_pointer(&self) -> u64 {

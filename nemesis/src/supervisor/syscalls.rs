@@ -30,8 +30,10 @@ pub(super) enum FileEffect {
     WriteAt,
     /// Like `WriteAt`, with flags in the sixth argument. The offset -1 means the file's position.
     WriteWithFlags,
-    /// Copies data from another file, as `sendfile` does. The range written is not known.
+    /// Copies data from another file, as `sendfile` does, to the file's position.
     Copy,
+    /// Like `Copy`, but to the offset that the fourth argument points to, unless that is null.
+    CopyTo,
     /// Sets the file's size to the call's second argument.
     Truncate,
     Allocate,
@@ -40,6 +42,8 @@ pub(super) enum FileEffect {
     /// Opens and truncates.
     Create,
     Map,
+    /// Changes the protection of mapped memory, which may make a file writable.
+    Protect,
     Sync,
     SyncMappings,
     SyncAll,
@@ -51,7 +55,10 @@ pub(super) enum FileEffect {
 /// identifies its file, and its effect on that file.
 struct TracedSyscall(u32, Option<&'static str>, FileArgument, FileEffect);
 
-const SYSCALLS: [TracedSyscall; 29] = {
+/// The number of `openat2`, whose flags are in memory, where the seccomp filter cannot read them.
+const OPENAT2: u32 = 437;
+
+const SYSCALLS: [TracedSyscall; 33] = {
     use FileArgument::{At, Descriptor, Path};
     [
         TracedSyscall(1, Some("write"), Descriptor(0), FileEffect::Write),
@@ -60,8 +67,8 @@ const SYSCALLS: [TracedSyscall; 29] = {
         TracedSyscall(296, Some("write"), Descriptor(0), FileEffect::WriteAt), // pwritev
         TracedSyscall(328, Some("write"), Descriptor(0), FileEffect::WriteWithFlags), // pwritev2
         TracedSyscall(40, Some("write"), Descriptor(0), FileEffect::Copy),    // sendfile
-        TracedSyscall(275, Some("write"), Descriptor(2), FileEffect::Copy),   // splice
-        TracedSyscall(326, Some("write"), Descriptor(2), FileEffect::Copy),   // copy_file_range
+        TracedSyscall(275, Some("write"), Descriptor(2), FileEffect::CopyTo), // splice
+        TracedSyscall(326, Some("write"), Descriptor(2), FileEffect::CopyTo), // copy_file_range
         TracedSyscall(74, Some("fsync"), Descriptor(0), FileEffect::Sync),
         TracedSyscall(75, Some("fdatasync"), Descriptor(0), FileEffect::Sync),
         TracedSyscall(26, Some("msync"), FileArgument::None, FileEffect::SyncMappings),
@@ -72,8 +79,11 @@ const SYSCALLS: [TracedSyscall; 29] = {
         TracedSyscall(285, Some("fallocate"), Descriptor(0), FileEffect::Allocate),
         TracedSyscall(2, Some("create"), Path(0), FileEffect::Open(1)), // open
         TracedSyscall(257, Some("create"), At(0), FileEffect::Open(2)), // openat
+        TracedSyscall(OPENAT2, Some("create"), At(0), FileEffect::Open(2)),
         TracedSyscall(85, Some("create"), Path(0), FileEffect::Create), // creat
         TracedSyscall(9, None, Descriptor(4), FileEffect::Map),         // mmap
+        TracedSyscall(10, None, FileArgument::None, FileEffect::Protect), // mprotect
+        TracedSyscall(329, None, FileArgument::None, FileEffect::Protect), // pkey_mprotect
         TracedSyscall(82, Some("rename"), Path(1), FileEffect::None),
         TracedSyscall(264, Some("rename"), At(2), FileEffect::None), // renameat
         TracedSyscall(316, Some("rename"), At(2), FileEffect::None), // renameat2
@@ -83,14 +93,21 @@ const SYSCALLS: [TracedSyscall; 29] = {
         TracedSyscall(83, Some("mkdir"), Path(0), FileEffect::None),
         TracedSyscall(258, Some("mkdir"), At(0), FileEffect::None), // mkdirat
         TracedSyscall(86, Some("create"), Path(1), FileEffect::None), // link
+        TracedSyscall(265, None, At(2), FileEffect::None),          // linkat
     ]
 };
 
-/// The system call numbers of `io_setup` and `io_uring_setup`. Asynchronous writes would bypass the
-/// tracer, so these calls fail with `ENOSYS`, and programs fall back to ordinary calls.
-const ASYNC_IO_SYSCALLS: [u32; 2] = [206, 425];
+/// The system calls that set up asynchronous I/O. Asynchronous writes would bypass the tracer, so
+/// it makes these calls fail with `ENOSYS`, and most programs fall back to ordinary calls.
+const ASYNC_IO_SYSCALLS: [(u32, &str); 2] = [(206, "io_setup"), (425, "io_uring_setup")];
 
-/// Returns the seccomp filter that stops a thread at [`SYSCALLS`].
+/// Returns the name of the call that a stopped thread is about to make, if it must be refused.
+pub(super) fn async_io_call(registers: &Registers) -> Option<&'static str> {
+    let is_made = |call: &(u32, _)| u64::from(call.0) == registers.syscall_number();
+    ASYNC_IO_SYSCALLS.into_iter().find(is_made).map(|(_, name)| name)
+}
+
+/// Returns the seccomp filter that stops a thread at [`SYSCALLS`] and [`ASYNC_IO_SYSCALLS`].
 pub(super) fn seccomp_filter() -> Vec<sock_filter> {
     const X86_64: u32 = 0xc000_003e;
     let instruction = |code: u32, k: u32, jt, jf| sock_filter { code: code as u16, jt, jf, k };
@@ -103,8 +120,11 @@ pub(super) fn seccomp_filter() -> Vec<sock_filter> {
     for TracedSyscall(number, _, _, effect) in &SYSCALLS {
         // The call is trapped only if each listed argument has one of the given bits set.
         let conditions = match *effect {
-            FileEffect::Open(flags) => vec![(flags, libc::O_CREAT | libc::O_TRUNC)],
-            FileEffect::Map => vec![(2, libc::PROT_WRITE), (3, libc::MAP_SHARED)],
+            FileEffect::Open(flags) if *number != OPENAT2 => {
+                vec![(flags, libc::O_CREAT | libc::O_TRUNC)]
+            }
+            FileEffect::Map => vec![(3, libc::MAP_SHARED)],
+            FileEffect::Protect => vec![(2, libc::PROT_WRITE)],
             _ => Vec::new(),
         };
         let mut body = vec![result(libc::SECCOMP_RET_TRACE), allow];
@@ -115,9 +135,9 @@ pub(super) fn seccomp_filter() -> Vec<sock_filter> {
         filter.push(skip_unless(libc::BPF_JEQ, *number, body.len() as u8));
         filter.extend(body);
     }
-    for number in ASYNC_IO_SYSCALLS {
+    for (number, _) in ASYNC_IO_SYSCALLS {
         filter.push(skip_unless(libc::BPF_JEQ, number, 1));
-        filter.push(result(libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned()));
+        filter.push(result(libc::SECCOMP_RET_TRACE));
     }
     filter.push(allow);
     filter
@@ -142,7 +162,11 @@ impl FileSyscall {
     pub(super) fn of(thread: Tid, registers: &Registers) -> Option<Self> {
         let TracedSyscall(_, name, target, effect) =
             SYSCALLS.iter().find(|kind| u64::from(kind.0) == registers.syscall_number())?;
-        let arguments = registers.arguments();
+        let mut arguments = registers.arguments();
+        if registers.syscall_number() == u64::from(OPENAT2) {
+            let changes_file = |flags: &u64| *flags as i32 & (libc::O_CREAT | libc::O_TRUNC) != 0;
+            arguments[2] = read_word(thread, arguments[2]).filter(changes_file)?;
+        }
         let link = |descriptor: i32| match descriptor {
             libc::AT_FDCWD => fs::read_link(format!("/proc/{thread}/cwd")).ok(),
             _ => fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok(),
@@ -171,6 +195,17 @@ impl FileSyscall {
                 self.arguments[flags] as i32 & libc::O_TRUNC != 0 || !self.path.exists()
             }
             effect => effect == FileEffect::Create,
+        }
+    }
+
+    /// Returns `true` if the call writes to the file at its path, or gives a file that path.
+    pub(super) fn writes_to_path(&self) -> bool {
+        match self.effect {
+            FileEffect::Open(flags) => self.arguments[flags] as i32 & libc::O_TRUNC != 0,
+            FileEffect::Map => self.arguments[2] as i32 & libc::PROT_WRITE != 0,
+            FileEffect::None => !matches!(self.name, Some("unlink" | "mkdir")),
+            FileEffect::Sync | FileEffect::SyncMappings | FileEffect::SyncAll => false,
+            effect => effect != FileEffect::Protect,
         }
     }
 
@@ -210,6 +245,11 @@ fn read_memory(thread: Tid, address: u64, length: u64) -> Vec<u8> {
     let read = memory.and_then(|memory| memory.read_at(&mut bytes, address));
     bytes.truncate(read.unwrap_or(0));
     bytes
+}
+
+/// Reads the 64-bit integer at `address` in a thread's memory.
+pub(super) fn read_word(thread: Tid, address: u64) -> Option<u64> {
+    Some(u64::from_le_bytes(read_memory(thread, address, 8).try_into().ok()?))
 }
 
 fn read_path(thread: Tid, address: u64) -> Option<PathBuf> {

@@ -5,7 +5,6 @@ use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::ExitStatus;
-use std::rc::Rc;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
@@ -16,7 +15,7 @@ use super::process_image::ProcessImage;
 use super::ptrace::{self, Registers, ResumeMode, Tid};
 use super::seen_points::{RunPhase, matches_pattern};
 use super::symbols::Function;
-use super::syscalls::{FileEffect, FileSyscall};
+use super::syscalls::{self, FileEffect, FileSyscall};
 use super::{Supervisor, SupervisorState};
 use crate::crash_point::{CallError, CrashPoint, Hit};
 
@@ -36,7 +35,7 @@ pub(super) struct Tracer {
     began: Instant,
     is_restart: bool,
     /// The memory and symbols of each known thread's process, if its functions are known.
-    images: HashMap<Tid, Option<Rc<ProcessImage>>>,
+    images: HashMap<Tid, Option<Arc<ProcessImage>>>,
     /// The threads suspended at a crash point, with the system call that each is about to make, if
     /// any.
     held: HashMap<Tid, Option<FileSyscall>>,
@@ -44,9 +43,10 @@ pub(super) struct Tracer {
     /// The files that were created or emptied, and not written since.
     unwritten: HashSet<PathBuf>,
     releases: (mpsc::Sender<ResumeRequest>, mpsc::Receiver<ResumeRequest>),
-    /// The run phase, and the value of [`SupervisorState::generation`], at the time when
-    /// breakpoints were last set.
-    breakpoints_set_for: (RunPhase, u64),
+    /// The processes in which a sync has failed with an I/O error.
+    failed_syncs: HashSet<Tid>,
+    /// Whether the node is in its first seconds after a restart, as of the last stop.
+    is_recovering: bool,
 }
 
 impl Tracer {
@@ -61,7 +61,8 @@ impl Tracer {
             pending: HashMap::new(),
             unwritten: HashSet::new(),
             releases: mpsc::channel(),
-            breakpoints_set_for: (RunPhase::FirstStart, 0),
+            failed_syncs: HashSet::new(),
+            is_recovering: is_restart,
         }
     }
 
@@ -78,7 +79,7 @@ impl Tracer {
             }
             let Some((thread, status)) = event else { continue };
             if libc::WIFSTOPPED(status) {
-                self.update_breakpoints(state);
+                self.update_recovery_phase(state);
                 self.on_stop(state, thread, libc::WSTOPSIG(status), status >> 16);
             } else {
                 self.forget_thread(state, thread);
@@ -99,6 +100,26 @@ impl Tracer {
         if let (Some(pending), Some(copy)) = (self.pending.remove(&thread), &mut state.copy) {
             pending.on_thread_killed(copy);
         }
+        if let (true, Some(copy)) = (self.failed_syncs.remove(&thread), &mut state.copy) {
+            copy.on_exit_after_failed_sync();
+        }
+    }
+
+    /// Records that the system call of `thread` has returned `result`, or that the thread was
+    /// killed if there is none.
+    fn finish_syscall(
+        &mut self,
+        state: &mut SupervisorState,
+        thread: Tid,
+        result: Option<Result<u64, i32>>,
+    ) {
+        let (Some(pending), Some(copy)) = (self.pending.remove(&thread), &mut state.copy) else {
+            return;
+        };
+        let Some(result) = result else { return pending.on_thread_killed(copy) };
+        if pending.on_return(copy, thread, result) {
+            self.failed_syncs.extend(process_of(thread));
+        }
     }
 
     fn on_stop(&mut self, state: &mut SupervisorState, thread: Tid, signal: i32, event: i32) {
@@ -112,20 +133,12 @@ impl Tracer {
             (libc::PTRACE_EVENT_STOP, _) => drop(self.image_of_thread(state, thread)),
             (libc::PTRACE_EVENT_EXEC, _) => {
                 self.forget_thread(state, thread);
-                if let Some(image) = self.image_of_thread(state, thread) {
-                    set_breakpoints(&image, state, state.lists_functions);
-                }
+                let image = self.image_of_thread(state, thread);
+                image.iter().filter(|_| state.lists_functions).for_each(|it| it.break_everywhere());
             }
             (0, SYSCALL_EXIT_STOP) => {
-                if let (Some(pending), Some(copy)) = (self.pending.remove(&thread), &mut state.copy)
-                {
-                    match Registers::of(thread) {
-                        Some(registers) => {
-                            pending.on_return(copy, thread, registers.syscall_result());
-                        }
-                        None => pending.on_thread_killed(copy),
-                    }
-                }
+                let result = Registers::of(thread).map(|registers| registers.syscall_result());
+                self.finish_syscall(state, thread, result);
             }
             (0, libc::SIGTRAP) if self.on_breakpoint(state, thread) => return,
             (0, signal) => return ptrace::resume(thread, ResumeMode::Run(signal)),
@@ -150,7 +163,7 @@ impl Tracer {
         &mut self,
         state: &mut SupervisorState,
         thread: Tid,
-    ) -> Option<Rc<ProcessImage>> {
+    ) -> Option<Arc<ProcessImage>> {
         if !state.has_crash_points {
             return None;
         }
@@ -159,35 +172,19 @@ impl Tracer {
         }
         let image = match process_of(thread).filter(|process| *process != thread) {
             Some(process) => self.image_of_thread(state, process),
-            None => ProcessImage::open(thread).map(Rc::new),
+            None => ProcessImage::open(thread).map(|image| state.add_process(image)),
         };
-        image.iter().for_each(|image| state.record_executable(&image.symbols));
         self.images.insert(thread, image.clone());
         image
     }
 
-    /// Sets breakpoints for function crash points that were armed since the last call. If functions
-    /// are being listed, all breakpoints are set again when the workload starts, to find the
-    /// functions that also run after start-up.
-    fn update_breakpoints(&mut self, state: &SupervisorState) {
-        let wanted = (self.phase(state), state.generation);
-        if wanted != self.breakpoints_set_for {
-            let all = state.lists_functions
-                && wanted.0 == RunPhase::Work
-                && self.breakpoints_set_for.0 != RunPhase::Work;
-            self.distinct_process_images()
-                .iter()
-                .for_each(|image| set_breakpoints(image, state, all));
-            self.breakpoints_set_for = wanted;
+    /// If functions are being listed, sets all breakpoints again when the recovery phase ends, to
+    /// find the functions that also run later.
+    fn update_recovery_phase(&mut self, state: &SupervisorState) {
+        if self.is_recovering && self.phase(state) == RunPhase::Work {
+            self.is_recovering = false;
+            state.list_functions_again();
         }
-    }
-
-    /// Returns the memory and symbols of each traced process, without duplicates for its threads.
-    fn distinct_process_images(&self) -> Vec<&Rc<ProcessImage>> {
-        let mut images: Vec<&Rc<ProcessImage>> = self.images.values().flatten().collect();
-        images.sort_by_key(|image| Rc::as_ptr(image));
-        images.dedup_by_key(|image| Rc::as_ptr(image));
-        images
     }
 
     /// Handles a breakpoint. Returns `false` if the thread has stopped for another reason.
@@ -213,8 +210,7 @@ impl Tracer {
         // Remove the breakpoint from the other processes too. Otherwise each process that a server
         // forks would stop at every function again.
         let is_armed = state.armed.iter().any(|armed| is_reached(&armed.point));
-        let others =
-            self.distinct_process_images().into_iter().filter(|it| !Rc::ptr_eq(it, &image));
+        let others = state.processes().filter(|it| !Arc::ptr_eq(it, &image));
         for other in others.filter(|it| !is_armed && Arc::ptr_eq(&it.symbols, &image.symbols)) {
             other.remove_breakpoint(function);
         }
@@ -224,6 +220,11 @@ impl Tracer {
     /// Handles the start of a system call.
     fn on_syscall(&mut self, state: &mut SupervisorState, thread: Tid) {
         let Some(registers) = Registers::of(thread) else { return };
+        if let Some(name) = syscalls::async_io_call(&registers) {
+            state.refused_calls.on_refusal(name, Instant::now());
+            registers.fail_syscall(thread, libc::ENOSYS);
+            return ptrace::resume(thread, ResumeMode::Run(0));
+        }
         let Some(call) = FileSyscall::of(thread, &registers) else {
             return ptrace::resume(thread, ResumeMode::Run(0));
         };
@@ -330,13 +331,13 @@ impl Tracer {
             (None, _) => {}
             (Some(Some(call)), None) => self.continue_syscall(state, thread, &call),
             (Some(call), error) => {
-                if let (Some(_), Some(error), Some(registers)) =
+                if let (Some(call), Some(error), Some(registers)) =
                     (call, error, Registers::of(thread))
                 {
-                    registers.fail_syscall(
-                        thread,
-                        if error == CallError::Io { libc::EIO } else { libc::ENOSPC },
-                    );
+                    let errno = if error == CallError::Io { libc::EIO } else { libc::ENOSPC };
+                    self.begin_syscall(state, thread, &call);
+                    self.finish_syscall(state, thread, Some(Err(errno)));
+                    registers.fail_syscall(thread, errno);
                 }
                 ptrace::resume(thread, ResumeMode::Run(0));
             }
@@ -346,28 +347,24 @@ impl Tracer {
     /// Resumes a thread so that it makes its system call, and records the call in the power-loss
     /// model.
     fn continue_syscall(&mut self, state: &mut SupervisorState, thread: Tid, call: &FileSyscall) {
-        let copy = state.copy.as_mut().filter(|_| call.path != state.log);
-        match copy.and_then(|copy| file_changes::on_syscall_entry(copy, state.device, thread, call))
-        {
-            Some(pending) => {
-                self.pending.insert(thread, pending);
-                ptrace::resume(thread, ResumeMode::UntilReturn);
-            }
-            None => ptrace::resume(thread, ResumeMode::Run(0)),
-        }
+        state.record_call(call);
+        let must_see_result = self.begin_syscall(state, thread, call);
+        let mode = if must_see_result { ResumeMode::UntilReturn } else { ResumeMode::Run(0) };
+        ptrace::resume(thread, mode);
     }
-}
 
-/// Sets a breakpoint at each function that an armed crash point names. If `all` is true, also sets
-/// one at every function of the application's own code.
-fn set_breakpoints(image: &ProcessImage, state: &SupervisorState, all: bool) {
-    if all {
-        image.set_breakpoints(image.symbols.functions.iter().filter(|it| it.is_application_code));
-    }
-    for armed in &state.armed {
-        if let CrashPoint::Function(name) = &armed.point {
-            image.set_breakpoints(image.symbols.named(name));
-        }
+    /// Records the start of a system call in the power-loss model. Returns `true` if the model also
+    /// needs the call's result.
+    fn begin_syscall(
+        &mut self,
+        state: &mut SupervisorState,
+        thread: Tid,
+        call: &FileSyscall,
+    ) -> bool {
+        let copy = state.copy.as_mut().filter(|_| call.path != state.log);
+        let pending =
+            copy.and_then(|copy| file_changes::on_syscall_entry(copy, state.device, thread, call));
+        pending.map(|pending| self.pending.insert(thread, pending)).is_some()
     }
 }
 

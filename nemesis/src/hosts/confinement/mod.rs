@@ -9,7 +9,7 @@
 //! it would expose the files of a production instance of the same database. Confinement protects
 //! against misconfiguration, not against a malicious binary.
 
-mod mounts;
+pub(super) mod mounts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -140,6 +140,11 @@ impl Confinement {
     /// Sets the node's host name.
     pub fn host_name(&mut self, name: &str) {
         self.host_name = Some(name.to_owned());
+    }
+
+    /// Returns the private directories that are stored with the node's data.
+    pub(super) fn directories_in_data(&self) -> impl Iterator<Item = &PathBuf> {
+        self.private.iter().filter(|(_, private)| private.is_data).map(|(path, _)| path)
     }
 
     /// Confines the calling thread, and so every process that it starts.

@@ -43,7 +43,7 @@ pub(super) fn mount_points() -> io::Result<Vec<PathBuf>> {
     Ok(parse_mounts(&fs::read(file).map_err(error_context("read", file))?))
 }
 
-fn parse_mounts(table: &[u8]) -> Vec<PathBuf> {
+pub(in crate::hosts) fn parse_mounts(table: &[u8]) -> Vec<PathBuf> {
     let mount_point = |line: &[u8]| {
         let mut fields = line.split(|byte| *byte == b' ').skip(1);
         let (path, kind) = (fields.next()?, fields.next()?);

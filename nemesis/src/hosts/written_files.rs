@@ -1,0 +1,195 @@
+//! Observes where a node writes, to tell whether a power loss can affect its files.
+//!
+//! A power loss *covers* the node's data directory, and the private directories stored in it.
+//! Changes there are found by listing the directory. Writes elsewhere are reported by the
+//! supervisor if the power loss is simulated, and otherwise by a [`MountWatch`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, Metadata};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
+
+use super::mount_watch::MountWatch;
+use super::{Confinement, Hosts};
+use crate::disk::FILLER_FILE;
+use crate::mappings::{SharedMapping, shared_mappings};
+use crate::namespace::Namespace;
+use crate::nodes::Node;
+use crate::process::Launch;
+
+/// Maximum number of uncovered files that are remembered.
+const MAX_UNCOVERED_FILES: usize = 1_000;
+/// Size in bytes up to which a file is compared by its contents instead of its time of change.
+const MAX_HASHED_BYTES: u64 = 16 << 10;
+
+/// The files that one node has written since the workload began.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct WrittenFiles {
+    node: Node,
+    data: PathBuf,
+    /// The covered directories, as the node sees them.
+    covered: Vec<PathBuf>,
+    /// The directory of the node's log, which belongs to the run and not to the store.
+    log_directory: Option<PathBuf>,
+    /// The version of each file in the data directory when the workload began.
+    initial: BTreeMap<PathBuf, u64>,
+    has_written_covered_file: bool,
+    uncovered: BTreeSet<PathBuf>,
+    watch: Option<MountWatch>,
+}
+
+impl WrittenFiles {
+    /// Creates the observer of the node that `launch` starts.
+    pub fn new(node: Node, launch: &Launch, confinement: Option<&Confinement>) -> Self {
+        let private = confinement.into_iter().flat_map(Confinement::directories_in_data);
+        WrittenFiles {
+            node,
+            data: launch.data.clone(),
+            covered: private.chain([&launch.data]).cloned().collect(),
+            log_directory: launch.log.parent().and_then(|it| it.canonicalize().ok()),
+            initial: BTreeMap::new(),
+            has_written_covered_file: false,
+            uncovered: BTreeSet::new(),
+            watch: None,
+        }
+    }
+
+    /// Starts observing. Files that the node has written so far do not count.
+    pub fn begin_work(&mut self, hosts: &Hosts) {
+        self.initial = list_files(&self.data).map(|it| (it.0.clone(), version(&it))).collect();
+        self.watch = hosts.disks.contains_key(&self.node).then(MountWatch::new).flatten();
+        self.update(hosts);
+    }
+
+    /// Collects the writes outside the covered directories. Call this regularly, because paths can
+    /// be resolved only while the node is running.
+    pub fn update(&mut self, hosts: &Hosts) {
+        let processes = self.processes(hosts);
+        let mut paths = BTreeSet::new();
+        if let Some(watch) = &mut self.watch {
+            watch.watch(&processes, &self.covered);
+            paths = watch.take_written_paths();
+        } else if let Some(supervisor) = hosts.supervisors.get(&self.node) {
+            paths = supervisor.take_written_paths();
+        }
+        self.add_uncovered(paths, &processes);
+    }
+
+    /// Brings all observations up to date. Call this just before a power loss.
+    pub fn update_all(&mut self, hosts: &Hosts) {
+        self.update(hosts);
+        let processes = self.processes(hosts);
+        // A write through a mapping makes no system call, and may not change the file's times.
+        let mappings = processes.iter().filter_map(|process| shared_mappings(*process)).flatten();
+        let (covered, others): (Vec<SharedMapping>, _) =
+            mappings.filter(|it| it.is_writable).partition(|it| self.is_covered(&it.path));
+        self.add_uncovered(others.into_iter().map(|it| it.path).collect(), &processes);
+        self.has_written_covered_file = self.has_written_covered_file
+            || covered.iter().any(|it| may_hold_data(&it.path))
+            || list_files(&self.data).any(|it| self.initial.get(&it.0) != Some(&version(&it)));
+    }
+
+    /// Returns `true` if the node has written a file that a power loss covers.
+    pub fn has_written_covered_file(&self) -> bool {
+        self.has_written_covered_file
+    }
+
+    /// Returns the files that the node has written, and that a power loss does not cover.
+    pub fn uncovered(&self) -> &BTreeSet<PathBuf> {
+        &self.uncovered
+    }
+
+    fn processes(&self, hosts: &Hosts) -> BTreeSet<i32> {
+        Namespace::open(&hosts.namespace(self.node)).map(|it| it.processes()).unwrap_or_default()
+    }
+
+    fn is_covered(&self, path: &Path) -> bool {
+        self.covered.iter().any(|directory| path.starts_with(directory))
+    }
+
+    fn add_uncovered(&mut self, paths: BTreeSet<PathBuf>, processes: &BTreeSet<i32>) {
+        for path in paths {
+            if self.uncovered.len() >= MAX_UNCOVERED_FILES
+                || self.uncovered.contains(&path)
+                || self.is_covered(&path)
+                || self.log_directory.as_ref().is_some_and(|it| path.starts_with(it))
+            {
+                continue;
+            }
+            let found = processes.iter().take(2).find_map(|process| resolve_file(*process, &path));
+            let found = found.filter(|it| !self.is_covered(it) && may_hold_data(it));
+            self.uncovered.extend(found);
+        }
+    }
+}
+
+/// Returns the path without symbolic links of the regular file that `process` sees at `path`.
+/// Returns `None` if there is none, as for a temporary file that was deleted.
+fn resolve_file(process: i32, path: &Path) -> Option<PathBuf> {
+    // If the file was replaced, its successor has the same name.
+    let path = path.to_str().map_or(path, |it| Path::new(it.trim_end_matches(" (deleted)")));
+    let path = Path::new(&format!("/proc/{process}/root")).join(path.strip_prefix("/").ok()?);
+    let file = rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok()?;
+    let link = format!("/proc/self/fd/{}", file.as_raw_fd());
+    fs::metadata(&link).ok()?.is_file().then(|| fs::read_link(link).ok())?
+}
+
+/// Returns `false` for files that hold none of a store's data: process ids, locks, the caches of
+/// Java and Python, and the file that fills a full disk.
+fn may_hold_data(path: &Path) -> bool {
+    let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    let is_marker = |word| matches!(word, "pid" | "pidfile" | "lock" | "lockfile");
+    let directory = path.parent().map(name).unwrap_or_default();
+    !name(path).split(['.', '-', '_']).any(is_marker)
+        && name(path) != FILLER_FILE
+        && !directory.starts_with("hsperfdata_")
+        && directory != "__pycache__"
+}
+
+/// Lists the regular files below `root` that [may hold data](may_hold_data).
+fn list_files(root: &Path) -> impl Iterator<Item = (PathBuf, Metadata)> {
+    let mut pending = vec![root.to_owned()];
+    std::iter::from_fn(move || {
+        loop {
+            let path = pending.pop()?;
+            let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
+            if metadata.is_dir() {
+                pending
+                    .extend(fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path()));
+            } else if metadata.is_file() && may_hold_data(&path) {
+                return Some((path, metadata));
+            }
+        }
+    })
+}
+
+/// Returns a number that changes when the file does. A small file keeps its version if it is
+/// rewritten with the same contents, as configuration files are at each start.
+fn version((path, metadata): &(PathBuf, Metadata)) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    match (metadata.len() <= MAX_HASHED_BYTES).then(|| fs::read(path)) {
+        Some(Ok(contents)) => contents.hash(&mut hasher),
+        _ => (metadata.len(), metadata.ctime(), metadata.ctime_nsec()).hash(&mut hasher),
+    }
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn process_ids_locks_and_caches_are_not_data() {
+        for path in ["pid", "a/redis.pid", "LOCK", "lock.mdb", ".lock", "hsperfdata_root/7"] {
+            assert!(!may_hold_data(Path::new(path)), "{path}");
+        }
+        for path in ["log", "000003.log", "blocks/block-1", "rapid.db", "pid/wal", "clock"] {
+            assert!(may_hold_data(Path::new(path)), "{path}");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Remembers the asynchronous I/O calls that the supervisor refused, and decides whether they may
+//! explain a node's failure.
+//!
+//! Many programs try `io_uring` and fall back to ordinary calls. A refusal must not hide their
+//! crashes, so it explains a failure only if the node has not shown that it has a fallback.
+
+use std::time::{Duration, Instant};
+
+/// Time after a refusal within which a failure is attributed to it.
+const ATTRIBUTION_PERIOD: Duration = Duration::from_secs(10);
+
+/// A system call that the supervisor made fail in a node's current processes.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RefusedCall {
+    /// The name of the call.
+    pub name: &'static str,
+    /// Whether a failure of the node at this moment must be attributed to the refusal.
+    pub explains_failure: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RefusedCalls {
+    /// The last call that was refused since the node last started, and its time.
+    last: Option<(&'static str, Instant)>,
+    /// Number of refusals since the node last started.
+    count: usize,
+    /// Number of refusals despite which the node completed its first start. `None` until then.
+    tolerated: Option<usize>,
+    has_synced_since: bool,
+}
+
+impl RefusedCalls {
+    pub(super) fn on_refusal(&mut self, name: &'static str, now: Instant) {
+        (self.last, self.has_synced_since) = (Some((name, now)), false);
+        self.count += 1;
+    }
+
+    pub(super) fn on_sync(&mut self) {
+        self.has_synced_since = true;
+    }
+
+    pub(super) fn on_first_start_finished(&mut self) {
+        self.tolerated = Some(self.count);
+    }
+
+    pub(super) fn on_start(&mut self) {
+        (self.last, self.count) = (None, 0);
+    }
+
+    pub(super) fn last(&self, now: Instant) -> Option<RefusedCall> {
+        let (name, time) = self.last?;
+        let explains_failure = match self.tolerated {
+            None => !self.has_synced_since,
+            Some(tolerated) => self.count > tolerated && now < time + ATTRIBUTION_PERIOD,
+        };
+        Some(RefusedCall { name, explains_failure })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_explains_a_failure_unless_the_node_has_a_fallback() {
+        for (events, expected) in [
+            ("sync serve", None),
+            ("refuse", Some(true)),
+            ("sync refuse wait", Some(true)),
+            ("refuse sync", Some(false)),
+            ("refuse serve", Some(false)),
+            ("refuse serve start refuse", Some(false)),
+            ("refuse serve refuse", Some(true)),
+            ("serve refuse sync", Some(true)),
+            ("serve start refuse", Some(true)),
+            ("serve refuse wait", Some(false)),
+            ("serve refuse start", None),
+        ] {
+            let (mut calls, mut now) = (RefusedCalls::default(), Instant::now());
+            for event in events.split(' ') {
+                match event {
+                    "refuse" => calls.on_refusal("io_setup", now),
+                    "sync" => calls.on_sync(),
+                    "serve" => calls.on_first_start_finished(),
+                    "start" => calls.on_start(),
+                    _ => now += ATTRIBUTION_PERIOD,
+                }
+            }
+            assert_eq!(calls.last(now).map(|it| it.explains_failure), expected, "{events}");
+        }
+    }
+}
