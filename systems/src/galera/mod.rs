@@ -308,14 +308,33 @@ fn provider_options(config: &str) -> String {
     options.split(';').map(str::trim).filter(is_kept).collect::<Vec<_>>().join(";")
 }
 
+/// Log patterns that indicate a bug: a fatal signal, a failed assertion, replicas that differ, and
+/// the library's fatal errors that no fault explains (`galera/src/replicator_smm.cpp`).
+const BUG_LOG_PATTERNS: &[&str] = &[
+    r"\[ERROR\] \S+ got signal \d+",
+    "InnoDB: Assertion failure",
+    "Inconsistency detected: |Inconsistent by consensus|Node consistency compromised",
+    "(View|Synced) callback failed|SST request is null|unexpected next state for non-prim",
+];
+
+/// Matches the lines that a server logs when it finds no primary component, or when its state
+/// transfer is interrupted.
+const EXPECTED_EXIT_PATTERN: &str = "failed to reach primary view|failed to open gcomm backend|\
+    Will never receive state|State transfer request failed|SST failed|Failed to prepare for .* SST|\
+    SST request callback failed|Application state transfer failed|IST failed, node restart required";
+
+/// Returns the monitoring rules. After an expected failure, the server exits or the library calls
+/// `abort` (`galerautils/src/gu_abort.c`).
+fn monitoring_rules() -> Rules {
+    let exit = ExpectedExit::with_log_line(EXPECTED_EXIT_PATTERN);
+    let signal = Some(rustix::process::Signal::ABORT.as_raw());
+    let abort = ExpectedExit { signal, excludes_crashes: false, ..exit.clone() };
+    Rules::with_patterns(BUG_LOG_PATTERNS).with_expected_exit(exit).with_expected_exit(abort)
+}
+
 impl Database for Galera {
-    /// Returns the monitoring rules. An exit is expected if the server finds no primary component,
-    /// or if its state transfer is interrupted.
     fn monitoring_rules(&self) -> Rules {
-        Rules::default().with_expected_exit(ExpectedExit::with_log_line(
-            "failed to reach primary view|failed to open gcomm backend|Will never receive state|\
-             State transfer request failed|SST failed|Failed to prepare for .* SST|restart required",
-        ))
+        monitoring_rules()
     }
 
     fn configuration(&self) -> Option<&Configuration> {
@@ -478,5 +497,33 @@ mod tests {
         assert_eq!(galera.name(), text);
         let error = "galera:wsrep_sync_wait=16".parse::<Galera>().unwrap_err();
         assert!(error.contains("wsrep_sync_wait=0..15"), "{error}");
+    }
+
+    #[test]
+    fn only_a_lost_primary_component_or_state_transfer_excuses_an_exit() {
+        let is_violation =
+            |log: &str, status| crate::monitor::is_violation(monitoring_rules(), log, status);
+        let (failure, abort, segmentation_fault) = (Some(1 << 8), Some(6), Some(11));
+        let expected = [
+            "failed to open gcomm backend connection: 110: failed to reach primary view",
+            "Will never receive state. Need to abort.",
+            "Receiving IST failed, node restart required: IST started with wrong seqno",
+            "Application state transfer failed. This is unrecoverable condition, restart required.",
+        ];
+        for line in expected {
+            assert!(!is_violation(line, failure) && !is_violation(line, abort), "{line}");
+            assert!(is_violation(line, segmentation_fault), "{line}");
+        }
+        for line in [
+            "260101 12:00:00 [ERROR] mysqld got signal 11 ;",
+            "260101 12:00:00 [ERROR] /usr/sbin/mariadbd got signal 6 ;",
+            "InnoDB: Assertion failure in file trx0trx.cc line 1",
+            "[ERROR] WSREP: Inconsistency detected: Inconsistent by consensus on 1:2",
+            "View callback failed. This is unrecoverable, restart required.",
+            "is different from group state UUID 1, and SST request is null: restart required.",
+        ] {
+            assert!(is_violation(line, None), "{line}");
+            assert!(is_violation(&format!("{}\n{line}", expected[0]), abort), "{line}");
+        }
     }
 }

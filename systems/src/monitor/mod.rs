@@ -6,6 +6,8 @@
 mod fault_conditions;
 pub(crate) mod log;
 #[cfg(target_os = "linux")]
+mod refusals;
+#[cfg(target_os = "linux")]
 mod replicas;
 mod rules;
 #[cfg(target_os = "linux")]
@@ -27,6 +29,8 @@ use rashomon_nemesis::{Action, FileFault, Node, Outcome, Shutdown};
 use rustix::process::Signal;
 
 pub(crate) use fault_conditions::{FaultCondition, FaultConditions};
+#[cfg(target_os = "linux")]
+pub(crate) use refusals::describe_refusal;
 #[cfg(target_os = "linux")]
 pub(crate) use replicas::ReplicaProperties;
 #[cfg(target_os = "linux")]
@@ -83,6 +87,8 @@ struct WatchedNode {
     /// Whether the node has exited in an expected way, and should be restarted as an operator would
     /// restart it.
     needs_restart: bool,
+    #[cfg(target_os = "linux")]
+    supervisor: Option<rashomon_nemesis::Supervisor>,
 }
 
 impl Monitor {
@@ -97,6 +103,16 @@ impl Monitor {
     /// Starts watching a node. `address` is where it serves clients, if that is fixed.
     pub(crate) fn watch(&self, node: Node, log: PathBuf, address: Option<SocketAddr>) {
         self.state().nodes.insert(node, WatchedNode { log, address, ..WatchedNode::default() });
+    }
+
+    /// Records that `supervisor` traces a watched node, and so may be the cause of its failures.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn set_supervisor(
+        &self,
+        node: Node,
+        supervisor: Option<rashomon_nemesis::Supervisor>,
+    ) {
+        self.state().nodes.entry(node).and_modify(|watched| watched.supervisor = supervisor);
     }
 
     /// Stops watching a node, because it was permanently removed or its failure to start is already
@@ -227,15 +243,22 @@ impl Monitor {
         let MonitorState { rules, fault_conditions, nodes, ignored, findings, .. } =
             &mut *self.state();
         for (node, watched) in nodes.iter_mut().filter(|(node, _)| !ignored.contains(node)) {
-            findings.extend(watched.size_limit.check(node, &watched.log));
+            let mut found = Vec::from_iter(watched.size_limit.check(node, &watched.log));
             let fault_conditions = fault_conditions.of(*node, Instant::now());
             if rules.log_patterns.is_empty() || rules.expects_any_exit(&fault_conditions) {
                 watched.cursor.skip_to_end(&watched.log);
             } else {
-                findings.extend(watched.search_log(*node, &rules.log_patterns));
+                found.extend(watched.search_log(*node, &rules.log_patterns));
             }
             let exit = exits.iter().find(|(of, _)| of == node).map(|(_, status)| *status);
-            findings.extend(watched.check_exit(*node, exit, rules, &fault_conditions));
+            found.extend(watched.check_exit(*node, exit, rules, &fault_conditions));
+            #[cfg(target_os = "linux")]
+            if !found.is_empty()
+                && let Some(call) = watched.supervisor.as_ref().and_then(|it| it.refused_call())
+            {
+                found.iter_mut().for_each(|it| refusals::attribute_to_refusal(it, *node, call));
+            }
+            findings.append(&mut found);
         }
     }
 
@@ -339,6 +362,17 @@ pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Findin
     Finding::new(kind, message.replace("signal: ", "signal ")).with_details(log::last_lines(log))
 }
 
+/// Returns whether `rules` report a violation for a node that logs `log`, and then ends with the
+/// wait status `status`, if one is given.
+#[cfg(test)]
+pub(crate) fn is_violation(rules: Rules, log: &str, status: Option<i32>) -> bool {
+    let (file, monitor) = (tempfile::NamedTempFile::new().unwrap(), Monitor::new(rules));
+    std::fs::write(&file, format!("{log}\n")).unwrap();
+    monitor.watch(Node(1), file.path().to_owned(), None);
+    monitor.check_nodes(status.map(|raw| (Node(1), ExitStatus::from_raw(raw))).as_slice());
+    monitor.take_findings().iter().any(Finding::is_certain_violation)
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Write;
@@ -416,6 +450,20 @@ mod tests {
             monitor
                 .report_replica_finding(Finding::new(FindingKind::Invariant, "differ"), &[excused]);
             assert_eq!(monitor.take_findings()[0].waived, is_waived, "{action}");
+        }
+    }
+
+    #[test]
+    fn a_built_in_log_line_excuses_an_exit_but_not_a_crash() {
+        let rules = Rules::default().with_expected_exit(ExpectedExit::with_log_line("no quorum"));
+        for code in [0, 1, 2, 255] {
+            assert!(!is_violation(rules.clone(), "no quorum", Some(code << 8)), "{code}");
+            assert!(is_violation(rules.clone(), "other", Some(code << 8)), "{code}");
+        }
+        for signal in [Signal::ABORT, Signal::BUS, Signal::FPE, Signal::ILL, Signal::SEGV] {
+            for status in [signal.as_raw(), (128 + signal.as_raw()) << 8] {
+                assert!(is_violation(rules.clone(), "no quorum", Some(status)), "{status}");
+            }
         }
     }
 

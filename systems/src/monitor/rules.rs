@@ -23,6 +23,10 @@ pub(super) const EXIT_CAUSING_CONDITIONS: [FaultCondition; 5] = [
     FaultCondition::Stopping,
 ];
 
+/// The signals with which a program dies of its own bug.
+const CRASH_SIGNALS: [Signal; 7] =
+    [Signal::ABORT, Signal::BUS, Signal::FPE, Signal::ILL, Signal::SEGV, Signal::SYS, Signal::TRAP];
+
 /// The monitoring rules of one store.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
@@ -75,10 +79,16 @@ impl Rules {
             rule.during.is_none_or(|during| fault_conditions.contains(&during))
                 && rule.status.is_none_or(|code| status.code() == Some(code.into()))
                 && rule.signal.is_none_or(|signal| status.signal() == Some(signal))
+                && !(rule.excludes_crashes && is_crash(status))
                 && rule.log.as_ref().is_none_or(|pattern| pattern.find_line(log).is_some())
         };
         self.expects_any_exit(fault_conditions) || self.expected_exits.iter().any(matches)
     }
+}
+
+/// Whether a process was killed by a signal, or is a shell that reports such a crash of its child.
+fn is_crash(status: ExitStatus) -> bool {
+    status.code().is_none_or(|code| CRASH_SIGNALS.iter().any(|it| code == 128 + it.as_raw()))
 }
 
 /// A rule for exits that are not reported as crashes. All conditions that are present must hold.
@@ -97,13 +107,17 @@ pub(crate) struct ExpectedExit {
     pub(crate) during: Option<FaultCondition>,
     /// A line in the last 32 KiB of the node's log matches this regular expression.
     pub(crate) log: Option<Pattern>,
+    /// The process exited by itself, and was not killed by a signal.
+    #[serde(skip)]
+    pub(crate) excludes_crashes: bool,
 }
 
 impl ExpectedExit {
-    /// Creates a rule that expects an exit if a line near the end of the node's log matches
-    /// `pattern`.
+    /// Creates a rule that expects an exit, but not a crash, if a line near the end of the node's
+    /// log matches `pattern`.
     pub(crate) fn with_log_line(pattern: &str) -> Self {
-        ExpectedExit { log: Some(Pattern::built_in(pattern)), ..ExpectedExit::default() }
+        let log = Some(Pattern::built_in(pattern));
+        ExpectedExit { log, excludes_crashes: true, ..ExpectedExit::default() }
     }
 
     /// Whether the rule refers to the exit status or the log, which are available only for nodes

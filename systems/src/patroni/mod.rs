@@ -218,14 +218,15 @@ struct PatroniCluster {
 ///
 /// A node consists of several processes, which Patroni and PostgreSQL put into separate sessions.
 /// The PID namespace kills them all when the first one exits, as a machine crash would. `unshare`
-/// ignores `SIGTERM`, so the script forwards it. Unmounts of other nodes' disks propagate into the
-/// namespace, because a disk that is still mounted cannot be powered on again. The user namespace
+/// ignores `SIGTERM`, so the script forwards it. The script's exit status shows whether Patroni
+/// crashed. Unmounts of other nodes' disks propagate into the namespace,
+/// because a disk that is still mounted cannot be powered on again. The user namespace
 /// is needed because every process in a sandbox is root, and PostgreSQL refuses to run as root.
 const NAMESPACE_SCRIPT: &str = r#"
 setpriv --pdeathsig KILL unshare --user --map-user=1000 --map-group=1000 --mount --propagation slave --pid --fork \
   --kill-child --mount-proc sh -c "$0" "$@" &
-trap 'kill -TERM $(cat /proc/$!/task/$!/children)' TERM
-wait $! || wait $! || exit 1
+trap 'kill -TERM $(cat /proc/$!/task/$!/children); wait $!; exit $?' TERM
+wait $!
 "#;
 
 /// Shell script that starts etcd in the background, and then runs Patroni as PID 1, as in a

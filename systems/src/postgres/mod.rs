@@ -182,9 +182,17 @@ pub(crate) fn debian_bin_dirs() -> Vec<PathBuf> {
     dirs
 }
 
-/// Log patterns that indicate a bug: a failed assertion, or a segmentation fault of a backend
-/// process, which the main server process survives.
-pub(crate) const BUG_LOG_PATTERNS: &[&str] = &["^TRAP: ", "was terminated by signal 11"];
+/// Log patterns that indicate a bug: a failed assertion, a panic, or a server process that a signal
+/// killed, which the main process survives. SIGHUP, SIGINT, SIGQUIT and SIGTERM are left out,
+/// because the server sends them itself. Rashomon's kills are never logged, because it first stops
+/// the main process.
+pub(crate) const BUG_LOG_PATTERNS: &[&str] = &[
+    "^TRAP: ",
+    r"\bPANIC:  ",
+    "was terminated by signal 6:",
+    "was terminated by signal 11",
+    r"\(PID \d+\) was terminated by signal ([45789]|1[02346-9]|[2-6]\d)\b",
+];
 
 /// Shell script that initialises the data directory if necessary, and starts the server.
 ///
@@ -331,5 +339,29 @@ impl Connection for SqlClient<Session> {
         timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(self.perform(endpoint.address, operation, timeout))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_process_that_dies_of_any_fatal_signal_is_a_violation() {
+        let is_violation = |log: &str| {
+            crate::monitor::is_violation(Rules::with_patterns(BUG_LOG_PATTERNS), log, None)
+        };
+        for signal in 1..=64 {
+            for process in ["server process", "checkpointer process", "startup process"] {
+                let line =
+                    format!("LOG:  {process} (PID 7) was terminated by signal {signal}: Name");
+                assert_eq!(is_violation(&line), ![1, 2, 3, 15].contains(&signal), "{line}");
+            }
+        }
+        assert!(is_violation(
+            "12:00:00 UTC [7] PANIC:  could not locate a valid checkpoint record"
+        ));
+        assert!(!is_violation("FATAL:  the database system is starting up"));
+        assert!(!is_violation("LOG:  background worker \"a\" (PID 7) exited with exit code 1"));
     }
 }

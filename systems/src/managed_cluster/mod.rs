@@ -5,6 +5,8 @@
 //! A database defines how its nodes start ([`Database`]) and how to talk to them ([`DatabaseApi`]). This
 //! module starts the nodes, injects faults and monitors the processes.
 
+mod database;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -17,9 +19,9 @@ use rashomon_checker::verdict::Finding;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::judge::Caveat;
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::node_data;
 use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::run::{PROGRESS_TIMEOUT, node_data};
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Leader, Membership, Profile, SystemError, Unsettled,
     Unsuitable,
@@ -28,16 +30,17 @@ use rashomon_harness::workload::Generator;
 use rashomon_nemesis::hosts::{Confinement, Hosts, HostsError};
 use rashomon_nemesis::{
     Action, CleanupJournal, CrashPoint, DiskError, FaultKind, FaultKinds, Hit, InjectError,
-    Injector, KeptFaults, Launch, Node, NodeProcess, Shutdown, Supervisor, Volume,
+    Injector, KeptFaults, Launch, Node, NodeProcess, Shutdown, Volume,
 };
 
-use crate::after_restart::{AfterRestartStatus, AfterRestartTasks};
-use crate::api::{ClusterHandle, DatabaseApi, Endpoint, Endpoints};
-use crate::configuration::Configuration;
+use crate::after_restart::AfterRestartTasks;
+use crate::api::{ClusterHandle, Endpoint, Endpoints};
 use crate::faults::FaultTracker;
-use crate::monitor::{DataLossFault, Monitor, ReplicaProperties, Rules, startup_failure_lines};
+use crate::monitor::{DataLossFault, Monitor, ReplicaProperties, startup_failure_lines};
 use crate::supervision::{self, NodeSupervisors};
-use crate::upgrade::{self, Upgrade};
+use crate::upgrade;
+
+pub(crate) use database::{Database, MembershipRequest, MembershipResult};
 
 /// Timeout for the cluster to start serving. It is long, so that a busy machine does not cause a
 /// spurious failure.
@@ -84,171 +87,6 @@ pub(crate) fn default_profile() -> Profile {
         survives_disk_loss: false,
         trusts_clocks: false,
     }
-}
-
-/// A database whose nodes Rashomon starts and stops itself.
-pub(crate) trait Database: DatabaseApi {
-    /// Returns the port on which nodes serve clients.
-    fn port(&self) -> u16;
-
-    /// Returns the client port of `node`. Override this if nodes use different ports.
-    fn port_of(&self, _node: Node) -> u16 {
-        self.port()
-    }
-
-    /// Returns the groups of nodes that start together, in start order.
-    fn start_groups(&self, nodes: u16) -> Vec<Vec<Node>> {
-        vec![Node::first(nodes).collect()]
-    }
-
-    /// Called after one group of `nodes` has been started. Waits until the next group may start.
-    fn wait_for_start_group(
-        &self,
-        _nodes: &[Node],
-        _endpoints: &Endpoints,
-    ) -> BoxFuture<'static, Result<(), SystemError>> {
-        Box::pin(async { Ok(()) })
-    }
-
-    /// Returns a future that runs the setup steps that a node needs after each restart, or `None`
-    /// if it needs none. The future completes once the steps have succeeded.
-    fn after_restart(
-        &self,
-        _endpoint: Endpoint,
-        _endpoints: &Endpoints,
-        _progress: AfterRestartStatus,
-    ) -> Option<BoxFuture<'static, ()>> {
-        None
-    }
-
-    /// Returns the command that starts `node`. The node's subdirectory of the run directory already
-    /// exists.
-    ///
-    /// # Errors
-    /// When a file that the node needs cannot be written.
-    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch>;
-
-    /// Returns the command that starts a node which joins an existing cluster.
-    ///
-    /// # Errors
-    /// As [`Self::launch`].
-    fn launch_joining(
-        &self,
-        node: Node,
-        endpoints: &Endpoints,
-        directory: &RunDir,
-    ) -> io::Result<Launch> {
-        self.launch(node, endpoints, directory)
-    }
-
-    /// Returns the user's configuration file for the database. Paths that the file makes the server
-    /// write to are private to each node.
-    fn configuration(&self) -> Option<&Configuration> {
-        None
-    }
-
-    /// Returns the file system sandbox of the node that `launch` starts, which limits where the
-    /// node may write. Returns `None` if the node has no sandbox.
-    fn confinement(&self, _endpoint: Endpoint, launch: &Launch) -> Option<Confinement> {
-        let mut confinement = confinement(launch, Path::new("."));
-        if let Some(configuration) = self.configuration() {
-            configuration.add_paths_to_sandbox(&mut confinement);
-        }
-        Some(confinement)
-    }
-
-    /// Sends a node a request to change the membership or to transfer leadership.
-    fn change_members(
-        &self,
-        _request: MembershipRequest,
-        _directory: &RunDir,
-    ) -> BoxFuture<'static, MembershipResult> {
-        Box::pin(async { MembershipResult::Reply(Reply::Impossible) })
-    }
-
-    /// Returns the voting members according to one node, or `None` if the membership never changes.
-    fn voters(&self, _at: Endpoint) -> BoxFuture<'_, Option<Vec<Node>>> {
-        Box::pin(async { None })
-    }
-
-    /// Initialises the cluster after its nodes have started and before they serve. The future must
-    /// enforce its own timeout.
-    fn set_up(&self, _endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
-        Box::pin(async { Ok(()) })
-    }
-
-    /// Returns the monitoring rules: the log patterns that indicate a bug, and the process exits
-    /// that are expected.
-    fn monitoring_rules(&self) -> Rules {
-        Rules::default()
-    }
-
-    /// Returns properties of a node's data, such as a hash, to compare with other nodes that have
-    /// applied the same log. Properties that the node does not report are left out. `is_damaged` is
-    /// set if a fault has corrupted the files of any node, which justifies slower checks.
-    fn replica_properties(
-        &self,
-        _at: Endpoint,
-        _is_damaged: bool,
-    ) -> BoxFuture<'_, ReplicaProperties> {
-        Box::pin(async { ReplicaProperties::new() })
-    }
-
-    /// Returns the data-destroying faults that the database does not claim to survive with its
-    /// current settings. After such a fault, differing replicas are not a violation.
-    fn faults_that_may_lose_data(&self) -> &'static [DataLossFault] {
-        &[]
-    }
-
-    /// Returns the database-specific invariant violations that clients have detected since the last
-    /// call.
-    fn take_findings(&self) -> Vec<Finding> {
-        Vec::new()
-    }
-
-    /// Takes one step towards undoing an admin action that a fault interrupted, such as adding back
-    /// a removed replica. Called repeatedly after the workload has ended.
-    fn undo_interrupted_admin_action<'a>(&'a self, _endpoints: &'a Endpoints) -> BoxFuture<'a, ()> {
-        Box::pin(async {})
-    }
-
-    /// Returns the old and new binaries of a rolling upgrade, if the user has set `upgrade=PATH`.
-    fn upgrade(&self) -> Option<&Upgrade> {
-        None
-    }
-
-    /// Returns the anomalies that the database's own documentation warns of for the current
-    /// settings.
-    fn caveats(&self) -> Vec<Caveat> {
-        Vec::new()
-    }
-
-    /// Returns the recovery timeout: how long the cluster may make no progress after all faults are
-    /// healed.
-    fn recovery_timeout(&self) -> Duration {
-        PROGRESS_TIMEOUT
-    }
-}
-
-/// A request to change the membership or the leader.
-#[derive(Clone, Debug)]
-pub(crate) struct MembershipRequest {
-    /// The node that receives the request.
-    pub(crate) at: Endpoint,
-    pub(crate) task: Task,
-    /// The node to add, remove or make leader.
-    pub(crate) target: Endpoint,
-    /// The current members, including joining and leaving nodes.
-    pub(crate) members: Endpoints,
-}
-
-/// The result of a membership or leadership request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MembershipResult {
-    Reply(Reply),
-    /// The node has left the cluster permanently. Either an earlier request removed it and the
-    /// reply was lost, or its process has exited.
-    Gone,
 }
 
 /// Returns the data directory of `node`. The directory is on an in-memory file system, because
@@ -334,6 +172,7 @@ fn start_process(
 ) -> Result<NodeProcess, SystemError> {
     supervision.attach_supervisor(hosts, node, &launch)?;
     let mut confinement = database.confinement(endpoint(hosts, database, node), &launch);
+    supervision.watch_files(node, &launch, confinement.as_ref());
     if let Some(upgrade) = database.upgrade() {
         let what = format!("cannot prepare the upgrade of {node}");
         let prepared = upgrade.launch_through_symlink(node, &mut launch, confinement.as_mut());
@@ -396,10 +235,11 @@ impl<D: Database> ManagedCluster<D> {
         let started = Instant::now();
         let served = cluster.start_in_stages(&stages).await;
         cluster.startup_duration = served.as_ref().map_or(Duration::ZERO, |()| started.elapsed());
-        cluster.supervision.on_first_start_finished(served)?;
+        let hosts = cluster.faults.injector.hosts();
+        cluster.supervision.on_first_start_finished(hosts, served)?;
         // Sync all disks, so that a power loss can only lose writes made after startup.
-        cluster.faults.injector.hosts().sync_disks().map_err(InjectError::from)?;
-        cluster.faults.injector.hosts().supervisors().values().for_each(Supervisor::begin_work);
+        hosts.sync_disks().map_err(InjectError::from)?;
+        Node::first(plan.nodes).for_each(|node| cluster.supervision.begin_work(hosts, node));
         Ok(cluster)
     }
 
@@ -428,6 +268,7 @@ impl<D: Database> ManagedCluster<D> {
         self.faults.monitor.watch(node, launch.log.clone(), Some(address));
         let hosts = self.faults.injector.hosts_mut();
         let process = start_process(hosts, &self.handle.api, &self.supervision, node, launch)?;
+        self.faults.monitor.set_supervisor(node, hosts.supervisors().get(&node).cloned());
         self.faults.injector.join(process);
         Ok(())
     }
@@ -497,8 +338,7 @@ impl<D: Database> ManagedCluster<D> {
         })?;
         self.launch(endpoint, launch)?;
         self.faults.monitor.set_member(node, false);
-        let supervisors = self.faults.injector.hosts().supervisors();
-        supervisors.get(&node).into_iter().for_each(Supervisor::begin_work);
+        self.supervision.begin_work(self.faults.injector.hosts(), node);
         Ok(())
     }
 
@@ -545,6 +385,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
         Box::pin(async move {
             let Action::Add(nodes) = action else {
                 let before = self.faults.injector.pids();
+                self.supervision.before_action(self.faults.injector.hosts(), action, &before);
                 let mut applied = self.faults.apply_or_skip(action, (fault, ends)).await?;
                 self.start_after_restart_steps(&before);
                 self.supervision.after_action(
@@ -647,7 +488,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
                 .report_replica_finding(finding, database.faults_that_may_lose_data());
         }
         let mut findings = self.faults.take_findings();
-        findings.extend(self.supervision.take_findings());
+        findings.extend(self.supervision.take_findings(self.faults.injector.hosts()));
         findings
     }
 

@@ -2,32 +2,32 @@
 //! starts. Supervisors are needed only for crash points, and for simulating power losses without
 //! virtual disks.
 
+mod power_loss;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{Applied, BoxFuture, SystemError, Unsuitable};
-use rashomon_nemesis::hosts::Hosts;
+use rashomon_nemesis::hosts::{Confinement, Hosts, WrittenFiles};
 use rashomon_nemesis::{Action, CrashPoint, Hit, Launch, Node, SeenPoint, Supervisor};
 
 use crate::first_start_crash::FirstStartCrash;
-use crate::monitor::Monitor;
-
-/// Maximum number of affected files that are listed in the history entry of one power loss.
-const MAX_FILES_LISTED: usize = 8;
+use crate::monitor::{Monitor, describe_refusal};
+use power_loss::PowerLossEvidence;
 
 #[derive(Debug)]
 pub(crate) struct NodeSupervisors {
     has_crash_points: bool,
     lists_functions: bool,
+    has_power_loss: bool,
     models_power_loss: bool,
     seed: u64,
     pub(crate) first_start: Option<FirstStartCrash>,
-    /// For each active power-loss fault, by fault id, a description of the unsynced data that it
-    /// discarded.
-    dropped: BTreeMap<u64, String>,
+    power_losses: Mutex<PowerLossEvidence>,
     findings: Mutex<Vec<Finding>>,
 }
 
@@ -36,6 +36,7 @@ impl NodeSupervisors {
         NodeSupervisors {
             has_crash_points: plan.faults.needs_supervisor(),
             lists_functions: plan.faults.lists_crash_points(),
+            has_power_loss: plan.faults.has_power_loss(),
             // Power losses can be simulated only on x86-64. On other CPU architectures, they are
             // skipped with a message.
             models_power_loss: plan.faults.has_power_loss()
@@ -43,7 +44,7 @@ impl NodeSupervisors {
                 && cfg!(target_arch = "x86_64"),
             seed: plan.seed,
             first_start: FirstStartCrash::of(plan),
-            dropped: BTreeMap::new(),
+            power_losses: Mutex::default(),
             findings: Mutex::default(),
         }
     }
@@ -71,8 +72,35 @@ impl NodeSupervisors {
         Ok(())
     }
 
-    /// Collects the supervisors' results after a fault action. When a power-loss fault ends, adds a
-    /// description of the unsynced data that it discarded to `applied`.
+    fn power_losses(&self) -> MutexGuard<'_, PowerLossEvidence> {
+        self.power_losses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Prepares to observe where `node` writes, if the test uses power losses.
+    pub(crate) fn watch_files(
+        &self,
+        node: Node,
+        launch: &Launch,
+        confinement: Option<&Confinement>,
+    ) {
+        if self.has_power_loss {
+            self.power_losses().watch(node, WrittenFiles::new(node, launch, confinement));
+        }
+    }
+
+    /// Records that the first start of `node` is complete.
+    pub(crate) fn begin_work(&self, hosts: &Hosts, node: Node) {
+        self.power_losses().begin_work(hosts, node);
+        hosts.supervisors().get(&node).into_iter().for_each(Supervisor::begin_work);
+    }
+
+    /// Makes the observations that `action` would destroy. `running` lists the nodes' processes.
+    pub(crate) fn before_action(&self, hosts: &Hosts, action: &Action, running: &[(Node, u32)]) {
+        self.power_losses().before_action(hosts, action, running.iter().map(|it| it.0).collect());
+    }
+
+    /// Updates the supervisors after a fault action, and adds the observed effect of a power loss
+    /// to `applied`.
     pub(crate) fn after_action(
         &mut self,
         hosts: &Hosts,
@@ -80,34 +108,14 @@ impl NodeSupervisors {
         fault: Option<u64>,
         applied: &mut Applied,
     ) -> Result<(), SystemError> {
-        let mut dropped = Vec::new();
         for (node, supervisor) in hosts.supervisors() {
             if matches!(action, Action::File(_, nodes) if nodes.contains(node)) {
                 let what = format!("cannot read the data of {node}");
                 supervisor.accept_files().map_err(|source| SystemError::Io { what, source })?;
             }
-            for loss in supervisor.take_losses() {
-                dropped.extend(loss.dropped.iter().map(|file| format!("{node} {file}")));
-                if let Some(file) = loss.unmodelled.first() {
-                    let message = format!(
-                        "the power loss of {node} could not be simulated, because a write to the following file was not intercepted: {file}"
-                    );
-                    let finding = Finding::new(FindingKind::Undecided, message).named("power-loss");
-                    self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).push(finding);
-                }
-            }
         }
-        if let Some(fault) = fault.filter(|_| !dropped.is_empty()) {
-            let more = dropped.len().saturating_sub(MAX_FILES_LISTED);
-            dropped.truncate(MAX_FILES_LISTED);
-            dropped.extend((more > 0).then(|| format!("{more} more files")));
-            self.dropped.insert(fault, dropped.join("; "));
-        }
-        for ended in &mut applied.ended {
-            if let Some(dropped) = self.dropped.remove(&ended.fault) {
-                ended.observed += &format!("; unsynced data that was discarded: {dropped}");
-            }
-        }
+        let findings = self.power_losses().after_action(hosts, action, fault, applied);
+        self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).extend(findings);
         Ok(())
     }
 
@@ -122,10 +130,17 @@ impl NodeSupervisors {
 
     /// Handles the result of the cluster's initial startup. If startup fails after an injected
     /// crash, that is reported as a failure of the store to recover, instead of a setup error.
+    /// A failure that a refused system call explains is always a setup error.
     pub(crate) fn on_first_start_finished(
         &mut self,
+        hosts: &Hosts,
         served: Result<(), SystemError>,
     ) -> Result<(), SystemError> {
+        if let Err(error) = &served
+            && let Some(refusal) = refusal_behind(error, hosts)
+        {
+            return Err(SystemError::Missing(format!("{}\n  {refusal}", with_causes(error))));
+        }
         match (self.first_start.as_mut().and_then(FirstStartCrash::disarm), served) {
             (
                 Some(node),
@@ -140,7 +155,8 @@ impl NodeSupervisors {
         }
     }
 
-    pub(crate) fn take_findings(&self) -> Vec<Finding> {
+    pub(crate) fn take_findings(&self, hosts: &Hosts) -> Vec<Finding> {
+        self.power_losses().update(hosts);
         std::mem::take(&mut self.findings.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -162,6 +178,15 @@ impl NodeSupervisors {
         // failed too, and that error is reported.
         let _ = std::fs::write(directory.crash_points(), format!("[\n{}\n]\n", lines.join(",\n")));
     }
+}
+
+/// Describes the refused system call that explains why the cluster did not start, if there is one.
+fn refusal_behind(error: &SystemError, hosts: &Hosts) -> Option<String> {
+    hosts.supervisors().iter().find_map(|(node, supervisor)| {
+        let is_affected = !matches!(error, SystemError::NotUp { node: down, .. } if down != node);
+        let call = supervisor.refused_call().filter(|it| it.explains_failure && is_affected)?;
+        Some(describe_refusal(*node, call))
+    })
 }
 
 /// Sets the crash point `point` on each of `nodes`, and returns a future that completes when one of

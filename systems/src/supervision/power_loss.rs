@@ -1,0 +1,175 @@
+//! Decides whether a power loss took effect, and reports the files that it could not affect.
+//!
+//! A power loss takes effect on a node only if the node has written a file that the fault covers,
+//! and if the loss could be simulated. Otherwise it is only a kill.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_harness::system::Applied;
+use rashomon_nemesis::hosts::{Hosts, WrittenFiles};
+use rashomon_nemesis::{Action, Node, Shutdown};
+
+/// Maximum number of files that are listed in the history entry of one power loss.
+const MAX_DROPPED_FILES_LISTED: usize = 8;
+/// Maximum number of directories that are listed in a finding.
+const MAX_DIRECTORIES_LISTED: usize = 6;
+
+#[derive(Debug, Default)]
+pub(crate) struct PowerLossEvidence {
+    nodes: BTreeMap<Node, WrittenFiles>,
+    /// The nodes that were running before the current action.
+    running: BTreeSet<Node>,
+    /// For each active power loss, by fault id, whether it took effect and what was observed.
+    active: BTreeMap<u64, (bool, String)>,
+    /// The names of the findings about files that were already reported.
+    reported: BTreeSet<String>,
+}
+
+impl PowerLossEvidence {
+    pub(crate) fn watch(&mut self, node: Node, files: WrittenFiles) {
+        self.nodes.insert(node, files);
+    }
+
+    pub(crate) fn begin_work(&mut self, hosts: &Hosts, node: Node) {
+        self.nodes.get_mut(&node).into_iter().for_each(|files| files.begin_work(hosts));
+    }
+
+    pub(crate) fn update(&mut self, hosts: &Hosts) {
+        self.nodes.values_mut().for_each(|files| files.update(hosts));
+    }
+
+    /// Observes the files of the `running` nodes if `action` is a power loss. Afterwards, a node's
+    /// mappings are gone and its disk may be unreadable.
+    pub(crate) fn before_action(
+        &mut self,
+        hosts: &Hosts,
+        action: &Action,
+        running: BTreeSet<Node>,
+    ) {
+        if matches!(action, Action::Shutdown(Shutdown::Unplug, _)) {
+            let nodes = self.nodes.iter_mut().filter(|(node, _)| running.contains(node));
+            nodes.for_each(|(_, files)| files.update_all(hosts));
+        }
+        self.running = running;
+    }
+
+    /// Corrects `applied` with what was observed of a power loss that `action` injected or healed.
+    /// Returns the findings about it.
+    pub(crate) fn after_action(
+        &mut self,
+        hosts: &Hosts,
+        action: &Action,
+        fault: Option<u64>,
+        applied: &mut Applied,
+    ) -> Vec<Finding> {
+        for ended in &mut applied.ended {
+            if let Some((took_effect, observed)) = self.active.remove(&ended.fault) {
+                ended.took_effect &= took_effect;
+                ended.observed += &observed;
+            }
+        }
+        let Action::Shutdown(Shutdown::Unplug, nodes) = action else { return Vec::new() };
+        let (mut findings, mut dropped, mut observed) = (Vec::new(), Vec::new(), String::new());
+        let mut took_effect = false;
+        let nodes = nodes & &self.running;
+        for node in &nodes {
+            let loss = hosts.supervisors().get(node).and_then(|it| it.take_losses().pop());
+            dropped.extend(loss.iter().flat_map(|it| &it.dropped).map(|it| format!("{node} {it}")));
+            if let Some(reason) = loss.as_ref().and_then(|loss| loss.unmodelled.first()) {
+                findings.push(unmodelled_finding(*node, reason));
+                observed += &format!("; the power loss of {node} could not be simulated");
+            } else if self.nodes.get(node).is_none_or(WrittenFiles::has_written_covered_file) {
+                took_effect = true;
+            } else {
+                observed += &format!("; {node} had written no data to its data directory");
+            }
+        }
+        let Some(fault) = fault.filter(|_| applied.took_effect) else { return findings };
+        if !dropped.is_empty() {
+            let files = list(dropped, MAX_DROPPED_FILES_LISTED, "; ");
+            observed += &format!("; unsynced data that was discarded: {files}");
+        }
+        if !took_effect {
+            applied.took_effect = false;
+            applied.observed += &observed;
+        }
+        self.active.insert(fault, (took_effect, observed));
+        let finding = self.files_finding(&nodes);
+        findings
+            .extend(finding.filter(|it| self.reported.insert(it.name.clone().unwrap_or_default())));
+        findings
+    }
+
+    /// Returns a finding if `nodes` wrote files that a power loss does not cover, or if no node
+    /// wrote any that it does. It affects the verdict only if both are true: then the store keeps
+    /// its data elsewhere, and its durability cannot be tested.
+    fn files_finding(&self, nodes: &BTreeSet<Node>) -> Option<Finding> {
+        let is_any_covered = self.nodes.values().any(WrittenFiles::has_written_covered_file);
+        let affected = self.nodes.iter().filter(|(node, _)| nodes.contains(node));
+        let uncovered: BTreeSet<_> = affected.flat_map(|(_, files)| files.uncovered()).collect();
+        let is_all_covered = uncovered.is_empty();
+        let files = list(describe_by_directory(uncovered), MAX_DIRECTORIES_LISTED, ", ");
+        let nodes = nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ");
+        let remedy = "keep the store's data in `{data}`, or list its directory in \
+                      `private_directories` with `confine = true`";
+        let (name, message) = match (is_any_covered, is_all_covered) {
+            (true, true) => return None,
+            (true, false) => (
+                "power-loss-missed-files",
+                format!(
+                    "the power loss of {nodes} did not cover files that were written outside the \
+                     data directory: {files}; if they must be durable, {remedy}"
+                ),
+            ),
+            (false, false) => (
+                "power-loss-missed-data",
+                format!(
+                    "the power loss of {nodes} could discard nothing, because all data was written \
+                     outside the data directory: {files}; {remedy}"
+                ),
+            ),
+            (false, true) => (
+                "power-loss-without-files",
+                format!(
+                    "the power loss of {nodes} was only a kill, because no data had been written \
+                     to the data directory since the workload began"
+                ),
+            ),
+        };
+        let mut finding = Finding::new(FindingKind::NoEffectiveFault, message).named(name);
+        finding.waived = is_any_covered || is_all_covered;
+        Some(finding)
+    }
+}
+
+fn unmodelled_finding(node: Node, reason: &str) -> Finding {
+    let message = format!(
+        "the power loss of {node} could not be simulated, so nothing was discarded ({reason}); run \
+         as root, which gives each node a real disk"
+    );
+    Finding::new(FindingKind::Undecided, message).named("power-loss")
+}
+
+/// Names up to three of `files` in each directory, so that one large directory cannot hide others.
+fn describe_by_directory(files: BTreeSet<&PathBuf>) -> Vec<String> {
+    let mut directories: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for file in files {
+        let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        directories.entry(file.parent().unwrap_or(file)).or_default().push(name);
+    }
+    let describe = |(directory, mut names): (&Path, Vec<String>)| {
+        let first = directory.join(names.remove(0)).display().to_string();
+        if names.is_empty() { first } else { format!("{first} (and {})", list(names, 2, ", ")) }
+    };
+    directories.into_iter().map(describe).collect()
+}
+
+/// Joins the first `limit` of `files`, and counts the rest.
+fn list(mut files: Vec<String>, limit: usize, separator: &str) -> String {
+    let more = files.len().saturating_sub(limit);
+    files.truncate(limit);
+    files.extend((more > 0).then(|| format!("{more} more")));
+    files.join(separator)
+}

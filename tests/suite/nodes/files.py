@@ -1,0 +1,70 @@
+"""A single-node HTTP store of sets, which keeps one file for each element.
+
+    python3 files.py ADDRESS DATA DIRECTORY [OPTION...]
+
+The elements are stored in DIRECTORY. DATA always gets a pid file and a configuration file.
+
+OPTION       behaviour
+sync         syncs each element before it acknowledges
+log          logs each request to a file in DATA
+io-at-start  exits at start unless io_uring works
+io-later     exits at its 30th write unless Linux AIO works
+io-fallback  tries io_uring at start, does without it, and crashes at its 30th write
+"""
+
+import _thread
+import ctypes
+import os
+import socket
+import sys
+
+address, data, directory, *options = sys.argv[1:]
+syscall = ctypes.CDLL(None).syscall
+if "io-at-start" in options or "io-fallback" in options:
+    works = syscall(425, 8, ctypes.create_string_buffer(120)) >= 0
+    if not works and "io-at-start" in options:
+        sys.exit("cannot start the disk thread")
+for name, text in [("store.pid", os.getpid()), ("store.conf", address)]:
+    with open(f"{data}/{name}", "w") as file:
+        print(text, file=file)
+os.makedirs(directory, exist_ok=True)
+names = [it for it in os.listdir(directory) if it.endswith(".element")]
+elements = [it.split(".")[:2] for it in names if os.path.getsize(f"{directory}/{it}")]
+lock = _thread.allocate_lock()
+
+
+def add(key, element):
+    if len(elements) == 30 and "io-later" in options:
+        if syscall(206, 8, ctypes.byref(ctypes.c_ulong(0))) != 0:
+            os.abort()
+    if len(elements) == 30 and "io-fallback" in options:
+        os.abort()
+    with open(f"{directory}/{key}.{element}.element", "wb", buffering=0) as file:
+        file.write(b"present")
+        if "sync" in options:
+            os.fsync(file)
+    elements.append([key, element])
+
+
+def serve(connection):
+    reader = connection.makefile("rb")
+    while request := reader.readline().decode().split():
+        length = 0
+        while header := reader.readline().strip().lower():
+            if header.startswith(b"content-length:"):
+                length = int(header[15:])
+        key, body = request[1][1:], reader.read(length).decode()
+        with lock:
+            if "log" in options:
+                with open(f"{data}/requests.log", "a") as log:
+                    print(*request, file=log)
+            if request[0] == "POST":
+                add(key, body)
+            reply = "[%s]" % ",".join(it[1] for it in elements if it[0] == key)
+        connection.sendall(f"HTTP/1.1 200 OK\r\nContent-Length: {len(reply)}\r\n\r\n{reply}".encode())
+
+
+host, port = address.split(":")
+listener = socket.create_server((host, int(port)))
+while True:
+    _thread.start_new_thread(serve, listener.accept()[:1])
