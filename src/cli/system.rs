@@ -181,7 +181,11 @@ fn read_schedule_text(text: &str) -> Result<String, String> {
 
 fn parse_steps(steps: &str, argument: &str) -> Result<Schedule, String> {
     let file = if steps == argument { String::new() } else { format!("{argument}: ") };
-    steps.parse().map_err(|error: ParseError| format!("{file}{error}"))
+    let schedule: Schedule = steps.parse().map_err(|error: ParseError| format!("{file}{error}"))?;
+    match schedule.random_arguments() {
+        Some(arguments) => Err(format!("{file}for random faults, use {arguments} instead")),
+        None => Ok(schedule),
+    }
 }
 
 #[cfg(test)]

@@ -51,6 +51,10 @@ pub(super) struct TestArguments {
     /// list faults`. Default: partition, or kill if the store cannot be partitioned
     #[arg(long, value_name = "KINDS", help_heading = "Faults")]
     nemesis: Option<Nemesis>,
+    /// Mean duration of a random fault, and mean time between faults, such as 5s. Default: a fault
+    /// every 3 to 4 seconds
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "schedule", help_heading = "Faults")]
+    nemesis_interval: Option<Duration>,
     /// Fault schedule, such as 'at 2s cut leader | rest; at 4s heal', or a file that contains one
     #[arg(long, value_name = "STEPS", value_parser = system::parse_live_schedule, conflicts_with = "nemesis", help_heading = "Faults")]
     schedule: Option<ScheduleArgument>,
@@ -138,6 +142,7 @@ impl TestArguments {
         request.roam = self.roam;
         let schedule = self.schedule.as_ref().map(|steps| steps.for_store(store)).transpose()?;
         request.nemesis = schedule.map(Nemesis::Schedule).or(self.nemesis.clone());
+        request.nemesis_interval = self.nemesis_interval;
         request.client_links = self.client_links;
         request.trace_nodes = self.trace_nodes;
         request.memory_limit_mib = self.memory_limit;
@@ -229,12 +234,18 @@ mod tests {
         let possible: Vec<FaultKind> = profile.faults.0.iter().copied().collect();
         let kinds = subsequence(possible.clone(), 0..=possible.len());
         let mixed = profile.mixed_faults();
-        (kinds, 0..3, 0u64..1_000).prop_map(move |(kinds, variant, seed)| {
+        (kinds, 0..5, 0u64..1_000).prop_map(move |(kinds, variant, seed)| {
             let kinds = FaultKinds(kinds.into_iter().collect());
             let random = |kinds, swarm| FaultPlan::Drawn { kinds, swarm, seed, time, nodes };
             match variant {
                 0 => random(kinds, false),
                 1 => random(mixed.clone(), true),
+                2 | 3 => {
+                    let kinds = if variant == 2 { kinds } else { mixed.clone() };
+                    let usual = random(kinds, variant == 3);
+                    let interval = Duration::from_millis(50 + seed);
+                    usual.clone().with_interval(Some(interval)).unwrap_or(usual)
+                }
                 _ => {
                     let steps = random(kinds, false).steps().map(|(_, step)| step).collect();
                     FaultPlan::Given(Schedule::new(seed, steps))
@@ -262,7 +273,9 @@ mod tests {
                 (random, numbers).prop_map(move |((workload, faults), (concurrency, rate))| {
                     let seed = match &faults {
                         FaultPlan::Drawn { seed, .. } => *seed,
-                        FaultPlan::Given(_) => 77,
+                        FaultPlan::Given(schedule) => {
+                            faults.explicit_schedule().map_or(schedule.seed(), |_| 77)
+                        }
                     };
                     Plan {
                         version: rashomon_harness::version::current().into(),

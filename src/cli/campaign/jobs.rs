@@ -172,6 +172,7 @@ fn build_job(
             .transpose()?
             .map(Nemesis::Schedule);
         request.nemesis = faults.map(str::parse).transpose()?.or(schedule);
+        request.nemesis_interval = size.nemesis_interval;
         request.nodes = size.nodes;
         request.concurrency = size.concurrency.unwrap_or(request.concurrency);
         request.rate = size.rate.unwrap_or(request.rate);

@@ -118,6 +118,10 @@ pub(super) struct RunSizeOptions {
     /// Duration of each run's workload, such as 30s. Default: 20s
     #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Runs")]
     pub(super) time_limit: Option<Duration>,
+    /// Mean duration of a random fault, and mean time between faults, such as 5s. Default: as for
+    /// `rashomon test` or `rashomon sim`
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "schedule", help_heading = "Runs")]
+    pub(super) nemesis_interval: Option<Duration>,
     /// Fault schedule for every run, such as 'at 2s kill leader for 1s', or a file that contains
     /// one
     #[arg(long, value_name = "STEPS", value_parser = system::parse_live_schedule, conflicts_with = "nemesis", help_heading = "Runs")]
@@ -149,7 +153,8 @@ impl CampaignArguments {
             if command_line.is_empty() { other } else { command_line }
         };
         // Faults given on the command line, with --nemesis or --schedule, replace both of those
-        // options in the file.
+        // options in the file. A schedule also replaces the file's interval.
+        let file_interval = file.size.nemesis_interval.filter(|_| self.size.schedule.is_none());
         let has_faults = !self.nemesis.is_empty() || self.size.schedule.is_some();
         let (nemesis, schedule) = match has_faults {
             true => (self.nemesis, self.size.schedule),
@@ -169,6 +174,7 @@ impl CampaignArguments {
                 concurrency: self.size.concurrency.or(file.size.concurrency),
                 rate: self.size.rate.or(file.size.rate),
                 time_limit: self.size.time_limit.or(file.size.time_limit),
+                nemesis_interval: self.size.nemesis_interval.or(file_interval),
                 schedule,
             },
             recovery: RecoveryTimeout { timeout: self.recovery.timeout.or(file.recovery.timeout) },

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_harness::plan::check_schedule;
+use rashomon_harness::system::Profile;
 use rashomon_harness::workload::{UnknownWorkload, WorkloadName};
-use rashomon_nemesis::{Schedule, parse_duration};
+use rashomon_nemesis::{FaultPlan, Schedule, parse_duration};
 use rashomon_stores::catalogue::{Store, UnknownName};
 use rashomon_stores::raft::ReadMode;
 
@@ -50,6 +51,10 @@ pub(in crate::cli) struct SettingsArguments {
     /// in `rashomon test --nemesis swarm`. See `rashomon list faults`
     #[arg(long, default_value = "all", value_name = "KINDS", help_heading = "Faults")]
     nemesis: NemesisOption,
+    /// Inject one fault at a time, as `rashomon test` does, with this mean duration and this mean
+    /// time between faults. Default: each seed picks its own timing
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "schedule", help_heading = "Faults")]
+    nemesis_interval: Option<Duration>,
     /// Fault schedule, such as 'at 2s cut leader | rest; at 4s heal', or a file that contains one.
     /// Default: random for each seed
     #[arg(long, value_name = "STEPS", value_parser = system::parse_schedule, help_heading = "Faults")]
@@ -142,6 +147,7 @@ impl SettingsArguments {
             rate: size.rate,
             time_limit: size.time_limit.map_or_else(|| parse_duration(DEFAULT_TIME_LIMIT), Ok)?,
             nemesis: faults.unwrap_or("all").parse()?,
+            nemesis_interval: size.nemesis_interval,
             schedule: size.schedule.as_ref().map(|steps| steps.for_store(store)).transpose()?,
             reads: None,
             luck: None,
@@ -171,6 +177,29 @@ impl SettingsArguments {
             given.join(", ")
         );
         swarm
+    }
+
+    /// Returns the faults that `rashomon test` would inject, except clock faults if the store's
+    /// guarantees depend on clocks.
+    fn fault_plan(
+        &self,
+        requested: &FaultKinds,
+        swarm: bool,
+        profile: &Profile,
+        nodes: u16,
+    ) -> Result<FaultPlan, String> {
+        if let Some(schedule) = &self.schedule {
+            return Ok(FaultPlan::Given(schedule.clone()));
+        }
+        let kinds = FaultKinds(&requested.0 & &profile.mixed_faults().0);
+        let is_all = self.nemesis.kinds.0.len() == FaultKind::ALL.len();
+        if self.nemesis_interval.is_some() && kinds != *requested && !is_all {
+            let (store, unsuitable) = (&profile.name, FaultKinds(&requested.0 - &kinds.0));
+            return Err(format!(
+                "--nemesis-interval: random {unsuitable} faults do not suit {store}; remove them from --nemesis"
+            ));
+        }
+        Ok(FaultPlan::Drawn { kinds, swarm, seed: 0, time: self.time_limit, nodes })
     }
 
     /// Validates the options and converts them to simulator settings.
@@ -203,18 +232,25 @@ impl SettingsArguments {
             schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))?;
             check_schedule(schedule, &profile, nodes, self.time_limit).map_err(|error| error.0)?;
         }
+        let nemesis = supported_kinds(self.nemesis.kinds.clone(), &profile)
+            .map_err(|error| format!("--nemesis: {error}"))?;
+        let swarm = self.uses_swarm();
+        let schedule = self
+            .fault_plan(&nemesis, swarm, &profile, nodes)?
+            .schedule_at(self.nemesis_interval)?;
+        // With an interval, the schedule has all faults, and the environment adds none.
+        let has_interval = self.nemesis_interval.is_some();
         // A schedule refers to nodes by name, so the cluster size must not be random.
-        let given = self.nodes.or(self.schedule.as_ref().map(|_| nodes));
+        let given = self.nodes.or(schedule.as_ref().map(|_| nodes));
         let choices = Choices::new(&store, given, self.concurrency, self.rate);
         Ok(Settings {
             choices: choices.filter(|_| self.workload.0.is_none()),
             bug: self.bug.clone(),
             workload,
-            nemesis: supported_kinds(self.nemesis.kinds.clone(), &profile)
-                .map_err(|error| format!("--nemesis: {error}"))?,
+            nemesis: if has_interval { FaultKinds::default() } else { nemesis },
             profile,
-            schedule: self.schedule.clone(),
-            swarm: self.uses_swarm(),
+            schedule,
+            swarm: swarm && !has_interval,
             nodes,
             concurrency: self.concurrency.unwrap_or(10),
             rate: self.rate.unwrap_or(100.0),
