@@ -381,3 +381,69 @@ fn a_run_can_be_repeated() {
     let again = dir.rashomon(&["again", "runs/latest"]);
     assert_eq!(again.code(), Some(0), "{}", again.full_output());
 }
+
+const DURABLE: &str = include_str!("nodes/durable.py");
+
+fn assert_survives_kills_and_pauses(workload: &str) {
+    let Some(dir) = with_node(DURABLE) else { return };
+    let faults = "--nemesis kill,pause --nemesis-interval 0.3 --availability total --recovery 1";
+    // A failed compare-and-set counts as unavailable.
+    let faults = faults.replace("total", if workload == "lin-kv" { "0.1" } else { "total" });
+    let run = test(&dir, workload, &format!("{faults} --rate 30 --json"));
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let results: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
+    let faults = results["coverage"]["faults"].as_array().expect("a list of faults");
+    for kind in ["kill", "pause"] {
+        let took_effect = faults.iter().any(|it| it["kind"] == kind && it["took_effect"] == true);
+        assert!(took_effect, "{kind}: {faults:?}");
+    }
+    assert_eq!(dir.processes(), [""; 0]);
+}
+
+#[test]
+fn a_durable_broadcast_node_survives_kills_and_pauses() {
+    assert_survives_kills_and_pauses("broadcast");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+fn durable_nodes_of_other_workloads_survive_kills_and_pauses() {
+    ["echo", "unique-ids", "lin-kv"].into_iter().for_each(assert_survives_kills_and_pauses);
+}
+
+#[test]
+fn a_kill_exposes_state_that_is_kept_in_memory() {
+    let Some(dir) = with_node(DURABLE) else { return };
+    let run = test_on(1, &dir, "unique-ids", "--nemesis kill --time-limit 3 -- --forgetful");
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(run.stdout.contains("unique"), "{}", run.full_output());
+}
+
+/// Each case is a valid message at or beyond one of Rashomon's limits.
+#[test]
+fn a_limit_of_rashomon_is_not_a_violation() {
+    const NODE: &str = r#"
+import json, sys
+for count, line in enumerate(sys.stdin):
+    message = json.loads(line)
+    body = message["body"]
+    reply = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], "id": [count, "@"]}
+    text = json.dumps({"src": message["dest"], "dest": message["src"], "body": reply})
+    print(text.replace('"@"', eval(sys.argv[1]) if count == 3 else "0"), flush=True)
+"#;
+    let Some(dir) = with_node(NODE) else { return };
+    for (value, code) in [
+        ("'['*125+']'*125", 0),
+        ("'['*126+']'*126", 4),
+        ("'['*100000+']'*100000", 4),
+        (r#"'"\\ud800"'"#, 4),
+        ("'1'+chr(32)*(65<<20)", 4),
+        ("'1e999'", 0),
+        (r#"'{"$number":"x"}'"#, 0),
+    ] {
+        let arguments = format!("--time-limit 1 --rate 20 --availability total -- {value}");
+        let run = test_on(1, &dir, "unique-ids", &arguments);
+        assert_eq!(run.code(), Some(code), "{value}: {}", run.full_output());
+        assert!(code == 0 || run.full_output().contains("Rashomon cannot read"), "{value}");
+    }
+}

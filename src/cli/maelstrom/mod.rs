@@ -35,6 +35,9 @@ const DEFAULT_NEMESIS_INTERVAL: Duration = Duration::from_secs(10);
 /// to which each fault adds a line.
 const MAX_NEMESIS_INTERVALS: u32 = 100_000;
 
+const NETWORK_FAULTS: [FaultKind; 2] = [FaultKind::Partition, FaultKind::Link];
+const PROCESS_FAULTS: [FaultKind; 2] = [FaultKind::Kill, FaultKind::Pause];
+
 /// Test Maelstrom and Gossip Glomers nodes, with Maelstrom's own options
 #[derive(Debug, Args)]
 pub(super) struct MaelstromArguments {
@@ -49,7 +52,7 @@ enum MaelstromCommand {
     Other(commands::Command),
 }
 
-/// Run the nodes, inject network faults, and check the client history
+/// Run the nodes, inject faults, and check the client history
 #[derive(Debug, Args)]
 #[command(args_override_self = true)]
 struct TestArguments {
@@ -93,10 +96,11 @@ struct TestArguments {
     /// Number of concurrent clients. The suffix n means per node, so 2n is two clients per node
     #[arg(long, value_name = "N", default_value = "1n")]
     concurrency: String,
-    /// Comma-separated fault kinds: partition, link, or none
+    /// Comma-separated fault kinds: partition, link, kill, pause, or none. A killed node loses its
+    /// memory. `all` means partition,link
     #[arg(long, value_name = "KINDS", default_value = "none")]
     nemesis: FaultKinds,
-    /// Mean duration of a partition, and mean time between partitions, in seconds. Default: 10
+    /// Mean duration of a fault, and mean time between faults, in seconds. Default: 10
     #[arg(long, value_name = "SECONDS", value_parser = parse_duration)]
     nemesis_interval: Option<Duration>,
     /// Mean latency of messages between nodes, in milliseconds
@@ -156,9 +160,12 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
                 return Exit::Usage;
             }
         };
-        if index == 0 && plan.nodes == 1 && !arguments.nemesis.0.is_empty() {
+        if index == 0
+            && plan.nodes == 1
+            && NETWORK_FAULTS.iter().any(|it| arguments.nemesis.0.contains(it))
+        {
             print_stderr!(
-                "--nemesis: no faults are injected, because a single node has no network links"
+                "--nemesis: no network faults are injected, because a single node has no network links"
             );
         }
         if let (0, Ok(workload)) =
@@ -178,7 +185,21 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
 
 fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Plan), String> {
     let setup = build_setup(arguments)?;
-    let options = arguments.options.options(setup.workload);
+    let mut kinds = arguments.nemesis.clone();
+    if kinds.0.len() == FaultKind::ALL.len() {
+        kinds.0 = NETWORK_FAULTS.into();
+    }
+    if let Some(kind) =
+        kinds.0.iter().find(|it| ![NETWORK_FAULTS, PROCESS_FAULTS].concat().contains(it))
+    {
+        return Err(format!(
+            "--nemesis {kind}: Maelstrom nodes support only partition, link, kill and pause"
+        ));
+    }
+    let mut options = arguments.options.options(setup.workload).to_string();
+    if PROCESS_FAULTS.iter().any(|kind| kinds.0.contains(kind)) {
+        options += ",process-faults=on";
+    }
     let (nodes, store) = if let Some(count) = arguments.node_count {
         (count, format!("{setup}{options}"))
     } else {
@@ -189,12 +210,8 @@ fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Pl
     };
     let time = arguments.time_limit;
     let store: SelectedStore = store.parse().map_err(|error| format!("{error}"))?;
-    let mut kinds = arguments.nemesis.clone();
     if nodes == 1 {
-        kinds.0.retain(|kind| !matches!(kind, FaultKind::Partition | FaultKind::Link));
-        if arguments.nemesis.0.len() == FaultKind::ALL.len() {
-            kinds.0.clear();
-        }
+        kinds.0.retain(|kind| !NETWORK_FAULTS.contains(kind));
     }
     let mut request = Request::default();
     request.nodes = Some(nodes);
@@ -216,7 +233,7 @@ fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Pl
     // is given.
     let default = (!kinds.0.contains(&FaultKind::Link)).then_some(DEFAULT_NEMESIS_INTERVAL);
     if let Some(interval) = arguments.nemesis_interval.or(default).filter(|_| !kinds.0.is_empty()) {
-        plan.faults = maelstrom_schedule(&fault_steps(&kinds, nodes), interval, time, seed)?;
+        plan.faults = maelstrom_schedule(&kinds, nodes, interval, time, seed)?;
     }
     Ok((arguments.log.enable_logging(store)?, plan))
 }
@@ -288,10 +305,10 @@ fn parse_concurrency(text: &str, nodes: u16) -> Result<u16, String> {
     count.ok_or_else(|| format!("--concurrency {text}: write a number of clients up to 1000, or a number per node such as 2n"))
 }
 
-/// Returns the faults to choose from, as schedule text, for a cluster of at least two nodes. The
+/// Returns the network faults to choose from, as schedule text, for a cluster of at least two nodes. The
 /// partitions follow Jepsen's combined nemesis: they isolate one node, half of the nodes or less
 /// than a third, or form a ring. Partitions that would cut no link are omitted.
-fn fault_steps(kinds: &FaultKinds, nodes: u16) -> Vec<String> {
+fn network_faults(kinds: &FaultKinds, nodes: u16) -> Vec<String> {
     let mut fault_steps = Vec::new();
     if kinds.0.contains(&FaultKind::Partition) {
         let sizes = [1, nodes / 2, (nodes - 1) / 3].into_iter().filter(|size| *size > 0);
@@ -311,10 +328,22 @@ fn fault_steps(kinds: &FaultKinds, nodes: u16) -> Vec<String> {
     fault_steps
 }
 
-/// Builds a schedule with Maelstrom's timing: a fault at time zero, then alternating heals and
-/// faults, with gaps uniformly distributed between zero and twice `interval`.
+/// Returns the steps that apply `verb` to one node, a minority, a majority or all nodes, as in
+/// Jepsen's combined nemesis.
+fn process_faults(verb: &str, nodes: u16) -> Vec<String> {
+    let sizes = [1, (nodes - 1) / 2, nodes / 2 + 1, nodes].into_iter().filter(|size| *size > 0);
+    sizes.map(|size| format!("{verb} random {size}")).collect()
+}
+
+/// Builds a schedule with Maelstrom's timing: faults alternate with heals, with gaps uniformly
+/// distributed between zero and twice `interval`. Network faults, kills and pauses are independent
+/// of each other.
+///
+/// The first network fault is at time zero. Kills and pauses start after a gap, and their gaps are
+/// at most a third of the run, so that nodes serve requests both before and after the first one.
 fn maelstrom_schedule(
-    fault_steps: &[String],
+    kinds: &FaultKinds,
+    nodes: u16,
     interval: Duration,
     time: Duration,
     seed: u64,
@@ -326,16 +355,23 @@ fn maelstrom_schedule(
     }
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
     let mut steps = vec![format!("seed {seed}")];
-    let (mut at, mut is_healed) = (0, true);
-    while at < time.as_millis() {
-        let step = if is_healed {
-            fault_steps[rng.random_range(0..fault_steps.len())].as_str()
-        } else {
-            "heal"
-        };
-        steps.push(format!("at {at}ms {step}"));
-        at += rng.random_range(1..=2 * interval.as_millis());
-        is_healed = !is_healed;
+    let (usual_gap, end) = (2 * interval.as_millis(), time.as_millis());
+    let mut timelines = vec![(network_faults(kinds, nodes), "heal", usual_gap)];
+    for (kind, heal) in PROCESS_FAULTS.into_iter().zip(["restart", "resume"]) {
+        if kinds.0.contains(&kind) {
+            timelines.push((process_faults(kind.name(), nodes), heal, usual_gap.min(end / 3)));
+        }
+    }
+    for (faults, heal, longest_gap) in timelines.into_iter().filter(|it| !it.0.is_empty()) {
+        let first =
+            if heal == "heal" { 0 } else { rng.random_range(longest_gap / 2..=longest_gap) };
+        let (mut at, mut is_healed) = (first, true);
+        while at < end {
+            let step = if is_healed { &faults[rng.random_range(0..faults.len())] } else { heal };
+            steps.push(format!("at {at}ms {step}"));
+            at += rng.random_range(1..=longest_gap);
+            is_healed = !is_healed;
+        }
     }
     let steps = steps.join("\n").parse().map_err(|error| format!("--nemesis-interval: {error}"))?;
     Ok(FaultPlan::Given(steps))
@@ -468,9 +504,26 @@ mod tests {
     }
 
     #[test]
+    fn every_requested_kind_is_scheduled_and_all_means_network_faults() {
+        for (nodes, requested, scheduled) in [
+            (5, "partition,kill,pause", "partition,kill,pause"),
+            (2, "kill", "kill"),
+            (1, "partition,pause", "pause"),
+            (5, "all --nemesis-interval 0.01", "partition,link"),
+            (1, "all", "none"),
+        ] {
+            let words = format!("--time-limit 2 --node-count {nodes} --nemesis {requested}");
+            let plan = plan_from_command(&words).expect(&words);
+            assert_eq!(plan.faults.kinds().to_string(), scheduled, "{words}");
+            let store: SelectedStore = plan.store.parse().expect("the plan names its system");
+            assert_eq!(plan.validate(&*store.0), Ok(()), "{words}");
+        }
+    }
+
+    #[test]
     fn rejects_invalid_options() {
         for (words, why) in [
-            ("--nemesis kill", "which supports partition,link"),
+            ("--nemesis clock", "support only partition, link, kill and pause"),
             ("--concurrency many", "write a number"),
             ("--time-limit 0", "from a second"),
         ] {

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::acknowledged_writes::AcknowledgedWrites;
 use super::exchange::Session;
 use super::network::{Message, Router};
+use super::process_faults::Outages;
 use super::processes::NodeIncidents;
 use super::protocol::Protocol;
 
@@ -87,6 +88,7 @@ pub(super) struct NodeClient {
     pub(super) timeout: Duration,
     pub(super) observations: Arc<Mutex<AcknowledgedWrites>>,
     pub(super) incidents: NodeIncidents,
+    pub(super) outages: Outages,
 }
 
 impl NodeClient {
@@ -96,6 +98,9 @@ impl NodeClient {
             true => Outcome::Fail(why),
             false => Outcome::Info(why),
         };
+        if self.outages.is_down(self.home) {
+            return Outcome::Fail(format!("{} is down", self.address));
+        }
         let result = self.session.perform(&self.address, operation, self.timeout).await;
         if let Some(warning) = self.session.warning.take() {
             self.incidents.warn(&self.address, warning);
@@ -129,7 +134,8 @@ impl Client for NodeClient {
             let invoked_at = Instant::now();
             let outcome = self.execute(operation).await;
             let mut observations = self.observations.lock().expect("the lock is not poisoned");
-            observations.successes.add(self.protocol, operation, &outcome);
+            let unavailable = self.outages.since(invoked_at, self.home);
+            observations.successes.add(self.protocol, operation, &outcome, unavailable);
             observations.record(operation, &outcome, invoked_at);
             Answer { outcome, node: self.home }
         })

@@ -10,6 +10,7 @@
 //! | `exact_json` | JSON with exact numbers |
 //! | `event_queue`, `console` | the message record, and the `--log-*` options |
 //! | `node_arguments`, `processes` | the nodes' processes |
+//! | `process_faults` | kills, restarts and pauses |
 //! | `services` | stores that nodes can build on |
 //! | `protocol`, `kafka` | the requests and responses of each workload |
 //! | `client`, `exchange` | clients |
@@ -22,7 +23,7 @@
 //! counts as an empty list, and a negative committed offset as 0. Messages to a node are held until
 //! it has written its first message, for at most five seconds. A request forwarded with a client's
 //! name in `src` counts as a client message: it has no latency and crosses partitions. A single
-//! node runs without faults and is not checked for convergence.
+//! node has no network faults and is not checked for convergence.
 
 mod acknowledged_writes;
 mod client;
@@ -35,6 +36,7 @@ mod network;
 mod node_arguments;
 mod node_names;
 mod options;
+mod process_faults;
 mod processes;
 mod protocol;
 mod services;
@@ -47,7 +49,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -67,7 +69,7 @@ use rashomon_harness::system::{
     Unsuitable,
 };
 use rashomon_harness::workload::{Generator, KeyOptions, WorkloadName, maelstrom_generator};
-use rashomon_nemesis::{Action, FaultKind, FaultKinds, Injector, Node};
+use rashomon_nemesis::{Action, FaultKind, FaultKinds, Injector, KeptFaults, Node};
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -86,6 +88,7 @@ use client::{NoResponse, NodeClient, RpcClient};
 use exchange::Session;
 use network::Router;
 use node_names::NodeNames;
+use process_faults::Outages;
 use processes::{NodeIncidents, NodeProcesses};
 
 pub use crate::deprecated::maelstrom::*;
@@ -95,7 +98,7 @@ pub(crate) const MAELSTROM: SystemEntry = SystemEntry {
     name: "maelstrom",
     summary: "nodes that speak Maelstrom's protocol; see `rashomon maelstrom test`",
     settings: "bin=PROGRAM, args, workload, latency, latency-dist, topology, availability, recovery, names, \
-               key-count, max-txn-length, max-writes-per-key, consistency-models",
+               key-count, max-txn-length, max-writes-per-key, consistency-models, process-faults=on",
     make: |text| Ok(Arc::new(Maelstrom::parse(text)?)),
 };
 
@@ -115,15 +118,21 @@ struct Maelstrom {
     names: Option<NodeNames>,
     console: Option<Console>,
     options: WorkloadOptions,
+    /// Whether random faults may kill and pause nodes. This is off by default, because most nodes
+    /// keep their state only in memory.
+    has_process_faults: bool,
 }
 
 impl Maelstrom {
     fn parse(text: &str) -> Result<Self, String> {
         let (_, given) = text.split_once(':').unwrap_or_default();
         let (mut names, mut options, mut others) = (None, WorkloadOptions::default(), Vec::new());
+        let mut has_process_faults = false;
         for (name, value) in settings::read(given)? {
             if name == "names" {
                 names = Some(NodeNames::parse(&value)?);
+            } else if name == "process-faults" {
+                has_process_faults = parse_name(&name, &[("on", true), ("off", false)], &value)?;
             } else if !options.set(&name, &value)? {
                 others.push((name, value));
             }
@@ -135,14 +144,15 @@ impl Maelstrom {
                 setup.workload
             ));
         }
-        Ok(Maelstrom { setup, names, options, console: None })
+        Ok(Maelstrom { setup, names, options, console: None, has_process_faults })
     }
 }
 
 impl System for Maelstrom {
     fn name(&self) -> String {
         let names = self.names.as_ref().map(|names| format!(",names={}", names.ids().join("+")));
-        format!("{}{}{}", self.setup, names.unwrap_or_default(), self.options)
+        let faults = if self.has_process_faults { ",process-faults=on" } else { "" };
+        format!("{}{}{}{faults}", self.setup, names.unwrap_or_default(), self.options)
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -151,12 +161,12 @@ impl System for Maelstrom {
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
-        let faults: &[FaultKind] =
-            if nodes > 1 { &[FaultKind::Partition, FaultKind::Link] } else { &[] };
+        let network = (nodes > 1).then_some([FaultKind::Partition, FaultKind::Link]);
+        let process = self.has_process_faults.then_some([FaultKind::Kill, FaultKind::Pause]);
         Ok(Profile {
             name: self.name(),
             functions: self.setup.workload.functions(),
-            faults: FaultKinds(faults.iter().copied().collect()),
+            faults: FaultKinds(network.into_iter().chain(process).flatten().collect()),
             guarantees: match self.options.models.is_empty() {
                 true => self.setup.workload.guarantees(nodes),
                 // Claim only the weakest model here. The checker reads the models to check from the
@@ -249,6 +259,9 @@ struct MaelstromCluster {
     _services: JoinSet<()>,
     faults: FaultTracker<Router>,
     incidents: NodeIncidents,
+    outages: Outages,
+    /// The topology that nodes receive after `init`, in the broadcast workload.
+    topology: Option<Topology>,
     /// Whether a node crash, or a failure of the test itself, has been reported.
     has_findings: AtomicBool,
     /// Number of (node, log) pairs that are known to contain all acknowledged messages. The check
@@ -261,7 +274,7 @@ struct MaelstromCluster {
     ending: Ending,
     /// The ids of the active network faults that cover at least one link.
     link_faults: BTreeSet<u64>,
-    remarks: PathBuf,
+    directory: RunDir,
 }
 
 impl MaelstromCluster {
@@ -282,7 +295,7 @@ impl MaelstromCluster {
             protocol: setup.workload,
             workload: plan.workload,
             nodes: plan.nodes,
-            names: names.clone(),
+            names,
             keys,
             work_ends: Instant::now(),
             timeout: setup.timeout(),
@@ -294,6 +307,8 @@ impl MaelstromCluster {
             processes,
             _services: services,
             incidents,
+            outages: Outages::default(),
+            topology: (setup.workload == Protocol::Broadcast).then_some(setup.topology),
             has_findings: AtomicBool::new(false),
             complete_logs: AtomicUsize::new(0),
             observations: Arc::default(),
@@ -301,39 +316,31 @@ impl MaelstromCluster {
             recovery_timeout: Duration::from_secs(setup.recovery_s.into()),
             ending: final_read_mode(setup, plan),
             link_faults: BTreeSet::new(),
-            remarks: directory.remarks(),
+            directory: directory.clone(),
         };
-        let ids = names.ids();
-        cluster
-            .request_from_all_nodes(
-                "init",
-                directory,
-                |id| json!({ "node_id": id, "node_ids": ids }),
-            )
-            .await?;
-        if setup.workload == Protocol::Broadcast {
-            let neighbours = setup.topology.neighbours(ids);
-            cluster
-                .request_from_all_nodes(
-                    "topology",
-                    directory,
-                    |_| json!({ "topology": neighbours }),
-                )
-                .await?;
-        }
+        cluster.initialise(&Node::first(plan.nodes).collect()).await?;
         cluster.work_ends = Instant::now() + plan.time_limit();
         Ok(cluster)
     }
 
-    /// Sends a request of type `kind` to every node, and waits until all have acknowledged it.
-    async fn request_from_all_nodes(
+    /// Sends `nodes` the requests that precede the workload.
+    async fn initialise(&self, nodes: &BTreeSet<Node>) -> Result<(), SystemError> {
+        let ids = self.names.ids();
+        self.request_from(nodes, "init", |id| json!({ "node_id": id, "node_ids": ids })).await?;
+        let Some(topology) = self.topology else { return Ok(()) };
+        let body = json!({ "topology": topology.neighbours(ids) });
+        self.request_from(nodes, "topology", |_| body.clone()).await
+    }
+
+    /// Sends a request of type `kind` to `nodes`, and waits until all have acknowledged it.
+    async fn request_from(
         &self,
+        nodes: &BTreeSet<Node>,
         kind: &str,
-        directory: &RunDir,
         body: impl Fn(&str) -> serde_json::Value,
     ) -> Result<(), SystemError> {
         let mut responses = JoinSet::new();
-        for node in Node::first(self.nodes) {
+        for &node in nodes {
             let (mut caller, name) = (RpcClient::new(&self.router), self.router.name(node));
             let mut body = body(&name);
             body["type"] = kind.into();
@@ -370,7 +377,7 @@ impl MaelstromCluster {
                      flush standard output after each message"
                 ),
             };
-            let log = directory.node(&name).join("log");
+            let log = self.directory.node(&name).join("log");
             let reason = format!("{name} must respond to {kind} with {kind}_ok, but {problem}");
             // Report the node under its Maelstrom name, which is also the name of its log
             // directory.
@@ -450,10 +457,13 @@ impl MaelstromCluster {
         // Report failed operations as a violation only if no crash or test failure explains them.
         // If the run was stopped early, an operation may not have been tried often enough to
         // succeed.
-        let is_unexplained = !self.has_findings.load(Ordering::Relaxed);
+        let is_within_limits = !self.incidents.has_exceeded_limit();
+        let is_unexplained = is_within_limits && !self.has_findings.load(Ordering::Relaxed);
         let is_complete = is_unexplained && Instant::now() >= self.work_ends;
         let broken = (self.incidents.protocol_violation())
-            .or_else(|| successes.describe_unavailability(self.availability?))
+            .or_else(|| {
+                successes.describe_unavailability(self.availability?).filter(|_| is_within_limits)
+            })
             .or_else(|| successes.describe_lost_echoes().filter(|_| is_unexplained))
             .or_else(|| successes.describe_always_failed().filter(|_| is_complete));
         Remarks { warnings: Vec::new(), figures, broken }
@@ -474,6 +484,7 @@ impl Cluster for MaelstromCluster {
             timeout: self.timeout,
             observations: self.observations.clone(),
             incidents: self.incidents.clone(),
+            outages: self.outages.clone(),
         }))
     }
 
@@ -488,6 +499,9 @@ impl Cluster for MaelstromCluster {
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
         Box::pin(async move {
+            if let Some(outcome) = self.apply_to_processes(action, &KeptFaults::default()).await? {
+                return Ok(self.faults.record_outcome(action, outcome, (fault, ends)));
+            }
             let mut applied = self.faults.apply_or_skip(action, (fault, ends)).await?;
             if matches!(action, Action::Link(_, grudge) if !grudge.is_empty()) {
                 self.link_faults.extend(fault);
@@ -507,6 +521,20 @@ impl Cluster for MaelstromCluster {
                 }
             }
             Ok(applied)
+        })
+    }
+
+    fn apply_keeping<'a>(
+        &'a mut self,
+        action: &'a Action,
+        kept: &'a KeptFaults,
+        ends: &'a [u64],
+    ) -> BoxFuture<'a, Result<Applied, SystemError>> {
+        Box::pin(async move {
+            match self.apply_to_processes(action, kept).await? {
+                Some(outcome) => Ok(self.faults.record_outcome(action, outcome, (None, ends))),
+                None => self.apply(action, None, ends).await,
+            }
         })
     }
 
@@ -554,7 +582,7 @@ impl Cluster for MaelstromCluster {
         Box::pin(async move {
             let remarks =
                 serde_json::to_string(&self.collect_remarks()).expect("remarks have a JSON form");
-            let written = fs::write(&self.remarks, remarks);
+            let written = fs::write(self.directory.remarks(), remarks);
             self.processes.stop(&self.router).await;
             written.expect("the run directory is writable");
         })

@@ -30,6 +30,8 @@ pub(super) struct Message {
     id: u64,
     pub(super) src: String,
     pub(super) dest: String,
+    /// Whether a node sent the message, whatever its `src` says. Assigned when it is sent.
+    pub(super) is_from_node: bool,
     /// The body, exactly as the sender wrote it.
     text: Arc<str>,
     /// The message's share of the memory budget for undelivered messages. It is released when the
@@ -57,8 +59,11 @@ impl Envelope {
 
 impl Message {
     pub(super) fn new(src: &str, dest: &str, body: &Json) -> Self {
-        let text = exact_json::write(body).into();
-        Message { id: 0, src: src.to_owned(), dest: dest.to_owned(), text, reservation: None }
+        Message::unsent(src.to_owned(), dest.to_owned(), exact_json::write(body).into())
+    }
+
+    fn unsent(src: String, dest: String, text: Arc<str>) -> Self {
+        Message { id: 0, src, dest, is_from_node: false, text, reservation: None }
     }
 
     /// Parses a line of a node's output. The body is validated as JSON, but kept as text.
@@ -72,7 +77,7 @@ impl Message {
         }
         let Fields { src, dest, .. } = serde_json::from_str(line).map_err(|it| it.to_string())?;
         let text = exact_json::field(line, "body").ok_or("expected an object")?.into();
-        Ok(Message { id: 0, src, dest, text, reservation: None })
+        Ok(Message::unsent(src, dest, text))
     }
 
     pub(super) fn envelope(&self) -> Envelope {
@@ -123,6 +128,8 @@ struct NetworkState {
     clients: u64,
     /// The `id` of the next message.
     next_id: u64,
+    /// For each node, the `id` of the first message since its process started.
+    first_ids: HashMap<String, u64>,
     /// Number of messages that do not involve a client.
     server_messages: u64,
     /// Number of messages from one node to another.
@@ -236,6 +243,14 @@ impl NetworkState {
             }
             return;
         }
+        // A restarted node gets no message that was sent to its earlier process. Nor does a service
+        // get that process's requests, because the new one would receive the responses.
+        let is_outdated = |name| self.first_ids.get(name).is_some_and(|first| message.id < *first);
+        let is_for_service =
+            !is_client(&message.dest) && !self.first_ids.contains_key(&message.dest);
+        if is_outdated(&message.dest) || is_for_service && is_outdated(&message.src) {
+            return self.record(&NetworkEvent::Lost(message.id, "the node was restarted"));
+        }
         match self.inboxes.get(&message.dest).filter(|to| !to.is_closed()) {
             Some(to) => {
                 self.record(&NetworkEvent::Received(message.envelope()));
@@ -265,6 +280,7 @@ impl Router {
             rng: ChaCha8Rng::seed_from_u64(seed),
             clients: 0,
             next_id: 0,
+            first_ids: HashMap::new(),
             server_messages: 0,
             node_messages: 0,
             queues: Vec::new(),
@@ -299,7 +315,12 @@ impl Router {
     /// Registers `name`, and returns its inbox.
     pub(super) fn open_inbox(&self, name: &str) -> mpsc::UnboundedReceiver<Message> {
         let (sender, inbox) = mpsc::unbounded_channel();
-        self.state().inboxes.insert(name.to_owned(), sender);
+        let mut state = self.state();
+        if self.is_node(name) {
+            let first_id = state.next_id;
+            state.first_ids.insert(name.to_owned(), first_id);
+        }
+        state.inboxes.insert(name.to_owned(), sender);
         inbox
     }
 
@@ -350,6 +371,7 @@ impl Router {
     pub(super) fn send(&self, from: &str, mut message: Message) -> Result<(), SendError> {
         let mut state = self.state();
         message.id = state.next_id;
+        message.is_from_node = self.is_node(from);
         state.next_id += 1;
         let via = (from != message.src).then(|| from.to_owned());
         state.record(&NetworkEvent::Sent(message.envelope(), via));
@@ -472,6 +494,28 @@ mod tests {
         router.send(&from, message("c1", &to)).unwrap();
         assert_eq!(inbox.try_recv().expect("the message has no latency").src, "c1");
         assert_eq!(router.server_messages(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_restart_drops_messages_in_flight_to_the_node_and_from_it_to_services() {
+        let latency = Latency { mean_ms: 1, ..Latency::default() };
+        let router = Router::new(NodeNames::numbered(2), latency, 1);
+        let [_killed, peer, service] = ["n0", "n1", "lin-kv"].map(|name| router.open_inbox(name));
+        let send_all = || {
+            for (from, to) in [("n1", "n0"), ("n0", "n1"), ("n0", "lin-kv")] {
+                router.send(from, message(from, to)).unwrap();
+            }
+        };
+        send_all();
+        let restarted = router.open_inbox("n0");
+        send_all();
+        for (mut inbox, first_id) in [(restarted, 3), (peer, 1), (service, 5)] {
+            let mut ids = vec![inbox.recv().await.expect("a message").id];
+            if first_id == 1 {
+                ids.push(inbox.recv().await.expect("a second message").id);
+            }
+            assert_eq!(ids.iter().min(), Some(&first_id));
+        }
     }
 
     #[tokio::test]

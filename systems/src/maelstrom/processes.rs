@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, create_dir_all};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,9 +13,10 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::{CleanupJournal, Identity, Node, Resource};
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use super::console::Console;
@@ -22,7 +24,7 @@ use super::event_queue::{self, EventConsumer};
 use super::network::{Message, Router, SendError, is_client};
 use super::setup::Setup;
 use crate::api::last_line;
-use crate::message_limits::{MAX_UNDELIVERED_BYTES, MessageBudget};
+use crate::message_limits::{MAX_MESSAGE_BYTES, MAX_UNDELIVERED_BYTES, MessageBudget};
 use crate::monitor::exit_finding;
 use crate::monitor::log::{LogSizeLimit, tail};
 use crate::process_group::ProcessGroup;
@@ -51,10 +53,10 @@ pub(super) struct NodeIncidents(Arc<Mutex<IncidentLog>>);
 struct IncidentLog {
     violations: BTreeMap<String, String>,
     exits: BTreeMap<String, String>,
-    /// Unreported findings about nodes that exited, or that exceeded the memory limit for
-    /// undelivered messages.
+    /// Unreported findings about nodes that exited, or that exceeded a limit.
     unreported: Vec<Finding>,
-    has_flooded: bool,
+    /// The first node that exceeded one of Rashomon's limits, and a description.
+    exceeded_limit: Option<(String, String)>,
     /// Warnings about protocol mistakes that do not affect the verdict, each with the first node
     /// that made the mistake.
     warnings: BTreeMap<String, String>,
@@ -119,23 +121,26 @@ impl NodeIncidents {
         record.unreported.push(finding);
     }
 
-    /// Records that a message from `node` exceeded the memory limit for undelivered messages. This
-    /// ends the test run.
-    fn record_message_overflow(&self, node: &str) {
+    /// Records that a message from `node` exceeded one of Rashomon's limits. This ends the test run,
+    /// but is not the node's violation.
+    fn record_limit(&self, node: &str, what: String) {
         let mut record = self.lock();
-        if !std::mem::replace(&mut record.has_flooded, true) {
-            let message = format!(
-                "{node} sends messages faster than their receivers read them: {} MiB are waiting for delivery",
-                MAX_UNDELIVERED_BYTES >> 20
-            );
-            record.unreported.push(Finding::new(FindingKind::RunFailed, message));
+        if record.exceeded_limit.is_none() {
+            record.unreported.push(Finding::new(FindingKind::RunFailed, format!("{node} {what}")));
+            record.exceeded_limit = Some((node.to_owned(), what));
         }
     }
 
-    /// Describes the protocol violation or exit of `node`, if there is one.
+    /// Whether a message was dropped because it exceeded one of Rashomon's limits.
+    pub(super) fn has_exceeded_limit(&self) -> bool {
+        self.lock().exceeded_limit.is_some()
+    }
+
+    /// Describes the protocol violation, exit or exceeded limit of `node`, if there is one.
     pub(super) fn describe_incident(&self, node: &str) -> Option<String> {
         let record = self.lock();
-        let what = record.violations.get(node).or(record.exits.get(node))?;
+        let limit = record.exceeded_limit.as_ref().filter(|it| it.0 == node).map(|it| &it.1);
+        let what = record.violations.get(node).or(record.exits.get(node)).or(limit)?;
         Some(format!("{node} {what}"))
     }
 
@@ -157,7 +162,7 @@ impl NodeIncidents {
         self.lock().violations.iter().next().map(|(node, what)| format!("{node} {what}"))
     }
 
-    /// Returns the findings since the last call about nodes that exited or sent too many messages.
+    /// Returns the findings since the last call about nodes that exited or exceeded a limit.
     pub(super) fn take_findings(&self) -> Vec<Finding> {
         std::mem::take(&mut self.lock().unreported)
     }
@@ -181,13 +186,30 @@ fn panic_line(log: &str) -> Option<String> {
 /// The running nodes. Dropping this kills them.
 #[derive(Debug)]
 pub(super) struct NodeProcesses {
+    setup: Setup,
+    router: Router,
+    incidents: NodeIncidents,
+    backlog: MessageBudget,
     names: Vec<String>,
     logs: Vec<PathBuf>,
     log_limit: LogSizeLimit,
+    /// The latest process of each node.
+    handles: BTreeMap<Node, NodeHandle>,
     tasks: JoinSet<()>,
+    journal: CleanupJournal,
     /// The threads that write messages to the message file and the console. They finish after the
     /// nodes have stopped.
     _consumers: Vec<EventConsumer>,
+}
+
+/// A signal for a node, and the channel on which its delivery is confirmed.
+type SignalRequest = (Signal, oneshot::Sender<()>);
+
+/// Controls the task that runs a node's process.
+#[derive(Debug)]
+struct NodeHandle {
+    signals: mpsc::Sender<SignalRequest>,
+    initialized: Arc<Notify>,
 }
 
 impl NodeProcesses {
@@ -214,34 +236,72 @@ impl NodeProcesses {
                 SystemError::Io { what, source }
             })?;
         consumers.iter().for_each(|consumer| router.subscribe(consumer.queue.clone()));
-        let (mut tasks, backlog) = (JoinSet::new(), MessageBudget::default());
-        for ((name, log), inbox) in names.iter().zip(logs.clone()).zip(inboxes) {
-            let mut child = spawn_node(setup, name, &log, &journal)?;
-            let group = ProcessGroup::of(&child);
-            let identity = Identity::of(child.id().unwrap_or_default());
-            let entry = journal.record(Resource::Process { of: name.clone(), identity })?;
-            let pipes = child.stdin.take().zip(child.stdout.take());
-            let (input, output) = pipes.expect("both are piped");
-            let relay = NodeRelay {
-                name: name.clone(),
-                log,
-                router: router.clone(),
-                incidents: incidents.clone(),
-                backlog: backlog.clone(),
-                initialized: Notify::new(),
-            };
-            tasks.spawn(async move {
-                relay.relay_until_exit(child, input, output, inbox).await;
-                drop((group, entry));
-            });
-        }
-        Ok(NodeProcesses {
+        let mut processes = NodeProcesses {
+            setup: setup.clone(),
+            router: router.clone(),
+            incidents: incidents.clone(),
+            backlog: MessageBudget::default(),
             names,
             logs,
             log_limit: LogSizeLimit::default(),
-            tasks,
+            handles: BTreeMap::new(),
+            tasks: JoinSet::new(),
+            journal,
             _consumers: consumers,
-        })
+        };
+        Node::first(nodes)
+            .zip(inboxes)
+            .try_for_each(|(node, inbox)| processes.spawn(node, inbox))?;
+        Ok(processes)
+    }
+
+    /// Starts a node that was killed, with an empty inbox. Messages from other nodes are held until
+    /// [`NodeProcesses::release_held_messages`], or until the node sends one of them a message.
+    pub(super) fn restart(&mut self, node: Node) -> Result<(), SystemError> {
+        while self.tasks.try_join_next().is_some() {}
+        self.spawn(node, self.router.open_inbox(&self.router.name(node)))
+    }
+
+    fn spawn(
+        &mut self,
+        node: Node,
+        inbox: mpsc::UnboundedReceiver<Message>,
+    ) -> Result<(), SystemError> {
+        let index = usize::from(node.0 - 1);
+        let (name, log) = (self.names[index].clone(), self.logs[index].clone());
+        let child = spawn_node(&self.setup, &name, &log, &self.journal)?;
+        let group = ProcessGroup::of(&child);
+        let identity = Identity::of(child.id().unwrap_or_default());
+        let entry = self.journal.record(Resource::Process { of: name.clone(), identity })?;
+        let ((signals, requests), initialized) = (mpsc::channel(1), Arc::new(Notify::new()));
+        let handle = NodeHandle { signals, initialized: initialized.clone() };
+        let relay = NodeRelay {
+            name,
+            log,
+            router: self.router.clone(),
+            incidents: self.incidents.clone(),
+            backlog: self.backlog.clone(),
+            is_restarted: self.handles.insert(node, handle).is_some(),
+            initialized,
+        };
+        self.tasks.spawn(async move {
+            relay.run(child, inbox, requests).await;
+            drop((group, entry));
+        });
+        Ok(())
+    }
+
+    /// Delivers the messages that other nodes sent to `node` while it was being initialised.
+    pub(super) fn release_held_messages(&self, node: Node) {
+        self.handles[&node].initialized.notify_one();
+    }
+
+    /// Sends `signal` to all processes of `node`, and waits for its exit if the signal is SIGKILL.
+    /// Returns `false` if the node was not running.
+    pub(super) async fn signal(&self, node: Node, signal: Signal) -> bool {
+        let Some(handle) = self.handles.get(&node) else { return false };
+        let (done, is_done) = oneshot::channel();
+        handle.signals.send((signal, done)).await.is_ok() && is_done.await.is_ok()
     }
 
     /// Returns a finding for each log that is too large.
@@ -268,7 +328,11 @@ fn spawn_node(
     let failed = |what: String| move |source| SystemError::Io { what, source };
     let log_dir = log.parent().unwrap_or(log);
     create_dir_all(log_dir).map_err(failed(format!("cannot create {}", log_dir.display())))?;
-    let errors = File::create(log).map_err(failed(format!("cannot write {}", log.display())))?;
+    let errors = File::options()
+        .create(true)
+        .append(true)
+        .open(log)
+        .map_err(failed(format!("cannot write {}", log.display())))?;
     let mut command = Command::new(&setup.bin);
     command.args(setup.arguments()).envs(journal.mark());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors).kill_on_drop(true);
@@ -287,20 +351,52 @@ struct NodeRelay {
     router: Router,
     incidents: NodeIncidents,
     backlog: MessageBudget,
+    /// Whether an earlier process of this node was killed.
+    is_restarted: bool,
     /// Notified when the node first sends a message to a client or another node, which shows that
-    /// it has processed `init`.
-    initialized: Notify,
+    /// it has processed `init`. A restarted node may also need `topology`, so its responses to
+    /// clients do not count.
+    initialized: Arc<Notify>,
 }
 
 impl NodeRelay {
-    /// Relays messages to and from a node until it exits.
-    async fn relay_until_exit(
+    /// Relays messages and signals until the node exits or is killed.
+    async fn run(
         &self,
         mut child: Child,
-        input: ChildStdin,
-        output: ChildStdout,
         inbox: mpsc::UnboundedReceiver<Message>,
+        mut requests: mpsc::Receiver<SignalRequest>,
     ) {
+        let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
+        // SIGKILL is sent before the relay is dropped, because the node would otherwise see the end
+        // of its input and exit by itself.
+        let signal_until_killed = async {
+            loop {
+                let (signal, done) = requests.recv().await?;
+                match kill_process_group(group?, signal) {
+                    Ok(()) if signal == Signal::KILL => return Some(done),
+                    Ok(()) => _ = done.send(()),
+                    // The process group is gone.
+                    Err(_) => {}
+                }
+            }
+        };
+        let done = tokio::select! {
+            () = self.relay_until_exit(&mut child, inbox) => return,
+            Some(done) = signal_until_killed => done,
+        };
+        self.incidents.lock().unfinished.remove(&self.name);
+        match child.wait().await {
+            Ok(status) if status.signal() != Some(Signal::KILL.as_raw()) => {
+                self.incidents.record_exit(&self.name, status, &self.log);
+            }
+            _ => _ = done.send(()),
+        }
+    }
+
+    /// Relays messages to and from a node until it exits.
+    async fn relay_until_exit(&self, child: &mut Child, inbox: mpsc::UnboundedReceiver<Message>) {
+        let (input, output) = child.stdin.take().zip(child.stdout.take()).expect("both are piped");
         let mut reading = std::pin::pin!(self.read_output(output));
         // A closed inbox means that the node is being stopped.
         let read_result = tokio::select! {
@@ -312,8 +408,12 @@ impl NodeRelay {
             None => (true, reading.await),
         };
         if let Err(error) = read_result {
-            let what = format!("wrote unreadable data to its standard output: {error}");
-            return self.incidents.record_violation(&self.name, what);
+            let what = format!(
+                "wrote output that Rashomon cannot read ({error}); end each message with a newline, \
+                 and keep it below {} MiB",
+                MAX_MESSAGE_BYTES >> 20
+            );
+            return self.incidents.record_limit(&self.name, what);
         }
         if let (Ok(status), false) = (child.wait().await, is_stopping) {
             self.incidents.record_exit(&self.name, status, &self.log);
@@ -324,11 +424,13 @@ impl NodeRelay {
     async fn read_output(&self, output: ChildStdout) -> std::io::Result<()> {
         let mut output = crate::message_limits::lines(output).into_inner();
         while !output.fill_buf().await?.is_empty() {
-            let mut line = String::new();
+            let mut line = Vec::new();
             self.incidents.lock().unfinished.insert(self.name.clone());
-            output.read_line(&mut line).await?;
+            output.read_until(b'\n', &mut line).await?;
             self.incidents.lock().unfinished.remove(&self.name);
-            if let Err(what) = self.send_line(line.trim_end()) {
+            let line = str::from_utf8(&line)
+                .map_err(|error| format!("wrote unreadable data to its standard output: {error}"));
+            if let Err(what) = line.and_then(|line| self.send_line(line.trim_end())) {
                 self.incidents.record_violation(&self.name, what);
             }
         }
@@ -355,21 +457,35 @@ impl NodeRelay {
         }
         let is_for_node = self.router.is_node(&message.dest);
         if !is_for_node {
-            let body = message.body().map_err(|error| {
-                format!("sent {} a body that cannot be read ({error}): {excerpt}", message.dest)
-            })?;
+            // The body is valid JSON, so only a limit of the parser can make this fail.
+            let body = match message.body() {
+                Ok(body) => body,
+                Err(error) => {
+                    let what = format!(
+                        "sent {} a body that Rashomon cannot read ({error}); nest it at most 127 \
+                         deep, and use only Unicode strings: {excerpt}",
+                        message.dest
+                    );
+                    self.incidents.record_limit(&self.name, what);
+                    return Ok(());
+                }
+            };
             if is_client(&message.dest) && body["in_reply_to"].as_u64().is_none() {
                 let what = "sent a client a message without a number in in_reply_to, which is ignored; \
                             set it to the msg_id of the request";
                 self.incidents.warn(&self.name, what.to_owned());
             }
         }
-        if is_for_node || is_client(&message.dest) {
+        if is_for_node || is_client(&message.dest) && !self.is_restarted {
             self.initialized.notify_one();
         }
         message.reservation = self.backlog.reserve(line.len());
         if message.reservation.is_none() {
-            self.incidents.record_message_overflow(&self.name);
+            let what = format!(
+                "sends messages faster than their receivers read them: {} MiB are waiting for delivery",
+                MAX_UNDELIVERED_BYTES >> 20
+            );
+            self.incidents.record_limit(&self.name, what);
             return Ok(());
         }
         let dest = message.dest.clone();
@@ -400,7 +516,7 @@ impl NodeRelay {
                 message = inbox.recv() => message,
             };
             match message {
-                Some(message) if self.router.is_node(&message.src) => held.push(message),
+                Some(message) if message.is_from_node => held.push(message),
                 Some(message) => write_line(&mut input, &message).await,
                 None => return,
             }

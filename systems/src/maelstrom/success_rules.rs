@@ -1,5 +1,8 @@
 //! Maelstrom's rules on how many operations must succeed: every echo request, at least one
 //! operation of each kind, and the fraction that `--availability` requires.
+//!
+//! No node can respond while it is killed or paused, so those failures are not counted. A failure
+//! during another node's outage counts only towards `--availability`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,6 +10,7 @@ use std::sync::Arc;
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_harness::operation::{Operation, Outcome};
 
+use super::process_faults::Unavailable;
 use super::protocol::Protocol;
 
 /// Counts of successful and failed operations, using Maelstrom's definition of an operation.
@@ -26,8 +30,17 @@ struct OperationCounts {
 
 impl SuccessCounts {
     /// Counts a completed operation.
-    pub(super) fn add(&mut self, protocol: Protocol, operation: &Operation, outcome: &Outcome) {
+    pub(super) fn add(
+        &mut self,
+        protocol: Protocol,
+        operation: &Operation,
+        outcome: &Outcome,
+        unavailable: Unavailable,
+    ) {
         let is_ok = matches!(outcome, Outcome::Ok(_));
+        if !is_ok && unavailable == Unavailable::OwnNode {
+            return;
+        }
         match (protocol, &*operation.f) {
             // In Maelstrom, a commit is part of the preceding poll operation, so a failed commit
             // makes that poll count as failed.
@@ -45,6 +58,7 @@ impl SuccessCounts {
         let counts = self.by_function.entry(operation.f.clone()).or_default();
         match outcome {
             Outcome::Ok(_) => counts.succeeded += 1,
+            _ if unavailable == Unavailable::OtherNode => {}
             // A compare-and-set that finds another value or no key is not counted as a failure,
             // because a correct node returns these errors too.
             Outcome::Fail(why)
@@ -105,7 +119,7 @@ mod tests {
         let mut successes = SuccessCounts::default();
         for (text, error) in operations {
             let outcome = error.map_or(Outcome::Ok(Value::Nil), |it| Outcome::Fail(it.into()));
-            successes.add(protocol, &text.parse().expect(text), &outcome);
+            successes.add(protocol, &text.parse().expect(text), &outcome, Unavailable::NoNode);
         }
         successes
     }
@@ -117,6 +131,24 @@ mod tests {
         {
             let successes = count_operations(Protocol::LinKv, &[("cas x0 1 2", Some(error))]);
             assert_eq!(successes.describe_always_failed().is_some(), counts_as_failure, "{error}");
+        }
+    }
+
+    #[test]
+    fn an_outage_excuses_the_failures_that_it_explains() {
+        for (unavailable, broken_rules) in [
+            (Unavailable::NoNode, [true, true, true]),
+            (Unavailable::OtherNode, [false, false, true]),
+            (Unavailable::OwnNode, [false, false, false]),
+        ] {
+            let (mut counts, echo) = (SuccessCounts::default(), "echo 1".parse().expect("an echo"));
+            counts.add(Protocol::Echo, &echo, &Outcome::Info("timeout".into()), unavailable);
+            let rules = [
+                counts.describe_lost_echoes(),
+                counts.describe_always_failed(),
+                counts.describe_unavailability(1.0),
+            ];
+            assert_eq!(rules.map(|it| it.is_some()), broken_rules, "{unavailable:?}");
         }
     }
 
