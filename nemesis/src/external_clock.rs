@@ -24,9 +24,9 @@ pub(crate) async fn inject(
     wait_for_exec(pid).await;
     let mut clock = ProcessClock::of(pid)?;
     clock.set_paused(process.is_paused());
-    match node_fault {
-        NodeFault::Leap(by) => clock.jump(i64::try_from(by.as_nanos()).unwrap_or(i64::MAX))?,
-        NodeFault::Drift(rate) => clock.drift(rate)?,
+    match (node_fault, node_fault.jump_ns()) {
+        (_, Some(ns)) => clock.jump(ns)?,
+        (NodeFault::Drift(rate), _) => clock.drift(rate)?,
         _ => return Err(InjectError::Deaf(node_fault)),
     }
     Ok(true)

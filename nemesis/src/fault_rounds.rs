@@ -102,6 +102,7 @@ impl FaultRounds {
         FaultRounds {
             phases: [0.0..0.25, 0.5..0.75],
             end: warm_up + window,
+            pickers: kinds.0.iter().map(|it| FaultPicker::new(*it).with_backward_jumps()).collect(),
             ..FaultRounds::of_length(kinds, rng, nodes, warm_up, 2 * interval, rounds)
         }
     }

@@ -393,11 +393,19 @@ pub(crate) struct FaultPicker {
     /// The most recently picked fault other than [`FaultKind::leader_fault`], kept to avoid picking
     /// it twice in a row.
     last: Option<FaultSequence>,
+    /// Whether clocks may also jump backwards. Plans without an interval leave this off, because
+    /// their stored seeds must keep giving the same faults.
+    jumps_back: bool,
 }
 
 impl FaultPicker {
     pub(crate) fn new(kind: FaultKind) -> Self {
-        FaultPicker { kind, leader_surplus: 0, last: None }
+        FaultPicker { kind, leader_surplus: 0, last: None, jumps_back: false }
+    }
+
+    /// Adds backward jumps to the clock faults.
+    pub(crate) fn with_backward_jumps(self) -> Self {
+        FaultPicker { jumps_back: self.kind == FaultKind::Clock, ..self }
     }
 
     pub(crate) fn kind(&self) -> FaultKind {
@@ -406,6 +414,12 @@ impl FaultPicker {
 
     pub(crate) fn pick_next(&mut self, nodes: u16, rng: &mut ChaCha8Rng) -> FaultSequence {
         let mut others = self.kind.other_fault_sequences(nodes, rng);
+        if self.jumps_back {
+            let jump = |pick: Pick| Fault::Node(NodeFault::jump_back(CLOCK_JUMP), pick.into());
+            others.extend(
+                [Pick::Leader, Pick::Random(1), Pick::Everyone].map(jump).map(single_step_sequence),
+            );
+        }
         others.retain(|sequence| Some(sequence) != self.last.as_ref());
         let other = others.choose(rng).filter(|_| rng.random_bool(NON_LEADER_PROBABILITY));
         match other.filter(|_| self.leader_surplus > 0) {

@@ -19,8 +19,8 @@ pub enum NodeFault {
     Throttle(Percent),
     /// Out of memory: the process cannot allocate more, and exits when it tries to.
     Squeeze,
-    /// Clock jump: the clock moves forward by this duration and keeps its rate. It never moves
-    /// backwards, because protocols use a monotonic clock.
+    /// Clock jump: the clock moves forward by this duration and keeps its rate. [`NodeFault::jump_back`]
+    /// encodes a backward jump in this variant, and [`NodeFault::jump_ns`] decodes both directions.
     Leap(Duration),
     /// The clock runs at this percentage of its normal rate.
     Drift(Percent),
@@ -134,6 +134,9 @@ impl Part {
     }
 }
 
+/// Maximum size of a backward clock jump: 292 years.
+const JUMP_MAX: Duration = Duration::from_nanos(i64::MAX as u64);
+
 impl NodeFault {
     /// One fault of each kind, with placeholder parameters.
     const KINDS: [NodeFault; 9] = [
@@ -147,6 +150,30 @@ impl NodeFault {
         NodeFault::Fill,
         NodeFault::Balk,
     ];
+
+    /// Returns the fault that sets the wall clock back by `by`. Monotonic clocks are unaffected.
+    ///
+    /// The result is a [`NodeFault::Leap`] whose duration has wrapped around below zero, because
+    /// this enum is exhaustive and cannot get another variant.
+    pub fn jump_back(by: Duration) -> Self {
+        NodeFault::Leap(Duration::MAX - by.min(JUMP_MAX))
+    }
+
+    /// Returns the size of a backward clock jump, or `None` for any other fault.
+    pub fn backward_jump(self) -> Option<Duration> {
+        match self {
+            NodeFault::Leap(by) => Some(Duration::MAX - by).filter(|back| *back <= JUMP_MAX),
+            _ => None,
+        }
+    }
+
+    /// Returns the size of a clock jump in nanoseconds, which is negative for a backward jump.
+    /// Returns `None` for any other fault.
+    pub fn jump_ns(self) -> Option<i64> {
+        let NodeFault::Leap(by) = self else { return None };
+        let ns = |by: Duration| i64::try_from(by.as_nanos()).unwrap_or(i64::MAX);
+        Some(self.backward_jump().map_or(ns(by), |back| -ns(back)))
+    }
 
     /// Returns the schedule keywords of all node faults.
     pub(crate) fn names() -> [&'static str; 9] {
@@ -205,8 +232,9 @@ impl NodeFault {
             }
             NodeFault::Squeeze => format!("{names} cannot allocate more memory"),
             NodeFault::Leap(by) => {
+                let (direction, by) = self.backward_jump().map_or(("ahead", by), |by| ("back", by));
                 format!(
-                    "clock{noun_suffix} of {names} jump{verb_suffix} ahead by {}",
+                    "clock{noun_suffix} of {names} jump{verb_suffix} {direction} by {}",
                     display_time(by)
                 )
             }
@@ -241,7 +269,10 @@ impl NodeFault {
         let node_fault = match self {
             NodeFault::Pause | NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk => self,
             NodeFault::Throttle(_) => NodeFault::Throttle(cursor.parse_at_percent(99)?),
-            NodeFault::Leap(_) => NodeFault::Leap(cursor.parse_by_duration()?),
+            NodeFault::Leap(_) => match cursor.parse_by_signed_duration()? {
+                (true, by) => NodeFault::jump_back(by),
+                (false, by) => NodeFault::Leap(by),
+            },
             NodeFault::Drift(_) => NodeFault::Drift(cursor.parse_at_percent(1000)?),
             NodeFault::Strobe(_) => NodeFault::Strobe(cursor.parse_period()?),
             NodeFault::Stall(_) => NodeFault::Stall(cursor.parse_by_duration()?),
@@ -253,11 +284,42 @@ impl NodeFault {
     /// 3s`.
     pub(crate) fn write(self, set: &NodeSet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " {set}")?;
+        if let Some(by) = self.backward_jump() {
+            return write!(f, " by -{}", display_time(by));
+        }
         match self {
             NodeFault::Leap(by) | NodeFault::Stall(by) => write!(f, " by {}", display_time(by)),
             NodeFault::Drift(rate) | NodeFault::Throttle(rate) => write!(f, " at {rate}"),
             NodeFault::Strobe(period) => write!(f, " every {}", display_time(period)),
             NodeFault::Pause | NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Fault;
+
+    #[test]
+    fn clock_jumps_keep_their_size_and_direction() {
+        for (text, ns, sentence) in [
+            ("3s", 3_000_000_000, "jumps ahead by 3s"),
+            ("-3s", -3_000_000_000, "jumps back by 3s"),
+            ("-250 ms", -250_000_000, "jumps back by 0.25s"),
+            ("-1", -1_000_000_000, "jumps back by 1s"),
+            ("-0s", 0, "jumps back by 0s"),
+            ("-1000h", -3_600_000_000_000_000, "jumps back by 3600000s"),
+        ] {
+            let fault: Fault = format!("clock-jump n1 by {text}").parse().expect(text);
+            assert_eq!(fault.to_string().parse(), Ok(fault.clone()));
+            let Fault::Node(jump, _) = fault else { panic!("{fault}") };
+            assert_eq!(jump.jump_ns(), Some(ns));
+            assert_eq!(jump.sentence("n1"), format!("clock of n1 {sentence}"));
+        }
+        assert_eq!(NodeFault::jump_back(Duration::MAX).jump_ns(), Some(-i64::MAX));
+        for text in ["clock-jump n1 by -", "clock-jump n1 by --1s", "stall n1 by -1s"] {
+            assert!(text.parse::<Fault>().is_err(), "{text}");
         }
     }
 }

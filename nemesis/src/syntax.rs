@@ -212,6 +212,17 @@ impl<'a> Cursor<'a> {
         self.parse_time()
     }
 
+    /// Like [`Cursor::parse_by_duration`], but also accepts `by -3s`. Returns whether the duration
+    /// has a minus sign, and its size.
+    pub(crate) fn parse_by_signed_duration(&mut self) -> Result<(bool, Duration), ParseError> {
+        let size = self.peek_at(1).strip_prefix('-').filter(|size| !size.is_empty());
+        if let Some(size) = size {
+            let token = &mut self.tokens[self.next + 1];
+            (token.text, token.column) = (size, token.column + 1);
+        }
+        Ok((size.is_some(), self.parse_by_duration()?))
+    }
+
     /// Parses `every` and a duration of at least one millisecond.
     pub(crate) fn parse_period(&mut self) -> Result<Duration, ParseError> {
         self.parse_token("`every` and a time, as in `every 200ms`", |word| {

@@ -257,6 +257,11 @@ pub trait Replica: Clone + Debug + Send + 'static {
     fn address(&self, _node: NodeId) -> Option<&str> {
         None
     }
+
+    /// Reports how far the wall clock is behind the monotonic time that [`Replica::step`] receives,
+    /// as a result of backward clock jumps. A core that takes timestamps from the wall clock
+    /// subtracts `lag` from that time.
+    fn set_wall_clock_lag(&mut self, _lag: Duration) {}
 }
 
 /// Error for stored records that are not a valid state of the protocol.

@@ -1,5 +1,7 @@
 //! Tracks the active faults of each node, so that they can be healed, or reapplied after a restart.
 
+use std::fmt;
+use std::ops::AddAssign;
 use std::time::{Duration, Instant};
 
 use super::InjectError;
@@ -9,6 +11,31 @@ use crate::node_fault::{KeptFaults, NodeFault, Part, Percent};
 use crate::process::{NodeProcess, ProcessError};
 use crate::syntax::display_time;
 
+/// The sums of a node's forward and backward clock jumps. They are kept apart, because on a
+/// built-in node only the forward jumps also move the monotonic clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct ClockOffset {
+    ahead: Duration,
+    back: Duration,
+}
+
+/// Adds the jump of a [`NodeFault::Leap`].
+impl AddAssign<Duration> for ClockOffset {
+    fn add_assign(&mut self, by: Duration) {
+        match NodeFault::Leap(by).backward_jump() {
+            Some(back) => self.back = self.back.saturating_add(back),
+            None => self.ahead = self.ahead.saturating_add(by),
+        }
+    }
+}
+
+impl fmt::Display for ClockOffset {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let direction = if self.back > self.ahead { "behind" } else { "ahead" };
+        write!(f, "{} {direction}", display_time(self.ahead.abs_diff(self.back)))
+    }
+}
+
 /// The active process, clock and disk faults of one node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ActiveFaults {
@@ -17,7 +44,7 @@ pub(super) struct ActiveFaults {
     pub(super) throttle: Option<Percent>,
     pub(super) memory_limited: bool,
     /// Sum of all clock jumps. The offset remains after clock faults are healed.
-    pub(super) clock_offset: Duration,
+    pub(super) clock_offset: ClockOffset,
     /// Whether the clock has jumped since clock faults were last healed.
     pub(super) has_jumped: bool,
     /// The clock's rate: a [`NodeFault::Drift`] or a [`NodeFault::Strobe`].
@@ -33,7 +60,7 @@ pub(super) struct ActiveFaults {
 
 impl Default for ActiveFaults {
     fn default() -> Self {
-        let (clock_offset, sync_delay) = (Duration::ZERO, Duration::ZERO);
+        let (clock_offset, sync_delay) = (ClockOffset::default(), Duration::ZERO);
         let (paused, throttle, memory_limited) = (None, None, false);
         let (has_jumped, disk_full, fsync_fails, had_disk_failure) = (false, false, false, false);
         let clock_rate = NodeFault::Drift(Percent::WHOLE);
@@ -70,8 +97,10 @@ impl ActiveFaults {
         process: &mut NodeProcess,
     ) -> Result<(), InjectError> {
         let healthy = ActiveFaults::default();
+        let ClockOffset { ahead, back } = self.clock_offset;
         let node_faults = [
-            (self.clock_offset != healthy.clock_offset, NodeFault::Leap(self.clock_offset)),
+            (!ahead.is_zero(), NodeFault::Leap(ahead)),
+            (!back.is_zero(), NodeFault::jump_back(back)),
             (self.clock_rate != healthy.clock_rate, self.clock_rate),
             (self.sync_delay != healthy.sync_delay, NodeFault::Stall(self.sync_delay)),
             // Only built-in nodes need the full-disk fault again. An external process has a real
@@ -133,7 +162,7 @@ impl ActiveFaults {
                 }
             }
             Part::Clock => {
-                self.has_jumped &= keeps(NodeFault::Leap(before.clock_offset));
+                self.has_jumped &= keeps(NodeFault::Leap(Duration::ZERO));
                 if !keeps(before.clock_rate) {
                     self.clock_rate = healthy.clock_rate;
                 }
@@ -144,16 +173,13 @@ impl ActiveFaults {
                     inject_node_fault::<W>(process, healthy.clock_rate, 0).await?;
                 }
                 if self.clock_rate != healthy.clock_rate {
-                    return Ok(HealResult::Healed(format!(
-                        "clock stays {} ahead",
-                        display_time(before.clock_offset)
-                    )));
+                    return Ok(HealResult::Healed(format!("clock stays {}", before.clock_offset)));
                 }
-                let ahead = match before.clock_offset {
-                    Duration::ZERO => String::new(),
-                    ahead => format!(", {} ahead", display_time(ahead)),
+                let offset = match before.clock_offset {
+                    ClockOffset { ahead, back } if ahead == back => String::new(),
+                    offset => format!(", {offset}"),
                 };
-                Ok(HealResult::Healed(format!("clock runs at normal speed{ahead}")))
+                Ok(HealResult::Healed(format!("clock runs at normal speed{offset}")))
             }
             Part::Disk => {
                 if !keeps(NodeFault::Stall(before.sync_delay)) {
@@ -230,7 +256,10 @@ pub(super) async fn inject_node_fault<W: Network>(
         NodeFault::Pause => return Ok(process.pause().await?),
         NodeFault::Throttle(share) => return Ok(process.throttle(share)?),
         NodeFault::Squeeze => return Ok(process.limit_memory()?),
-        NodeFault::Leap(by) => format!("leap {}", by.as_nanos()),
+        NodeFault::Leap(by) => match node_fault.backward_jump() {
+            Some(back) => format!("rewind {}", back.as_nanos()),
+            None => format!("leap {}", by.as_nanos()),
+        },
         NodeFault::Drift(rate) => format!("rate {}", rate.get()),
         NodeFault::Strobe(period) => format!("strobe {}", period.as_nanos()),
         NodeFault::Stall(by) => format!("stall {}", by.as_nanos()),

@@ -237,6 +237,13 @@ mod tests {
     }
 
     #[test]
+    fn clocks_jump_in_both_directions() {
+        let plan = drawn("clock", false, 1, Duration::from_secs(100));
+        let schedule = schedule(plan, Duration::from_secs(1)).lines().concat();
+        assert!(schedule.contains("by 3s") && schedule.contains("by -3s"), "{schedule}");
+    }
+
+    #[test]
     fn unsuitable_intervals_are_rejected() {
         let plan = |seconds| drawn("partition,kill", false, 1, Duration::from_secs(seconds));
         for (plan, interval, words) in [

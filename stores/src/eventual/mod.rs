@@ -174,6 +174,9 @@ pub struct Eventual {
     now: Time,
     /// Amount by which the local clock lags the latest time seen in a message.
     clock_lag: Duration,
+    /// Amount by which the wall clock was set back. Only the planted bug [`Bug::WallClock`] reads
+    /// that clock.
+    wall_clock_lag: Duration,
     clock: Clock,
     /// Sequence number of this node's last update, from which update IDs (dots) are generated.
     count: u64,
@@ -217,6 +220,7 @@ impl Replica for Eventual {
             options,
             now,
             clock_lag: Duration::ZERO,
+            wall_clock_lag: Duration::ZERO,
             clock: Clock::default(),
             count: 0,
             objects: BTreeMap::new(),
@@ -231,6 +235,10 @@ impl Replica for Eventual {
         out.set_timer(Timer::Look, now + node.options.look_every);
         node.set_anti_entropy_timer(out);
         Ok(node)
+    }
+
+    fn set_wall_clock_lag(&mut self, lag: Duration) {
+        self.wall_clock_lag = lag;
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
@@ -472,7 +480,9 @@ impl Eventual {
     fn next_timestamp(&mut self) -> Stamp {
         let at = self.clock.tick(self.adjusted_time());
         match self.options.bug {
-            Some(Bug::WallClock) => Clock::default().tick(self.now),
+            Some(Bug::WallClock) => {
+                Clock::default().tick(self.now.saturating_sub(self.wall_clock_lag))
+            }
             Some(Bug::TiesByArrival) => {
                 Clock::default().tick(Duration::from_secs(self.adjusted_time().as_secs()))
             }

@@ -214,6 +214,7 @@ impl<R: Replica> EventLoop<R> {
     }
 
     fn handle_input(&mut self, input: Input<R>) -> Result<(), EventLoopError> {
+        self.core.set_wall_clock_lag(self.clock.wall_clock_lag());
         self.core.step(self.now(), input, &mut self.effects);
         self.execute_effects()
     }

@@ -7,6 +7,7 @@
 //! | line | effect |
 //! |---|---|
 //! | `leap NS` | the clock jumps forward by NS nanoseconds |
+//! | `rewind NS` | the wall clock jumps back by NS nanoseconds |
 //! | `rate PERCENT` | the clock runs at PERCENT % of real time |
 //! | `strobe NS` | the clock alternates between 190 % and 10 %, for NS nanoseconds each |
 //! | `stall NS` | every write takes NS nanoseconds longer to become durable |
@@ -16,7 +17,7 @@
 //! | `meet N ADDRESS` | sets the address of the new node N |
 //! | `unplug SEED` | power loss: some or all unsynced writes are lost, as chosen by the seed |
 //!
-//! The clock always stays monotonic.
+//! The clock that drives timers and leases always stays monotonic.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -99,6 +100,8 @@ impl FromStr for NodeFault {
 #[derive(Clone, Debug)]
 pub struct NodeFaults {
     clock: watch::Sender<ClockState>,
+    /// Sum of the wall clock's backward jumps, in nanoseconds.
+    wall_clock_lag_ns: Arc<AtomicU64>,
     pub(super) disk: Arc<DiskFaults>,
     pub(super) added_peers: AddedPeers,
 }
@@ -264,7 +267,12 @@ impl Default for NodeFaults {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let clock_rate = ClockRate::Constant(100);
         let clock = watch::Sender::new(ClockState { at: Instant::now(), time, clock_rate });
-        NodeFaults { clock, disk: Arc::default(), added_peers: AddedPeers::default() }
+        NodeFaults {
+            clock,
+            wall_clock_lag_ns: Arc::default(),
+            disk: Arc::default(),
+            added_peers: AddedPeers::default(),
+        }
     }
 }
 
@@ -290,18 +298,29 @@ impl NodeFaults {
         }
     }
 
+    /// Sets the wall clock back by `ns` nanoseconds.
+    #[doc(hidden)]
+    pub fn rewind_wall_clock(&self, ns: u64) {
+        self.wall_clock_lag_ns.fetch_add(ns, Ordering::Relaxed);
+    }
+
     pub(super) fn clock(&self) -> NodeClock {
-        NodeClock(self.clock.subscribe())
+        NodeClock(self.clock.subscribe(), self.wall_clock_lag_ns.clone())
     }
 }
 
 /// The node's clock, which is subject to injected jumps and drift.
 #[derive(Clone, Debug)]
-pub(super) struct NodeClock(watch::Receiver<ClockState>);
+pub(super) struct NodeClock(watch::Receiver<ClockState>, Arc<AtomicU64>);
 
 impl NodeClock {
     pub(super) fn now(&self) -> Time {
         self.0.borrow().time_at(Instant::now())
+    }
+
+    /// Returns how far the wall clock is behind [`NodeClock::now`].
+    pub(super) fn wall_clock_lag(&self) -> Duration {
+        Duration::from_nanos(self.1.load(Ordering::Relaxed))
     }
 
     /// Returns the instant at which the clock will read `time`, at its current rate.

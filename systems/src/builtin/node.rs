@@ -74,6 +74,11 @@ fn exit_with_parent() {}
 async fn inject_faults_from_stdin(faults: NodeFaults) {
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
+        if let Some(ns) = line.strip_prefix("rewind ").and_then(|ns| ns.parse().ok()) {
+            tracing::info!("fault: {line}");
+            faults.rewind_wall_clock(ns);
+            continue;
+        }
         match line.parse() {
             Ok(fault) => {
                 tracing::info!("fault: {line}");
