@@ -61,6 +61,20 @@ impl Operation {
         if &*self.f == TRANSACTION { steps(&self.value).collect() } else { Vec::new() }
     }
 
+    /// Returns whether `result` repeats the steps of this transaction, with only the values of
+    /// reads filled in.
+    #[doc(hidden)]
+    pub fn is_repeated_by(&self, result: &Value) -> bool {
+        let (requested, returned) = (self.steps(), result.as_list().unwrap_or_default());
+        let is_same_step = |(requested, returned): (&Step, &Value)| {
+            Step::of(returned).is_some_and(|returned| {
+                (&requested.f, &requested.key) == (&returned.f, &returned.key)
+                    && (requested.is_read() || requested.value == returned.value)
+            })
+        };
+        returned.len() == requested.len() && requested.iter().zip(returned).all(is_same_step)
+    }
+
     /// Returns the keys that the operation names.
     pub fn keys(&self) -> Vec<Value> {
         match (&self.key, &self.value) {

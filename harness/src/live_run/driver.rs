@@ -13,18 +13,22 @@ use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
 
+use super::client_problems::ClientProblems;
+use super::client_task::ClientTask;
 use super::directive_tasks::DirectiveTasks;
 use super::live::{RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::memory::MemoryMonitor;
 use super::timeouts::{CallTimeouts, with_timeout};
-use crate::operation::{Answer, Operation, Outcome};
+use crate::operation::Operation;
 use crate::plan::Plan;
 use crate::run::RecoveryBlocker;
 use crate::run::Worker;
 use crate::run::orders::Reply;
 use crate::run::{Alarm, Effect, Input, NodeNames, Query, Recovery, Run, fault_log, nanoseconds};
 use crate::run_files::recorder::Recorder;
-use crate::system::{Applied, Client, Cluster, SystemError, Unsettled};
+use crate::run_files::retraction::Retraction;
+use crate::system::{Applied, Cluster, SystemError, Unsettled};
+use crate::workload::WorkloadName;
 
 /// Time allowed for healing and the final reads after a stop request.
 const STOP_GRACE: Duration = Duration::from_secs(3);
@@ -37,7 +41,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// Records a run's findings, such as node crashes, in the history. Also keeps them in memory, in
 /// case the history cannot be written.
 pub(super) struct FindingLog {
-    recorder: Arc<Recorder>,
+    pub(super) recorder: Arc<Recorder>,
     findings: Mutex<Findings>,
     /// The first infrastructure failure that the cluster reported, such as a node killed
     /// externally.
@@ -52,6 +56,14 @@ impl FindingLog {
     pub(super) fn record_finding(&self, finding: Finding) {
         self.recorder.record(fault_log::finding(&finding));
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).add(finding);
+    }
+
+    /// Withdraws outcomes and findings. The history is corrected when it is finished.
+    pub(super) fn retract(&self, retraction: Retraction) {
+        let mut findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
+        *findings =
+            findings.iter().filter(|it| !retraction.findings.contains(it)).cloned().collect();
+        self.recorder.retract_on_finish(retraction);
     }
 
     /// Takes the problems that the cluster has observed since the last call, and records each with
@@ -87,7 +99,7 @@ impl FindingLog {
 pub(super) type SharedCluster = Arc<RwLock<Box<dyn Cluster>>>;
 
 /// A message from one of the driver's tasks to the [`Run`] state machine.
-type TaskResult = Result<Input, SystemError>;
+pub(super) type TaskResult = Result<Input, SystemError>;
 
 /// An effect that changes the cluster.
 struct QueuedClusterChange {
@@ -106,6 +118,11 @@ pub(super) struct LiveDriver {
     recorder: Arc<Recorder>,
     tally: Arc<Tally>,
     tasks: JoinSet<()>,
+    workload: WorkloadName,
+    client_tasks: JoinSet<()>,
+    /// Set to true to stop the client tasks.
+    is_over: watch::Sender<bool>,
+    client_problems: Arc<ClientProblems>,
     /// Operation queues, indexed by client.
     clients: Vec<mpsc::UnboundedSender<Operation>>,
     /// Queue of changes to apply to the cluster.
@@ -171,6 +188,10 @@ impl LiveDriver {
             limits,
             operation_timeout: Duration::from_millis(plan.operation_timeout_ms) + limits.operation,
             armed: DirectiveTasks::new(cluster.clone(), limits.action),
+            workload: plan.workload,
+            client_tasks: JoinSet::new(),
+            is_over: watch::Sender::new(false),
+            client_problems: Arc::new(ClientProblems::new(plan, recorder.began())),
             interrupt,
             cluster,
             journal,
@@ -296,6 +317,9 @@ impl LiveDriver {
                 waiting.map_or("operations or faults were still in progress", |it| it.obstacle);
             return Some(format!("the run was stopped before the store had recovered: {obstacle}"));
         }
+        if let Some(problem) = self.client_problems.final_read_obstacle() {
+            return Some(format!("the final reads could not be completed, because {problem}"));
+        }
         let RecoveryBlocker { obstacle, since, limit } = waiting?;
         if self.has_seen_violation && has_passed(VIOLATION_GRACE, since) {
             return Some(format!(
@@ -315,13 +339,18 @@ impl LiveDriver {
     /// Stops all tasks, so that nothing else uses the cluster. Returns whether the workload was
     /// stopped early because of a violation.
     pub(super) async fn shut_down(mut self) -> bool {
+        self.is_over.send_replace(true);
         self.tasks.shutdown().await;
+        self.client_tasks.join_all().await;
+        self.client_problems.finish(&self.journal);
         self.is_stopped_by_violation
     }
 
     /// Removes finished tasks, and propagates their panics.
     fn reap_finished_tasks(&mut self) {
-        while let Some(ended) = self.tasks.try_join_next() {
+        while let Some(ended) =
+            self.tasks.try_join_next().or_else(|| self.client_tasks.try_join_next())
+        {
             if let Err(error) = ended
                 && error.is_panic()
             {
@@ -342,13 +371,22 @@ impl LiveDriver {
         let (operations, work) = mpsc::unbounded_channel();
         let index = self.clients.len();
         self.clients.push(operations);
-        let (recorder, tally, inputs) =
-            (self.recorder.clone(), self.tally.clone(), self.inputs.clone());
-        let (operation_timeout, names) = (self.operation_timeout, names.clone());
-        self.tasks.spawn(async move {
-            let client = ClientTask { client, worker, names, operation_timeout, recorder, tally };
-            client.perform_operations(index, work, &inputs).await;
-        });
+        let task = ClientTask {
+            client,
+            worker,
+            workload: self.workload,
+            names: names.clone(),
+            operation_timeout: self.operation_timeout,
+            journal: self.journal.clone(),
+            problems: self.client_problems.clone(),
+            tally: self.tally.clone(),
+        };
+        self.client_tasks.spawn(task.run(
+            index,
+            work,
+            self.inputs.clone(),
+            self.is_over.subscribe(),
+        ));
         Ok(())
     }
 
@@ -500,57 +538,6 @@ async fn apply_queued_cluster_changes(
             _ => Ok(Applied::default()),
         };
         let _ = inputs.send(applied.map(Input::Applied));
-    }
-}
-
-/// A client and its current process ID.
-struct ClientTask {
-    client: Box<dyn Client>,
-    worker: Worker,
-    names: NodeNames,
-    /// Hard timeout for one operation.
-    operation_timeout: Duration,
-    recorder: Arc<Recorder>,
-    tally: Arc<Tally>,
-}
-
-impl ClientTask {
-    async fn perform_operations(
-        mut self,
-        index: usize,
-        mut operations: mpsc::UnboundedReceiver<Operation>,
-        inputs: &mpsc::UnboundedSender<TaskResult>,
-    ) {
-        let knows_home = self.client.knows_node();
-        while let Some(operation) = operations.recv().await {
-            let home = Arc::from(self.names.name_of(self.client.home()));
-            let mut entry = self.worker.begins(&operation, home);
-            entry.node.take_if(|_| !knows_home);
-            self.recorder.record(entry);
-            let mut answer = self.perform_with_timeout(&operation).await;
-            let process = self.worker.process();
-            let node = Arc::from(self.names.name_of(answer.node));
-            let mut entry = self.worker.ends(&operation, &mut answer, node);
-            entry.node.take_if(|_| !self.client.knows_node());
-            self.recorder.record(entry);
-            self.tally.count_outcome(&answer.outcome);
-            if self.worker.process() != process {
-                self.client.renew(self.worker.process());
-            }
-            if inputs.send(Ok(Input::Ended { client: index, answer })).is_err() {
-                return;
-            }
-        }
-    }
-
-    /// Performs an operation. It is indeterminate if the client does not return in time.
-    async fn perform_with_timeout(&mut self, operation: &Operation) -> Answer {
-        let home = self.client.home();
-        timeout(self.operation_timeout, self.client.perform(operation)).await.unwrap_or_else(|_| {
-            let seconds = self.operation_timeout.as_secs_f64();
-            let outcome = Outcome::Info(format!("the client did not return within {seconds} s"));
-            Answer { outcome, node: home }
-        })
     }
 }
 

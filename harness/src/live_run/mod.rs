@@ -6,9 +6,12 @@
 //! | `runner`, `monitor` | a run from plan to verdict, and checking while it runs |
 //! | `live` | starts the system, records its history and stops it |
 //! | `driver` | executes the run's effects |
+//! | `client_task`, `client_problems` | the clients' operations, and their own problems |
 //! | `directive_tasks` | tasks for crash points, admin actions and custom faults |
 //! | `memory`, `timeouts` | the memory limit, and timeouts for calls into the system |
 
+mod client_problems;
+mod client_task;
 mod directive_tasks;
 mod driver;
 pub mod live;

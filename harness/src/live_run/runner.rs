@@ -11,6 +11,7 @@ use rashomon_checker::linearizability::{Limit, Options};
 use rashomon_checker::verdict::{FindingKind, Findings, VerdictKind};
 use tokio::sync::{oneshot, watch};
 
+use super::client_problems::DISCARDED_OUTCOMES;
 use super::live::{self, RecordedRun, RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::monitor::{CheckerThread, LongRunSummary, final_results};
 use crate::judge::{EvaluationError, Judged, Scope};
@@ -154,6 +155,9 @@ impl<'a> Runner<'a> {
         let ending = live::run_and_record(control, system, plan, directory, watcher, tally).await?;
         let RecordedRun { recovery, failure, findings, is_stopped_by_violation, data, notes } =
             ending.ok_or(RunnerError::Stopped)?;
+        // The check during the run has seen any outcomes that were discarded later.
+        let is_corrected = findings.iter().any(|it| it.name.as_deref() == Some(DISCARDED_OUTCOMES));
+        let checker_thread = (!is_corrected).then_some(checker_thread);
         let check = FinalCheck { plan, directory, recovery, findings };
         let mut judged = match check.check_until_stopped(checker_thread, stop).await {
             Ok(judged) => judged,
@@ -163,7 +167,7 @@ impl<'a> Runner<'a> {
         // A violation found during the run still counts if the final check is undecided.
         let is_undecided = results.verdict != VerdictKind::Violation
             && results.findings().iter().any(|it| it.kind == FindingKind::Undecided);
-        if let Some(proved) = violation.borrow().clone().filter(|_| is_undecided) {
+        if let Some(proved) = violation.borrow().clone().filter(|_| is_undecided && !is_corrected) {
             results.add_finding(proved);
         }
         if results.verdict == VerdictKind::Violation {
@@ -200,11 +204,11 @@ impl FinalCheck<'_> {
     /// [`CHECK_GRACE`], and a quick check runs instead.
     async fn check_until_stopped(
         &self,
-        checker_thread: CheckerThread,
+        checker_thread: Option<CheckerThread>,
         mut stop: watch::Receiver<bool>,
     ) -> Result<Judged, EvaluationError> {
-        let is_long = checker_thread.summarizes_long_history();
-        let thorough = self.check_on_thread(Scope::live(), move || checker_thread.finish());
+        let is_long = checker_thread.as_ref().is_some_and(CheckerThread::summarizes_long_history);
+        let thorough = self.check_on_thread(Scope::live(), move || checker_thread?.finish());
         // A history that is too long to load has no quick check, so its check is never abandoned.
         let abandon = async {
             wait_until_set(&mut stop).await;

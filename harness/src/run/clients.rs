@@ -16,6 +16,7 @@ use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::{MissingOperation, Plan};
 use crate::script::Script;
 use crate::streams::{Stream, stream};
+use crate::system::SessionId;
 use crate::workload::{Generator, WorkloadName};
 
 /// Hands out operations to clients.
@@ -266,13 +267,24 @@ impl PacedGenerator {
     }
 }
 
+/// Number of sessions that a client can return to under their earlier process IDs.
+const MAX_SUSPENDED_SESSIONS: usize = 64;
+
 /// Tracks a client's current process ID and builds its history entries.
 ///
 /// As in Jepsen, a process ends with an indeterminate (`info`) operation, and its client continues
-/// under a new process ID.
+/// under a new process ID. Each of a client's sessions is also a separate process.
 #[derive(Clone, Debug)]
 pub struct Worker {
     process: u64,
+    /// The client's first process ID.
+    number: u64,
+    /// The client's highest process ID so far.
+    highest: u64,
+    /// The session of `process`, once the client has named one.
+    session: Option<SessionId>,
+    /// The client's other sessions with their processes, least recently used first.
+    suspended: VecDeque<(SessionId, u64)>,
     /// Difference between successive process IDs of one client.
     stride: u64,
     /// The value that a read returns for a key that was never written.
@@ -282,7 +294,15 @@ pub struct Worker {
 impl Worker {
     /// Creates the process ID tracker for client `number` out of `clients`.
     pub fn new(number: u64, clients: u64, workload: WorkloadName) -> Self {
-        Worker { process: number, stride: clients, initial: (workload.initial)() }
+        Worker {
+            process: number,
+            number,
+            highest: number,
+            session: None,
+            suspended: VecDeque::new(),
+            stride: clients,
+            initial: (workload.initial)(),
+        }
     }
 
     /// Creates the process ID tracker for the client that performs the final reads at `node`.
@@ -294,6 +314,42 @@ impl Worker {
     /// Returns the current process ID.
     pub fn process(&self) -> u64 {
         self.process
+    }
+
+    /// Returns the client's first process ID, which identifies the client.
+    pub(crate) fn number(&self) -> u64 {
+        self.number
+    }
+
+    /// Returns whether the ID `process` belongs to this client.
+    pub(crate) fn owns(&self, process: u64) -> bool {
+        (process < FINAL_READERS) == (self.number < FINAL_READERS)
+            && process % self.stride == self.number % self.stride
+    }
+
+    /// Marks the ID `process`, which belongs to this client, as used.
+    pub(crate) fn reserve(&mut self, process: u64) {
+        self.highest = self.highest.max(process);
+    }
+
+    /// Returns a process ID that this client has not used yet.
+    pub(crate) fn unused_process(&mut self) -> u64 {
+        self.highest += self.stride;
+        self.highest
+    }
+
+    /// Switches to the process of `session`, which is a new process if the session is new.
+    pub(crate) fn enter_session(&mut self, session: SessionId) {
+        let Some(left) = self.session.replace(session).filter(|it| *it != session) else { return };
+        self.suspended.push_back((left, self.process));
+        let known = self.suspended.iter().position(|(it, _)| *it == session);
+        self.process = match known.and_then(|index| self.suspended.remove(index)) {
+            Some((_, process)) => process,
+            None => self.unused_process(),
+        };
+        if self.suspended.len() > MAX_SUSPENDED_SESSIONS {
+            self.suspended.pop_front();
+        }
     }
 
     /// Returns the history entry for invoking `operation`.
@@ -317,7 +373,7 @@ impl Worker {
         };
         let entry = self.history_entry(kind, operation, value, node, error);
         if kind == EventType::Info {
-            self.process += self.stride;
+            self.process = self.unused_process();
         }
         entry
     }
@@ -338,6 +394,40 @@ impl Worker {
             value,
             node: Some(node),
             error,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use rand::SeedableRng;
+
+    use super::*;
+
+    #[test]
+    fn a_process_has_one_session_and_ends_with_an_indeterminate_operation() {
+        let (mut rng, read) = (ChaCha8Rng::seed_from_u64(1), "read x".parse().unwrap());
+        let mut worker = Worker::new(2, 5, WorkloadName::default());
+        let (mut numbers, mut open, mut seen) = ([0; 3], BTreeMap::new(), Vec::new());
+        for _ in 0..2_000 {
+            let node = rng.random_range(0..3);
+            numbers[node] += u64::from(rng.random_ratio(1, 10));
+            worker
+                .enter_session(SessionId { node: Some(Node(node as u16)), number: numbers[node] });
+            let process = worker.process();
+            match open.insert((node, numbers[node]), process) {
+                Some(earlier) => assert_eq!(process, earlier),
+                None => assert!(worker.owns(process) && !seen.contains(&process), "{process}"),
+            }
+            seen.push(process);
+            let mut answer = Answer { outcome: Outcome::Fail("timeout".into()), node: Node(1) };
+            if rng.random_ratio(1, 10) {
+                answer.outcome = Outcome::Info("timeout".into());
+                open.remove(&(node, numbers[node]));
+            }
+            worker.ends(&read, &mut answer, "n1".into());
         }
     }
 }

@@ -3,7 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `run_dir` | the directory and the names of its files |
-//! | `recorder`, `compressed` | the history |
+//! | `recorder`, `compressed`, `retraction` | the history |
 //! | `inputs` | copies and checksums of the system's input files |
 //! | `logs`, `messages`, `node_data` | the nodes' logs, network messages and data |
 
@@ -13,4 +13,5 @@ pub mod logs;
 pub mod messages;
 pub mod node_data;
 pub mod recorder;
+pub(crate) mod retraction;
 pub mod run_dir;

@@ -5,7 +5,7 @@
 //! check` reports as a warning. A long run's history is compressed, and can lose the last second.
 //! Nothing is written after a failed write, so the file is always a gap-free prefix of the history.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -16,6 +16,7 @@ use rashomon_checker::verdict::Finding;
 use tokio::sync::Notify;
 
 use super::compressed::{CompressedWriter, PART_BYTES};
+use super::retraction::Retraction;
 use crate::judge::evidence::Evidence;
 use crate::plan::Plan;
 #[doc(inline)]
@@ -46,6 +47,8 @@ struct RecorderState {
     line: Vec<u8>,
     failure: Option<Arc<io::Error>>,
     evidence: Evidence,
+    /// The correction to apply when the history is finished.
+    retraction: Option<Retraction>,
 }
 
 /// The output file, plain or compressed.
@@ -101,6 +104,7 @@ impl Recorder {
             line: Vec::with_capacity(256),
             failure: None,
             evidence: Evidence::default(),
+            retraction: None,
         };
         Ok(Recorder {
             path,
@@ -113,6 +117,16 @@ impl Recorder {
     /// Returns the instant that is time zero of this history.
     pub fn began(&self) -> Instant {
         self.began
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Makes [`Recorder::finish`] correct the history. No event may be recorded after that call.
+    pub(crate) fn retract_on_finish(&self, retraction: Retraction) {
+        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
+        state.retraction = Some(retraction).filter(|it| !it.is_empty());
     }
 
     /// Records one event and returns its time, in nanoseconds since the start of the run.
@@ -164,13 +178,38 @@ impl Recorder {
     pub fn finish(&self) -> Result<(), HistoryLost> {
         let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
         if state.failure.is_none() {
-            state.failure = state.file.finish().err().map(Arc::new);
+            let finished = state.file.finish().and_then(|()| {
+                state.retraction.take().map_or(Ok(()), |it| rewrite(&self.path, it))
+            });
+            state.failure = finished.err().map(Arc::new);
         }
         match &state.failure {
             Some(source) => Err(HistoryLost { path: self.path.clone(), source: source.clone() }),
             None => Ok(()),
         }
     }
+}
+
+/// Replaces the history at `path` by its corrected form. If that cannot be written, the history is
+/// left as it was.
+fn rewrite(path: &Path, retraction: Retraction) -> io::Result<()> {
+    let staging = path.with_file_name("corrected");
+    let staged = staging.join(path.file_name().unwrap_or_default());
+    let replace = || {
+        fs::create_dir(&staging)?;
+        let (mut file, mut line) = (HistoryFile::create(&staged)?, Vec::new());
+        retraction.apply(path, |event| {
+            line.clear();
+            jsonl::write_event(&mut line, event).and_then(|()| file.write(&line))
+        })?;
+        file.finish()?;
+        let (old, new) = (Rotated::parts(path)?, Rotated::parts(&staged)?);
+        for part in &new {
+            fs::rename(part, path.with_file_name(part.file_name().unwrap_or_default()))?;
+        }
+        old.iter().skip(new.len()).try_for_each(fs::remove_file)
+    };
+    replace().and(fs::remove_dir_all(&staging))
 }
 
 impl RecorderState {

@@ -22,6 +22,7 @@ mod maelstrom;
 mod name;
 mod queue;
 mod register;
+mod result_shape;
 mod rw_register;
 mod set;
 mod watch;

@@ -1,0 +1,127 @@
+//! The task of one client, which performs operations and records them in the history.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rashomon_checker::history::Value;
+use rashomon_checker::verdict::{Finding, FindingKind};
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+
+use super::client_problems::ClientProblems;
+use super::driver::{FindingLog, TaskResult};
+use super::live::{Tally, wait_until_set};
+use crate::operation::{Answer, Operation, Outcome};
+use crate::run::{Input, NodeNames, Worker};
+use crate::system::Client;
+use crate::workload::WorkloadName;
+
+/// Timeout for a client to end its sessions after the run.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of characters of a damaged value in a message.
+const MAX_VALUE_CHARS: usize = 120;
+
+/// A client and its current process ID.
+pub(super) struct ClientTask {
+    pub(super) client: Box<dyn Client>,
+    pub(super) worker: Worker,
+    pub(super) workload: WorkloadName,
+    pub(super) names: NodeNames,
+    /// Hard timeout for one operation.
+    pub(super) operation_timeout: Duration,
+    pub(super) journal: Arc<FindingLog>,
+    pub(super) problems: Arc<ClientProblems>,
+    pub(super) tally: Arc<Tally>,
+}
+
+impl ClientTask {
+    /// Performs `operations` until `is_over` turns true, and then closes the client.
+    pub(super) async fn run(
+        mut self,
+        index: usize,
+        operations: mpsc::UnboundedReceiver<Operation>,
+        inputs: mpsc::UnboundedSender<TaskResult>,
+        mut is_over: watch::Receiver<bool>,
+    ) {
+        tokio::select! {
+            biased;
+            () = wait_until_set(&mut is_over) => {}
+            () = self.perform_operations(index, operations, &inputs) => {}
+        }
+        let _ = timeout(CLOSE_TIMEOUT, self.client.close()).await;
+        self.problems.add(&self.worker, self.client.take_problems(), false);
+    }
+
+    async fn perform_operations(
+        &mut self,
+        index: usize,
+        mut operations: mpsc::UnboundedReceiver<Operation>,
+        inputs: &mpsc::UnboundedSender<TaskResult>,
+    ) {
+        let knows_home = self.client.knows_node();
+        while let Some(operation) = operations.recv().await {
+            self.worker.enter_session(self.client.next_session());
+            let home = Arc::from(self.names.name_of(self.client.home()));
+            let mut entry = self.worker.begins(&operation, home);
+            entry.node.take_if(|_| !knows_home);
+            self.journal.recorder.record(entry);
+            let mut answer = self.perform_with_timeout(&operation).await;
+            let process = self.worker.process();
+            match &answer.outcome {
+                // The run continues with the damaged result, so that it does not retry a final read.
+                Outcome::Ok(result) if !self.workload.accepts_result(&operation, result) => {
+                    self.record_damaged(&operation, result, &answer);
+                }
+                _ => self.record_completion(&operation, &mut answer),
+            }
+            let has_failed = !matches!(answer.outcome, Outcome::Ok(_));
+            self.problems.add(&self.worker, self.client.take_problems(), has_failed);
+            if self.worker.process() != process {
+                self.client.renew(self.worker.process());
+            }
+            if inputs.send(Ok(Input::Ended { client: index, answer })).is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Performs an operation. It is indeterminate if the client does not return in time.
+    async fn perform_with_timeout(&mut self, operation: &Operation) -> Answer {
+        let home = self.client.home();
+        timeout(self.operation_timeout, self.client.perform(operation)).await.unwrap_or_else(|_| {
+            let seconds = self.operation_timeout.as_secs_f64();
+            let outcome = Outcome::Info(format!("the client did not return within {seconds} s"));
+            Answer { outcome, node: home }
+        })
+    }
+
+    fn record_completion(&mut self, operation: &Operation, answer: &mut Answer) {
+        let node = Arc::from(self.names.name_of(answer.node));
+        let mut entry = self.worker.ends(operation, answer, node);
+        entry.node.take_if(|_| !self.client.knows_node());
+        self.journal.recorder.record(entry);
+        self.tally.count_outcome(&answer.outcome);
+    }
+
+    /// Records a `result` that the model cannot interpret as a violation. The operation itself is
+    /// recorded as indeterminate, so that the rest of the history can be checked.
+    fn record_damaged(&mut self, operation: &Operation, result: &Value, answer: &Answer) {
+        let mut shown = result.to_string();
+        if let Some((end, _)) = shown.char_indices().nth(MAX_VALUE_CHARS) {
+            shown.replace_range(end.., "…");
+        }
+        let node =
+            self.client.knows_node().then(|| format!(" at {}", self.names.name_of(answer.node)));
+        let message = format!(
+            "at {:.1} s, `{operation}`{} returned a damaged value: {shown} is not a possible result",
+            self.journal.recorder.began().elapsed().as_secs_f64(),
+            node.unwrap_or_default(),
+        );
+        let outcome = Outcome::Info(format!("damaged value: {result}"));
+        self.record_completion(operation, &mut Answer { outcome, node: answer.node });
+        let finding = Finding::new(FindingKind::Protocol, message).named("damaged-value");
+        if self.problems.add_damaged_value(&self.worker, &finding) {
+            self.journal.record_finding(finding);
+        }
+    }
+}
