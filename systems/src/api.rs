@@ -2,6 +2,9 @@
 //! is used both for nodes that Rashomon starts ([`managed_cluster`](crate::managed_cluster)) and for external nodes,
 //! which are already running.
 
+mod client;
+mod connection;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,18 +13,22 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::consistency::{Guarantee, MISMATCH};
 use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::operation::{Answer, Operation};
 use rashomon_harness::plan::Plan;
-use rashomon_harness::retry::{Attempt, Next, RETRY_DELAY, RetryState};
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::system::{BoxFuture, Client, Leader, SystemError, Unsettled};
 use rashomon_harness::workload::{Generator, WorkloadName};
 use rashomon_nemesis::Node;
 
 use crate::leader_claims::LeaderClaims;
+use client::{RetryingClient, SessionUse};
+pub(crate) use connection::{Connection, SessionKind};
 
 /// The error text of an operation that timed out.
 pub(crate) const TIMEOUT: &str = "timeout";
+
+/// The error text of a request that was not sent, because the node accepted no connection.
+pub(crate) const NO_CONNECTION: &str = "no connection";
 
 /// Timeout of an administrative action.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -247,26 +254,6 @@ pub(crate) trait DatabaseApi: Clone + Send + Sync + 'static {
     }
 }
 
-/// A client's connection state, which is kept between operations.
-pub(crate) trait Connection: Send {
-    /// Marks the start of a new operation, which may be sent several times.
-    fn begin(&mut self) {}
-
-    /// Sends `operation` to a node once, without retrying.
-    fn send<'a>(
-        &'a mut self,
-        endpoint: Endpoint,
-        operation: &'a Operation,
-        timeout: Duration,
-    ) -> BoxFuture<'a, Attempt>;
-
-    /// Returns the node that sent the last response, for connections on which the responding node
-    /// can differ from the addressed one.
-    fn responding_node(&self) -> Option<Node> {
-        None
-    }
-}
-
 /// The status of each node of a cluster; `None` for a node that did not respond.
 pub(crate) type NodeStatuses = BTreeMap<Node, Option<NodeStatus>>;
 
@@ -283,6 +270,7 @@ pub(crate) struct ClusterHandle<A> {
     sticky: bool,
     /// Whether each client is assigned to the next node after every operation.
     rotates_home: bool,
+    session_use: SessionUse,
 }
 
 impl<A: DatabaseApi> ClusterHandle<A> {
@@ -299,6 +287,7 @@ impl<A: DatabaseApi> ClusterHandle<A> {
             workload,
             sticky: plan.client_links,
             rotates_home: plan.roam,
+            session_use: SessionUse::of(plan),
         }
     }
 
@@ -444,14 +433,10 @@ impl<A: DatabaseApi> ClusterHandle<A> {
                 endpoint_or_next(&endpoints, Node(number % highest_node_number(&endpoints) + 1))
             }
         };
-        let connection = self.api.connect(home, &endpoints)?;
-        let is_pinned = process >= FINAL_READERS && self.api.final_reads_stay_on_one_node();
-        Ok(Box::new(RetryingClient {
-            handle: self.clone(),
-            connection,
-            home: home.node,
-            is_pinned,
-        }))
+        let mut connection = self.api.connect(home, &endpoints)?;
+        connection.set_client_number(process);
+        let is_final_reader = process >= FINAL_READERS;
+        Ok(Box::new(RetryingClient::new(self.clone(), connection, home.node, is_final_reader)))
     }
 }
 
@@ -473,66 +458,13 @@ fn recovery_fingerprint(statuses: &NodeStatuses) -> u64 {
     slowest.wrapping_add((responding as u64) << 56)
 }
 
-/// A client that retries an operation at other nodes until it has an outcome or times out.
-struct RetryingClient<A> {
-    handle: ClusterHandle<A>,
-    connection: Box<dyn Connection>,
-    home: Node,
-    /// Whether the client retries at the same node after an indeterminate attempt. Such a client
-    /// changes nodes only when it is redirected.
-    is_pinned: bool,
-}
-
-impl<A: DatabaseApi> RetryingClient<A> {
-    async fn perform_with_retries(&mut self, operation: &Operation) -> Answer {
-        let ClusterHandle { api, members, timeout, workload, sticky, rotates_home, .. } =
-            &self.handle;
-        let endpoints = members.client_endpoints();
-        let deadline = Instant::now() + *timeout;
-        let remaining = || deadline.saturating_duration_since(Instant::now());
-        let nodes = highest_node_number(&endpoints);
-        self.home = endpoint_or_next(&endpoints, self.home).node;
-        let mut retry = RetryState::new(self.home, nodes, workload.is_read(operation))
-            .retry_indeterminate_writes(api.retries_safe())
-            .rejections_per_attempt();
-        if *rotates_home {
-            self.home = Node(self.home.0 % nodes + 1);
-        }
-        self.connection.begin();
-        loop {
-            let endpoint = endpoint_or_next(&endpoints, retry.node);
-            retry.node = endpoint.node;
-            let attempt = self.connection.send(endpoint, operation, remaining()).await;
-            let sticky = *sticky || self.is_pinned && matches!(attempt, Attempt::Unsure(_));
-            match retry.after(attempt, remaining()) {
-                Next::Ask => {}
-                Next::AskLater => tokio::time::sleep(RETRY_DELAY).await,
-                Next::End(answer) => {
-                    let node = self.connection.responding_node().unwrap_or(answer.node);
-                    return Answer { node, ..answer };
-                }
-            }
-            if sticky {
-                retry.node = endpoint.node;
-            }
-        }
-    }
-}
-
-impl<A: DatabaseApi> Client for RetryingClient<A> {
-    fn home(&self) -> Node {
-        self.home
-    }
-
-    fn knows_node(&self) -> bool {
-        self.handle.api.caller_selects_node() || self.connection.responding_node().is_some()
-    }
-
-    fn renew(&mut self, _process: u64) {}
-
-    fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
-        Box::pin(self.perform_with_retries(operation))
-    }
+/// Returns the leader. If several nodes claim to lead, the one with the highest term wins.
+fn leader(statuses: &NodeStatuses) -> Option<Leader> {
+    let leads = |(node, status): (&Node, &Option<NodeStatus>)| {
+        let status = status.filter(|status| status.leads)?;
+        Some(Leader { node: *node, term: status.term })
+    };
+    statuses.iter().filter_map(leads).max_by_key(|leader| leader.term)
 }
 
 #[cfg(test)]

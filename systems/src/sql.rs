@@ -6,6 +6,7 @@
 //! concatenation.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -14,9 +15,10 @@ use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Step, field};
 use rashomon_harness::retry::Attempt;
+use rashomon_harness::system::SessionId;
 use rashomon_harness::workload::bank::ACCOUNTS;
 
-use crate::api::TIMEOUT;
+use crate::api::{NO_CONNECTION, SessionKind, TIMEOUT};
 use crate::pending_connections::PendingConnections;
 use crate::program::CommonSettings;
 use crate::stress::{self, Stress};
@@ -79,12 +81,26 @@ pub(crate) struct SqlDialect {
 pub(crate) struct ServerError {
     /// The server's error message.
     pub(crate) why: String,
+    /// The error's SQLSTATE and MySQL's error number, as far as the server sent them.
+    pub(crate) codes: Vec<String>,
+    /// The server's message without any code; empty if the server sent none.
+    pub(crate) message: String,
     /// Whether this error, in response to a commit, means that the transaction was definitely
     /// aborted.
     pub(crate) is_definite_abort: bool,
     /// Whether the server is not accepting transactions, so that the client should try another
     /// node.
     pub(crate) is_unavailable: bool,
+}
+
+/// A replacement for a database's own rule for which errors of `COMMIT` prove an abort.
+#[derive(Clone)]
+pub(crate) struct AbortRule(pub(crate) Arc<dyn Fn(&ServerError) -> bool + Send + Sync>);
+
+impl std::fmt::Debug for AbortRule {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("AbortRule")
+    }
 }
 
 /// A connection to a server.
@@ -166,7 +182,12 @@ pub(crate) struct SqlClient<S> {
     settings: String,
     /// The open session and its server's address.
     session: Option<(SocketAddr, S)>,
-    connecting: PendingConnections<Option<S>>,
+    /// Number of sessions opened so far.
+    opened: u64,
+    connecting: PendingConnections<Result<S, String>>,
+    /// The error of the last connection attempt, if that failed.
+    connection_error: Option<String>,
+    abort_rule: Option<AbortRule>,
     stage: TransactionStage,
     varies_statements: bool,
     reconnects: bool,
@@ -179,12 +200,50 @@ impl<S: Session> SqlClient<S> {
         SqlClient {
             settings: settings.into(),
             session: None,
+            opened: 0,
             connecting: PendingConnections::default(),
+            connection_error: None,
+            abort_rule: None,
             stage: TransactionStage::Idle,
             varies_statements: common.has_stress(Stress::Statements),
             reconnects: common.has_stress(Stress::Connections),
             rng: stress::rng(),
         }
+    }
+
+    /// Sets the rule that replaces the database's own, if any.
+    pub(crate) fn with_abort_rule(self, abort_rule: Option<AbortRule>) -> Self {
+        SqlClient { abort_rule, ..self }
+    }
+
+    /// Returns the number of the session in which a transaction at `address` would run: the open
+    /// one, or else the next.
+    pub(crate) fn session_number(&self, address: SocketAddr) -> u64 {
+        let is_reused = self.is_open() && self.session.as_ref().is_some_and(|it| it.0 == address);
+        self.opened + u64::from(!is_reused)
+    }
+
+    /// Like [`Self::session_number`], for a client that has no other connection.
+    pub(crate) fn only_session(&self, address: SocketAddr) -> SessionKind {
+        SessionKind::Numbered(SessionId { node: None, number: self.session_number(address) })
+    }
+
+    /// Opens a session. The error includes the last reason that the server or the driver gave.
+    async fn open(&mut self, address: SocketAddr, timeout: Duration) -> Result<S, String> {
+        let settings = self.settings.clone();
+        let open = async move {
+            S::open(address, &settings).await.map_err(|error| S::classify_error(&error).why)
+        };
+        match self.connecting.wait(address, timeout, open).await {
+            Some(Ok(session)) => {
+                (self.opened, self.connection_error) = (self.opened + 1, None);
+                return Ok(session);
+            }
+            Some(Err(why)) => self.connection_error = Some(why),
+            None => {}
+        }
+        let reason = self.connection_error.as_ref().map(|why| format!(": {why}"));
+        Err(NO_CONNECTION.to_owned() + &reason.unwrap_or_default())
     }
 
     /// Whether the connection is open.
@@ -202,21 +261,17 @@ impl<S: Session> SqlClient<S> {
         let open = self.session.take().filter(|(at, it)| *at == address && !it.is_closed());
         let mut session = match open {
             Some((_, session)) => session,
-            None => {
-                let settings = self.settings.clone();
-                let open = async move { S::open(address, &settings).await.ok() };
-                let Some(session) = self.connecting.wait(address, timeout, open).await.flatten()
-                else {
-                    return Attempt::Elsewhere { leader: None, why: "no connection".into() };
-                };
-                session
-            }
+            None => match self.open(address, timeout).await {
+                Ok(session) => session,
+                Err(why) => return Attempt::Elsewhere { leader: None, why },
+            },
         };
         if self.varies_statements {
             session.randomise_statement_style(&mut self.rng);
         }
         self.stage = TransactionStage::Open;
-        let transaction = transact(&mut session, operation, &mut self.stage);
+        let transaction =
+            transact(&mut session, operation, &mut self.stage, self.abort_rule.as_ref());
         let attempt = match tokio::time::timeout(timeout, transaction).await {
             Ok(attempt) => attempt,
             // A timeout is indeterminate only during the commit. Before that, the operation fails:
@@ -238,6 +293,7 @@ async fn transact<S: Session>(
     session: &mut S,
     operation: &Operation,
     stage: &mut TransactionStage,
+    abort_rule: Option<&AbortRule>,
 ) -> Attempt {
     let result = async {
         session.command("BEGIN").await?;
@@ -254,10 +310,14 @@ async fn transact<S: Session>(
         }
         Err(error) => S::classify_error(&error),
     };
-    if *stage == TransactionStage::Committing
-        && !(error.is_definite_abort && session.is_commit_rejection_final().await)
-    {
-        return Attempt::Unsure(error.why);
+    if *stage == TransactionStage::Committing {
+        let is_aborted = match abort_rule {
+            Some(AbortRule(is_definite)) => is_definite(&error),
+            None => error.is_definite_abort && session.is_commit_rejection_final().await,
+        };
+        if !is_aborted {
+            return Attempt::Unsure(error.why);
+        }
     }
     if error.is_unavailable {
         return Attempt::Elsewhere { leader: None, why: error.why };
@@ -372,8 +432,8 @@ async fn transfer<S: Session>(session: &mut S, value: &Value) -> Result<u64, S::
 async fn read_balances<S: Session>(session: &mut S) -> Result<Value, S::Error> {
     let mut balances = Vec::new();
     for account in ACCOUNTS {
-        let balance = read(session, account).await?.as_int().unwrap_or(0);
-        balances.push((account.into(), balance.into()));
+        let balance = read(session, account).await?;
+        balances.push((account.into(), if balance.is_nil() { Value::Int(0) } else { balance }));
     }
     Ok(Value::map(balances))
 }
@@ -422,7 +482,10 @@ mod tests {
         };
 
         async fn open(_: SocketAddr, settings: &str) -> Result<Self, String> {
-            Ok(MockSession(settings.into(), Vec::new()))
+            match settings.strip_prefix("OPEN ") {
+                Some(error) => Err(error.into()),
+                None => Ok(MockSession(settings.into(), Vec::new())),
+            }
         }
 
         fn is_closed(&self) -> bool {
@@ -453,7 +516,8 @@ mod tests {
         fn classify_error(error: &String) -> ServerError {
             let (is_definite_abort, is_unavailable) =
                 (error.starts_with("listed"), error == "not-ready");
-            ServerError { why: error.clone(), is_definite_abort, is_unavailable }
+            let (why, message) = (error.clone(), error.clone());
+            ServerError { why, codes: Vec::new(), message, is_definite_abort, is_unavailable }
         }
 
         async fn is_commit_rejection_final(&mut self) -> bool {
@@ -467,6 +531,51 @@ mod tests {
             let mut session = MockSession(state.into(), Vec::new());
             write(&mut session, "x", &Value::Nil).await.unwrap();
             assert_eq!(session.1.join(" "), expected);
+        }
+    }
+
+    const ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 0);
+
+    async fn write_with(client: &mut SqlClient<MockSession>) -> Attempt {
+        client.perform(ADDRESS.into(), &"write x 5".parse().unwrap(), Duration::MAX).await
+    }
+
+    #[tokio::test]
+    async fn a_failed_connection_shows_the_error_of_the_server() {
+        let mut client = SqlClient::new("OPEN no such level", &CommonSettings::default());
+        let why = "no connection: no such level".into();
+        assert_eq!(write_with(&mut client).await, Attempt::Elsewhere { leader: None, why });
+    }
+
+    #[tokio::test]
+    async fn each_connection_is_a_new_session() {
+        for (failure, expected) in [
+            ("none", [1, 1, 1]),
+            ("INSERT other", [1, 1, 1]),
+            ("OPEN refused", [1, 1, 1]),
+            ("BEGIN not-ready", [1, 2, 3]),
+            ("COMMIT other", [1, 2, 3]),
+        ] {
+            let mut client = SqlClient::new(failure, &CommonSettings::default());
+            for number in expected {
+                assert_eq!(client.session_number(ADDRESS.into()), number, "{failure}");
+                write_with(&mut client).await;
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn an_abort_rule_replaces_the_rule_of_the_database_for_commits() {
+        let rule = AbortRule(Arc::new(|error| error.message.contains("own")));
+        for (failure, expected) in [
+            ("COMMIT listed", "Unsure"),
+            ("COMMIT own", "Refused"),
+            ("COMMIT own unconfirmed", "Refused"),
+            ("INSERT other", "Refused"),
+        ] {
+            let client = SqlClient::new(failure, &CommonSettings::default());
+            let attempt = write_with(&mut client.with_abort_rule(Some(rule.clone()))).await;
+            assert!(format!("{attempt:?}").starts_with(expected), "{failure}: {attempt:?}");
         }
     }
 

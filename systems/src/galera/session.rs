@@ -102,6 +102,14 @@ fn inline_parameters(statement: &str, texts: &[&str]) -> String {
         .collect()
 }
 
+/// Returns a stored value as text. The driver's own conversion panics on a damaged value.
+fn stored_text(value: Value) -> String {
+    match value {
+        Value::Bytes(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+        other => other.as_sql(false),
+    }
+}
+
 /// A connection to one server.
 #[derive(Debug)]
 pub(crate) struct Session {
@@ -132,7 +140,7 @@ impl Session {
     ) -> Result<(Option<String>, u64), Error> {
         if self.style.preparation == StatementPreparation::Unprepared {
             let found = self.connection.query_first(inline_parameters(statement, texts)).await?;
-            return Ok((found, self.connection.affected_rows()));
+            return Ok((found.map(stored_text), self.connection.affected_rows()));
         }
         let prepared = self.connection.prep(statement).await?;
         let values = Params::Positional(texts.iter().map(|text| Value::from(*text)).collect());
@@ -142,7 +150,7 @@ impl Session {
             // Closing the statement also removes it from the connection's statement cache.
             self.connection.close(prepared).await?;
         }
-        Ok((found, changed))
+        Ok((found.map(stored_text), changed))
     }
 
     /// Returns the node's cluster status variables as name-value pairs.
@@ -235,9 +243,12 @@ impl sql::Session for Session {
     }
 
     fn classify_error(error: &Error) -> ServerError {
-        let code = if let Error::Server(error) = error { Some(error.code) } else { None };
+        let sent = if let Error::Server(error) = error { Some(error) } else { None };
+        let code = sent.map(|it| it.code);
         ServerError {
             why: error.to_string(),
+            codes: sent.iter().flat_map(|it| [it.state.clone(), it.code.to_string()]).collect(),
+            message: sent.map(|it| it.message.clone()).unwrap_or_default(),
             is_definite_abort: code == Some(DEADLOCK_ERROR),
             is_unavailable: matches!(code, Some(NOT_READY_ERROR | READ_ONLY_ERROR)),
         }
@@ -267,14 +278,21 @@ mod tests {
     }
 
     #[test]
+    fn a_damaged_value_is_returned_as_text() {
+        assert_eq!(stored_text(Value::Bytes(b"[1,\xFF".to_vec())), "[1,\u{fffd}");
+        assert_eq!(stored_text(Value::NULL), "NULL");
+    }
+
+    #[test]
     fn only_a_deadlock_can_reject_a_commit() {
         for (code, expected) in
             [(1213, true), (1047, false), (1180, false), (1205, false), (1317, false)]
         {
             let error =
-                mysql_async::ServerError { code, message: String::new(), state: String::new() };
+                mysql_async::ServerError { code, message: String::new(), state: "40001".into() };
             let classified = <Session as sql::Session>::classify_error(&Error::Server(error));
             assert_eq!(classified.is_definite_abort, expected, "{code}");
+            assert_eq!(classified.codes, ["40001".to_owned(), code.to_string()]);
         }
     }
 }

@@ -10,7 +10,7 @@ use rashomon_nemesis::Node;
 use serde_json::Value as Json;
 
 use super::{PatroniCluster, REST_PORT};
-use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
+use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, SessionKind};
 use crate::postgres::{self, session, session::Session};
 use crate::sql::{Session as _, SqlClient};
 
@@ -149,6 +149,10 @@ impl Connection for Client {
             let remaining = timeout.saturating_sub(started.elapsed());
             self.sql.perform(server.address, operation, remaining).await
         })
+    }
+
+    fn session(&mut self, endpoint: Endpoint) -> SessionKind {
+        self.sql.only_session(self.primary.unwrap_or(endpoint).address)
     }
 
     fn responding_node(&self) -> Option<Node> {

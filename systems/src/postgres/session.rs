@@ -8,7 +8,7 @@ use rashomon_harness::run::live::with_causes;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
+use tokio_postgres::{Client, Config, Error, NoTls, Row, SimpleQueryMessage, Statement};
 
 use crate::api::unknown_action;
 use crate::program::CommonSettings;
@@ -215,7 +215,9 @@ impl sql::Session for Session {
             Some(prepared) => self.client.query(&prepared, &[&key]).await?,
             None => self.client.query_typed(statement, &[(&key, Type::TEXT)]).await?,
         };
-        Ok(rows.first().map(|row| row.get(0)))
+        // The column is `NOT NULL`, so a null is a damaged value and not a missing key.
+        let text = |row: &Row| row.try_get(0).map(|it: Option<String>| it.unwrap_or("NULL".into()));
+        rows.first().map(text).transpose()
     }
 
     async fn execute_write(
@@ -235,7 +237,9 @@ impl sql::Session for Session {
     fn classify_error(error: &Error) -> ServerError {
         let why = error.as_db_error().map(|it| it.message().to_owned());
         ServerError {
-            why: why.unwrap_or_else(|| error.to_string()),
+            why: why.clone().unwrap_or_else(|| with_causes(error)),
+            codes: error.code().iter().map(|state| state.code().to_owned()).collect(),
+            message: why.unwrap_or_default(),
             is_definite_abort: error
                 .as_db_error()
                 .is_some_and(|it| rejects_commit(it.parsed_severity(), it.code().code())),

@@ -52,6 +52,9 @@ pub(super) struct CustomOperationFields {
     /// Responses which mean that the operation failed at this node and should be retried at
     /// another, in addition to the top-level `elsewhere`.
     elsewhere: Option<Vec<Condition>>,
+    /// Responses which are indeterminate even if another condition matches, in addition to the
+    /// top-level `info`.
+    info: Option<Vec<Condition>>,
 }
 
 impl TryFrom<CustomOperationFields> for CustomOperation {
@@ -60,7 +63,9 @@ impl TryFrom<CustomOperationFields> for CustomOperation {
     fn try_from(fields: CustomOperationFields) -> Result<Self, Self::Error> {
         let Some(request) = fields.request else {
             let has_conditions =
-                [fields.nil, fields.ok, fields.fail, fields.elsewhere].iter().any(Option::is_some);
+                [fields.nil, fields.ok, fields.fail, fields.elsewhere, fields.info]
+                    .iter()
+                    .any(Option::is_some);
             if has_conditions
                 || fields.body.is_some()
                 || fields.headers.is_some()
@@ -81,6 +86,7 @@ impl TryFrom<CustomOperationFields> for CustomOperation {
             ok: fields.ok.unwrap_or_default(),
             fail: fields.fail.unwrap_or_default(),
             elsewhere: fields.elsewhere.unwrap_or_default(),
+            info: fields.info.unwrap_or_default(),
         };
         Ok(CustomOperation { read: fields.read, request: Some(request) })
     }

@@ -2,6 +2,9 @@
 //!
 //! Every error names the file, the line where there is one, and what to write instead.
 
+mod request;
+mod sql_error;
+
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
@@ -9,8 +12,6 @@ use std::path::{Path, PathBuf};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::workload;
-use reqwest::Method;
-use reqwest::header::{HeaderMap, HeaderName};
 use serde::{Deserialize, Deserializer, de::Error as _};
 use toml::Spanned;
 
@@ -18,13 +19,13 @@ use super::custom_faults::CustomFault;
 use super::custom_workloads::{CustomOperation, Workload};
 use super::faults::FaultCommands;
 use super::leader::Leader;
-use super::response::{Condition, Pointer};
+use super::response::Condition;
 use super::roles::Role;
 use super::settings;
-use super::template::{
-    ListFormat, MemberScope, NodeScope, OperationScope, PlaceholderScope, Template,
-};
+use super::template::{ListFormat, MemberScope, NodeScope, Template};
 use crate::monitor::{ExpectedExit, Pattern, Rules};
+pub(super) use request::{Headers, Request, RequestLine};
+pub(super) use sql_error::SqlErrorCondition;
 
 /// The operations that have a dedicated table, such as `[read]`.
 const OPERATIONS_WITH_OWN_TABLE: [&str; 8] =
@@ -74,6 +75,11 @@ pub(super) struct File {
     pub(super) sql: Option<Template<MemberScope>>,
     /// The isolation level that SQL clients request. Requires `sql`. Default: `serializable`.
     pub(super) isolation: Option<Isolation>,
+    /// The errors of `COMMIT` which prove that the transaction was aborted. Any other is
+    /// indeterminate. Requires `sql`. Default: `40001`, `40P01` and `23xxx` for `postgres://`; for
+    /// `mysql://`, only a `1213` that Galera confirms.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<SqlErrorCondition>>"))]
+    pub(super) definite_sql_errors: Option<Spanned<Vec<SqlErrorCondition>>>,
     /// Timeout of one client operation, in milliseconds. Default: 1000. `--operation-timeout`
     /// overrides it.
     #[cfg_attr(feature = "schema", schemars(range(min = 100, max = 600_000)))]
@@ -118,7 +124,8 @@ pub(super) struct File {
     #[serde(default = "default_separator")]
     separator: String,
     /// The command that starts the client program, which replaces the HTTP requests and SQL
-    /// clients. Each client runs its own instance. Input lines also have the fields of Maelstrom's
+    /// clients. Each client runs its own instance, or one for each node if the command names the
+    /// node. Input lines also have the fields of Maelstrom's
     /// `lin-kv` (`type`, `from`, `to`, `msg_id`), and its responses (`read_ok`, `error` with a
     /// `code`) are accepted.
     pub(super) client: Option<Template<NodeScope>>,
@@ -164,6 +171,10 @@ pub(super) struct File {
     /// another.
     #[serde(default)]
     pub(super) elsewhere: Vec<Condition>,
+    /// Responses, to any operation, which are indeterminate even if another condition matches, such
+    /// as an error message with status 200.
+    #[serde(default)]
+    pub(super) info: Vec<Condition>,
     /// Regular expressions for lines of a node's standard output and error. A match is a violation,
     /// reported once per node and pattern. If a node writes more than 4 MiB between two searches,
     /// normally 100 ms apart, the older part is skipped. Lines written while a node is being
@@ -197,86 +208,6 @@ pub(super) struct File {
     /// The HTTP request for the `txn` operation. `{value}` is the list of the transaction's steps,
     /// and the response repeats them with the values that were read.
     txn: Option<Request>,
-}
-
-/// The HTTP request for an operation, and the rules that classify its responses.
-#[derive(Clone, Debug, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(super) struct Request {
-    /// The method and target, as in `GET /kv/{key}`. Keys, values and versions in the target are
-    /// percent-encoded.
-    pub(super) request: RequestLine<OperationScope>,
-    /// The request body. With the workload option `value-size`, the JSON value is padded with
-    /// spaces.
-    pub(super) body: Option<Template<OperationScope>>,
-    /// Headers of this request, as in `{ If-Match = "{version}" }`.
-    #[serde(default)]
-    pub(super) headers: Headers,
-    /// The location of the value in the response: a JSON Pointer such as `/data/value` or
-    /// `/kvs/0/value|base64`, or `header NAME`. Default: the whole body. The result of a custom
-    /// write with an empty response is its argument.
-    #[serde(default)]
-    pub(super) value: Pointer,
-    /// The location of the version in the response to `[read]`. A write that uses `{version}` reads
-    /// it first. A missing version counts as 0.
-    pub(super) version: Option<Pointer>,
-    /// Responses which mean that the key has no value. The conditions are tried in the order `nil`,
-    /// `elsewhere`, `fail`, `ok`.
-    #[serde(default)]
-    pub(super) nil: Vec<Condition>,
-    /// Responses which mean success. If empty, any 2xx status does.
-    #[serde(default)]
-    pub(super) ok: Vec<Condition>,
-    /// Responses which mean that the operation definitely failed, in addition to the top-level
-    /// `fail`. For `cas`, they mean that the key had another value.
-    #[serde(default)]
-    pub(super) fail: Vec<Condition>,
-    /// Responses which mean that the operation failed at this node and should be retried at
-    /// another, in addition to the top-level `elsewhere`.
-    #[serde(default)]
-    pub(super) elsewhere: Vec<Condition>,
-}
-
-impl Request {
-    /// Whether the URL, body or headers use the placeholder `name`.
-    pub(super) fn uses_placeholder(&self, name: &str) -> bool {
-        let uses_name = |text: &Template<OperationScope>| text.uses_placeholder(name);
-        uses_name(&self.request.target)
-            || self.body.as_ref().is_some_and(uses_name)
-            || self.headers.0.iter().any(|(_, it)| uses_name(it))
-    }
-}
-
-/// The headers of one operation's request.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(try_from = "BTreeMap<String, Template<OperationScope>>")]
-#[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, Template<OperationScope>>"))]
-pub(super) struct Headers(Vec<(HeaderName, Template<OperationScope>)>);
-
-impl TryFrom<BTreeMap<String, Template<OperationScope>>> for Headers {
-    type Error = String;
-
-    fn try_from(headers: BTreeMap<String, Template<OperationScope>>) -> Result<Self, String> {
-        let header = |(name, value): (String, _)| {
-            Ok((name.parse().map_err(|_| format!("invalid header name {name:?}"))?, value))
-        };
-        headers.into_iter().map(header).collect::<Result<_, _>>().map(Headers)
-    }
-}
-
-impl Headers {
-    pub(super) fn fill(&self, value: impl Fn(&str) -> String) -> Result<HeaderMap, String> {
-        let header = |(name, template): &(HeaderName, Template<OperationScope>)| {
-            let text = template.fill(&value);
-            Ok((
-                name.clone(),
-                text.parse().map_err(|_| format!("{text:?} cannot be sent in a header"))?,
-            ))
-        };
-        self.0.iter().map(header).collect()
-    }
 }
 
 /// The isolation level that SQL clients request.
@@ -363,28 +294,6 @@ pub(super) enum NodeSelector {
     All,
 }
 
-/// The method and target of an HTTP request, as in `GET /kv/{key}`.
-#[derive(Clone, Debug)]
-pub(super) struct RequestLine<S> {
-    pub(super) method: Method,
-    pub(super) target: Template<S>,
-}
-
-impl<'de, S: PlaceholderScope> Deserialize<'de> for RequestLine<S> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let invalid =
-            || D::Error::custom(format!("invalid request {text:?}: write it as in `GET /kv`"));
-        let (method, target) = text.split_once(' ').ok_or_else(invalid)?;
-        let is_target = target.starts_with('/') || target.starts_with("http://");
-        if !is_target || !method.chars().all(|c| c.is_ascii_uppercase()) {
-            return Err(invalid());
-        }
-        let method = method.parse().map_err(|_| invalid())?;
-        Ok(RequestLine { method, target: Template::parse(target).map_err(D::Error::custom)? })
-    }
-}
-
 /// The address of an external node.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
@@ -453,6 +362,11 @@ impl File {
         file.faults.add_defaults();
         file.check(&text)?;
         file.check_tables(&text)?;
+        if let Some(errors) = file.definite_sql_errors.as_ref().filter(|_| file.sql.is_none()) {
+            let message = "`definite_sql_errors` needs a URL, as in \
+                           `sql = \"postgres://postgres@{address}/postgres\"`";
+            return Err(FileError::at(errors.span().start, &text, message.to_owned()));
+        }
         Ok(file)
     }
 

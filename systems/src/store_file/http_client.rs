@@ -2,7 +2,10 @@
 //!
 //! A response that matches none of the file's conditions is indeterminate, never failed. Two rules
 //! hold for every store: a request did not arrive if the connection could not be opened, and a
-//! redirect sends the client to another node.
+//! redirect sends the client to another node, unless it may follow a write.
+
+mod body;
+mod classify;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,21 +13,21 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{Operation, TRANSACTION};
+use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::BoxFuture;
+use rashomon_harness::system::{BoxFuture, ClientProblem};
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::Node;
-use reqwest::header::{CONTENT_TYPE, HeaderMap, LOCATION};
+use reqwest::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
 use reqwest::redirect::Policy;
-use reqwest::{Method, StatusCode, Url};
+use reqwest::{Method, Url};
 
 use super::file::{File, Request};
-use super::outcome::outcome_of_success;
-use super::response::{Condition, Response};
+use super::response::Response;
 use super::template::operation_placeholder_value;
-use crate::api::{Connection, Endpoint, Endpoints, TIMEOUT};
+use crate::api::{Connection, Endpoint, Endpoints, NO_CONNECTION, SessionKind, TIMEOUT};
 use crate::message_limits::MAX_MESSAGE_BYTES;
+use classify::Rules;
 
 /// Timeout for connecting to a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
@@ -49,6 +52,9 @@ impl Http {
     pub(super) fn new(file: Arc<File>) -> reqwest::Result<Self> {
         // Following a redirect could turn a write into a `GET`.
         let client = reqwest::Client::builder().no_proxy().redirect(Policy::none());
+        // Without this header, a server may use any coding (RFC 9110, section 12.5.3).
+        let identity = [(ACCEPT_ENCODING, HeaderValue::from_static("identity"))];
+        let client = client.default_headers(identity.into_iter().collect());
         Ok(Http { client: client.connect_timeout(CONNECT_TIMEOUT).build()?, file })
     }
 
@@ -93,19 +99,17 @@ impl Http {
             }
             body.extend_from_slice(&chunk);
         }
-        let mut response = Response::new(status.as_u16(), &String::from_utf8_lossy(&body));
+        let mut response = match *method {
+            Method::HEAD => Response::new(status.as_u16(), ""),
+            _ => body::decode(status.as_u16(), &headers, body),
+        };
         for (name, value) in &headers {
             response
                 .headers
                 .insert(name.to_string(), String::from_utf8_lossy(value.as_bytes()).into());
         }
-        Ok((response, location.filter(|_| is_redirect(status))))
+        Ok((response, location.filter(|_| status.is_redirection())))
     }
-}
-
-/// Whether `status` is a redirect, which means that the request was not executed.
-fn is_redirect(status: StatusCode) -> bool {
-    matches!(status.as_u16(), 301 | 302 | 307 | 308)
 }
 
 /// The HTTP connection of one client.
@@ -123,6 +127,7 @@ pub(super) struct HttpConnection {
     /// The expected value of the smoke test's last compare-and-set, and the key version that was
     /// sent with that request.
     smoke_test_version: Option<(Value, String)>,
+    problems: Vec<ClientProblem>,
 }
 
 impl HttpConnection {
@@ -140,6 +145,7 @@ impl HttpConnection {
             request_id: 0,
             pending_version: None,
             smoke_test_version: None,
+            problems: Vec::new(),
         }
     }
 
@@ -173,19 +179,10 @@ impl HttpConnection {
                             name,
                         )
                     };
-                    classify_response(
-                        (&self.http.file, self.workload),
-                        request,
-                        operation,
-                        (&response, &name),
-                    )
-                    .unwrap_or_else(|| match location {
-                        Some(location) => Attempt::Elsewhere {
-                            leader: self.redirect_target(&location),
-                            why: response.summary(),
-                        },
-                        None => Attempt::Unsure(response.summary()),
-                    })
+                    let leader = location.and_then(|it| self.redirect_target(&it));
+                    let rules = Rules { file: &file, workload: self.workload, request };
+                    let attempt = rules.classify(operation, (&response, &name), leader);
+                    attempt.unwrap_or_else(|problem| self.report(problem, &response))
                 }
                 Err(attempt) => attempt,
             };
@@ -221,7 +218,7 @@ impl HttpConnection {
     /// Reads the key's current version for a conditional write. Nothing has been written yet, so
     /// the operation definitely did not happen if this fails.
     async fn read_key_version(
-        &self,
+        &mut self,
         endpoint: Endpoint,
         operation: &Operation,
         timeout: Duration,
@@ -229,7 +226,8 @@ impl HttpConnection {
         let not_executed = |why: String| Attempt::Elsewhere { leader: None, why };
         let key = operation.key.clone().unwrap_or_default();
         let read = Operation::read("read", key);
-        let Some(request) = self.http.file.read_request() else {
+        let file = Arc::clone(&self.http.file);
+        let Some(request) = file.read_request() else {
             return Err(Attempt::Refused("the store file has no [read]".into()));
         };
         let (response, _) = match self.send_once(endpoint, (&read, request), "", timeout).await {
@@ -239,16 +237,12 @@ impl HttpConnection {
         };
         let name =
             |name: &str| operation_placeholder_value(&endpoint, &read, ("", self.request_id), name);
-        let found = match classify_response(
-            (&self.http.file, WorkloadName::default()),
-            request,
-            &read,
-            (&response, &name),
-        ) {
-            Some(Attempt::Done(found)) => found,
-            Some(Attempt::Unsure(why)) => return Err(not_executed(why)),
-            Some(attempt) => return Err(attempt),
-            None => return Err(not_executed(response.summary())),
+        let rules = Rules { file: &file, workload: WorkloadName::default(), request };
+        let attempt = rules.classify(&read, (&response, &name), None);
+        let found = match attempt.unwrap_or_else(|problem| self.report(problem, &response)) {
+            Attempt::Done(found) => found,
+            Attempt::Unsure(why) => return Err(not_executed(why)),
+            attempt => return Err(attempt),
         };
         if operation.expected_and_new().is_some_and(|(old, _)| *old != found) {
             return Err(Attempt::Refused(format!("{MISMATCH}{found}")));
@@ -258,8 +252,18 @@ impl HttpConnection {
         Ok(version.unwrap_or_else(|| "0".into()))
     }
 
+    /// Records a `problem` that leaves the outcome of an attempt unknown.
+    fn report(&mut self, problem: ClientProblem, response: &Response) -> Attempt {
+        let why = format!("{} ({}): {}", problem.what, problem.detail, response.summary());
+        // A missing length is recorded when the response arrives.
+        if problem.what != classify::NO_LENGTH {
+            self.problems.push(problem);
+        }
+        Attempt::Unsure(why)
+    }
+
     async fn send_once(
-        &self,
+        &mut self,
         endpoint: Endpoint,
         (operation, request): (&Operation, &Request),
         version: &str,
@@ -278,20 +282,21 @@ impl HttpConnection {
         };
         let body = request.body.as_ref().map(|body| body.fill(padded));
         let headers = request.headers.fill(name).map_err(Attempt::Refused)?;
-        self.http.exchange_with_headers(endpoint, line, (headers, body), timeout).await.map_err(
-            |error| {
-                match error {
-                    // Without a connection, the request cannot have reached the node.
-                    ExchangeError::Http(error) if error.is_connect() => {
-                        Attempt::Elsewhere { leader: None, why: "no connection".into() }
-                    }
-                    ExchangeError::Http(error) if error.is_timeout() => {
-                        Attempt::Unsure(TIMEOUT.into())
-                    }
-                    error => Attempt::Unsure(error.to_string()),
+        let received =
+            self.http.exchange_with_headers(endpoint, line, (headers, body), timeout).await;
+        if received.as_ref().is_ok_and(|(response, _)| !response.has_length) {
+            self.problems.push(classify::missing_length());
+        }
+        received.map_err(|error| {
+            match error {
+                // Without a connection, the request cannot have reached the node.
+                ExchangeError::Http(error) if error.is_connect() => {
+                    Attempt::Elsewhere { leader: None, why: NO_CONNECTION.into() }
                 }
-            },
-        )
+                ExchangeError::Http(error) if error.is_timeout() => Attempt::Unsure(TIMEOUT.into()),
+                error => Attempt::Unsure(error.to_string()),
+            }
+        })
     }
 
     /// Returns the node that a redirect points to.
@@ -300,48 +305,6 @@ impl HttpConnection {
         let address = format!("{}:{}", url.host_str()?, url.port_or_known_default()?);
         self.endpoints.iter().find(|it| it.address.to_string() == address).map(|it| it.node)
     }
-}
-
-/// Classifies a response by the store file's rules. Returns `None` if no rule applies.
-fn classify_response(
-    (file, workload): (&File, WorkloadName),
-    request: &Request,
-    operation: &Operation,
-    (response, name): (&Response, &dyn Fn(&str) -> String),
-) -> Option<Attempt> {
-    let matches_any =
-        |conditions: &[Condition]| conditions.iter().any(|it| it.holds(response, name));
-    let is_custom = workload.custom().is_some();
-    let returns_value =
-        operation.is_read() && &*operation.f != TRANSACTION || &*operation.f == "dequeue";
-    if (is_custom || returns_value) && matches_any(&request.nil) {
-        return Some(Attempt::Done(Value::Nil));
-    }
-    if matches_any(&request.elsewhere) || matches_any(&file.elsewhere) {
-        return Some(Attempt::Elsewhere { leader: None, why: response.summary() });
-    }
-    if matches_any(&request.fail) || matches_any(&file.fail) {
-        let is_mismatch = operation.expected_and_new().is_some() && matches_any(&request.fail);
-        let why = if is_mismatch { format!("{MISMATCH}another one") } else { response.summary() };
-        return Some(Attempt::Refused(why));
-    }
-    let is_ok = match request.ok.as_slice() {
-        [] => (200..300).contains(&response.status),
-        conditions => matches_any(conditions),
-    };
-    if !is_ok {
-        return None;
-    }
-    let indeterminate =
-        |why| Attempt::Unsure(format!("invalid response ({why}): {}", response.summary()));
-    let mut value = request.value.value(response);
-    if is_custom && !workload.is_read(operation) {
-        if value.is_none() {
-            return Some(indeterminate("no result at the location that `value` specifies"));
-        }
-        value.take_if(|it| request.value.is_whole_body() && it.as_text() == Some(""));
-    }
-    Some(outcome_of_success(workload, operation, value).unwrap_or_else(indeterminate))
 }
 
 impl Connection for HttpConnection {
@@ -358,6 +321,14 @@ impl Connection for HttpConnection {
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(self.perform(endpoint, operation, timeout))
     }
+
+    fn session(&mut self, _endpoint: Endpoint) -> SessionKind {
+        SessionKind::AtNode
+    }
+
+    fn take_problems(&mut self) -> Vec<ClientProblem> {
+        std::mem::take(&mut self.problems)
+    }
 }
 
 #[cfg(test)]
@@ -365,25 +336,6 @@ mod tests {
     use super::super::file::tests::file;
     use super::super::template::tests::endpoints;
     use super::*;
-
-    const STORE: &str = r#"
-start = "./store"
-fail = ["/error = full"]
-elsewhere = ["503 /error = not leader"]
-[read]
-request = "GET /{key}"
-value = "/value"
-nil = ["404"]
-[write]
-request = "PUT /{key}"
-[cas]
-request = "POST /{key}"
-ok = ["/done = true"]
-fail = ["/done = false"]
-[txn]
-request = "POST /txn"
-value = "/steps"
-"#;
 
     #[tokio::test]
     async fn an_endless_response_is_cut_off() {
@@ -397,62 +349,9 @@ value = "/steps"
             socket.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n").await?;
             tokio::io::copy(&mut tokio::io::repeat(b'x'), &mut socket).await
         });
-        let http = Http::new(Arc::new(file(STORE))).unwrap();
+        let http = Http::new(Arc::new(file("start = './store'"))).unwrap();
         let response =
             http.exchange(endpoints()[0], (&Method::GET, url), None, Duration::from_secs(120));
         assert_eq!(response.await.unwrap_err().to_string(), "the response is longer than 64 MiB");
-    }
-
-    fn classify_test_response(operation: &str, status: u16, body: &str) -> Option<Attempt> {
-        let file = file(STORE);
-        let operation: Operation = operation.parse().expect(operation);
-        let request = file.request(&operation).expect("the file defines the request");
-        let (response, endpoint) = (Response::new(status, body), endpoints()[0]);
-        let name = |name: &str| operation_placeholder_value(&endpoint, &operation, ("", 0), name);
-        classify_response((&file, WorkloadName::default()), request, &operation, (&response, &name))
-    }
-
-    #[test]
-    fn unclassified_responses_are_indeterminate() {
-        for (operation, status, body) in [
-            ("write x 5", 500, "oops"),
-            ("write x 5", 404, ""),
-            ("write x 5", 503, r#"{"error":"no quorum"}"#),
-            ("cas x 5 6", 200, "{}"),
-            ("cas x 5 6", 200, "not JSON"),
-            ("read x", 500, r#"{"value":5}"#),
-        ] {
-            assert_eq!(
-                classify_test_response(operation, status, body),
-                None,
-                "{operation} {status} {body}"
-            );
-        }
-        for (operation, body) in [("read x", r#"{"val":5}"#), ("txn r x", r#"{"steps":[5]}"#)] {
-            let indeterminate = classify_test_response(operation, 200, body);
-            assert!(matches!(indeterminate, Some(Attempt::Unsure(_))), "{indeterminate:?}");
-        }
-    }
-
-    #[test]
-    fn responses_are_classified_by_the_store_file() {
-        let done = |value| Some(Attempt::Done(value));
-        assert_eq!(classify_test_response("read x", 200, r#"{"value":5}"#), done(Value::Int(5)));
-        assert_eq!(classify_test_response("read x", 200, r#"{"value":null}"#), done(Value::Nil));
-        assert_eq!(classify_test_response("read x", 404, "no such key"), done(Value::Nil));
-        assert_eq!(classify_test_response("write x 5", 204, ""), done(Value::Int(5)));
-        let pair = Value::list([Value::Int(5), Value::Int(6)]);
-        assert_eq!(classify_test_response("cas x 5 6", 200, r#"{"done":true}"#), done(pair));
-        let steps: Value = serde_json::from_str(r#"[["r","x",5]]"#).expect("a value");
-        assert_eq!(
-            classify_test_response("txn r x", 200, r#"{"steps":[["r","x",5]]}"#),
-            done(steps)
-        );
-        let refused = classify_test_response("cas x 5 6", 200, r#"{"done":false}"#);
-        assert!(matches!(refused, Some(Attempt::Refused(why)) if why.starts_with(MISMATCH)));
-        let full = classify_test_response("write x 5", 200, r#"{"error":"full"}"#);
-        assert!(matches!(full, Some(Attempt::Refused(why)) if why.contains("full")));
-        let elsewhere = classify_test_response("write x 5", 503, r#"{"error":"not leader"}"#);
-        assert!(matches!(elsewhere, Some(Attempt::Elsewhere { .. })));
     }
 }

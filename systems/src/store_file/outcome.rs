@@ -1,9 +1,16 @@
 //! Validates the result of a successful operation. Shared by HTTP clients and client programs.
 
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
+use rashomon_harness::operation::{Operation, TRANSACTION, steps};
 use rashomon_harness::retry::Attempt;
 use rashomon_harness::workload::WorkloadName;
+
+/// Whether the result of `operation` comes from the response, instead of being its argument.
+pub(super) fn returns_value(workload: WorkloadName, operation: &Operation) -> bool {
+    workload.custom().is_some()
+        || operation.is_read()
+        || [TRANSACTION, "dequeue", "drain", "put", "send"].contains(&&*operation.f)
+}
 
 /// Returns the outcome of a successful operation whose response contained `value`.
 ///
@@ -12,7 +19,8 @@ use rashomon_harness::workload::WorkloadName;
 /// workload, the result is always `value`, or the argument if a write has no `value`.
 ///
 /// # Errors
-/// When `value` is missing or has the wrong shape for the operation.
+/// When `value` is missing, or has the wrong shape for a write, where it may be an error message.
+/// A read of the wrong shape is returned, and the run reports it as a damaged value.
 pub(super) fn outcome_of_success(
     workload: WorkloadName,
     operation: &Operation,
@@ -24,7 +32,12 @@ pub(super) fn outcome_of_success(
     }
     if &*operation.f == TRANSACTION {
         let value = value.ok_or("a transaction without a value")?;
-        return match matches_steps(&operation.steps(), &value) {
+        // An object is likely to be an error message, and complete steps for other keys to be the
+        // response to another request.
+        let is_damaged_read = operation.is_read()
+            && !matches!(value, Value::Map(_))
+            && steps(&value).count() != operation.steps().len();
+        return match is_damaged_read || operation.is_repeated_by(&value) {
             true => Ok(Attempt::Done(value)),
             false => Err("a transaction whose steps differ from the request's"),
         };
@@ -35,24 +48,11 @@ pub(super) fn outcome_of_success(
     let is_positioned = |value: &Value| matches!(value.as_list(), Some([Value::Int(_), _]));
     Ok(Attempt::Done(match &*operation.f {
         "dequeue" => value.ok_or("a dequeue without a value")?,
-        "drain" => value.filter(|it| it.as_list().is_some()).ok_or("a drain without a list")?,
+        "drain" => value.filter(|it| !it.is_nil()).ok_or("a drain without a list")?,
         "put" => value.filter(is_positioned).ok_or("a put without [revision, value]")?,
         "send" => value.filter(is_positioned).unwrap_or_else(|| operation.value.clone()),
         _ => operation.value.clone(),
     }))
-}
-
-/// Whether `result` repeats the `requested` steps, with only the read values filled in.
-fn matches_steps(requested: &[Step], result: &Value) -> bool {
-    let returned: Vec<Step> = steps(result).collect();
-    let is_same_step = |(requested, returned): (&Step, &Step)| {
-        (&requested.f, &requested.key) == (&returned.f, &returned.key)
-            && (requested.is_read() || requested.value == returned.value)
-    };
-    let is_complete = result.as_list().is_some_and(|items| items.len() == requested.len());
-    is_complete
-        && returned.len() == requested.len()
-        && requested.iter().zip(&returned).all(is_same_step)
 }
 
 #[cfg(test)]
@@ -82,9 +82,11 @@ mod tests {
             );
         }
         let reads: Operation = "txn r x".parse().expect("an operation");
-        assert!(
-            outcome_of_success(WorkloadName::default(), &reads, Some(Value::Int(7))).is_err(),
-            "a read-only transaction must also return its steps"
-        );
+        for (result, is_returned) in
+            [("7", true), ("[]", true), (r#"[["r","z",7]]"#, false), (r#"{"error":1}"#, false)]
+        {
+            let outcome = outcome_of_success(WorkloadName::default(), &reads, Some(value(result)));
+            assert_eq!(outcome.is_ok(), is_returned, "{result}");
+        }
     }
 }

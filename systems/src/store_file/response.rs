@@ -1,8 +1,10 @@
 //! HTTP responses of a store, and the store file's syntax for inspecting them: conditions such as
-//! `409`, `/error = not leader` or `no /kvs`, and pointers to values.
+//! `409`, `/error = not leader` or `^= Error:`, and pointers to values.
 //!
 //! A location in a response is a JSON Pointer (RFC 6901); the empty pointer is the whole body.
 //! `header ETag` selects a header.
+
+mod text_test;
 
 use std::ops::RangeInclusive;
 
@@ -13,6 +15,7 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::{Map, Value as Json};
 
 use super::template::{BASE64_SUFFIX, MemberScope, Template};
+pub(super) use text_test::TextTest;
 
 /// An HTTP response from a store.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,12 +25,25 @@ pub(super) struct Response {
     pub(super) body: Json,
     /// The headers, by lower-case name.
     pub(super) headers: Map<String, Json>,
+    /// Whether the headers say where the body ends.
+    pub(super) has_length: bool,
+    /// The reason why `body` may differ from what the store meant, if there is one.
+    pub(super) doubt: Option<BodyDoubt>,
+}
+
+/// The reason why the body of a response cannot be used.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum BodyDoubt {
+    /// The body has this encoding, which cannot be decoded.
+    Undecodable(String),
+    /// The body has no length and no visible end, so a crash may have truncated it.
+    MayBeCut,
 }
 
 impl Response {
     pub(super) fn new(status: u16, body: &str) -> Self {
         let body = serde_json::from_str(body).unwrap_or_else(|_| body.trim_end().into());
-        Response { status, body, headers: Map::new() }
+        Response { status, body, headers: Map::new(), has_length: true, doubt: None }
     }
 
     /// Returns the status and the first 120 characters of the body, for the history.
@@ -74,6 +90,21 @@ impl Pointer {
         self.path.is_empty()
     }
 
+    /// Returns the reason why the selected part of `response` cannot be used, if there is one.
+    pub(super) fn doubt(&self, response: &Response) -> Option<BodyDoubt> {
+        response.doubt.clone().filter(|_| !self.is_header)
+    }
+
+    /// Whether the selected value had bytes that are not UTF-8.
+    pub(super) fn has_invalid_text(&self, response: &Response) -> bool {
+        let has_replacement = |json| to_text(json).contains(char::REPLACEMENT_CHARACTER);
+        let decoded = self.get(response).and_then(Json::as_str).filter(|_| self.base64);
+        match decoded.and_then(|text| STANDARD.decode(text).ok()) {
+            Some(bytes) => str::from_utf8(&bytes).is_err(),
+            None => has_replacement(self.get(response).unwrap_or(&response.body)),
+        }
+    }
+
     fn get<'a>(&self, response: &'a Response) -> Option<&'a Json> {
         if self.is_header {
             response.headers.get(&self.path)
@@ -113,20 +144,22 @@ fn to_text(json: &Json) -> String {
 
 /// A condition on a response: `[STATUS] [POINTER [= TEXT]]`, or `[STATUS] no POINTER`. Examples
 /// are `409`, `5xx`, `/error = not leader` and `200 no /kvs`. A `TEXT` that starts with `/` is a
-/// second pointer.
-#[derive(Clone, Debug, PartialEq)]
+/// second pointer. In place of `= TEXT`, `^= PREFIX` tests the start of the text, and `~= REGEX`
+/// searches it; neither has placeholders.
+#[derive(Clone, Debug)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub(super) struct Condition {
     status: RangeInclusive<u16>,
     body: BodyCondition,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 enum BodyCondition {
     Anything,
     Has(Pointer),
     Lacks(Pointer),
     Equals(Pointer, Template<MemberScope>),
+    Passes(Pointer, TextTest),
     /// Two locations in the response hold the same value.
     Same(Pointer, Pointer),
 }
@@ -134,7 +167,8 @@ enum BodyCondition {
 /// The syntax hint in the error for an invalid condition.
 const SYNTAX_HINT: &str = "expected an HTTP status such as `409` or `5xx`, or a test of the body: \
     `/error` (the field is present), `no /error` (it is absent), `/error = not leader` (it equals \
-    the text) or `= false` (the whole body equals the text)";
+    the text), `/error ^= busy` (it starts with the text), `/error ~= busy|locked` (it matches the \
+    regular expression) or `= false` (the whole body equals the text)";
 
 impl Condition {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
@@ -147,6 +181,8 @@ impl Condition {
         let invalid = || format!("invalid condition {text:?}: {SYNTAX_HINT}");
         let body = if rest.is_empty() && !text.is_empty() {
             BodyCondition::Anything
+        } else if let Some((pointer, test)) = TextTest::split(rest) {
+            BodyCondition::Passes(Pointer::parse(pointer).map_err(|_| invalid())?, test?)
         } else if let Some(lacks) = rest.strip_prefix("no ") {
             BodyCondition::Lacks(Pointer::parse(lacks.trim()).map_err(|_| invalid())?)
         } else if let Some((pointer, expected)) = rest.split_once('=') {
@@ -164,6 +200,19 @@ impl Condition {
         Ok(Condition { status, body })
     }
 
+    /// Returns the reason why the condition cannot be evaluated for `response`, if there is one.
+    pub(super) fn doubt(&self, response: &Response) -> Option<BodyDoubt> {
+        match &self.body {
+            _ if !self.status.contains(&response.status) => None,
+            BodyCondition::Anything => None,
+            BodyCondition::Has(pointer)
+            | BodyCondition::Lacks(pointer)
+            | BodyCondition::Equals(pointer, _)
+            | BodyCondition::Passes(pointer, _) => pointer.doubt(response),
+            BodyCondition::Same(one, other) => one.doubt(response).or(other.doubt(response)),
+        }
+    }
+
     /// Whether `response` satisfies the condition. `resolve` fills in placeholders.
     pub(super) fn holds(&self, response: &Response, resolve: &dyn Fn(&str) -> String) -> bool {
         let body_matches = match &self.body {
@@ -172,6 +221,9 @@ impl Condition {
             BodyCondition::Lacks(pointer) => pointer.find(response).is_none(),
             BodyCondition::Equals(pointer, expected) => {
                 pointer.text(response) == Some(expected.fill(resolve))
+            }
+            BodyCondition::Passes(pointer, test) => {
+                pointer.text(response).is_some_and(|text| test.accepts(&text))
             }
             BodyCondition::Same(one, other) => {
                 one.find(response).is_some() && one.text(response) == other.text(response)
@@ -225,13 +277,28 @@ mod tests {
             ("/leader = {node}", false),
             ("/leader = /own", true),
             ("/none = /missing", false),
+            ("/error ^= ex", true),
+            ("/error^=exists", true),
+            ("/error ^= xists", false),
+            ("500 /error ^= ex", false),
+            ("/missing ~= .*", false),
+            ("4xx /error ~= ^(gone|e.{4}s)$", true),
+            ("/error ~= ^x", false),
+            ("/leader ~= ^[0-9]$", true),
+            (r#"~= "error":"ex"#, true),
+            ("/error = ^= ex", false),
         ] {
             let condition = Condition::parse(text).expect(text);
             assert_eq!(condition.holds(&response, &name), holds, "{text}");
         }
         let whole = Condition::parse("= false").expect("a condition on the whole body");
         assert!(whole.holds(&Response::new(200, "false\n"), &name));
-        for text in ["", "error", "99", "= {adress}", "no error", "7xx"] {
+        let prefix = Condition::parse("200 ^= Error: a=b").expect("a prefix of the whole body");
+        assert!(prefix.holds(&Response::new(200, "Error: a=b is locked"), &name));
+        let invalid_tests = ["^=", "/error ~= (", "error ^= x", "no /error ~= x"];
+        for text in
+            ["", "error", "99", "= {adress}", "no error", "7xx"].iter().chain(&invalid_tests)
+        {
             assert!(Condition::parse(text).is_err(), "{text}");
         }
     }

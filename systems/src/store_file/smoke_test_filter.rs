@@ -31,6 +31,10 @@ impl Connection for SmokeTestDataFilter {
         self.connection.responding_node()
     }
 
+    fn wrapped(&mut self) -> Option<&mut dyn Connection> {
+        Some(&mut *self.connection)
+    }
+
     fn begin(&mut self) {
         self.connection.begin();
     }

@@ -2,24 +2,25 @@
 //! in a store file.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::BoxFuture;
+use rashomon_harness::system::{BoxFuture, SessionId};
 use rashomon_nemesis::Node;
 
 use super::file::File;
 use super::template::{MemberScope, Template, node_placeholder_value};
-use crate::api::{Connection, Endpoint};
+use crate::api::{Connection, Endpoint, SessionKind};
 use crate::program::CommonSettings;
-use crate::sql::{Session, SqlClient, pack_level_and_url};
+use crate::sql::{AbortRule, Session, SqlClient, pack_level_and_url};
 
 /// The client functions for one SQL wire protocol: PostgreSQL's or MySQL's.
 struct SqlProtocol {
     query: for<'a> fn(&'a str, &'a str) -> BoxFuture<'a, Result<String, String>>,
     schema: fn() -> String,
-    connect: fn(Template<MemberScope>, &'static str) -> Box<dyn Connection>,
+    connect: fn(&File, &Template<MemberScope>) -> Box<dyn Connection>,
 }
 
 /// Returns the protocol of `url`, or an error if this build has no client for it.
@@ -72,18 +73,33 @@ pub(super) fn connect(
     file: &File,
     url: &Template<MemberScope>,
 ) -> Result<Box<dyn Connection>, String> {
-    Ok((protocol(url)?.connect)(url.clone(), file.isolation.unwrap_or_default().sql()))
+    Ok((protocol(url)?.connect)(file, url))
 }
 
 struct SqlConnection<S> {
     url: Template<MemberScope>,
     level: &'static str,
+    abort_rule: Option<AbortRule>,
     clients: BTreeMap<Node, SqlClient<S>>,
 }
 
 impl<S: Session> SqlConnection<S> {
-    fn boxed(url: Template<MemberScope>, level: &'static str) -> Box<dyn Connection> {
-        Box::new(Self { url, level, clients: BTreeMap::new() })
+    fn boxed(file: &File, url: &Template<MemberScope>) -> Box<dyn Connection> {
+        let abort_rule = file.definite_sql_errors.clone().map(|listed| {
+            AbortRule(Arc::new(move |error| {
+                listed.get_ref().iter().any(|it| it.holds(&error.codes, &error.message))
+            }))
+        });
+        let level = file.isolation.unwrap_or_default().sql();
+        Box::new(Self { url: url.clone(), level, abort_rule, clients: BTreeMap::new() })
+    }
+
+    fn client_for(&mut self, endpoint: Endpoint) -> &mut SqlClient<S> {
+        self.clients.entry(endpoint.node).or_insert_with(|| {
+            let settings = pack_level_and_url(&url_of(&self.url, endpoint), self.level);
+            SqlClient::new(settings, &CommonSettings::default())
+                .with_abort_rule(self.abort_rule.clone())
+        })
     }
 }
 
@@ -94,11 +110,11 @@ impl<S: Session> Connection for SqlConnection<S> {
         operation: &'a Operation,
         timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        let settings = || pack_level_and_url(&url_of(&self.url, endpoint), self.level);
-        let client = self
-            .clients
-            .entry(endpoint.node)
-            .or_insert_with(|| SqlClient::new(settings(), &CommonSettings::default()));
-        Box::pin(client.perform(endpoint.address, operation, timeout))
+        Box::pin(self.client_for(endpoint).perform(endpoint.address, operation, timeout))
+    }
+
+    fn session(&mut self, endpoint: Endpoint) -> SessionKind {
+        let number = self.client_for(endpoint).session_number(endpoint.address);
+        SessionKind::Numbered(SessionId { node: Some(endpoint.node), number })
     }
 }
