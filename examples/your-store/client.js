@@ -22,9 +22,10 @@ async function perform({ f, key, value }) {
 async function main() {
   const { createInterface } = await import("node:readline");
   for await (const line of createInterface({ input: process.stdin })) {
+    const operation = JSON.parse(line);
     // Without a response, the outcome is indeterminate.
-    const answer = await perform(JSON.parse(line)).catch((error) => ({ type: "info", error: String(error) }));
-    console.log(JSON.stringify(answer));
+    const answer = await perform(operation).catch((error) => ({ type: "info", error: String(error) }));
+    console.log(JSON.stringify({ ...answer, in_reply_to: operation.msg_id }));
   }
 }
 

@@ -1,0 +1,109 @@
+//! Correct HTTP stores whose responses have unusual forms.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use flate2::Compression;
+use flate2::read::GzEncoder;
+
+use super::{assert_outcome, test_and_check};
+use crate::support::{CommandOutput, TestDir};
+
+const REQUESTS: &str = r#"
+info = ["^= Error:"]
+[append]
+request = "POST /{key}/{value}"
+[read]
+request = "GET /{key}"
+"#;
+
+/// A store of lists. The smoke test's short list always gets a plain response.
+struct Store {
+    form: &'static str,
+    lists: BTreeMap<String, Vec<i64>>,
+    requests: u32,
+}
+
+impl Store {
+    fn serve(&mut self, mut stream: &TcpStream) -> io::Result<()> {
+        let lines = BufReader::new(stream).lines().map_while(Result::ok);
+        let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+        let Some(target) = head.first().and_then(|line| line.split(' ').nth(1)) else {
+            return Ok(());
+        };
+        let (key, element) = target[1..].split_once('/').unwrap_or((&target[1..], ""));
+        let list = self.lists.entry(key.to_owned()).or_default();
+        list.extend(element.parse::<i64>());
+        self.requests += 1;
+        let (mut status, mut header, mut body) = (200, "", format!("{list:?}").into_bytes());
+        let is_rare = self.requests.is_multiple_of(5);
+        match if list.len() > 1 { self.form } else { "plain" } {
+            _ if !head.iter().any(|line| line == "accept-encoding: identity") => status = 406,
+            "gzip" => {
+                let plain = std::mem::take(&mut body);
+                GzEncoder::new(&plain[..], Compression::fast()).read_to_end(&mut body)?;
+                header = "content-encoding: gzip\r\n";
+            }
+            "br" if element.is_empty() => (header, body) = ("content-encoding: br\r\n", vec![7]),
+            "latin-1" if is_rare => body.push(0xA0),
+            "302" if is_rare && !element.is_empty() => (status, header) = (302, "location: /\r\n"),
+            "error" if is_rare => body = b"Error: the database is closed".to_vec(),
+            "cut" => {
+                body.truncate(if is_rare { self.requests as usize % 4 } else { body.len() });
+                return stream.write_all(&[b"HTTP/1.0 200 OK\r\n\r\n", &body[..]].concat());
+            }
+            _ => {}
+        }
+        let length = format!("content-length: {}\r\nconnection: close\r\n", body.len());
+        let head = format!("HTTP/1.1 {status} Status\r\n{header}{length}\r\n");
+        stream.write_all(&[head.as_bytes(), &body].concat())
+    }
+}
+
+/// Runs the `append` workload against a store whose responses have the given `form`.
+fn test_form(form: &'static str) -> CommandOutput {
+    let (dir, is_over) = (TestDir::new(), AtomicBool::new(false));
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("an address");
+    dir.write("store.toml", format!("nodes = ['{address}']{REQUESTS}"));
+    let mut store = Store { form, lists: BTreeMap::new(), requests: 0 };
+    thread::scope(|scope| {
+        let options = "--time-limit 1s --rate 100 --concurrency 2";
+        let run = scope.spawn(move || test_and_check(&dir, "append", options));
+        scope.spawn(|| {
+            for stream in listener.incoming().flatten() {
+                if is_over.load(Ordering::SeqCst) {
+                    break;
+                }
+                // The client may have given up on the request.
+                let _ = store.serve(&stream);
+            }
+        });
+        let run = run.join();
+        is_over.store(true, Ordering::SeqCst);
+        TcpStream::connect(address).expect("the store listens");
+        run.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+#[test]
+fn compressed_and_truncated_responses_accuse_no_store() {
+    assert_outcome(&test_form("gzip"), &[0], "VALID", "gzip");
+    assert_outcome(&test_form("cut"), &[0], "neither Content-Length nor chunked", "cut");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+fn responses_that_decide_nothing_are_indeterminate() {
+    for (form, code, words) in [
+        ("br", 3, r#"the coding "br""#),
+        ("latin-1", 3, "bytes that are not UTF-8"),
+        ("302", 0, "add it to `elsewhere`"),
+        ("error", 0, "VALID"),
+    ] {
+        assert_outcome(&test_form(form), &[code], words, form);
+    }
+}
