@@ -458,15 +458,6 @@ fn recovery_fingerprint(statuses: &NodeStatuses) -> u64 {
     slowest.wrapping_add((responding as u64) << 56)
 }
 
-/// Returns the leader. If several nodes claim to lead, the one with the highest term wins.
-fn leader(statuses: &NodeStatuses) -> Option<Leader> {
-    let leads = |(node, status): (&Node, &Option<NodeStatus>)| {
-        let status = status.filter(|status| status.leads)?;
-        Some(Leader { node: *node, term: status.term })
-    };
-    statuses.iter().filter_map(leads).max_by_key(|leader| leader.term)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -117,7 +117,7 @@ impl ClientProblems {
         let directory = RunDir::open(directory);
         let mut remarks = crate::judge::remarks(&directory).unwrap_or_default();
         remarks.figures.extend(counts.values().map(|(first, count)| {
-            format!("{} ({}): {}", first.what, many(*count, "time"), first.detail)
+            format!("warning: {} ({}): {}", first.what, many(*count, "time"), first.detail)
         }));
         // The remarks do not affect the verdict, so a full disk may lose them.
         let _ = fs::write(directory.remarks(), serde_json::to_vec(&remarks).unwrap_or_default());

@@ -172,6 +172,10 @@ impl<A: DatabaseApi> Client for RetryingClient<A> {
     }
 
     fn next_session(&mut self) -> SessionId {
+        // Reports name a final reader by its first process, and it keeps no position.
+        if self.is_final_reader && self.handle.session_use != SessionUse::Guarantee {
+            return SessionId::default();
+        }
         let first = endpoint_or_next(&self.handle.members.client_endpoints(), self.home());
         let session = self.session_at(first);
         // A final reader takes no detours, because it must ask its own node about every key.

@@ -18,6 +18,7 @@ info = ["^= Error:"]
 request = "POST /{key}/{value}"
 [read]
 request = "GET /{key}"
+nil = ["404"]
 "#;
 
 /// A store of lists. The smoke test's short list always gets a plain response.
@@ -42,6 +43,7 @@ impl Store {
         let is_rare = self.requests.is_multiple_of(5);
         match if list.len() > 1 { self.form } else { "plain" } {
             _ if !head.iter().any(|line| line == "accept-encoding: identity") => status = 406,
+            _ if list.is_empty() => status = 404,
             "gzip" => {
                 let plain = std::mem::take(&mut body);
                 GzEncoder::new(&plain[..], Compression::fast()).read_to_end(&mut body)?;

@@ -43,5 +43,6 @@ class Handler(socketserver.StreamRequestHandler):
 
 
 server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler)
+server.handle_error = lambda *_: None  # Clients reset their connections.
 print(server.server_address[1], flush=True)
 server.serve_forever()
