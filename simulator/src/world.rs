@@ -297,7 +297,7 @@ impl<R: Replica, W> World<R, W> {
         let (options, disk) = (self.options.clone(), node.disk.read());
         let recovered =
             guarded_for_node(id, || R::recover(setup, options, disk, now, &mut effects));
-        let core = match recovered {
+        let mut core = match recovered {
             Ok(Ok(core)) => core,
             Ok(Err(error)) => {
                 return Err(InvariantViolation::new("recovery", format!("{id}: {error}")));
@@ -311,6 +311,7 @@ impl<R: Replica, W> World<R, W> {
                 ));
             }
         };
+        core.set_wall_clock_lag(node.faults.wall_clock_lag);
         let (gate, timers, requests) = (Gate::default(), Vec::new(), Vec::new());
         node.running = Some(RunningNode { core, effects, gate, timers, requests });
         self.log(|| format!("{id} starts"));

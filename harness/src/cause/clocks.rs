@@ -14,8 +14,8 @@ pub type Reading = (u64, i64);
 struct ClockChange {
     from: u64,
     to: u64,
-    /// Size of the forward jump, in nanoseconds.
-    jump_ns: u64,
+    /// Size of the jump in nanoseconds, negative for a backward jump.
+    jump_ns: i64,
     /// The new rate as a percentage of normal speed, if the fault changes it.
     rate: Option<u16>,
 }
@@ -24,7 +24,7 @@ impl ClockChange {
     fn of(fault: &FaultSpan, node: &str, end: u64) -> Option<Self> {
         let Injected::Action(Action::Node(kind, nodes)) = fault.injected() else { return None };
         let (jump_ns, rate) = match kind {
-            NodeFault::Leap(by) => (u64::try_from(by.as_nanos()).unwrap_or(u64::MAX), None),
+            NodeFault::Leap(_) => (kind.jump_ns()?, None),
             NodeFault::Drift(rate) => (0, Some(rate.get())),
             // A strobing clock alternates between fast and slow, so it runs at normal speed on
             // average.

@@ -377,10 +377,13 @@ fn node_effect(fault: NodeFault) -> (EffectKind, String) {
             (EffectKind::Throttled, format!("was limited to {share} of a CPU"))
         }
         NodeFault::Squeeze => (EffectKind::OutOfMemory, "could not allocate memory".to_owned()),
-        NodeFault::Leap(by) => (
-            EffectKind::WrongClock,
-            format!("had a clock that was {:.1} s ahead", by.as_secs_f64()),
-        ),
+        NodeFault::Leap(by) => {
+            let (by, direction) = fault.backward_jump().map_or((by, "ahead"), |by| (by, "behind"));
+            (
+                EffectKind::WrongClock,
+                format!("had a clock that was {:.1} s {direction}", by.as_secs_f64()),
+            )
+        }
         NodeFault::Drift(rate) => {
             (EffectKind::WrongClock, format!("had a clock that ran at {rate} speed"))
         }

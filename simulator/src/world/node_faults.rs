@@ -29,6 +29,8 @@ pub(super) struct ScheduledFaults {
     /// and fast phases, driven by queued events. Each injection increments the number, so that the
     /// events of an earlier fault are ignored.
     generation: u64,
+    /// Sum of the wall clock's backward jumps. Healing does not undo them.
+    pub(super) wall_clock_lag: Duration,
     /// Extra duration of each fsync, in nanoseconds.
     pub(super) fsync_delay: u64,
     /// Whether the disk is full.
@@ -52,6 +54,7 @@ impl Default for ScheduledFaults {
             clock_rate,
             strobe,
             generation,
+            wall_clock_lag: Duration::ZERO,
             fsync_delay,
             disk_full,
             fsync_fails,
@@ -81,7 +84,13 @@ impl<R: Replica, W> World<R, W> {
                 self.queue.push(now, first_phase);
             }
             NodeFault::Squeeze => node.faults.out_of_memory = true,
-            NodeFault::Leap(by) => node.clock.jump(now, ns(by)),
+            NodeFault::Leap(by) => match (fault.backward_jump(), &mut node.running) {
+                (Some(back), Some(running)) => {
+                    node.faults.wall_clock_lag += back;
+                    running.core.set_wall_clock_lag(node.faults.wall_clock_lag);
+                }
+                _ => node.clock.jump(now, ns(by)),
+            },
             NodeFault::Drift(clock_rate) => {
                 (node.faults.clock_rate, node.faults.strobe) = (clock_rate, None);
                 node.clock.change_rate(now, rate_error_ppm(clock_rate));
