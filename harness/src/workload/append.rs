@@ -38,7 +38,7 @@ impl Generator for AppendGenerator {
         Operation::new("append", key, self.next_element - 1)
     }
 
-    fn set_key_count(&mut self, count: u32) -> bool {
-        self.keys.resize(count)
+    fn keys_mut(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
     }
 }

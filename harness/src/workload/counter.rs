@@ -41,7 +41,7 @@ impl Generator for CounterGenerator {
         Operation::new("increment", key, by)
     }
 
-    fn set_key_count(&mut self, count: u32) -> bool {
-        self.keys.resize(count)
+    fn keys_mut(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
     }
 }

@@ -40,8 +40,8 @@ impl Generator for DeleteGenerator {
         self.register.observe(operation, outcome);
     }
 
-    fn set_key_count(&mut self, count: u32) -> bool {
-        self.register.set_key_count(count)
+    fn keys_mut(&mut self) -> Option<&mut Keys> {
+        self.register.keys_mut()
     }
 }
 

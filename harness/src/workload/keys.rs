@@ -12,6 +12,9 @@ pub struct Keys {
     operations_per_key: u32,
     /// Total number of keys, after which key numbers wrap around.
     cycle: u32,
+    /// For a Zipfian choice, the sum of the weights up to each active key. Empty if all active keys
+    /// are equally likely.
+    cumulative_weights: Vec<u64>,
 }
 
 #[derive(Debug)]
@@ -28,7 +31,13 @@ impl Keys {
         // Stagger the first keys' lifetimes, so that they are not all replaced at once.
         let left = |number| u64::from(operations_per_key) * u64::from(number + 1) / u64::from(hot);
         let key = |number| ActiveKey { name: key_name(number), left: left(number) as u32 };
-        Keys { hot: (0..hot).map(key).collect(), next: hot, operations_per_key, cycle: u32::MAX }
+        Keys {
+            hot: (0..hot).map(key).collect(),
+            next: hot,
+            operations_per_key,
+            cycle: u32::MAX,
+            cumulative_weights: Vec::new(),
+        }
     }
 
     /// Limits the total number of keys to `cycle`.
@@ -36,16 +45,31 @@ impl Keys {
         Keys { cycle, ..self }
     }
 
-    /// Starts again with `hot` active keys. Always returns `true`, so that it can implement
-    /// [`set_key_count`](super::Generator::set_key_count).
-    pub(super) fn resize(&mut self, hot: u32) -> bool {
+    /// Starts again with `hot` active keys.
+    pub(super) fn resize(&mut self, hot: u32) {
         *self = Keys::new(hot, self.operations_per_key).with_key_limit(self.cycle.max(2 * hot));
-        true
+    }
+
+    /// Chooses keys by Zipf's law until the next [`Keys::resize`]: the first active key is picked k
+    /// times as often as the k-th. A key that replaces another inherits its rank.
+    pub(super) fn use_zipf(&mut self) {
+        // Integer weights give the same choices on every machine.
+        let add = |sum: &mut u64, rank: u64| {
+            *sum += (1 << 32) / rank;
+            Some(*sum)
+        };
+        self.cumulative_weights = (1..=self.hot.len() as u64).scan(0, add).collect();
     }
 
     /// Returns the key for the next operation.
     pub fn pick(&mut self, rng: &mut ChaCha8Rng) -> Value {
-        let slot = rng.random_range(0..self.hot.len());
+        let slot = match self.cumulative_weights.last() {
+            None => rng.random_range(0..self.hot.len()),
+            Some(total) => {
+                let point = rng.random_range(0..*total);
+                self.cumulative_weights.partition_point(|sum| *sum <= point)
+            }
+        };
         let key = &mut self.hot[slot];
         if key.left == 0 {
             *key = ActiveKey { name: key_name(self.next), left: self.operations_per_key };
@@ -59,4 +83,25 @@ impl Keys {
 /// Returns the key name for `number`, such as `x3`.
 pub(super) fn key_name(number: u32) -> Value {
     Value::text(format!("x{number}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+
+    use super::*;
+
+    #[test]
+    fn zipfian_frequencies_are_inverse_to_the_rank() {
+        let (mut keys, mut rng) = (Keys::new(8, u32::MAX), ChaCha8Rng::seed_from_u64(1));
+        keys.use_zipf();
+        let picks: Vec<Value> = (0..100_000).map(|_| keys.pick(&mut rng)).collect();
+        let harmonic: f64 = (1..=8).map(|rank| 1.0 / f64::from(rank)).sum();
+        for rank in 1..=8 {
+            let key = key_name(rank - 1);
+            let count = picks.iter().filter(|it| **it == key).count() as f64;
+            let ratio = count * f64::from(rank) * harmonic / picks.len() as f64;
+            assert!((0.95..1.05).contains(&ratio), "rank {rank}: {ratio}");
+        }
+    }
 }

@@ -46,8 +46,8 @@ impl Generator for ListAppendGenerator {
         }))
     }
 
-    fn set_key_count(&mut self, count: u32) -> bool {
-        self.keys.resize(count)
+    fn keys_mut(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
     }
 
     fn set_max_txn_length(&mut self, length: u32) -> bool {

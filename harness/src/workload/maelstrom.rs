@@ -126,6 +126,8 @@ pub fn generator(plan: &Plan, options: KeyOptions) -> Box<dyn Generator> {
         Box::new(TransactionGenerator { keys: KeyPool::new(options), max_length, write })
     };
     match plan.workload.name {
+        // Options such as `key-dist` belong to Rashomon's own generators.
+        name if plan.workload.to_string() != name => plan.workload.new_generator(),
         "register" => Box::new(RegisterGenerator::new(plan.concurrency / plan.nodes.max(1) / 2)),
         "list-append" => transactions(Step::append as fn(Value, i64) -> Step),
         "rw-register" => transactions(Step::write),

@@ -168,8 +168,14 @@ pub trait Generator: fmt::Debug + Send {
 
     /// Sets the number of keys in use at a time. Call this before the first operation. Returns
     /// `false` if the workload does not support this option.
-    fn set_key_count(&mut self, _count: u32) -> bool {
-        false
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys_mut().map(|keys| keys.resize(count)).is_some()
+    }
+
+    /// Returns the set from which the generator picks its keys, if it has one.
+    #[doc(hidden)]
+    fn keys_mut(&mut self) -> Option<&mut Keys> {
+        None
     }
 
     /// Sets the maximum number of steps in a transaction. Returns `false` if the workload does not

@@ -13,12 +13,45 @@ use crate::operation::Operation;
 
 /// Separates a custom workload's name from its model in a plan.
 const MODEL_SEPARATOR: &str = ":model=";
-/// The name and maximum value of each workload option.
-const WORKLOAD_OPTIONS: [(&str, u32); 3] =
-    [("keys", 1_000), ("txn-length", 100), ("value-size", 1 << 20)];
+/// The name and the values of each workload option.
+const WORKLOAD_OPTIONS: [(&str, Values); 4] = [
+    ("keys", Values::UpTo(1_000)),
+    ("txn-length", Values::UpTo(100)),
+    ("value-size", Values::UpTo(1 << 20)),
+    ("key-dist", Values::Named(&["uniform", "zipf"])),
+];
+/// The index of `zipf` among the values of `key-dist`.
+const ZIPF: u32 = 1;
 /// Workloads that treat values as opaque, so the values can be padded.
 const PADDABLE_WORKLOADS: [&str; 6] =
     ["register", "delete", "rw-register", "log", "watch", "long-watch"];
+
+/// The values that a workload option accepts.
+#[derive(Clone, Copy)]
+enum Values {
+    /// The numbers from 1 to this maximum.
+    UpTo(u32),
+    /// These names, each stored as its index.
+    Named(&'static [&'static str]),
+}
+
+impl Values {
+    fn parse(self, text: &str) -> Result<u32, String> {
+        match self {
+            Values::UpTo(max) => (text.parse().ok().filter(|it| (1..=max).contains(it)))
+                .ok_or_else(|| format!("give a number from 1 to {max}")),
+            Values::Named(names) => (names.iter().position(|it| *it == text).map(|it| it as u32))
+                .ok_or_else(|| format!("give {}", names.join(" or "))),
+        }
+    }
+
+    fn display(self, value: u32) -> String {
+        match self {
+            Values::UpTo(_) => value.to_string(),
+            Values::Named(names) => names[value as usize].to_owned(),
+        }
+    }
+}
 
 /// A reference to a workload, with its options.
 #[derive(Clone, Copy)]
@@ -27,7 +60,7 @@ pub struct WorkloadName {
     workload: &'static Workload,
     custom: Option<&'static Custom>,
     /// The values of [`WORKLOAD_OPTIONS`].
-    options: [Option<u32>; 3],
+    options: [Option<u32>; 4],
 }
 
 /// An error for an unknown workload or an invalid option.
@@ -37,7 +70,7 @@ pub struct UnknownWorkload(String);
 
 impl WorkloadName {
     pub(crate) const fn of(workload: &'static Workload) -> Self {
-        WorkloadName { workload, custom: None, options: [None; 3] }
+        WorkloadName { workload, custom: None, options: [None; 4] }
     }
 
     /// Returns the general-purpose built-in workloads.
@@ -77,6 +110,7 @@ impl WorkloadName {
             generator.set_key_count(1),
             generator.set_max_txn_length(1),
             self.custom.is_none() && PADDABLE_WORKLOADS.contains(&self.name),
+            generator.keys_mut().is_some(),
         ];
         WORKLOAD_OPTIONS
             .into_iter()
@@ -95,9 +129,8 @@ impl WorkloadName {
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
             format!("the workload {} has no option {name:?}; available: {known}", self.name)
         })?;
-        let max = WORKLOAD_OPTIONS[index].1;
-        let value = value.parse().ok().filter(|it| (1..=max).contains(it));
-        let value = value.ok_or_else(|| format!("{option}: give a number from 1 to {max}"))?;
+        let value =
+            WORKLOAD_OPTIONS[index].1.parse(value).map_err(|it| format!("{option}: {it}"))?;
         self.options[index] = Some(value);
         Ok(self)
     }
@@ -114,9 +147,12 @@ impl WorkloadName {
 
     /// Creates a generator for this workload, with its options applied.
     pub fn new_generator(self) -> Box<dyn Generator> {
-        let (mut generator, [keys, length, _]) = ((self.generator)(), self.options);
+        let (mut generator, [keys, length, _, key_dist]) = ((self.generator)(), self.options);
         keys.into_iter().for_each(|count| _ = generator.set_key_count(count));
         length.into_iter().for_each(|length| _ = generator.set_max_txn_length(length));
+        if let (Some(ZIPF), Some(keys)) = (key_dist, generator.keys_mut()) {
+            keys.use_zipf();
+        }
         generator
     }
 
@@ -186,7 +222,9 @@ impl fmt::Debug for WorkloadName {
 impl fmt::Display for WorkloadName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let options = WORKLOAD_OPTIONS.iter().zip(self.options);
-        let options = options.filter_map(|((name, _), value)| Some(format!("{name}={}", value?)));
+        let options = options.filter_map(|((name, values), value)| {
+            Some(format!("{name}={}", values.display(value?)))
+        });
         match options.collect::<Vec<_>>().join(",") {
             options if options.is_empty() => f.pad(self.name),
             options => f.pad(&format!("{}:{options}", self.name)),
@@ -255,9 +293,36 @@ mod tests {
     }
 
     #[test]
+    fn every_workload_with_a_key_count_can_choose_zipfian_keys() {
+        let mut keyed = 0;
+        for workload in WorkloadName::all() {
+            let options = workload.option_names();
+            assert_eq!(options.contains(&"keys"), options.contains(&"key-dist"), "{workload}");
+            if !options.contains(&"keys") {
+                continue;
+            }
+            keyed += 1;
+            assert_eq!(sample(&format!("{workload}:key-dist=uniform")), sample(workload.name));
+            // The first of 1000 keys gets 13% of Zipfian choices, and is replaced by x1000.
+            let most_uses = |dist: &str| {
+                let name = format!("{workload}:key-dist={dist},keys=1000").parse::<WorkloadName>();
+                let mut generator = name.expect("valid options").new_generator();
+                let mut rng = ChaCha8Rng::seed_from_u64(1);
+                let keys: Vec<Value> =
+                    (0..300).flat_map(|_| generator.next(&mut rng).keys()).collect();
+                keys.iter().map(|key| keys.iter().filter(|it| *it == key).count()).max()
+            };
+            assert!(most_uses("uniform") < Some(10) && most_uses("zipf") > Some(20), "{workload}");
+        }
+        assert!(keyed >= 11, "{keyed}");
+    }
+
+    #[test]
     fn a_plan_keeps_options_and_the_model_of_a_custom_workload() {
         let own = WorkloadName::from(Custom::new("lock", "cas-register(0, nil=absent)"));
-        for workload in [own, "rw-register:keys=8,txn-length=6,value-size=100".parse().unwrap()] {
+        for workload in
+            [own, "rw-register:keys=8,txn-length=6,value-size=100,key-dist=zipf".parse().unwrap()]
+        {
             let text = serde_json::to_string(&workload).unwrap();
             assert_eq!(serde_json::from_str::<WorkloadName>(&text).unwrap(), workload, "{text}");
         }
@@ -272,6 +337,8 @@ mod tests {
             ("set:txn-length=3", "available: keys"),
             ("register:keys=0", "from 1 to 1000"),
             ("register:keys", "from 1 to 1000"),
+            ("register:key-dist=1", "give uniform or zipf"),
+            ("bank:key-dist=zipf", "available: none"),
             ("lock:model=mutex", "no option \"model\""),
             ("frob", "available workloads: register, "),
         ] {

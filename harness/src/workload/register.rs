@@ -75,8 +75,8 @@ impl Generator for RegisterGenerator {
         }
     }
 
-    fn set_key_count(&mut self, count: u32) -> bool {
-        self.keys.resize(count)
+    fn keys_mut(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
     }
 }
 

@@ -39,7 +39,7 @@ impl Generator for SetGenerator {
         Operation::new("add", key, self.next_element - 1)
     }
 
-    fn set_key_count(&mut self, count: u32) -> bool {
-        self.keys.resize(count)
+    fn keys_mut(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
     }
 }

@@ -51,8 +51,8 @@ impl Generator for LongWatchGenerator {
         Operation::new("put", self.keys.pick(rng), value)
     }
 
-    fn set_key_count(&mut self, count: u32) -> bool {
-        self.keys.resize(count)
+    fn keys_mut(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
     }
 }
 
@@ -85,7 +85,7 @@ impl Generator for WatchGenerator {
         }
     }
 
-    fn set_key_count(&mut self, count: u32) -> bool {
-        self.keys.resize(count)
+    fn keys_mut(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
     }
 }
