@@ -23,7 +23,7 @@ use rashomon_report::html::comparison::render;
 use rashomon_report::terminal::Detail;
 
 use super::heal;
-use super::live_run::{RecoveryTimeout, run_and_save};
+use super::live_run::{RecoveryTimeout, print_new_warnings, run_and_save};
 use super::signals::Signals;
 use super::system::{self, SelectedStore};
 use super::test::{parse_rate, parse_seed};
@@ -117,7 +117,11 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
         return exit;
     }
     for (store, candidate) in capabilities.iter().zip(&candidates) {
-        let notes = store.notes(&shared.plan_of(candidate, shared.seed));
+        // A live run reports these notes as its warnings.
+        let simulated = arguments.sim.then(|| shared.plan_of(candidate, shared.seed));
+        let mut notes = simulated.map_or(Vec::new(), |plan| store.notes(&plan));
+        let unknown = arguments.schedule.as_ref().and_then(|it| it.check(store.nodes).err());
+        notes.extend(unknown.map(|error| format!("some scheduled faults are not tested: {error}")));
         notes.iter().for_each(|note| print_stderr!("note: {}: {note}", candidate.profile.name));
     }
     match run_comparison(arguments, shared, &candidates) {
@@ -185,7 +189,7 @@ fn resolve_arguments(
     if let (Some(schedule), Some(largest)) =
         (&arguments.schedule, candidates.iter().max_by_key(|it| it.nodes))
     {
-        check_schedule(schedule, &largest.profile, nodes, arguments.time_limit)?;
+        check_schedule(schedule, &largest.profile, largest.nodes, arguments.time_limit)?;
         if arguments.sim {
             schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))?;
         }
@@ -199,13 +203,14 @@ fn resolve_arguments(
     if nemesis.0.contains(&FaultKind::Membership) {
         return Err("--nemesis membership: compare does not support membership changes".into());
     }
-    // Partitions are the default, which a store without a network meets by running without faults.
+    // Partitions are the default, and a store without links runs the default without faults.
     let is_supported = |kind: &&FaultKind| {
         **kind == FaultKind::Partition
             || capabilities.iter().any(|it| it.why_unsupported(&kind.leader_fault()).is_none())
             || **kind == FaultKind::Disk && capabilities.iter().any(Capabilities::can_trace)
     };
-    let is_requested = arguments.schedule.is_none() && nemesis == arguments.nemesis;
+    // The command that repeats `--nemesis all` lists every kind except membership.
+    let is_requested = arguments.schedule.is_none() && nemesis.0.len() < FaultKind::ALL.len() - 1;
     if let Some(kind) = nemesis.0.iter().find(|kind| is_requested && !is_supported(kind)) {
         return Err(format!("--nemesis {}: not supported by any of the stores", kind.name()).into());
     }
@@ -306,6 +311,7 @@ fn run_on_real_processes(
                 runtime.block_on(run_and_save(runner, &plan, &directory, &signals));
             worst = worst.worst(exit);
             let Some(finished) = finished else { break };
+            print_new_warnings(&finished.judged.results);
             summary.add(MeasuredRun::new(finished.judged));
         }
         if !summary.runs.is_empty() {

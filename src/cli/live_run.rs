@@ -1,13 +1,15 @@
 //! Code shared by the commands that run real processes: flags, progress, saving the report, and the
 //! exit code.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_harness::plan::Plan;
+use rashomon_harness::plan::{Plan, as_given};
+use rashomon_harness::results::Results;
 use rashomon_harness::run::live::Tally;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
@@ -18,7 +20,7 @@ use rashomon_report::terminal::{self, Look};
 
 use super::progress::Progress;
 use super::signals::Signals;
-use super::{heal, look, print, print_error, print_results, write_stderr};
+use super::{heal, look, print, print_error, print_results, printable, write_stderr};
 use crate::exit::Exit;
 
 /// Options for the output of a live run, and for when it ends.
@@ -93,6 +95,20 @@ pub(super) fn execute_plan(
     // A store command that hangs must not delay the exit.
     runtime.shutdown_timeout(Duration::from_millis(500));
     exit
+}
+
+/// Prints the warnings of a run whose own summary is not printed, as in a campaign. Each kind of
+/// warning is printed once per store.
+pub(super) fn print_new_warnings(results: &Results) {
+    static PRINTED: Mutex<BTreeSet<(String, String)>> = Mutex::new(BTreeSet::new());
+    let (store, seed) = (as_given(&results.plan.store), results.plan.seed);
+    for warning in results.verdict_warnings() {
+        // The text before the colon is the same in every run.
+        let key = (store.to_owned(), warning.split(':').next().unwrap_or(warning).to_owned());
+        if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(key) {
+            print_stderr!("warning: {store}, seed {seed}: {}", printable(warning));
+        }
+    }
 }
 
 /// Executes the run and saves its report. Progress and errors go to standard error. Returns the

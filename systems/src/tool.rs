@@ -1,6 +1,6 @@
 //! Runs an external command to completion, with a timeout and a limit on its output.
 //!
-//! A command is complete when its process exits. Background processes that it has started keep
+//! A command is complete when its process exits. If it succeeds, its background processes keep
 //! running, and their output is discarded.
 
 use std::io::{self, ErrorKind};
@@ -32,13 +32,13 @@ pub(crate) enum ToolError {
 }
 
 /// Runs `command` in a new process group, and returns its standard output. The group is killed if
-/// the command takes longer than `limit` or the future is dropped, so that a late command cannot
-/// inject a fault. Ctrl-C reaches neither the command nor a node that it starts.
+/// the command fails or takes longer than `limit`, or if the future is dropped, so that it cannot
+/// inject a fault later. Ctrl-C reaches neither the command nor a node that it starts.
 pub(crate) async fn run(command: &mut Command, limit: Duration) -> Result<Vec<u8>, ToolError> {
     let child = spawn(command.process_group(0))?;
     let group = ProcessGroup::of(&child);
     let result = wait(child, limit).await;
-    if !matches!(result, Err(ToolError::TimedOut(_))) {
+    if result.is_ok() {
         group.release();
     }
     result
@@ -148,15 +148,13 @@ mod tests {
     async fn a_background_process_neither_delays_the_command_nor_dies_of_its_output() {
         let background = "(for i in $(seq 6000); do [ -e go ] && break; sleep 0.01; done; \
                           head -c 300000 /dev/zero && echo late >&2 && : > alive) &";
-        for (ending, expected) in
-            [("echo early", Ok("early\n")), ("echo no >&2; exit 3", Err("exit status: 3: no"))]
-        {
-            let directory = tempfile::tempdir().unwrap();
-            let result = shell(&format!("{background} {ending}"), directory.path(), LONG).await;
-            assert_eq!(result.as_deref().map_err(String::as_str), expected);
-            let wait = ": > go; until [ -e alive ]; do sleep 0.01; done";
-            assert_eq!(shell(wait, directory.path(), LONG).await.as_deref(), Ok(""), "{ending}");
-        }
+        let directory = tempfile::tempdir().unwrap();
+        let result = shell(&format!("{background} echo early"), directory.path(), LONG).await;
+        assert_eq!(result.as_deref(), Ok("early\n"));
+        let wait = ": > go; until [ -e alive ]; do sleep 0.01; done";
+        assert_eq!(shell(wait, directory.path(), LONG).await.as_deref(), Ok(""));
+        let failed = shell("sleep 600 & echo no >&2; exit 3", directory.path(), LONG).await;
+        assert_eq!(failed.unwrap_err(), "exit status: 3: no");
     }
 
     #[tokio::test]

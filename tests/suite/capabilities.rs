@@ -66,6 +66,8 @@ fn every_command_narrows_its_defaults_to_an_external_store_without_cas() {
         (format!("test --store tables.toml {size}"), &[no_cas, "no faults"]),
         ("again runs/latest".to_owned(), &[no_cas]),
         (format!("compare tables.toml {size}"), &[no_cas]),
+        (format!("compare program.toml {size}"), &[no_cas]),
+        (format!("campaign --store program.toml --seeds 1..1 {size}"), &[no_cas]),
         (
             format!("campaign --store tables.toml --seeds 1..1 {size}"),
             &[no_cas, "one run at a time"],
@@ -93,17 +95,19 @@ fn warnings_name_an_outage_and_a_fault_without_effect() {
 }
 
 #[test]
-fn membership_steps_run_for_the_nodes_that_they_select() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
-    let step = |name| format!("{{ run = \"echo {name} {{node}} >> steps\", for = \"{name}\" }}");
-    let steps = ["first", "others", "all"].map(step).join(", ");
-    let start = format!("start = \"{python} store.py {{address}} {{nodes}}\"");
-    dir.write("store.toml", format!("{start}{REQUESTS}[members]\nlead = [{steps}]"));
-    let options = "--concurrency 2 --rate 20 --time-limit 2s --schedule 'at 0s transfer to n2'";
-    let run = rashomon(&dir, &format!("test --store store.toml {options}"));
-    if !lacks_network_namespaces(&run) {
-        let expected = "first n2\nothers n1\nothers n3\nall n1\nall n2\nall n3\n";
-        assert!(read(&dir, "steps").starts_with(expected), "{}", run.full_output());
+fn a_key_or_command_that_would_be_ignored_is_rejected_with_its_line() {
+    let dir = TestDir::new();
+    let step = r#"[{ run = "true", for = "all" }]"#;
+    for (text, error) in [
+        (format!("start = 'a'\n[members]\nlead = {step}"), "line 2: a step of `[members]`"),
+        (format!("start = 'a'\nafter_restart = {step}"), "line 2: an `after_restart` step"),
+        ("start = 'if a; then b; fi'".to_owned(), "line 1: `start` ends in a compound command"),
+        (
+            "nodes = ['127.0.0.1:1']\nclient = 'a {data}'".to_owned(),
+            "line 2: `{data}` has no value",
+        ),
+    ] {
+        dir.write("store.toml", format!("{text}{REQUESTS}"));
+        assert_output(&rashomon(&dir, "test --store store.toml"), 2, &[error]);
     }
 }

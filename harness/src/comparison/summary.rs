@@ -257,12 +257,7 @@ impl StoreSummary {
     }
 
     fn record_verdict(&mut self, results: &Results) {
-        let severity = |word: VerdictKind| match word {
-            VerdictKind::Valid => 0,
-            VerdictKind::Unknown => 1,
-            VerdictKind::Violation => 2,
-        };
-        if self.runs.is_empty() || severity(results.verdict) > severity(self.verdict) {
+        if self.runs.is_empty() || self.verdict.worst(results.verdict) != self.verdict {
             self.verdict = results.verdict;
             self.why.clone_from(&results.why);
         }

@@ -119,6 +119,7 @@ impl Capabilities {
         let why = match (fault, self.hosting) {
             _ if !fault.is_injection() => return None,
             (Fault::Transfer(_), _) if profile.hands_over => return None,
+            (Fault::Transfer(_), _) => "does not support leadership transfers",
             _ if fault.is_reconfiguration() => match profile.changes_members {
                 true => return None,
                 false => "does not support membership changes",
@@ -222,8 +223,8 @@ impl Capabilities {
             return Ok(None);
         }
         let why = format!(
-            "the nodes of {} are already running, so concurrent runs would suffer each other's \
-             faults",
+            "the nodes of {} are already running, so the faults of one run would affect the \
+             others",
             self.name()
         );
         match requested.filter(|jobs| *jobs > NonZeroU16::MIN) {

@@ -31,6 +31,7 @@ use tokio::sync::watch;
 use super::jobs::{Job, JobKind, build_live_run_plan};
 use super::progress::Progress;
 use super::{CampaignArguments, Failure};
+use crate::cli::live_run::print_new_warnings;
 use crate::cli::signals::Signals;
 use crate::exit::Exit;
 
@@ -269,6 +270,7 @@ impl<'a> CampaignExecutor<'a> {
                     return None;
                 }
                 Ok(Some(results)) => {
+                    print_new_warnings(&results);
                     let mut record = Record { tries, ..record_with_verdict(cell, &results) };
                     directory.iter().for_each(|it| review(it, &results, &mut record));
                     if record.ending == Ending::Valid && !self.limits.keep_valid {

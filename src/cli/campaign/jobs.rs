@@ -71,7 +71,6 @@ pub(super) fn fit_to_stores(
             notes.insert(note);
         }
         notes.extend(request.notes(&plan));
-        notes.extend(capabilities.notes(&plan).iter().map(|note| format!("{store}: {note}")));
     }
     Ok(notes.iter().map(|note| format!("note: {note}")).collect())
 }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_harness::plan::check_schedule;
+use rashomon_harness::plan::{Capabilities, check_schedule};
 use rashomon_harness::system::Profile;
 use rashomon_harness::workload::{UnknownWorkload, WorkloadName};
 use rashomon_nemesis::{FaultPlan, Schedule, parse_duration};
@@ -231,6 +231,8 @@ impl SettingsArguments {
         if let Some(schedule) = &self.schedule {
             schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))?;
             check_schedule(schedule, &profile, nodes, self.time_limit).map_err(|error| error.0)?;
+            let capabilities = Capabilities::of_profile(profile.clone(), nodes);
+            capabilities.check_faults(schedule).map_err(|error| error.0)?;
         }
         let nemesis = supported_kinds(self.nemesis.kinds.clone(), &profile)
             .map_err(|error| format!("--nemesis: {error}"))?;

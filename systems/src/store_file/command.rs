@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use tokio::process::Command;
 
+use super::server_command::exec_server;
 use super::template::{ListFormat, NodePlaceholders, NodeScope, Template};
 use crate::api::{Endpoint, Endpoints};
-use crate::{command_line, tool};
+use crate::tool;
 
 /// The shell that interprets commands.
 pub(super) const SHELL: &str = "/bin/sh";
@@ -27,7 +28,9 @@ impl NodeCommandTemplate {
     /// itself.
     pub(super) fn command(&self, endpoint: Endpoint, endpoints: &Endpoints) -> Command {
         let names = NodePlaceholders { endpoint, endpoints, list_format: &self.list_format };
-        let script = command_line::exec_last(&self.command.fill(|name| names.get(name)));
+        let script = self.command.fill(|name| names.get(name));
+        // A client needs no `exec`, because its whole process group is killed.
+        let script = exec_server(&script).unwrap_or(script);
         let mut command = Command::new(SHELL);
         command.arg("-c").arg(format!("cd \"$0\" && {script}")).arg(&*self.directory);
         command

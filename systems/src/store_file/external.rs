@@ -89,12 +89,13 @@ impl<A: DatabaseApi> ExternalCluster<A> {
         for id in ends.iter().copied().chain(fault.filter(|_| !is_injected)) {
             self.traffic.on_fault_healed(id);
         }
-        // If the client program chooses the node, another one may answer for a paused node.
-        if let (Action::Node(NodeFault::Pause, nodes), Some(id)) = (action, fault)
+        // If the client program chooses the node, another one may answer for a stopped node.
+        if let (Action::Node(NodeFault::Pause, nodes) | Action::Shutdown(_, nodes), Some(id)) =
+            (action, fault)
             && is_injected
             && self.handle.api.caller_selects_node()
         {
-            self.traffic.on_nodes_paused(id, nodes.clone());
+            self.traffic.on_nodes_stopped(id, nodes.clone());
         }
         if is_injected {
             self.ports.record_action(action);
@@ -121,7 +122,7 @@ impl<A: DatabaseApi> ExternalCluster<A> {
     /// observable effect.
     async fn finish_fault(&mut self, id: u64) -> Option<Ended> {
         let ActiveFault { action, description, open_before, effect } = self.active.remove(&id)?;
-        let mut effect = effect.or_else(|| self.traffic.describe_fault_effect(id));
+        let mut effect = effect.or_else(|| self.traffic.describe_fault_effect(id, true));
         if effect.is_none() {
             effect = match &action {
                 Action::Link(fault, grudge) if fault.blocks_all_messages() => {
@@ -198,7 +199,7 @@ impl<A: DatabaseApi> Cluster for ExternalCluster<A> {
     }
 
     fn took_effect(&self, mut faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
-        faults.retain(|fault| self.traffic.describe_fault_effect(*fault).is_some());
+        faults.retain(|fault| self.traffic.describe_fault_effect(*fault, false).is_some());
         Box::pin(async { faults })
     }
 

@@ -270,8 +270,7 @@ pub(super) struct Step {
     pub(super) ok: Vec<Condition>,
     /// The nodes for which a step of `setup` runs, each with its own placeholder values. They are
     /// chosen from the role's nodes or, at the top level, from the nodes that serve clients.
-    /// Default: `first`. In `[members]`, the default is the node that joins, leaves or takes over,
-    /// `others` are the other members, and `all` are the members after the change.
+    /// Default: `first`.
     #[serde(default, rename = "for")]
     pub(super) nodes: NodeSelector,
     /// Whether the request or statement is sent to the first node instead of the node that the step

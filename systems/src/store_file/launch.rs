@@ -11,11 +11,11 @@ use rashomon_nemesis::{Launch, Node};
 
 use super::cluster::StoreFileCluster;
 use super::command::SHELL;
+use super::server_command::exec_server;
 use super::template::host_name;
 use super::{image, steps};
 use crate::after_restart::AfterRestartStatus;
 use crate::api::{Endpoint, Endpoints};
-use crate::command_line;
 use crate::managed_cluster::{self, Database, MembershipRequest, MembershipResult};
 use crate::monitor::Rules;
 
@@ -82,7 +82,8 @@ impl Database for StoreFileCluster {
             script += &format!("{{ [ -e {marker} ] || {{ ( {init}\n) && : > {marker}; }}; }} && ");
         }
         let start = settings.start.expect("nodes are only started if the file has `start`");
-        script += &command_line::exec_last(&self.fill(start, endpoint, endpoints));
+        let start = self.fill(start, endpoint, endpoints);
+        script += &exec_server(&start).unwrap_or(start);
         let shell = [SHELL.into(), "-c".into(), script.into(), self.directory.as_os_str().into()];
         let user = RUN_AS_NOBODY.iter().filter(|_| !settings.run_as_root).map(OsString::from);
         let mut words = user.chain(shell);

@@ -9,7 +9,7 @@
 //! |---|---|
 //! | `file`, `validation`, `placeholder_check`, `settings`, `template`, `response` | parsing and validating the file |
 //! | `custom_workloads`, `generator` | custom operations and workloads |
-//! | `roles`, `launch`, `image` | starting nodes |
+//! | `roles`, `launch`, `server_command`, `image` | starting nodes |
 //! | `cluster`, `command`, `leader`, `custom_faults` | querying nodes and running the file's commands |
 //! | `http_client`, `client_program`, `sql`, `outcome` | the clients |
 //! | `steps`, `smoke_test`, `smoke_test_filter` | setup and smoke test, before the workload |
@@ -39,6 +39,7 @@ mod response;
 mod roles;
 #[cfg(feature = "schema")]
 pub(crate) mod schema;
+mod server_command;
 pub(crate) mod settings;
 mod smoke_test;
 mod smoke_test_filter;
@@ -307,7 +308,7 @@ impl System for StoreFileDefinition {
                     let has_cas = self.undeclared_operation().is_none();
                     let missing = smoke_test::run(&mut *client, plan.workload, has_cas, deadline);
                     let missing = missing.await?;
-                    if plan.workload.functions.contains(&"cas") {
+                    if plan.workload.functions.contains(&"cas") && !self.declares_cas() {
                         *self.found_missing.lock().unwrap_or_else(PoisonError::into_inner) =
                             missing;
                     }
@@ -339,16 +340,15 @@ async fn start_nodes(
 }
 
 impl StoreFileDefinition {
-    /// Returns compare-and-set if the file lists its operations, and that is not among them.
+    fn declares_cas(&self) -> bool {
+        self.file.declared_operations().any(|f| f == "cas")
+            || self.file.sql.is_some() && self.file.client.is_none()
+    }
+
+    /// Returns compare-and-set if clients send HTTP requests, and the file has none for it.
     fn undeclared_operation(&self) -> Option<MissingOperation> {
-        let (file, is_cas) = (&self.file, |f: &str| f == "cas");
-        let why = match (&file.client, &file.sql) {
-            _ if file.declared_operations().any(is_cas) => return None,
-            (Some(_), _) if !file.operations.is_empty() => "`[operations]` has no `cas`",
-            (None, None) => "the store file has no `[cas]`",
-            _ => return None,
-        };
-        Some(MissingOperation::Cas(why.into()))
+        let is_missing = self.file.client.is_none() && !self.declares_cas();
+        is_missing.then(|| MissingOperation::Cas("the store file has no `[cas]`".into()))
     }
 
     fn supported_faults(&self, nodes: u16) -> FaultKinds {

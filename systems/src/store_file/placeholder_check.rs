@@ -16,12 +16,7 @@ impl File {
     /// Returns each placeholder that has no value in this file, with the reason and the remedy.
     fn placeholders_without_value(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
         let data = "has no value for nodes that are already running: write the directory's path";
-        let hostname = match self.starts_nodes() {
-            true => "needs `host_names = true`",
-            false => "has no value for nodes that are already running: use `{host}`",
-        };
-        let data = (!self.starts_nodes()).then_some(("data", data));
-        data.into_iter().chain((!self.host_names).then_some(("hostname", hostname)))
+        (!self.starts_nodes()).then_some(("data", data)).into_iter()
     }
 
     /// Checks the file, which was parsed from `text`.
@@ -56,8 +51,7 @@ impl File {
 /// Whether the template `text` needs the value of the placeholder `name`.
 fn uses(text: &str, name: &str) -> bool {
     let forms = [format!("{{{name}}}"), format!("{{{name}{BASE64_SUFFIX}}}")];
-    let is_role_format = text.contains("{role:") && text.contains(&format!("|{name}}}"));
-    is_role_format || forms.iter().any(|form| text.contains(form))
+    forms.iter().any(|form| text.contains(form))
 }
 
 /// Adds every string in `value` to `strings`, with its byte offset in the file.
@@ -116,7 +110,7 @@ logs = "@"
         assert_eq!(check(EXTERNAL), Ok(()));
         for (offset, _) in EXTERNAL.match_indices('@') {
             let line = EXTERNAL[..offset].matches('\n').count() + 1;
-            for placeholder in ["{data}", "{data|base64}", "{hostname}"] {
+            for placeholder in ["{data}", "{data|base64}"] {
                 let text = [&EXTERNAL[..offset], placeholder, &EXTERNAL[offset + 1..]].concat();
                 let error = check(&text).expect_err(&text);
                 let is_located = error.contains(&format!("Some({line})"));

@@ -2,7 +2,9 @@
 //!
 //! A fault command can succeed without having any effect. A fault therefore counts as effective
 //! only if the requests to some node failed or stalled significantly more often during the fault
-//! than without faults. A paused node must also have failed or stalled most of its requests.
+//! than without faults. A paused or stopped node must also have failed or stalled most of its
+//! requests. One hiccup stalls many requests at once, so the disturbance must recur or last until the
+//! fault ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,8 +22,8 @@ use crate::api::{Connection, Endpoint};
 /// operation timeout.
 const STALL_THRESHOLD: Duration = Duration::from_millis(500);
 
-/// One slow request is no evidence of a fault. Fewer than this many are evidence only if they are a
-/// tenth of the requests.
+/// Minimum number of failed or stalled requests. Two are enough if they are at least 10% of all
+/// requests.
 const CONVINCING_COUNT: u64 = 5;
 
 /// Statistics on the requests of all clients. Clones share their state.
@@ -46,8 +48,9 @@ struct StatsState {
 #[derive(Debug)]
 struct FaultWindow {
     began: Instant,
-    /// The nodes that the fault has paused. If there are any, only their requests are evidence.
-    paused: BTreeSet<Node>,
+    /// The nodes that the fault has paused or stopped. If there are any, only their requests are
+    /// evidence.
+    stopped: BTreeSet<Node>,
     counts: BTreeMap<Node, RequestCounts>,
 }
 
@@ -56,10 +59,18 @@ struct RequestCounts {
     requests: u64,
     /// Number of requests that failed or stalled.
     failed_or_stalled: u64,
+    /// The time at which the first such request completed.
+    first_disturbance: Option<Instant>,
+    /// Whether another such request was sent after that time.
+    is_persistent: bool,
 }
 
 impl RequestCounts {
-    fn count_request(&mut self, is_disturbed: bool) {
+    fn count_request(&mut self, sent: Instant, is_disturbed: bool) {
+        if is_disturbed {
+            self.is_persistent |= self.first_disturbance.is_some_and(|first| first <= sent);
+            self.first_disturbance.get_or_insert_with(Instant::now);
+        }
         self.requests += 1;
         self.failed_or_stalled += u64::from(is_disturbed);
     }
@@ -92,12 +103,13 @@ impl RequestStats {
 
     /// Starts counting the requests that are made while `fault` is active.
     pub(super) fn on_fault_injected(&self, fault: u64) {
-        self.on_nodes_paused(fault, BTreeSet::new());
+        self.on_nodes_stopped(fault, BTreeSet::new());
     }
 
-    /// Starts the count for `fault` again, now that its command claims to have paused some nodes.
-    pub(super) fn on_nodes_paused(&self, fault: u64, paused: BTreeSet<Node>) {
-        let window = FaultWindow { began: Instant::now(), paused, counts: BTreeMap::new() };
+    /// Starts the count for `fault` again, now that its command claims to have paused or stopped
+    /// some nodes.
+    pub(super) fn on_nodes_stopped(&self, fault: u64, stopped: BTreeSet<Node>) {
+        let window = FaultWindow { began: Instant::now(), stopped, counts: BTreeMap::new() };
         self.state().windows.insert(fault, window);
     }
 
@@ -109,24 +121,29 @@ impl RequestStats {
     }
 
     /// Describes the requests that failed or stalled during the active `fault`. Returns `None` if
-    /// they are no more frequent than without faults.
-    pub(super) fn describe_fault_effect(&self, fault: u64) -> Option<String> {
+    /// they are no more frequent than without faults. `is_ending` says that the fault is about to
+    /// be healed.
+    pub(super) fn describe_fault_effect(&self, fault: u64, is_ending: bool) -> Option<String> {
         let state = self.state();
         let window = state.windows.get(&fault)?;
         let mut counts = window.counts.clone();
         for (node, sent) in state.pending.values() {
             if window.began.max(*sent).elapsed() >= STALL_THRESHOLD {
-                counts.entry(*node).or_default().count_request(true);
+                let counts = counts.entry(*node).or_default();
+                counts.count_request(*sent, true);
+                counts.is_persistent |= is_ending;
             }
         }
         let baseline = |node: &Node| state.baseline.get(node).copied().unwrap_or_default();
         let is_evidence = |(node, counts): &(&Node, &RequestCounts)| {
             let is_silent =
-                window.paused.contains(node) && 2 * counts.failed_or_stalled >= counts.requests;
-            (is_silent || window.paused.is_empty()) && counts.exceeds_baseline(baseline(node))
+                window.stopped.contains(node) && 2 * counts.failed_or_stalled >= counts.requests;
+            (is_silent || window.stopped.is_empty())
+                && counts.is_persistent
+                && counts.exceeds_baseline(baseline(node))
         };
         let (node, counts) = counts.iter().find(is_evidence)?;
-        let RequestCounts { requests, failed_or_stalled } = counts;
+        let RequestCounts { requests, failed_or_stalled, .. } = counts;
         Some(format!("{failed_or_stalled} of {requests} requests to {node} failed or stalled"))
     }
 
@@ -153,14 +170,14 @@ impl RequestStats {
             counts
                 .entry(node)
                 .or_default()
-                .count_request(has_stalled || has_failed && sent >= *began);
+                .count_request(sent, has_stalled || has_failed && sent >= *began);
         }
         if state.windows.is_empty() && state.healed_at.is_none_or(|healed| sent >= healed) {
             state
                 .baseline
                 .entry(node)
                 .or_default()
-                .count_request(has_failed || sent.elapsed() >= STALL_THRESHOLD);
+                .count_request(sent, has_failed || sent.elapsed() >= STALL_THRESHOLD);
         }
         if has_failed {
             state.failing.insert(node);
@@ -223,7 +240,7 @@ mod tests {
         send(before);
         traffic.on_fault_injected(1);
         send(during);
-        traffic.describe_fault_effect(1)
+        traffic.describe_fault_effect(1, true)
     }
 
     #[test]
@@ -237,12 +254,23 @@ mod tests {
     }
 
     #[test]
+    fn one_hiccup_is_no_evidence_however_many_requests_it_disturbs() {
+        let traffic = RequestStats::default();
+        traffic.on_fault_injected(1);
+        let requests: Vec<u64> = (0..20).map(|_| traffic.on_request_sent(Node(1))).collect();
+        std::thread::sleep(STALL_THRESHOLD);
+        assert_eq!(traffic.describe_fault_effect(1, false), None);
+        requests.into_iter().for_each(|request| traffic.on_request_completed(request, false));
+        assert_eq!(traffic.describe_fault_effect(1, true), None);
+    }
+
+    #[test]
     fn a_pause_takes_effect_only_if_the_paused_node_stalls_most_of_several_requests() {
         let cases = [(1, 0, 2, false), (2, 0, 2, true), (2, 0, 3, false), (6, 7, 2, false)];
         let cases = cases.map(|(stalled, answered, paused, is_effective)| {
             let traffic = RequestStats::default();
             (0..stalled).for_each(|_| _ = traffic.on_request_sent(Node(2)));
-            traffic.on_nodes_paused(1, [Node(paused)].into());
+            traffic.on_nodes_stopped(1, [Node(paused)].into());
             for _ in 0..answered {
                 traffic.on_request_completed(traffic.on_request_sent(Node(2)), false);
             }
@@ -250,7 +278,7 @@ mod tests {
         });
         std::thread::sleep(STALL_THRESHOLD);
         for (traffic, expected) in cases {
-            assert_eq!(traffic.describe_fault_effect(1).as_deref(), expected);
+            assert_eq!(traffic.describe_fault_effect(1, true).as_deref(), expected);
         }
     }
 }

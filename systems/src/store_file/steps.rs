@@ -184,17 +184,9 @@ pub(super) async fn change_members(
         Task::Transfer(_) => &store.file.members.lead,
     };
     for step in steps {
-        let each = members.iter().map(|member| (*member, *member));
-        let chosen: Vec<(Endpoint, Endpoint)> = match step.nodes {
-            NodeSelector::First => vec![(at, target)],
-            NodeSelector::Others => each.filter(|(it, _)| it.node != target.node).collect(),
-            NodeSelector::All => each.collect(),
-        };
-        for (at, endpoint) in chosen {
-            let at = members.first().copied().filter(|_| step.at_first).unwrap_or(at);
-            if run_step(store, step, (at, endpoint), &members).await.is_err() {
-                return Reply::Unknown;
-            }
+        let at = members.first().copied().filter(|_| step.at_first).unwrap_or(at);
+        if run_step(store, step, (at, target), &members).await.is_err() {
+            return Reply::Unknown;
         }
     }
     Reply::Done

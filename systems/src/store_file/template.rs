@@ -233,6 +233,7 @@ pub(super) struct ListFormat {
     /// a list.
     pub(super) roles: Vec<(String, RangeInclusive<u16>, Template<MemberScope>)>,
     /// The run that owns the nodes' data directories. `None` for external nodes.
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux starts nodes"))]
     pub(super) run: Option<RunDir>,
 }
 
@@ -248,9 +249,9 @@ impl NodePlaceholders<'_> {
     /// Returns the value of the placeholder `name`. In a file with roles, node lists contain only
     /// the nodes of this node's role.
     pub(super) fn get(&self, name: &str) -> String {
-        let ListFormat { member, separator, roles, run } = self.list_format;
+        let ListFormat { member, separator, roles, .. } = self.list_format;
         #[cfg(target_os = "linux")]
-        if let Some(run) = run.as_ref().filter(|_| name == "data") {
+        if let Some(run) = self.list_format.run.as_ref().filter(|_| name == "data") {
             let directory = crate::managed_cluster::data_directory(run, self.endpoint.node);
             return directory.display().to_string();
         }

@@ -8,6 +8,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use super::faults::FaultCommands;
 use super::file::{File, FileError, NodeSelector, Step, is_valid_name};
 use super::roles::NODES_MAX;
+use super::server_command::exec_server;
 use super::template::Template;
 use crate::monitor::ExpectedExit;
 
@@ -167,7 +168,19 @@ impl File {
             || !self.after_restart.is_empty();
         let after_restart =
             self.numbered_roles().flat_map(|(role, _)| role.after_restart.iter().flatten());
+        let leader_command = self.leader.iter().flat_map(|it| &it.run);
+        let members =
+            self.numbered_roles().flat_map(|(role, _)| &role.member).chain([&self.member]);
+        let uses_hostname = self.commands().any(|it| it.uses_placeholder("hostname"))
+            || members
+                .chain(leader_command)
+                .chain(&self.sql)
+                .any(|it| it.uses_placeholder("hostname"));
+        let mut starts = self.numbered_roles().map(|(role, _)| &role.start).chain(&self.start);
         Err(match () {
+            () if starts.any(|start| exec_server(&start.text()).is_none()) => {
+                "`start` ends in a compound command: write `exec` before the server, so that faults reach it".into()
+            }
             () if self.name.as_ref().is_some_and(|it| it.is_empty() || RunDir::file_name(it) != *it) => {
                 "`name` may contain only letters, digits, hyphens, underscores and dots".into()
             }
@@ -180,6 +193,10 @@ impl File {
                 format!("the roles may have at most {NODES_MAX} nodes in total")
             }
             () if self.host_names && !self.is_confined() => "`host_names` needs `confine = true`".into(),
+            () if uses_hostname && !self.host_names => "`{hostname}` needs `host_names = true`".into(),
+            () if self.members.steps().any(|step| step.nodes != NodeSelector::First) => {
+                "a step of `[members]` always runs for the node that joins, leaves or takes over: remove `for`".into()
+            }
             () if after_restart.chain(&self.after_restart).any(|step| step.nodes != NodeSelector::First) => {
                 "an `after_restart` step always runs on the restarted node: remove `for`".into()
             }

@@ -180,7 +180,9 @@ impl SmokeTest<'_> {
         let mut rejections = 0;
         while let Err(why) = self.retry_until_definite(&cas(7, 8)).await? {
             rejections += 1;
-            if why.starts_with(MISMATCH) || self.read_until(|_| true).await? != Value::Int(7) {
+            // The second text is the error of the client templates.
+            let is_mismatch = why.starts_with(MISMATCH) || why == "another value";
+            if is_mismatch || self.read_until(|_| true).await? != Value::Int(7) {
                 return Ok(None);
             }
             if rejections == CAS_REJECTIONS {
