@@ -118,7 +118,10 @@ impl<A: DatabaseApi> RetryingClient<A> {
             if let Next::End(answer) = next {
                 break answer;
             }
-            if self.handle.sticky || is_pinned && matches!(attempt, Attempt::Unsure(_)) {
+            // No partition remains during the final reads, so their clients may follow redirects.
+            let stays = self.handle.sticky && !self.is_final_reader
+                || is_pinned && matches!(attempt, Attempt::Unsure(_));
+            if stays {
                 retry.node = endpoint.node;
             }
             // A store that sends a client without state to another node remains responsible for
@@ -131,7 +134,8 @@ impl<A: DatabaseApi> RetryingClient<A> {
                 self.detour = Some((target.node, DETOUR_OPERATIONS));
                 break end_without_retry(before, attempt);
             }
-            if next == Next::AskLater {
+            // A redirect that the client cannot follow must not make it flood its node.
+            if next == Next::AskLater || stays {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         };
