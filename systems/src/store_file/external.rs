@@ -236,10 +236,11 @@ impl<A: DatabaseApi> Cluster for ExternalCluster<A> {
     }
 }
 
-/// Returns a key prefix for a new test run, based on the current time.
+/// Returns a key prefix for a new test run, from the current time. The random part separates runs
+/// that start in the same millisecond.
 pub(super) fn new_key_prefix() -> Arc<str> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    format!("{:x}-", now.as_millis()).into()
+    format!("{:x}{:04x}-", now.as_millis(), first_request_id() & 0xffff).into()
 }
 
 /// Returns a random first request id, because the nodes may remember the ids of earlier test runs.
