@@ -445,6 +445,10 @@ impl DatabaseApi for Galera {
 }
 
 impl Connection for SqlClient<Session> {
+    fn session(&mut self, endpoint: Endpoint) -> crate::api::SessionKind {
+        self.only_session(endpoint.address)
+    }
+
     fn send<'a>(
         &'a mut self,
         endpoint: Endpoint,

@@ -332,6 +332,10 @@ impl DatabaseApi for Server {
 }
 
 impl Connection for SqlClient<Session> {
+    fn session(&mut self, endpoint: Endpoint) -> crate::api::SessionKind {
+        self.only_session(endpoint.address)
+    }
+
     fn send<'a>(
         &'a mut self,
         endpoint: Endpoint,

@@ -299,6 +299,10 @@ fn rename_transaction_keys(value: &Value, rename: impl Fn(usize, &Value) -> Valu
 }
 
 impl Connection for KeyPrefixConnection {
+    fn wrapped(&mut self) -> Option<&mut dyn Connection> {
+        Some(&mut *self.connection)
+    }
+
     fn responding_node(&self) -> Option<Node> {
         self.connection.responding_node()
     }

@@ -191,6 +191,10 @@ struct CountingConnection {
 }
 
 impl Connection for CountingConnection {
+    fn wrapped(&mut self) -> Option<&mut dyn Connection> {
+        Some(&mut *self.connection)
+    }
+
     fn responding_node(&self) -> Option<Node> {
         self.connection.responding_node()
     }
