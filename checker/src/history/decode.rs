@@ -89,7 +89,7 @@ pub fn read_text(stream: impl Read + Send) -> io::Result<String> {
 }
 
 /// Reads a whole history into memory, for formats that cannot be parsed incrementally.
-pub(super) fn read_into_memory(stream: impl Read) -> io::Result<Vec<u8>> {
+pub(crate) fn read_into_memory(stream: impl Read) -> io::Result<Vec<u8>> {
     read_at_most(stream, MAX_IN_MEMORY_BYTES, "write it as JSON lines with times in nanoseconds")
 }
 

@@ -28,6 +28,7 @@ mod mapped_reader;
 mod mapping;
 mod number;
 mod operation;
+mod outline;
 mod pairing;
 mod process_allocator;
 pub mod rash;
@@ -41,7 +42,9 @@ mod value;
 mod value_serde;
 mod write;
 
+#[cfg(feature = "stream")]
 pub(crate) use decode::MAX_LINE;
+pub(crate) use decode::read_into_memory;
 pub use decode::read_text;
 pub use error::{Position, Problem, ReadError, Warning};
 pub use event::{Event, EventType, Process};
@@ -51,6 +54,7 @@ pub use key_shard::Share;
 pub use mapping::{Mapping, ParseMappingError};
 pub(crate) use operation::FINAL_READS;
 pub use operation::{History, NEVER, OpId, Operation, Outcome, Place};
+pub(crate) use outline::{ClientEvent, MAX_OUTLINED_LINE, OutlineBuilder};
 pub use pairing::HistoryError;
 pub use read::{
     LoadError, Loaded, ReadOptions, Recording, Visited, load_file, load_mapped, load_reader,

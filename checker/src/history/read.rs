@@ -350,7 +350,7 @@ fn read_into_sink<S: EventSink>(
 /// Returns whether a JSON file can be streamed line by line, judging by `head`, its first bytes.
 /// Streaming is impossible if records span lines, or if the time unit or the clients must be
 /// inferred from all records.
-fn can_stream_by_line(head: &str) -> bool {
+pub(super) fn can_stream_by_line(head: &str) -> bool {
     let mapping = Mapping::default();
     let sample = records::sample_records(head, RecordSyntax::Json, &mapping);
     let is_plain = |record: &ParsedRecord| {

@@ -2,48 +2,140 @@
 //! them.
 //!
 //! Most of a large history is list reads that repeat earlier reads, so this parser compares their
-//! text instead of parsing it. On any syntax that it does not support, it returns `None` instead of
-//! guessing, and the general parsers in [`history`](crate::history) read the whole file.
+//! text instead of parsing it. It does not pair events or interpret those of named processes:
+//! [`OutlineBuilder`] does. It accepts a subset of what the general parsers in
+//! [`history`](crate::history) accept. On anything else it returns `None`, and they read the whole
+//! file.
 
-use super::history::{Datum, OpKind};
-use super::history_builder::{HistoryBuilder, is_separator, parse_int};
-use crate::history::{Outcome, Value, needs_general_parser};
+use super::history::{Datum, History, OpKind};
+use super::history_builder::{HistoryBuilder, is_separator, parse_plain_int};
+use crate::history::{
+    ClientEvent, EventType, Format, Loaded, MAX_OUTLINED_LINE, Outcome, OutlineBuilder, Value,
+    needs_general_parser,
+};
+
+/// The result of the fast parser.
+#[derive(Debug)]
+pub(crate) struct Scanned {
+    pub(crate) transactions: History,
+    /// The general history, without the values of its operations.
+    pub(crate) outline: Loaded,
+}
 
 /// Scans a history in chunks of complete lines.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct FastParser {
-    pub(super) builder: HistoryBuilder,
+    builder: HistoryBuilder,
+    outline: OutlineBuilder,
     line: u32,
+    position: Position,
+    /// The bracket that will close the list of events, if they are in one.
+    close: Option<u8>,
+}
+
+/// The parser's position in the sequence of events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Position {
+    Start,
+    BeforeEvent,
+    /// After an event in a JSON array, where a comma must precede the next.
+    BeforeComma,
+    AfterList,
 }
 
 impl FastParser {
+    /// Creates a parser for the file `name`, which begins with `start`.
+    pub(super) fn for_file(start: &[u8], name: &str) -> Option<Self> {
+        let (builder, outline) =
+            (HistoryBuilder::default(), OutlineBuilder::for_file(start, name)?);
+        Some(FastParser { builder, outline, line: 0, position: Position::Start, close: None })
+    }
+
     /// Scans complete `lines`. Returns `None` if one has unsupported syntax.
     pub(super) fn parse_lines(&mut self, lines: &[u8]) -> Option<()> {
         let mut start = 0;
         while start < lines.len() {
             let newline = memchr::memchr(b'\n', &lines[start..]);
             let end = newline.map_or(lines.len(), |at| start + at);
-            self.line = self.line.checked_add(1)?;
-            let text = lines[start..end].trim_ascii();
-            start = end + 1;
-            if !text.is_empty() && text[0] != b';' {
-                LineParser { text: strip_list_syntax(text), at: 0 }
-                    .parse_event(self.line, &mut self.builder)?;
+            self.line = self.line.checked_add(1).filter(|_| end - start <= MAX_OUTLINED_LINE)?;
+            match self.outline.format() {
+                Format::Edn => self.parse_line::<false>(&lines[start..end])?,
+                _ => self.parse_line::<true>(&lines[start..end])?,
             }
+            start = end + 1;
         }
         Some(())
     }
+
+    /// Returns the history, or `None` if it is incomplete, invalid, or has no reads or writes.
+    pub(super) fn finish(self) -> Option<Scanned> {
+        let transactions = self.builder.finish(true).ok()?;
+        (self.close.is_none() && transactions.operations() > 0)
+            .then(|| Scanned { transactions, outline: self.outline.finish() })
+    }
+
+    /// Parses a line with at most one event, and the punctuation of the list of events around it.
+    fn parse_line<const JSON: bool>(&mut self, mut text: &[u8]) -> Option<()> {
+        use Position::{AfterList, BeforeComma, BeforeEvent, Start};
+        let (is_array, mut has_event) = (self.outline.format() == Format::Json, false);
+        while let Some(&byte) = text.first() {
+            let mut length = 1;
+            match (byte, self.position) {
+                (b' ' | b'\t' | b'\r', _) => {}
+                (b',', _) if !JSON => {}
+                (b';', _) if !JSON => return str::from_utf8(text).ok().map(drop),
+                (b',', BeforeComma) => self.position = BeforeEvent,
+                (b'[', Start) if is_array || !JSON => {
+                    (self.position, self.close) = (BeforeEvent, Some(b']'));
+                }
+                (b'{', Start | BeforeEvent)
+                    if !has_event && (!is_array || self.close.is_some()) =>
+                {
+                    length = self.parse_event::<JSON>(text)?;
+                    has_event = true;
+                    self.position = if is_array { BeforeComma } else { BeforeEvent };
+                }
+                (_, position) if self.close == Some(byte) && (!JSON || position == BeforeComma) => {
+                    (self.position, self.close) = (AfterList, None);
+                }
+                _ => return None,
+            }
+            text = &text[length..];
+        }
+        Some(())
+    }
+
+    /// Records the event at the start of `text`, and returns its length in bytes.
+    fn parse_event<const JSON: bool>(&mut self, text: &[u8]) -> Option<usize> {
+        let FastParser { builder, outline, line, .. } = self;
+        builder.ops.clear();
+        let interned = builder.interned_count();
+        let mut parser = EventParser::<JSON> { text, at: 1 };
+        let parsed = parser.parse_client_event(*line, builder, outline);
+        // Only invocations and results may introduce keys and values, as in the general reader.
+        let is_inert = builder.interned_count() == interned;
+        let Some(event) = parsed else {
+            let is_untouched = is_inert && builder.ops.is_empty();
+            return outline.add_named_event(text, *line).filter(|_| is_untouched);
+        };
+        outline.add_client_event(&event)?;
+        let outcome = match event.kind {
+            EventType::Invoke => {
+                builder.record_invocation(event.process, event.time, *line);
+                return Some(parser.at);
+            }
+            EventType::Ok => Outcome::Ok,
+            EventType::Fail if is_inert => Outcome::Fail,
+            EventType::Info if is_inert => Outcome::Info,
+            _ => return None,
+        };
+        builder.record_completion(event.process, outcome, event.time, *line).ok()?;
+        Some(parser.at)
+    }
 }
 
-/// Strips a leading `[` and a trailing `]` or `,` from a line. They appear if the whole history is
-/// one list with an event on each line.
-fn strip_list_syntax(line: &[u8]) -> &[u8] {
-    let line = line.strip_prefix(b"[").unwrap_or(line).trim_ascii_start();
-    line.strip_suffix(b"]").or(line.strip_suffix(b",")).unwrap_or(line).trim_ascii_end()
-}
-
-/// A line of input, and the parser's byte offset in it.
-struct LineParser<'a> {
+/// The text of an event in JSON or else EDN, and the parser's byte offset in it.
+struct EventParser<'a, const JSON: bool> {
     text: &'a [u8],
     at: usize,
 }
@@ -66,6 +158,11 @@ fn is_keyword_byte(byte: u8) -> bool {
     KEYWORD_BYTES[usize::from(byte)]
 }
 
+#[inline]
+fn ends_token(byte: u8) -> bool {
+    is_separator(byte) || matches!(byte, b']' | b')' | b'}')
+}
+
 /// A scalar token.
 enum Token<'a> {
     Int(i64),
@@ -73,7 +170,13 @@ enum Token<'a> {
     Nil,
 }
 
-impl<'a> LineParser<'a> {
+/// Stores `value` in `field`. Returns `None` if the event has already set that field.
+#[inline]
+fn set_once<T>(field: &mut Option<T>, value: T) -> Option<()> {
+    field.replace(value).is_none().then_some(())
+}
+
+impl<'a, const JSON: bool> EventParser<'a, JSON> {
     #[inline]
     fn peek(&self) -> Option<u8> {
         self.text.get(self.at).copied()
@@ -85,18 +188,32 @@ impl<'a> LineParser<'a> {
     }
 
     #[inline]
-    fn skip_separators(&mut self) {
-        while self.peek().is_some_and(is_separator) {
+    fn skip_space(&mut self) {
+        while self.peek().is_some_and(|byte| byte == b' ' || !JSON && byte == b',') {
             self.at += 1;
         }
+    }
+
+    /// Moves to the next item of a list or map, or past its bracket `close`. Returns whether there
+    /// is another item.
+    #[inline]
+    fn has_item(&mut self, close: u8, is_first: bool) -> Option<bool> {
+        self.skip_space();
+        if self.peek()? == close {
+            self.at += 1;
+            return Some(false);
+        }
+        if JSON && !is_first {
+            self.expect_byte(b',')?;
+            self.skip_space();
+        }
+        Some(true)
     }
 
     /// Parses a small integer, a keyword, a string without escapes, or `nil`.
     #[inline]
     fn parse_token(&mut self) -> Option<Token<'a>> {
-        self.skip_separators();
         let start = self.at;
-        let ends = |byte: &u8| is_separator(*byte) || matches!(byte, b']' | b')' | b'}' | b':');
         match self.peek()? {
             b'0'..=b'9' => self.parse_digits(),
             b'"' => {
@@ -107,28 +224,26 @@ impl<'a> LineParser<'a> {
                     word.iter().all(|byte| matches!(byte, b' '..=b'~') && *byte != b'\\');
                 is_plain.then_some(Token::Word(word))
             }
-            b':' => {
+            b':' if !JSON => {
                 self.at += 1;
                 while is_keyword_byte(self.peek()?) {
                     self.at += 1;
                 }
                 let word = &self.text[start + 1..self.at];
-                (!word.is_empty() && ends(&self.text[self.at])).then_some(Token::Word(word))
-            }
-            b'n' => {
-                let length = self.text[start..].iter().position(ends)?;
-                self.at = start + length;
-                matches!(&self.text[start..self.at], b"nil" | b"null").then_some(Token::Nil)
+                (!word.is_empty() && ends_token(self.text[self.at])).then_some(Token::Word(word))
             }
             _ => {
-                let length = self.text[start..].iter().position(ends)?;
-                self.at = start + length;
-                parse_int(&self.text[start..self.at]).map(Token::Int)
+                self.at += self.text[start..].iter().position(|byte| ends_token(*byte))?;
+                match &self.text[start..self.at] {
+                    b"null" if JSON => Some(Token::Nil),
+                    b"nil" if !JSON => Some(Token::Nil),
+                    number => parse_plain_int(number).map(Token::Int),
+                }
             }
         }
     }
 
-    /// Parses an unsigned integer of at most 18 digits.
+    /// Parses an unsigned integer of at most 18 digits, without leading zeros.
     #[inline]
     fn parse_digits(&mut self) -> Option<Token<'a>> {
         let start = self.at;
@@ -137,139 +252,133 @@ impl<'a> LineParser<'a> {
             value = value.wrapping_mul(10).wrapping_add(i64::from(digit - b'0'));
             self.at += 1;
         }
-        let ends = matches!(self.peek()?, b' ' | b',' | b']' | b')' | b'}');
-        (ends && self.at - start <= 18).then_some(Token::Int(value))
+        let most_digits = if self.text[start] == b'0' { 1 } else { 18 };
+        (ends_token(self.peek()?) && self.at - start <= most_digits).then_some(Token::Int(value))
     }
 
-    /// Parses one EDN map or JSON object, and records it as an event.
-    fn parse_event(mut self, line: u32, builder: &mut HistoryBuilder) -> Option<()> {
-        self.expect_byte(b'{')?;
-        let (mut kind, mut time, mut process, mut has_operations) = (None, None, None, false);
-        let mut is_transaction = true;
-        builder.ops.clear();
-        loop {
-            self.skip_separators();
-            if self.peek()? == b'}' {
-                break;
-            }
-            let Token::Word(name) = self.parse_token()? else { return None };
-            // JSON has a colon after the key; EDN does not.
-            if self.text[self.at - 1] == b'"' {
+    #[inline]
+    fn parse_word(&mut self) -> Option<&'a [u8]> {
+        let Token::Word(word) = self.parse_token()? else { return None };
+        Some(word)
+    }
+
+    /// Parses an index or a time. The inner value is `None` for `nil`, and for Jepsen's -1.
+    #[inline]
+    fn parse_unsigned(&mut self) -> Option<Option<u64>> {
+        match self.parse_token()? {
+            Token::Int(number) => Some(u64::try_from(number).ok()),
+            Token::Nil => Some(None),
+            Token::Word(_) => None,
+        }
+    }
+
+    /// Parses a value of any type with the general parser.
+    fn parse_any_value(&mut self, outline: &mut OutlineBuilder) -> Option<Value> {
+        let (value, length) = outline.parse_value(&self.text[self.at..])?;
+        self.at += length;
+        Some(value)
+    }
+
+    /// Parses the fields of a client's event, and leaves its reads and writes in `builder`.
+    fn parse_client_event(
+        &mut self,
+        line: u32,
+        builder: &mut HistoryBuilder,
+        outline: &mut OutlineBuilder,
+    ) -> Option<ClientEvent<'a>> {
+        let (mut kind, mut index, mut time, mut process) = (None, None, None, None);
+        let (mut f, mut implies_f, mut node, mut error) = (None, None, None, None);
+        let mut is_first = true;
+        while self.has_item(b'}', std::mem::take(&mut is_first))? {
+            let name = self.parse_word()?;
+            self.skip_space();
+            if JSON {
                 self.expect_byte(b':')?;
+                self.skip_space();
             }
             match name {
-                b"type" => kind = Some(self.parse_token()?),
-                b"index" => {
-                    self.parse_token()?;
-                }
-                b"time" => time = Some(self.parse_token()?),
-                b"process" => process = Some(self.parse_token()?),
-                b"f" => {
-                    is_transaction =
-                        matches!(self.parse_token()?, Token::Nil | Token::Word(b"txn"));
-                }
-                b"value" => {
-                    let Some(Token::Word(kind)) = kind else { return None };
-                    let start = self.at;
-                    has_operations = self.parse_operations(kind == b"ok", builder).is_some();
-                    if !has_operations {
-                        self.at = start;
-                        self.skip_value()?;
-                    }
-                }
+                b"type" => set_once(&mut kind, event_type(self.parse_word()?)?)?,
+                b"index" => set_once(&mut index, self.parse_unsigned()?)?,
+                b"time" => set_once(&mut time, self.parse_unsigned()?)?,
+                b"process" => set_once(&mut process, self.parse_unsigned()??)?,
+                b"f" => set_once(&mut f, (self.parse_word()? == b"txn").then_some(())?)?,
+                b"node" => set_once(&mut node, str::from_utf8(self.parse_word()?).ok()?)?,
+                b"error" => set_once(&mut error, self.parse_any_value(outline)?)?,
+                b"value" => set_once(&mut implies_f, self.parse_transaction(kind?, builder)?)?,
+                b"key" | b"final?" => return None,
                 _ if needs_general_parser(str::from_utf8(name).ok()?) => return None,
-                _ => self.skip_value()?,
+                _ => drop(self.parse_any_value(outline)?),
             }
         }
-        self.at += 1;
-        if self.at != self.text.len() {
-            return None;
-        }
-        let process = match process? {
-            Token::Int(process) => u64::try_from(process).ok()?,
-            // Ignore the events of a process that has a name instead of a number, such as the
-            // nemesis.
-            Token::Word(_) => return Some(()),
-            Token::Nil => return None,
+        let (process, kind, time) = (process?, kind?, time.flatten());
+        let has_value = implies_f.is_some() || matches!(kind, EventType::Fail | EventType::Info);
+        let has_index = index.flatten().is_some();
+        (has_value && (f.is_some() || implies_f == Some(true))).then_some(ClientEvent {
+            process,
+            kind,
+            time,
+            has_index,
+            node,
+            error,
+            line,
+        })
+    }
+
+    /// Parses a list of `[f key value]`. Returns whether the list identifies the event as a
+    /// transaction even without an `f` field.
+    fn parse_transaction(&mut self, kind: EventType, builder: &mut HistoryBuilder) -> Option<bool> {
+        let Some(close) = self.open_bracket() else {
+            let needs_no_value = matches!(kind, EventType::Fail | EventType::Info);
+            return (needs_no_value && matches!(self.parse_token()?, Token::Nil)).then_some(false);
         };
-        if !has_operations || !is_transaction {
-            return None;
+        let (mut is_first, mut all_have_values) = (true, true);
+        while self.has_item(close, is_first)? {
+            is_first = false;
+            all_have_values &= self.parse_operation(kind == EventType::Ok, builder)?;
         }
-        let time = match time {
-            Some(Token::Int(time)) => u64::try_from(time).ok(),
-            Some(Token::Word(_)) => return None,
-            _ => None,
-        };
-        let outcome = match kind? {
-            Token::Word(b"invoke") => return builder.record_invocation(process, time, line),
-            Token::Word(b"ok") => Outcome::Ok,
-            Token::Word(b"fail") => Outcome::Fail,
-            Token::Word(b"info") => Outcome::Info,
+        Some(all_have_values && !is_first)
+    }
+
+    /// Parses one `[f key value]`, and returns whether it has a value. The result of a read is kept
+    /// only if the transaction committed.
+    #[inline]
+    fn parse_operation(&mut self, is_ok: bool, builder: &mut HistoryBuilder) -> Option<bool> {
+        let close = self.open_bracket()?;
+        self.skip_space();
+        let kind = match self.parse_word()? {
+            b"r" if is_ok => OpKind::Read,
+            b"r" => OpKind::ReadUnknown,
+            b"w" => OpKind::Write,
+            b"append" => OpKind::Append,
             _ => return None,
         };
-        builder.record_completion(process, outcome, time, line)?.ok()
-    }
-
-    /// Parses a list of `[f key value]`. Read results are kept only if the transaction committed.
-    fn parse_operations(&mut self, is_ok: bool, builder: &mut HistoryBuilder) -> Option<()> {
-        self.skip_separators();
-        let close = self.open_bracket()?;
-        loop {
-            self.skip_separators();
-            if self.peek()? == close {
-                self.at += 1;
-                return Some(());
-            }
-            let close = self.open_bracket()?;
-            let Token::Word(f) = self.parse_token()? else { return None };
-            let key = match self.parse_token()? {
-                Token::Int(key) => builder.int_key_id(key),
-                Token::Word(name) => builder.key_id(&text_value(name)),
-                Token::Nil => return None,
+        self.has_item(close, false)?.then_some(())?;
+        let key = match self.parse_token()? {
+            Token::Int(key) => builder.int_key_id(key),
+            Token::Word(name) => builder.key_id(&text_value(name)),
+            Token::Nil => return None,
+        };
+        // Elle writes `[:r x]` for a read of nil.
+        let has_value = self.has_item(close, false)?;
+        if has_value && !kind.is_write() && self.peek()? == b'[' {
+            self.parse_list_read(key, is_ok, builder)?;
+        } else {
+            let value = if has_value { self.parse_token()? } else { Token::Nil };
+            let (kind, datum) = match (kind, value) {
+                (OpKind::ReadUnknown, _) => (kind, 0),
+                (OpKind::Read, Token::Nil) => (OpKind::ReadInitial, 0),
+                (_, value) => (kind, datum(&value, builder)?),
             };
-            self.skip_separators();
-            match f {
-                // Elle writes `[:r x]` for a read of nil.
-                b"r" if self.peek()? == close => {
-                    builder.push_op(
-                        key,
-                        if is_ok { OpKind::ReadInitial } else { OpKind::ReadUnknown },
-                        0,
-                    );
-                }
-                b"r" if self.peek()? == b'[' => self.parse_list_read(key, is_ok, builder)?,
-                b"r" => {
-                    let (kind, datum) = match self.parse_token()? {
-                        Token::Nil => (OpKind::ReadInitial, 0),
-                        Token::Int(value) => (OpKind::Read, value),
-                        Token::Word(value) => {
-                            (OpKind::Read, builder.history.data.datum(&text_value(value)))
-                        }
-                    };
-                    builder.push_op(key, if is_ok { kind } else { OpKind::ReadUnknown }, datum);
-                }
-                b"w" | b"append" => {
-                    let datum = match self.parse_token()? {
-                        Token::Int(value) => value,
-                        Token::Word(value) => builder.history.data.datum(&text_value(value)),
-                        Token::Nil => return None,
-                    };
-                    builder.push_op(
-                        key,
-                        if f == b"w" { OpKind::Write } else { OpKind::Append },
-                        datum,
-                    );
-                }
-                _ => return None,
-            }
-            self.expect_byte(close)?;
+            builder.push_op(key, kind, datum);
         }
+        (!has_value || !self.has_item(close, false)?).then_some(has_value)
     }
 
+    #[inline]
     fn open_bracket(&mut self) -> Option<u8> {
         let close = match self.peek()? {
             b'[' => b']',
-            b'(' => b')',
+            b'(' if !JSON => b')',
             _ => return None,
         };
         self.at += 1;
@@ -283,67 +392,45 @@ impl<'a> LineParser<'a> {
         is_ok: bool,
         builder: &mut HistoryBuilder,
     ) -> Option<()> {
-        let start = self.at + 1;
-        let end = start + memchr::memchr(b']', &self.text[start..])?;
-        self.at = end + 1;
-        if !is_ok {
-            builder.push_op(key, OpKind::ReadUnknown, 0);
+        self.at += 1;
+        let end = self.at + memchr::memchr(b']', &self.text[self.at..])?;
+        if is_ok && builder.push_list_read_from_text(key, &self.text[self.at..end], JSON).is_some()
+        {
+            self.at = end + 1;
             return Some(());
         }
-        if builder.push_list_read_from_text(key, &self.text[start..end]).is_some() {
-            return Some(());
-        }
-        let mut items = LineParser { text: &self.text[start..=end], at: 0 };
-        let mut elements: Vec<Datum> = Vec::new();
-        loop {
-            items.skip_separators();
-            if items.peek()? == b']' {
-                break;
+        let (mut elements, mut is_first) = (Vec::new(), true);
+        while self.has_item(b']', std::mem::take(&mut is_first))? {
+            let element = self.parse_token()?;
+            if is_ok {
+                elements.push(datum(&element, builder)?);
             }
-            let datum = match items.parse_token()? {
-                Token::Int(value) => value,
-                Token::Word(value) => builder.history.data.datum(&text_value(value)),
-                Token::Nil => return None,
-            };
-            elements.push(datum);
         }
-        builder.push_list_read(key, &elements);
+        match is_ok {
+            true => builder.push_list_read(key, &elements),
+            false => builder.push_op(key, OpKind::ReadUnknown, 0),
+        }
         Some(())
     }
+}
 
-    /// Skips a value of any type.
-    fn skip_value(&mut self) -> Option<()> {
-        self.skip_separators();
-        let mut depth = 0;
-        loop {
-            match self.peek()? {
-                b'"' => {
-                    self.at += 1;
-                    while self.peek()? != b'"' {
-                        self.at += if self.peek()? == b'\\' { 2 } else { 1 };
-                    }
-                    self.at += 1;
-                }
-                b'[' | b'(' | b'{' => {
-                    depth += 1;
-                    self.at += 1;
-                }
-                b']' | b')' | b'}' => {
-                    depth -= 1;
-                    self.at += 1;
-                }
-                // Leave character literals such as `\{`, comments and tags to the general parser.
-                b'\\' | b';' | b'#' => return None,
-                byte if is_separator(byte) => self.at += 1,
-                _ => {
-                    let ends = |byte: &u8| is_separator(*byte) || b"[](){}\"\\;".contains(byte);
-                    self.at += self.text[self.at..].iter().position(ends)?;
-                }
-            }
-            if depth == 0 {
-                return Some(());
-            }
-        }
+#[inline]
+fn event_type(name: &[u8]) -> Option<EventType> {
+    match name {
+        b"invoke" => Some(EventType::Invoke),
+        b"ok" => Some(EventType::Ok),
+        b"fail" => Some(EventType::Fail),
+        b"info" => Some(EventType::Info),
+        _ => None,
+    }
+}
+
+#[inline]
+fn datum(token: &Token<'_>, builder: &mut HistoryBuilder) -> Option<Datum> {
+    match token {
+        Token::Int(value) => Some(*value),
+        Token::Word(word) => Some(builder.history.data.datum(&text_value(word))),
+        Token::Nil => None,
     }
 }
 

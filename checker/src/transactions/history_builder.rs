@@ -1,4 +1,6 @@
 //! Builds a [`History`] from invocations and completions, independently of the input format.
+//!
+//! The events must already be well paired, which [`history`](crate::history) checks.
 
 use rustc_hash::FxHashMap;
 
@@ -29,7 +31,6 @@ pub(super) struct HistoryBuilder {
 #[derive(Debug, Default)]
 struct SessionState {
     is_pending: bool,
-    has_ended: bool,
     call: u32,
     line: u32,
     invoked: Vec<Op>,
@@ -64,6 +65,11 @@ impl HistoryBuilder {
         let id = self.key_id(&Value::Int(key));
         self.small_keys[small] = id;
         id
+    }
+
+    /// Returns the number of distinct keys and non-integer values so far.
+    pub(super) fn interned_count(&self) -> usize {
+        self.history.keys.len() + self.history.data.len()
     }
 
     pub(super) fn push_op(&mut self, key: u32, kind: OpKind, datum: Datum) {
@@ -109,17 +115,25 @@ impl HistoryBuilder {
     /// with the longest earlier read of `key`. Returns `None` if neither is a prefix of the other,
     /// or the text is unsupported.
     #[inline]
-    pub(super) fn push_list_read_from_text(&mut self, key: u32, mut text: &[u8]) -> Option<()> {
+    pub(super) fn push_list_read_from_text(
+        &mut self,
+        key: u32,
+        mut text: &[u8],
+        is_json: bool,
+    ) -> Option<()> {
         for position in (0..self.ops.len()).rev() {
             let op = self.ops[position];
             if op.key == key && op.kind == OpKind::Append {
                 let start =
                     text.iter().rposition(|byte| is_separator(*byte)).map_or(0, |at| at + 1);
-                if parse_int(&text[start..])? != op.datum {
+                let end = text[..start].iter().rposition(|byte| !is_separator(*byte));
+                let end = end.map_or(0, |at| at + 1);
+                if parse_plain_int(&text[start..])? != op.datum
+                    || !is_valid_gap(&text[end..start], end == 0, is_json)
+                {
                     return None;
                 }
-                text = text[..start].trim_ascii_end();
-                text = text.strip_suffix(b",").unwrap_or(text);
+                text = &text[..end];
             }
         }
         let list = &mut self.history.lists[key as usize];
@@ -131,7 +145,7 @@ impl HistoryBuilder {
             }
             list.ends.binary_search(&(text.len() as u32)).ok()? + 1
         } else {
-            list.extend_from_text(text)?;
+            list.extend_from_text(text, is_json)?;
             list.ends.len()
         };
         self.push_op(key, OpKind::ReadList, length as Datum);
@@ -161,28 +175,14 @@ impl HistoryBuilder {
         event
     }
 
-    /// Records that `process` invoked a transaction with the operations in `ops`. Returns `None` if
-    /// an earlier transaction of the process completed as indeterminate, after which it may invoke
-    /// no more.
-    pub(super) fn record_invocation(
-        &mut self,
-        process: u64,
-        time: Option<u64>,
-        line: u32,
-    ) -> Option<()> {
+    /// Records that `process` invoked a transaction with the operations in `ops`.
+    pub(super) fn record_invocation(&mut self, process: u64, time: Option<u64>, line: u32) {
         let id = self.session_id(process);
         let call = self.allocate_event_number(time);
-        if self.sessions[id as usize].is_pending {
-            self.mark_pending_indeterminate(id);
-        }
         let session = &mut self.sessions[id as usize];
-        if session.has_ended {
-            return None;
-        }
         (session.is_pending, session.call, session.line) = (true, call, line);
         session.invoked.clear();
         session.invoked.append(&mut self.ops);
-        Some(())
     }
 
     /// Records the pending transaction of session `id` as indeterminate, because it has no
@@ -199,22 +199,17 @@ impl HistoryBuilder {
     }
 
     /// Records that the pending transaction of `process` completed with the operations in `ops`.
-    /// Returns `None` if the process has no pending transaction.
     pub(super) fn record_completion(
         &mut self,
         process: u64,
         outcome: Outcome,
         time: Option<u64>,
         line: u32,
-    ) -> Option<Result<(), InvalidHistory>> {
+    ) -> Result<(), InvalidHistory> {
         let id = self.session_id(process);
         let event = self.allocate_event_number(time);
         let session = &mut self.sessions[id as usize];
-        if !session.is_pending {
-            return None;
-        }
         session.is_pending = false;
-        session.has_ended = outcome == Outcome::Info;
         if outcome == Outcome::Ok {
             let agree = |(invoked, completed): (&Op, &Op)| {
                 invoked.key == completed.key
@@ -223,14 +218,14 @@ impl HistoryBuilder {
             };
             let same_length = session.invoked.len() == self.ops.len();
             if !same_length || !session.invoked.iter().zip(&self.ops).all(agree) {
-                return Some(Err(InvalidHistory::OtherShape { line, since: session.line }));
+                return Err(InvalidHistory::OtherShape { line, since: session.line });
             }
         } else {
             std::mem::swap(&mut self.ops, &mut session.invoked);
         }
         let (call, ret) = (session.call, if outcome == Outcome::Info { NEVER } else { event });
         self.finish_txn(Txn { first: 0, process: id, call, ret, line, outcome });
-        Some(Ok(()))
+        Ok(())
     }
 
     fn finish_txn(&mut self, txn: Txn) {
@@ -296,6 +291,19 @@ pub(super) fn is_separator(byte: u8) -> bool {
     matches!(byte, b' ' | b',')
 }
 
+/// Returns whether the separators `gap` may precede an element of a list.
+#[inline]
+fn is_valid_gap(gap: &[u8], is_first: bool, is_json: bool) -> bool {
+    let commas = gap.iter().filter(|byte| **byte == b',').count();
+    (is_first || !gap.is_empty()) && (!is_json || commas == usize::from(!is_first))
+}
+
+/// Like [`parse_int`], but rejects leading zeros and `-0`, which JSON and EDN treat specially.
+#[inline]
+pub(super) fn parse_plain_int(text: &[u8]) -> Option<i64> {
+    parse_int(text).filter(|_| !matches!(text, [b'0', _, ..] | [b'-', b'0', ..]))
+}
+
 /// Parses all of `text` as an integer of at most 18 digits, which always fits an `i64`.
 #[inline]
 pub(super) fn parse_int(text: &[u8]) -> Option<i64> {
@@ -316,29 +324,22 @@ pub(super) fn parse_int(text: &[u8]) -> Option<i64> {
 impl LongestListRead {
     /// Parses and appends the new elements in `text`, the source text of a longer read. Returns
     /// `None` unless `text` starts with the list's current text.
-    fn extend_from_text(&mut self, text: &[u8]) -> Option<()> {
+    fn extend_from_text(&mut self, text: &[u8], is_json: bool) -> Option<()> {
         let known = self.text.len();
         let is_complete = self.ends.len() == self.elements.len();
         if !is_complete || !text.starts_with(&self.text) {
             return None;
         }
-        if known > 0 && !is_separator(text[known]) {
-            return None;
-        }
         let mut new_elements = Vec::new();
         let mut at = known;
         while at < text.len() {
-            if is_separator(text[at]) {
-                at += 1;
-                continue;
+            let start = at + text[at..].iter().position(|byte| !is_separator(*byte))?;
+            if !is_valid_gap(&text[at..start], at == 0, is_json) {
+                return None;
             }
-            let end = text[at..].iter().position(|byte| is_separator(*byte));
-            let end = end.map_or(text.len(), |length| at + length);
-            new_elements.push((parse_int(&text[at..end])?, end as u32));
-            at = end;
-        }
-        if new_elements.last().is_none_or(|(_, end)| *end as usize != text.len()) {
-            return None;
+            let length = text[start..].iter().position(|byte| is_separator(*byte));
+            at = length.map_or(text.len(), |length| start + length);
+            new_elements.push((parse_plain_int(&text[start..at])?, at as u32));
         }
         self.text.extend_from_slice(&text[known..]);
         self.elements.extend(new_elements.iter().map(|(element, _)| *element));

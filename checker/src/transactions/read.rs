@@ -6,13 +6,15 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use rustc_hash::FxHashSet;
+
 use super::error::{InvalidHistory, TransactionsError};
-use super::fast_parser::FastParser;
+use super::fast_parser::{FastParser, Scanned};
 use super::history::{History, Op, OpKind};
 use super::history_builder::{HistoryBuilder, parse_int};
 use super::predicate_reads::PredicateRead;
 use crate::history::{
-    self, MAX_LINE, OpId, Outcome, Place, ReadOptions, Value, ValueId, load_reader,
+    self, MAX_OUTLINED_LINE, OpId, Outcome, Place, ReadOptions, Value, ValueId, load_reader,
 };
 
 /// Reads the transactions of a file.
@@ -52,8 +54,18 @@ pub fn read_file(path: &Path) -> Result<History, TransactionsError> {
 
 /// Fast path for reading a file with one event per line and only common syntax. Returns `None` if
 /// the file needs the general parser or contains no transactions.
+///
+/// The result omits the events of named processes, such as recorded crashes. To get a verdict that
+/// includes them, use [`Spec::check_file`](crate::Spec::check_file).
 pub fn scan_file(path: &Path) -> Option<History> {
-    File::open(path).ok().and_then(read_with_fast_parser).filter(|history| !history.is_empty())
+    scan(path).map(|scanned| scanned.transactions)
+}
+
+/// Like [`scan_file`], but also returns the outline of the history.
+pub(crate) fn scan(path: &Path) -> Option<Scanned> {
+    // Scanning a pipe would consume the input that the general reader needs.
+    let file = path.is_file().then(|| File::open(path))?.ok()?;
+    read_with_fast_parser(file, &path.display().to_string())
 }
 
 /// Options for loading a history of transactions. Keys appear inside each transaction, so an
@@ -65,22 +77,22 @@ const UNKEYED_READ_OPTIONS: ReadOptions =
 const CHUNK_BYTES: usize = 4 << 20;
 
 /// Reads `file` with the fast parser. Returns `None` if it needs the general parser.
-fn read_with_fast_parser(mut file: impl Read) -> Option<History> {
-    let mut parser = FastParser::default();
+fn read_with_fast_parser(mut file: impl Read, name: &str) -> Option<Scanned> {
+    let mut fill = |chunk: &mut _| file.by_ref().take(CHUNK_BYTES as u64).read_to_end(chunk).ok();
     let mut chunk = Vec::new();
-    loop {
-        let read = file.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk).ok()?;
-        let newline = memchr::memrchr(b'\n', &chunk).map_or(0, |newline| newline + 1);
-        let complete_len = if read == 0 { chunk.len() } else { newline };
+    let mut read = fill(&mut chunk)?;
+    let mut parser = FastParser::for_file(&chunk, name)?;
+    while read > 0 {
+        let complete_len = memchr::memrchr(b'\n', &chunk).map_or(0, |newline| newline + 1);
         parser.parse_lines(&chunk[..complete_len])?;
-        if read == 0 {
-            return parser.builder.finish(true).ok();
-        }
         chunk.drain(..complete_len);
-        if chunk.len() > MAX_LINE {
+        if chunk.len() > MAX_OUTLINED_LINE {
             return None;
         }
+        read = fill(&mut chunk)?;
     }
+    parser.parse_lines(&chunk)?;
+    parser.finish()
 }
 
 /// Reads transactions from memory. `name` is used in error messages.
@@ -92,8 +104,8 @@ pub fn read_bytes(bytes: &[u8], name: &str) -> Result<History, TransactionsError
     if is_compact_text(bytes) {
         return with_file_name(name, read_compact_text(bytes));
     }
-    if let Some(history) = read_with_fast_parser(bytes) {
-        return Ok(history);
+    if let Some(scanned) = read_with_fast_parser(bytes, name) {
+        return Ok(scanned.transactions);
     }
     let loaded = load_reader(bytes, name, UNKEYED_READ_OPTIONS)?;
     with_file_name(name, convert_to_transactions(&loaded.history))
@@ -136,11 +148,28 @@ impl History {
 /// Finds the operation of `history` that completed on `line`, or was invoked there if it has no
 /// completion. This maps a [`Transaction::line`](super::Transaction::line) back to an operation.
 pub fn operation_at(history: &history::History, line: u32) -> Option<OpId> {
-    let has_line = |place: Place| place.effective_line() == line;
-    let matches_line = |operation: &history::Operation<'_>| {
-        operation.return_place().map_or_else(|| has_line(operation.call_place()), has_line)
-    };
-    history.operations().find(matches_line).map(|operation| operation.id())
+    history.operations().find(|it| transaction_line(*it) == line).map(|operation| operation.id())
+}
+
+fn transaction_line(operation: history::Operation<'_>) -> u32 {
+    operation.return_place().unwrap_or_else(|| operation.call_place()).effective_line()
+}
+
+/// Returns the operations `ids` of `history`, and all others that read or write one of their keys.
+pub(crate) fn operations_sharing_keys(
+    history: &history::History,
+    transactions: &History,
+    ids: &[OpId],
+) -> Vec<OpId> {
+    let mut lines: FxHashSet<u32> =
+        ids.iter().map(|id| transaction_line(history.operation(*id))).collect();
+    let all = || (0..).zip(&transactions.txns).map(|(id, txn)| (txn.line, transactions.ops_of(id)));
+    let given = all().filter(|(line, _)| lines.contains(line));
+    let keys: FxHashSet<u32> = given.flat_map(|(_, ops)| ops).map(|op| op.key).collect();
+    let sharing = all().filter(|(_, ops)| ops.iter().any(|op| keys.contains(&op.key)));
+    lines.extend(sharing.map(|(line, _)| line));
+    let operations = history.operations().filter(|it| lines.contains(&transaction_line(*it)));
+    operations.map(|operation| operation.id()).collect()
 }
 
 /// An invocation or a completion.
@@ -182,16 +211,11 @@ fn convert_to_transactions(history: &history::History) -> Result<History, Invali
             let value = history.values().get(value);
             return Err(InvalidHistory::NotATransaction { place, value });
         }
-        let process = operation.process();
+        let (process, line) = (operation.process(), place.effective_line());
         match event {
-            // The loader has already checked that invocations and completions are paired.
-            EventKind::Invocation => {
-                builder.record_invocation(process, time, place.effective_line()).unwrap_or(());
-            }
+            EventKind::Invocation => builder.record_invocation(process, time, line),
             EventKind::Completion => {
-                builder
-                    .record_completion(process, operation.outcome(), time, place.effective_line())
-                    .unwrap_or(Ok(()))?;
+                builder.record_completion(process, operation.outcome(), time, line)?;
             }
         }
     }
@@ -286,13 +310,13 @@ fn record_operations(
 }
 
 /// Returns whether `bytes` starts with `r(` or `w(`, as histories in the compact text format do.
-fn is_compact_text(bytes: &[u8]) -> bool {
+pub(crate) fn is_compact_text(bytes: &[u8]) -> bool {
     matches!(bytes.trim_ascii_start(), [b'r' | b'w', b'(', ..])
 }
 
 /// Reads lines of `r(key,value,session,transaction)`. The operations of a transaction need not be
 /// adjacent. A session's transactions are ordered by their first lines.
-fn read_compact_text(bytes: &[u8]) -> Result<History, InvalidHistory> {
+pub(crate) fn read_compact_text(bytes: &[u8]) -> Result<History, InvalidHistory> {
     struct ParsedTxn {
         session: u64,
         line: u32,

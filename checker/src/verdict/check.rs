@@ -1,17 +1,22 @@
 //! Runs the checks that a [`Spec`] asks for, and collects their results in a report.
 
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::guarantees::{GuaranteeCheck, LINEARIZABLE, Row, Status, collection_rows_within};
+use super::guarantees::{
+    GuaranteeCheck, Guarantees, LINEARIZABLE, Row, Status, collection_rows_within,
+};
 use super::subject::{Subject, Transactions};
 use super::{
-    CheckError, Counterexample, EvaluationError, Extra, Findings, Outcomes, Report, Spec,
-    VerdictKind, caveats, detect, durability, hints, isolation,
+    CheckError, Counterexample, EvaluationError, Extra, Findings, OperationLine, Outcomes, Report,
+    Spec, VerdictKind, caveats, detect, durability, hints, isolation,
 };
 use crate::history::{Event, EventType, Format, History, Loaded, Process};
 use crate::linearizability::{self, Budget, Examined, Resource, Verdict};
 use crate::model::Model;
-use crate::transactions::{self, Level};
+use crate::transactions::{self, Level, Scanned};
 
 impl Spec {
     /// Checks a history against the model `subject`, ignoring any model set on this `Spec`. Reads
@@ -24,14 +29,54 @@ impl Spec {
         subject: &Subject,
         history: &History,
     ) -> Result<Report, EvaluationError> {
-        self.run_checks(Some(subject), history, None, &self.new_budget())
+        self.run_checks(Some(subject), (history, None), None, &self.new_budget())
     }
 
     /// Checks a history loaded from `file`. `began` is the time at which loading started.
     pub(super) fn check_loaded(
         &self,
         file: String,
+        loaded: Loaded,
+        began: Instant,
+    ) -> Result<Report, CheckError> {
+        self.check_history(file, loaded, None, began)
+    }
+
+    /// Checks the file at `path`, which the fast reader has scanned. Returns `None` if the values
+    /// that a counterexample shows cannot be read again.
+    pub(super) fn check_scanned(
+        &self,
+        path: &Path,
+        Scanned { transactions, outline }: Scanned,
+        began: Instant,
+    ) -> Result<Option<Report>, CheckError> {
+        let (file, format) = (path.display().to_string(), outline.format);
+        let mut report = self.check_history(file, outline, Some(&transactions), began)?;
+        let Report { history, guarantees, .. } = &mut report;
+        let shown: Vec<_> =
+            guarantees.iter().flat_map(|row| &row.operations).map(|it| it.id).collect();
+        if !shown.is_empty() {
+            let related = transactions::operations_sharing_keys(history, &transactions, &shown);
+            let file = File::open(path).ok().map(BufReader::new);
+            if file.and_then(|file| history.restore_values(&related, file, format)).is_none() {
+                return Ok(None);
+            }
+            for line in guarantees.iter_mut().flat_map(|row| &mut row.operations) {
+                *line = OperationLine::of(history, line.id);
+            }
+        }
+        if !self.keeps_outline {
+            *history = History::default();
+        }
+        Ok(Some(report))
+    }
+
+    /// Checks a history of any reader. If it is only an outline, `scanned` holds its transactions.
+    fn check_history(
+        &self,
+        file: String,
         Loaded { history, format, warnings }: Loaded,
+        scanned: Option<&transactions::History>,
         began: Instant,
     ) -> Result<Report, CheckError> {
         let (read, began) = (milliseconds(began.elapsed()), Instant::now());
@@ -55,10 +100,16 @@ impl Spec {
             return Ok(report);
         }
         let visibility = self.visibility().filter(|_| !self.has_requested_levels());
-        let subject = self.subject(&history, format).filter(|_| visibility.is_none());
+        let subject = match scanned {
+            Some(scanned) => {
+                let detected = || Subject::Transactions(Transactions::new(scanned.appends()));
+                Some(self.configured_subject(&history, format).unwrap_or_else(detected))
+            }
+            None => self.subject(&history, format).filter(|_| visibility.is_none()),
+        };
         match subject {
             Some(subject @ (Subject::Collection(_) | Subject::Transactions(_)))
-                if self.guarantees.is_some() =>
+                if self.guarantees.as_ref().is_some_and(Guarantees::are_only_for_objects) =>
             {
                 return Err(CheckError::NotAnObject { file, subject });
             }
@@ -70,7 +121,8 @@ impl Spec {
             _ => {}
         }
         let budget = self.new_budget();
-        let mut report = match self.run_checks(subject.as_ref(), &history, Some(began), &budget) {
+        let checked = self.run_checks(subject.as_ref(), (&history, scanned), Some(began), &budget);
+        let mut report = match checked {
             Ok(report) => report,
             Err(error) => return Err(CheckError::of(file, error)),
         };
@@ -99,22 +151,25 @@ impl Spec {
         Ok(report)
     }
 
-    /// Checks transactions that were read from `file` by a reader for transactions only, so there
-    /// is no general [`History`]. `began` is the time at which loading started.
-    pub(super) fn check_loaded_transactions(
+    /// Checks `text` in the compact format, which has no events and so no general [`History`].
+    /// `began` is the time at which loading started.
+    pub(super) fn check_compact_text(
         &self,
         file: String,
-        format: Option<String>,
-        history: &transactions::History,
+        text: &[u8],
         began: Instant,
     ) -> Result<Report, CheckError> {
+        let history = &match transactions::read_compact_text(text) {
+            Ok(history) => history,
+            Err(error) => return Err(CheckError::of(file, error.into())),
+        };
         let (read, began) = (milliseconds(began.elapsed()), Instant::now());
         let subject = Subject::Transactions(Transactions::new(history.appends()));
         let mut report = Report::new(Some(subject), history.len());
         if let Err(error) = self.add_transaction_results(&mut report, history, &self.new_budget()) {
             return Err(CheckError::of(file, error));
         }
-        (report.file, report.format) = (file, format.unwrap_or_else(|| "transactions".to_owned()));
+        (report.file, report.format) = (file, "transactions".to_owned());
         report.record_durations(read, began);
         report.update_verdict();
         Ok(report)
@@ -147,7 +202,7 @@ impl Spec {
     fn run_checks(
         &self,
         subject: Option<&Subject>,
-        history: &History,
+        (history, scanned): (&History, Option<&transactions::History>),
         clock: Option<Instant>,
         budget: &Budget,
     ) -> Result<Report, EvaluationError> {
@@ -162,12 +217,15 @@ impl Spec {
                     collection_rows_within(history, collection, &self.required(), budget)?;
             }
             Some(Subject::Transactions(_)) => {
-                let transactions = transactions::History::from_operations(history)?;
-                self.add_transaction_results(&mut report, &transactions, budget)?;
+                let transactions = match scanned {
+                    Some(scanned) => scanned,
+                    None => &transactions::History::from_operations(history)?,
+                };
+                self.add_transaction_results(&mut report, transactions, budget)?;
                 isolation::attach_violating_operations(&mut report.guarantees, history);
                 if !self.has_requested_levels() {
                     let row =
-                        durability::check_no_lost_writes(history, &transactions, &self.required());
+                        durability::check_no_lost_writes(history, transactions, &self.required());
                     report.guarantees.extend(row);
                 }
             }

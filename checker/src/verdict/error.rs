@@ -48,8 +48,8 @@ pub enum CheckError {
     },
     /// Single-object guarantees were requested for a collection or for transactions.
     #[error(
-        "{file}: --guarantees applies only to single objects, such as registers, \
-         and not to the model {subject}"
+        "{file}: these --guarantees apply only to single objects, such as registers, and not to \
+         the model {subject}; name linearizable, no-lost-writes or an isolation level"
     )]
     NotAnObject {
         /// The name of the history file.

@@ -86,6 +86,13 @@ impl Guarantees {
         !self.linearizable && self.others.is_empty() && self.isolation.is_none()
     }
 
+    /// Returns whether guarantees are named, but none that applies to collections or transactions.
+    pub(super) fn are_only_for_objects(&self) -> bool {
+        let eventual = Guarantees::eventual().others;
+        let applies = self.level().is_some() || self.others.iter().any(|it| eventual.contains(it));
+        !applies && !self.is_empty()
+    }
+
     /// Returns the names of the guarantees, separated by commas. Unlike `Display`, this omits the
     /// suffix that describes the store's clocks.
     pub fn names(&self) -> String {

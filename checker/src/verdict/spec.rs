@@ -1,6 +1,6 @@
 //! The specification of a check: how to read a history, and what it must satisfy.
 
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::Path;
 use std::time::Instant;
 
@@ -11,13 +11,16 @@ use super::{CheckError, ModelChoice, Report, detect, merge};
 use crate::consistency::{self, Clocks};
 use crate::history::{
     Format, History, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions, Rotated, Share,
-    load_file, load_mapped, load_reader,
+    load_mapped, load_reader, read_into_memory,
 };
 use crate::linearizability::Options;
 use crate::model::Model;
 #[cfg(feature = "program")]
 use crate::model::ModelProgram;
 use crate::transactions::{self, ElleLevel, Isolation, Level, Order};
+
+/// Number of bytes at the start of a history that are examined for the compact text format.
+const PEEKED_BYTES: u64 = 4096;
 
 /// The settings of a check: how to read a history, and what it must satisfy.
 ///
@@ -41,6 +44,7 @@ pub struct Spec {
     pub(super) certify: bool,
     pub(super) extra: Extra,
     keeps_operations: bool,
+    pub(super) keeps_outline: bool,
 }
 
 /// Additional properties to check and report. They do not affect the verdict.
@@ -55,6 +59,12 @@ pub enum Extra {
     /// Also check every known guarantee on single objects, and the well-known isolation levels on
     /// transactions.
     Everything,
+}
+
+/// Returns the error for a history that cannot be opened or read.
+pub(super) fn unreadable(name: &str, error: io::Error) -> CheckError {
+    let (file, problem) = (name.to_owned(), Problem::Io(error));
+    LoadError::from(ReadError { file, position: None, problem }).into()
 }
 
 impl Spec {
@@ -183,6 +193,14 @@ impl Spec {
         Spec { keeps_operations: true, ..self }
     }
 
+    /// Makes the faster reader leave an outline in [`Report::history`]. It has all events, but
+    /// values only for the transactions that share a key with a counterexample.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keep_outline(self) -> Self {
+        Spec { keeps_outline: true, ..self }
+    }
+
     /// Returns whether [`model`](Self::model), [`guarantees`](Self::guarantees) or
     /// [`levels`](Self::levels) is set.
     pub fn is_explicit(&self) -> bool {
@@ -206,35 +224,38 @@ impl Spec {
     pub fn check_file(&self, path: impl AsRef<Path>) -> Result<Report, CheckError> {
         let (path, began) = (path.as_ref(), Instant::now());
         let file = path.display().to_string();
-        let scanned =
-            self.can_use_fast_transaction_reader().then(|| transactions::scan_file(path)).flatten();
-        if let Some(history) = scanned {
-            let format = Format::of_file(path).map(|format| format.to_string());
-            return self.check_loaded_transactions(file, format, &history, began);
+        if self.can_use_fast_transaction_reader()
+            && let Some(scanned) = transactions::scan(path)
+            && let Some(report) = self.check_scanned(path, scanned, began)?
+        {
+            return Ok(report);
         }
-        match self.load_file(path) {
-            Ok(loaded) => self.check_loaded(file, loaded, began),
-            // Fall back to the compact transaction formats of other checkers, such as
-            // `r(key,value,session,transaction)`.
-            Err(error) => match transactions::read_file(path) {
-                Ok(history)
-                    if !history.is_empty()
-                        && self.read.share.is_none()
-                        && !self.has_model_program() =>
-                {
-                    self.check_loaded_transactions(file, None, &history, began)
-                }
-                _ => Err(error.into()),
-            },
-        }
+        let opened = Rotated::open(path).map_err(|error| unreadable(&file, error))?;
+        self.check_reader(opened, &file)
     }
 
     /// Reads `reader` to its end and checks it. Messages refer to it as `name`.
     ///
     /// # Errors
     /// As [`Self::check_file`].
-    pub fn check_reader(&self, reader: impl Read + Send, name: &str) -> Result<Report, CheckError> {
-        let began = Instant::now();
+    pub fn check_reader(
+        &self,
+        mut reader: impl Read + Send,
+        name: &str,
+    ) -> Result<Report, CheckError> {
+        let (began, mut bytes) = (Instant::now(), Vec::new());
+        let peeked = reader.by_ref().take(PEEKED_BYTES).read_to_end(&mut bytes);
+        peeked.map_err(|error| unreadable(name, error))?;
+        // The compact format of other checkers, `r(key,value,session,transaction)`, has no events.
+        if transactions::is_compact_text(&bytes)
+            && self.read.share.is_none()
+            && !self.has_model_program()
+        {
+            let text = read_into_memory(bytes.as_slice().chain(reader));
+            let text = text.map_err(|error| unreadable(name, error))?;
+            return self.check_compact_text(name.to_owned(), &text, began);
+        }
+        let reader = bytes.as_slice().chain(reader);
         let loaded = match &self.map {
             Some(map) => load_mapped(reader, name, self.read, map),
             None => load_reader(reader, name, self.read),
@@ -263,14 +284,6 @@ impl Spec {
         self.check_loaded("history".to_owned(), loaded, Instant::now())
     }
 
-    fn load_file(&self, path: &Path) -> Result<Loaded, LoadError> {
-        let Some(map) = &self.map else { return load_file(path, self.read) };
-        let name = path.display().to_string();
-        let unreadable =
-            |error| ReadError { file: name.clone(), position: None, problem: Problem::Io(error) };
-        load_mapped(Rotated::open(path).map_err(unreadable)?, &name, self.read, map)
-    }
-
     /// Returns whether the settings allow the fast reader for files of transactions, which supports
     /// no format options.
     fn can_use_fast_transaction_reader(&self) -> bool {
@@ -280,7 +293,6 @@ impl Spec {
             && !self.keeps_operations
             && !self.has_model_program()
             && self.system.is_none()
-            && self.guarantees.is_none()
             && self.model.as_ref().is_none_or(ModelChoice::is_transactional)
     }
 

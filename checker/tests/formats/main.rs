@@ -3,9 +3,13 @@
 mod examples;
 mod large;
 mod loading;
+mod nesting;
 mod properties;
 mod rash;
 mod recorded;
 mod saved;
 mod strategies;
+#[path = "../support/thorough.rs"]
+mod thorough;
+mod transaction_readers;
 mod writing;

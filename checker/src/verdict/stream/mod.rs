@@ -24,7 +24,7 @@ mod spool;
 mod tail;
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -38,6 +38,7 @@ pub use tail::Tail;
 use reorder::MAX_BUFFERING_TIME;
 use spool::Spool;
 
+use super::spec::unreadable;
 use super::subject::Subject;
 use super::{CheckError, Finding, Findings, OutcomeCounter, Report, Spec, VerdictKind};
 use crate::history::{
@@ -118,7 +119,7 @@ impl Spec {
         reader: impl Read + Send + 'static,
         name: &str,
     ) -> Result<Stream, CheckError> {
-        let spool = Spool::start(reader).map_err(|error| read_error(name, error))?;
+        let spool = Spool::start(reader).map_err(|error| unreadable(name, error))?;
         let (name, path) = (name.to_owned(), spool.path().to_owned());
         Stream::new(HistorySource { spec: self.clone(), name, path, spool: Some(spool) })
     }
@@ -145,21 +146,12 @@ impl Spec {
     }
 }
 
-fn read_error(name: &str, error: io::Error) -> CheckError {
-    LoadError::from(ReadError {
-        file: name.to_owned(),
-        position: None,
-        problem: Problem::Io(error),
-    })
-    .into()
-}
-
 impl HistorySource {
     fn check(&self) -> Result<Report, CheckError> {
         if self.spool.is_none() {
             return self.spec.check_file(&self.path);
         }
-        let copy = File::open(&self.path).map_err(|error| read_error(&self.name, error))?;
+        let copy = File::open(&self.path).map_err(|error| unreadable(&self.name, error))?;
         self.spec.check_reader(copy, &self.name)
     }
 
@@ -303,7 +295,7 @@ impl Stream {
     /// When the input is not a history, or does not fit the specification.
     pub fn poll(&mut self) -> Result<Option<Vec<Event>>, CheckError> {
         let is_complete = self.source.spool.as_mut().map_or(Ok(false), Spool::is_complete);
-        let is_complete = is_complete.map_err(|error| read_error(&self.source.name, error))?;
+        let is_complete = is_complete.map_err(|error| unreadable(&self.source.name, error))?;
         let (events, violation) = match &mut self.mode {
             CheckMode::PerKey(keys) => match keys.poll(&self.source) {
                 Ok(events) => (events, keys.violation()),
