@@ -88,6 +88,14 @@ pub(super) fn check(
     Ok(properties.into_iter().flatten().map(PropertyTally::into_property).collect())
 }
 
+/// Returns whether the first read's balances add up to zero. Such a bank must allow negative
+/// balances, or it could transfer nothing.
+pub(super) fn has_no_money(history: &History) -> bool {
+    let read = history.operations().find(|it| it.f() == "read" && succeeded(it));
+    let balances = read.and_then(|read| BalanceSummary::from_read(read).ok());
+    balances.is_some_and(|it| it.total == 0 && it.missing.is_none())
+}
+
 impl BalanceSummary {
     /// Parses the result of `read`: a map from accounts to balances, or a list of balances.
     fn from_read(read: Operation<'_>) -> Result<Self, CollectionError> {

@@ -153,7 +153,7 @@ impl Collection {
         let usage = FunctionUsage::of(history);
         let has_only = |name: &str| usage.has_only(Collection::operations(name));
         if has_only("bank") && usage.has(&["transfer"]) {
-            Some(Collection::Bank { total: None, negative: false })
+            Some(Collection::Bank { total: None, negative: bank::has_no_money(history) })
         } else if has_only("set-full") && usage.has(&["broadcast"]) {
             Some(Collection::SetFull { linearizable: false })
         } else if has_only("total-queue") && usage.has(&["drain"]) {
