@@ -11,16 +11,20 @@ use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use indexmap::IndexSet;
-use rustc_hash::{FxBuildHasher, FxHashMap};
-use serde::Deserialize;
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
+use serde::de::{IgnoredAny, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 
 use super::{Call, Machine, Part, SequentialModel, group_by_key};
 use crate::history::{History, OpId, Operation, Outcome};
-use crate::linearizability::{CertificateError, Examined, Options, Witness, examine_parts, verify};
+use crate::linearizability::{
+    CertificateError, Examined, Limit, Options, Resource, Witness, examine_parts, verify,
+};
 use crate::program::{Program, ProgramError};
 
 /// Prefetch window: when the model program is asked about one operation, it is also asked about
@@ -31,6 +35,11 @@ const PREFETCH_WINDOW: (usize, usize) = (3, 6);
 const REJECTION_PROBE_LIMITS: (usize, usize) = (32, 500);
 /// Estimated memory use of one cached state transition, in bytes.
 const CACHED_TRANSITION_BYTES: usize = 64;
+/// Maximum number of states in one response.
+const MAX_SUCCESSORS: usize = 1 << 20;
+/// Depth down to which states are made canonical, which bounds the recursion. Deeper parts are
+/// compared as the program printed them.
+const MAX_CANONICAL_DEPTH: usize = 64;
 
 const EXPECTED_INIT_RESPONSE: &str =
     r#"the initial state, as in {"state":null}, and optionally "reads" and "needs_process""#;
@@ -89,8 +98,36 @@ struct InitResponse {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct StepResponse<'a> {
-    #[serde(borrow)]
-    states: Vec<&'a RawValue>,
+    /// The states, or `None` if there are more than [`MAX_SUCCESSORS`].
+    #[serde(borrow, deserialize_with = "limited_states")]
+    states: Option<Vec<&'a RawValue>>,
+}
+
+fn limited_states<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<Vec<&'de RawValue>>, D::Error> {
+    struct States;
+
+    impl<'de> Visitor<'de> for States {
+        type Value = Option<Vec<&'de RawValue>>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a list of states")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+            let mut states = Vec::new();
+            while let Some(state) = list.next_element()? {
+                if states.len() == MAX_SUCCESSORS {
+                    return IgnoredAny.visit_seq(list).map(|_| None);
+                }
+                states.push(state);
+            }
+            Ok(Some(states))
+        }
+    }
+
+    from.deserialize_seq(States)
 }
 
 /// An interned operation, including its result, that can be sent to the model program.
@@ -109,26 +146,48 @@ struct TransitionCache {
     /// Each distinct operation, as the JSON fields of its request, with whether it is a read.
     steps: IndexSet<(Box<str>, bool), FxBuildHasher>,
     cache: FxHashMap<(u32, u32), Box<[u32]>>,
-    /// Remaining memory budget for states and transitions, in bytes.
-    memory_left: usize,
-    /// The model program's failure, if any. Afterwards every operation is treated as illegal, which
-    /// ends the search, and the search result is discarded.
-    failure: Option<ProgramError>,
+    /// Memory used by states and transitions, and its limit, in bytes.
+    memory: usize,
+    memory_limit: usize,
+    /// The time after which the program gets no more requests, and the limit that it comes from.
+    deadline: Option<(Instant, Duration)>,
+    /// The reason why the program gets no more requests. An operation without a cached transition
+    /// is then treated as illegal, which ends the search of its key.
+    stop: Option<Stop>,
+    /// The keys, by position, whose search needed a transition after `stop`. Their results are
+    /// discarded.
+    undecided_keys: FxHashSet<usize>,
+}
+
+/// A reason to stop querying the model program.
+enum Stop {
+    /// The program failed, which is an error.
+    Failed(ProgramError),
+    /// One of the checker's limits was reached, which leaves the history undecided. Holds the
+    /// explanation.
+    Limit(String),
+}
+
+impl From<ProgramError> for Stop {
+    fn from(error: ProgramError) -> Self {
+        Stop::Failed(error)
+    }
 }
 
 impl TransitionCache {
-    /// Returns the possible states after applying the operation `step` to `state`. On a cache miss,
-    /// also prefetches the transitions for the operations in `batch`.
-    fn successor_states(&mut self, state: u32, step: u32, batch: &[u32]) -> &[u32] {
-        if self.failure.is_none() && !self.cache.contains_key(&(state, step)) {
+    /// Returns the possible states after applying the operation `step` to `state`, or `None` if the
+    /// program can no longer be asked. On a cache miss, also prefetches the transitions for the
+    /// operations in `batch`.
+    fn successor_states(&mut self, state: u32, step: u32, batch: &[u32]) -> Option<&[u32]> {
+        if self.stop.is_none() && !self.cache.contains_key(&(state, step)) {
             let is_new = |it: &u32| *it != step && !self.cache.contains_key(&(state, *it));
             let mut steps: Vec<u32> = batch.iter().copied().filter(is_new).collect();
             steps.sort_unstable();
             steps.dedup();
             steps.push(step);
-            self.failure = self.fetch_transitions(state, &steps).err();
+            self.stop = self.fetch_transitions(state, &steps).err();
         }
-        self.cache.get(&(state, step)).filter(|_| self.failure.is_none()).map_or(&[], |it| it)
+        self.cache.get(&(state, step)).map(|states| &**states)
     }
 
     fn format_step_request(&self, state: u32, step: u32) -> String {
@@ -136,57 +195,73 @@ impl TransitionCache {
         format!(r#"{{"type":"step","state":{state},{fields}"#)
     }
 
-    fn fetch_transitions(&mut self, state: u32, steps: &[u32]) -> Result<(), ProgramError> {
+    fn fetch_transitions(&mut self, state: u32, steps: &[u32]) -> Result<(), Stop> {
+        if let Some((deadline, limit)) = self.deadline
+            && Instant::now() >= deadline
+        {
+            return Err(Stop::Limit(Resource::Time(limit).undecided()));
+        }
         for &step in steps {
             let request = self.format_step_request(state, step);
             self.program.send(&request);
         }
         for &step in steps {
-            let after = self.receive_successors(state, step);
-            let after = after
-                .map_err(|error| error.while_answering(&self.format_step_request(state, step)))?;
+            let after = self.receive_successors(state, step).map_err(|stop| match stop {
+                Stop::Failed(error) => {
+                    error.while_answering(&self.format_step_request(state, step)).into()
+                }
+                limit @ Stop::Limit(_) => limit,
+            })?;
             self.cache.insert((state, step), after);
         }
-        if self.memory_left == 0 {
-            return Err(self.program.error(
-                "returned states that exceeded the memory limit; keep states small, or \
-                 use more keys",
-            ));
-        }
-        self.program.expect_no_output()
+        Ok(self.program.expect_no_output()?)
     }
 
-    fn receive_successors(&mut self, state: u32, step: u32) -> Result<Box<[u32]>, ProgramError> {
+    fn receive_successors(&mut self, state: u32, step: u32) -> Result<Box<[u32]>, Stop> {
         let line = self.program.receive()?;
         let Ok(StepResponse { states }) = serde_json::from_str(&line) else {
-            return Err(self.program.invalid_response(&line, EXPECTED_STEP_RESPONSE));
+            return Err(self.program.invalid_response(&line, EXPECTED_STEP_RESPONSE).into());
         };
-        self.memory_left = self.memory_left.saturating_sub(CACHED_TRANSITION_BYTES);
+        let Some(states) = states else {
+            return Err(Stop::Limit(format!(
+                "undecided, because the model program returned more than {MAX_SUCCESSORS} states \
+                 for one operation"
+            )));
+        };
+        self.memory += CACHED_TRANSITION_BYTES + states.len() * size_of::<u32>();
         let mut after = Vec::with_capacity(states.len());
-        for text in states.into_iter().map(canonical_json) {
+        for text in states.into_iter().map(|state| canonical_json(state, 0)) {
             let size = text.len() + CACHED_TRANSITION_BYTES;
             let (number, is_new) = self.states.insert_full(text.into());
-            self.memory_left = self.memory_left.saturating_sub(if is_new { size } else { 0 });
+            self.memory += if is_new { size } else { 0 };
             after.push(number as u32);
         }
+        if self.memory > self.memory_limit {
+            let undecided = Resource::Memory(self.memory_limit).undecided();
+            return Err(Stop::Limit(format!(
+                "{undecided}; keep the model program's states small, or use more keys"
+            )));
+        }
         if self.steps[step as usize].1 && after.iter().any(|it| *it != state) {
-            return Err(self.program.invalid_response(
-                &line,
-                r#"the same state, because "reads" lists the operation"#,
-            ));
+            let expected = r#"the same state, because "reads" lists the operation"#;
+            return Err(self.program.invalid_response(&line, expected).into());
         }
         Ok(after.into())
     }
 }
 
-/// Returns `value` without spaces, and with the keys of its objects sorted. Numbers keep their digits.
-fn canonical_json(value: &RawValue) -> String {
-    let text = value.get();
+/// Returns `value` without spaces, and with the keys of its objects sorted. Numbers keep their
+/// digits.
+/// `depth` is the number of lists and objects that enclose `value`.
+fn canonical_json(value: &RawValue, depth: usize) -> String {
+    let (text, inner) = (value.get(), |value| canonical_json(value, depth + 1));
+    if depth == MAX_CANONICAL_DEPTH {
+        return text.to_owned();
+    }
     if text.starts_with('{')
         && let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text)
     {
-        let field =
-            |(name, value): (String, _)| format!("{}:{}", Json::from(name), canonical_json(value));
+        let field = |(name, value): (String, _)| format!("{}:{}", Json::from(name), inner(value));
         return format!("{{{}}}", fields.into_iter().map(field).collect::<Vec<_>>().join(","));
     }
     if !text.contains(['{', '"']) {
@@ -194,7 +269,7 @@ fn canonical_json(value: &RawValue) -> String {
     }
     match serde_json::from_str::<Vec<&RawValue>>(text) {
         Ok(items) => {
-            format!("[{}]", items.into_iter().map(canonical_json).collect::<Vec<_>>().join(","))
+            format!("[{}]", items.into_iter().map(inner).collect::<Vec<_>>().join(","))
         }
         Err(_) => text.to_owned(),
     }
@@ -209,6 +284,8 @@ struct OperationWithPrefetch(InternedOperation, Vec<u32>);
 #[derive(Clone)]
 struct ModelStateHandle<'a> {
     number: u32,
+    /// Position of the key that is being searched.
+    key: usize,
     transitions: &'a Mutex<TransitionCache>,
 }
 
@@ -228,8 +305,11 @@ impl SequentialModel for ModelStateHandle<'_> {
         _: Option<&()>,
     ) -> Vec<Self> {
         let mut transitions = lock_cache(self.transitions);
-        let after = transitions.successor_states(self.number, step.number, batch).iter();
-        after.map(|&number| ModelStateHandle { number, ..*self }).collect()
+        let Some(after) = transitions.successor_states(self.number, step.number, batch) else {
+            transitions.undecided_keys.insert(self.key);
+            return Vec::new();
+        };
+        after.iter().map(|&number| ModelStateHandle { number, ..*self }).collect()
     }
 
     fn is_read(OperationWithPrefetch(step, _): &OperationWithPrefetch) -> bool {
@@ -301,41 +381,79 @@ impl<'a> ProgramCheck<'a> {
         let steps = history.operations().map(step).collect();
         let transitions = Mutex::new(TransitionCache {
             program,
-            states: IndexSet::from_iter([canonical_json(&init.state).into()]),
+            states: IndexSet::from_iter([canonical_json(&init.state, 0).into()]),
             steps: distinct,
             cache: FxHashMap::default(),
-            memory_left: memory,
-            failure: None,
+            memory: 0,
+            memory_limit: memory,
+            deadline: None,
+            stop: None,
+            undecided_keys: FxHashSet::default(),
         });
         Ok(ProgramCheck { name: &model.command, history, steps, transitions })
     }
 
-    /// Returns the program's failure, if any, in which case all results of the check are invalid.
-    pub(crate) fn finish(self) -> Result<(), ProgramError> {
-        lock_cache(&self.transitions).failure.take().map_or(Ok(()), Err)
+    /// Returns the explanation of the limit that the check reached, if any. A violation is then the
+    /// only result that still holds.
+    ///
+    /// # Errors
+    /// The program's failure, which invalidates all results.
+    pub(crate) fn finish(self) -> Result<Option<String>, ProgramError> {
+        match lock_cache(&self.transitions).stop.take() {
+            None => Ok(None),
+            Some(Stop::Limit(why)) => Ok(Some(why)),
+            Some(Stop::Failed(error)) => Err(error),
+        }
     }
 
-    /// Searches for a linearization of each key.
+    /// Searches for a linearization of each key. The result omits the keys that a limit left
+    /// undecided; see [`Self::finish`].
     pub(crate) fn examine(&self, options: &Options) -> Examined {
         // First assume that the model is deterministic, which lets the search linearize each read
         // as soon as it is legal. Search again if that assumption fails.
         let has_reads = self.steps.iter().flatten().any(|step| step.is_read);
         let several = Arc::new(AtomicBool::new(false));
-        let examine = |one_state| {
-            let part = |(key, ids): (_, Vec<OpId>)| {
-                let (specification, calls) = self.adapter_for_key(&ids, one_state, &several);
+        let examine = |one_state| loop {
+            let undecided = self.start_search(options);
+            let part = |(position, (key, ids)): (usize, (_, Vec<OpId>))| {
+                let (specification, calls) =
+                    self.adapter_for_key(position, &ids, one_state, &several);
                 Part { key, specification, calls, failed: Vec::new() }
             };
-            let parts = group_by_key(self.history).into_iter().map(part).collect();
-            examine_parts(self.history, self.name, parts, options)
+            let keys = group_by_key(self.history).into_iter().enumerate();
+            let parts = keys.filter(|(key, _)| !undecided.contains(key)).map(part).collect();
+            let examined = examine_parts(self.history, self.name, parts, options);
+            let mut transitions = lock_cache(&self.transitions);
+            transitions.deadline = None;
+            // An undecided key looks like a violation, so search the others again without it.
+            if transitions.undecided_keys.len() == undecided.len() {
+                break examined;
+            }
         };
         let examined = examine(has_reads);
         if has_reads && several.load(Ordering::Relaxed) { examine(false) } else { examined }
     }
 
-    /// Returns the model adapter and the decoded operations for the key whose operations are `ids`.
+    /// Sets the deadline of a search, and returns the keys that are already undecided. The engines
+    /// read the clock only between steps, but one step from many states makes many requests.
+    fn start_search(&self, options: &Options) -> FxHashSet<usize> {
+        let mut transitions = lock_cache(&self.transitions);
+        if let Limit::Time(limit) = options.limit {
+            let explaining = match options.explanation_limit {
+                Limit::Time(time) => time,
+                Limit::Steps(_) => limit,
+            };
+            let deadline = Instant::now().checked_add(limit.saturating_add(explaining));
+            transitions.deadline = deadline.map(|deadline| (deadline, limit));
+        }
+        transitions.undecided_keys.clone()
+    }
+
+    /// Returns the model adapter and the decoded operations for the key at position `key`, whose
+    /// operations are `ids`.
     fn adapter_for_key(
         &self,
+        key: usize,
         ids: &[OpId],
         one_state: bool,
         several: &Arc<AtomicBool>,
@@ -354,7 +472,7 @@ impl<'a> ProgramCheck<'a> {
             (OperationWithPrefetch(*step, near.map(|it| steps[it].number).collect()), None)
         };
         let operations = steps.iter().enumerate().map(batched).collect();
-        let start = ModelStateHandle { number: 0, transitions: &self.transitions };
+        let start = ModelStateHandle { number: 0, key, transitions: &self.transitions };
         (Machine::new(&start, operations, one_state, several).with_recorded_operations(), calls)
     }
 
@@ -367,7 +485,9 @@ impl<'a> ProgramCheck<'a> {
             let states = keys.entry(self.history.operation(id).key_id()).or_insert_with(|| vec![0]);
             let mut after = Vec::new();
             for state in states.iter() {
-                after.extend_from_slice(transitions.successor_states(*state, step.number, &[]));
+                after.extend_from_slice(
+                    transitions.successor_states(*state, step.number, &[]).unwrap_or_default(),
+                );
             }
             if after.is_empty() {
                 return Err(transitions.states[states[0] as usize].to_string());
@@ -398,7 +518,9 @@ impl<'a> ProgramCheck<'a> {
         let sample: Vec<u32> = succeeded.iter().copied().step_by(stride).collect();
         let states = 0..transitions.states.len().min(REJECTION_PROBE_LIMITS.0) as u32;
         states.into_iter().any(|state| {
-            sample.iter().any(|step| transitions.successor_states(state, *step, &sample).is_empty())
+            sample.iter().any(|step| {
+                transitions.successor_states(state, *step, &sample).is_none_or(<[u32]>::is_empty)
+            })
         })
     }
 }
@@ -409,7 +531,7 @@ mod tests {
 
     #[test]
     fn canonical_text_identifies_equal_states() {
-        let text = |json: &str| canonical_json(serde_json::from_str(json).unwrap());
+        let text = |json: &str| canonical_json(serde_json::from_str(json).unwrap(), 0);
         for (json, expected) in [
             (
                 r#"{"b": [1, {"d": null, "c": "x y"}], "a": 2}"#,

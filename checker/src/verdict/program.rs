@@ -1,6 +1,6 @@
 //! Checks a history against a model that an external program implements.
 
-use super::guarantees::linearizability_row;
+use super::guarantees::{LINEARIZABLE, Row, Status, linearizability_row};
 use super::{Counterexample, EvaluationError, Findings, Outcomes, Report, Spec};
 use crate::history::History;
 use crate::linearizability::{Examined, Verdict};
@@ -35,7 +35,11 @@ impl Spec {
             }
             Verdict::Unknown(bound) => report.bound = Some(bound),
         }
-        check.finish().map_err(ModelError::from)?;
+        let limit = check.finish().map_err(ModelError::from)?;
+        if let Some(why) = limit.filter(|_| report.counterexample.is_none()) {
+            row = Row { why: Some(why), ..Row::new(LINEARIZABLE, true, Status::Unknown) };
+            (report.witness, report.bound, certified) = (None, None, None);
+        }
         report.certified = certified.transpose()?.map(|()| true);
         report.guarantees = vec![row];
         report.add_outcomes_and_findings(
