@@ -101,23 +101,56 @@ impl Results {
         results.map(Some).map_err(|error| io::Error::other(named(error)))
     }
 
-    /// Parses a `results.json` of any release. Unknown fields are ignored.
+    /// Parses a `results.json` of any release. Unknown fields are ignored. Results that have no
+    /// list of findings get the finding that explains their verdict.
     ///
     /// # Errors
     /// If `json` does not hold results.
     pub fn from_json(json: &[u8]) -> serde_json::Result<Self> {
-        serde_json::from_slice(json).or_else(|error| {
+        let mut results: Self = serde_json::from_slice(json).or_else(|error| {
             let mut fields = serde_json::from_slice(json)?;
             match format1::upgrade_results(&mut fields) {
                 true => serde_json::from_slice(&serde_json::to_vec(&fields)?),
                 false => Err(error),
             }
+        })?;
+        if let Some(finding) = results.unlisted_finding() {
+            let findings: Findings = results.findings().into_iter().chain([finding]).collect();
+            findings.attach_to(&mut results.guarantees);
+        }
+        Ok(results)
+    }
+
+    /// Returns the finding behind the verdict, if the results do not list it. The first two
+    /// releases stored only the verdict and its explanation.
+    pub(crate) fn unlisted_finding(&self) -> Option<verdict::Finding> {
+        if self.findings().verdict() == self.verdict {
+            return None;
+        }
+        let finding = |kind| verdict::Finding::new(kind, &self.why);
+        Some(match self.verdict {
+            VerdictKind::Valid => return None,
+            VerdictKind::Unknown if self.untested => finding(FindingKind::NotExercised),
+            VerdictKind::Unknown => finding(FindingKind::Undecided),
+            _ if self.finding.is_some() && self.guarantees_linearizable() => {
+                finding(FindingKind::Guarantee).named(LINEARIZABLE)
+            }
+            _ if self.recovery.missing.is_some() => finding(FindingKind::NotRecovered),
+            // The explanation starts with the name of the violated invariant.
+            VerdictKind::Violation => finding(FindingKind::Invariant)
+                .named(self.why.split_once(':').map_or("unnamed", |it| it.0)),
         })
     }
 
     /// Returns every reason why the run is not valid.
     pub fn findings(&self) -> Findings {
         Findings::of_rows(&self.guarantees)
+    }
+
+    /// Returns the result of each guarantee that was checked.
+    #[doc(hidden)]
+    pub fn checked_guarantees(&self) -> impl Iterator<Item = &Row> {
+        self.guarantees.iter().filter(|row| !row.is_finding())
     }
 
     /// Adds a finding and recomputes the verdict.
@@ -162,7 +195,7 @@ impl Results {
     /// Returns the guarantee to explain in reports. This is the guarantee that decides the verdict.
     /// For a valid run, it is a violated guarantee that the store does not claim, if there is one.
     pub fn explained(&self) -> Option<&Row> {
-        let mut rows = self.guarantees.iter().filter(|row| !row.is_finding());
+        let mut rows = self.checked_guarantees();
         if let Some(decisive) = self.findings().decisive() {
             return rows.find(|row| verdict::Finding::of_row(row).as_ref() == Some(decisive));
         }

@@ -28,6 +28,7 @@ mod detect;
 mod durability;
 mod error;
 mod finding;
+mod finding_rows;
 pub mod guarantees;
 mod hints;
 pub mod isolation;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::verdict::{Finding, FindingKind};
 use serde::{Deserialize, Serialize};
 
 use super::plan::Cell;
@@ -55,6 +55,9 @@ impl From<VerdictKind> for Ending {
     }
 }
 
+/// Value of [`Signature::guarantee`] for a store that did not recover in time.
+const RECOVERY: &str = "recovery";
+
 /// Identifies a kind of violation, for grouping violations across runs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -72,25 +75,33 @@ impl Signature {
         if results.verdict != VerdictKind::Violation {
             return None;
         }
-        let of = |guarantee: &str, cause: String| Signature { guarantee: guarantee.into(), cause };
-        let finding = results.findings().decisive().cloned();
-        let kind = finding.as_ref().map(|finding| finding.kind);
-        let name = finding.and_then(|finding| finding.name);
-        Some(match (kind, results.first_violated()) {
-            (Some(FindingKind::Guarantee), Some(row)) => of(&row.guarantee, results.cause_of(row)),
-            (Some(FindingKind::Invariant), _) => Signature::invariant(&name.unwrap_or_default()),
-            (Some(FindingKind::NotRecovered) | None, _)
-                if results.recovery.missing.is_some() && name.is_none() =>
-            {
-                of("recovery", "not-recovered".into())
+        Some(match (results.findings().decisive(), results.first_violated()) {
+            (Some(finding), Some(row)) if finding.kind == FindingKind::Guarantee => {
+                Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
             }
-            (Some(kind), _) => of(kind.as_str(), name.unwrap_or_else(|| kind.to_string())),
-            // Results from older releases have no list of findings. Their explanation (`why`)
-            // starts with the name of the violated invariant.
-            (None, _) => {
-                Signature::invariant(results.why.split_once(':').map_or("unnamed", |it| it.0))
-            }
+            (Some(finding), _) => Signature::of_finding(finding),
+            (None, _) => Signature::of_finding(&results.unlisted_finding()?),
         })
+    }
+
+    /// Returns the signature of a violation of which only `finding` is known.
+    pub(crate) fn of_finding(finding: &Finding) -> Self {
+        let (kind, name) = (finding.kind.as_str(), finding.name.as_deref());
+        let (guarantee, cause) = match (finding.kind, name) {
+            (FindingKind::Guarantee, Some(name)) => (name, name),
+            (FindingKind::NotRecovered, None) => (RECOVERY, kind),
+            _ => (kind, name.unwrap_or(kind)),
+        };
+        Signature { guarantee: guarantee.into(), cause: cause.into() }
+    }
+
+    /// Returns a finding that has this signature, with the description `why`.
+    pub(crate) fn to_finding(&self, why: &str) -> Finding {
+        match FindingKind::all().find(|kind| kind.as_str() == self.guarantee) {
+            Some(kind) => Finding::new(kind, why).named(&self.cause),
+            None if self.guarantee == RECOVERY => Finding::new(FindingKind::NotRecovered, why),
+            None => Finding::new(FindingKind::Guarantee, why).named(&self.guarantee),
+        }
     }
 
     /// Returns the signature for a violation of the invariant `name`.

@@ -159,7 +159,7 @@ impl Hierarchy {
     pub fn add(&mut self, results: &Results) {
         if self.0.is_empty() {
             let entry = |row: &Row| GuaranteeSummary::new(row.guarantee.clone(), row.given);
-            self.0 = results.guarantees.iter().filter(|row| !row.is_finding()).map(entry).collect();
+            self.0 = results.checked_guarantees().map(entry).collect();
         }
         let strongest = results.guarantees.iter().find(|row| row.guarantee == LINEARIZABLE);
         let is_linearizable = strongest.is_some_and(|row| row.verdict == Status::Held);

@@ -21,7 +21,7 @@ use crate::exit::Exit;
 /// The checker's report on one history, with the likely cause of any violation. `docs/checker.md`
 /// describes its JSON.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct CheckedHistory {
+pub(in crate::cli) struct CheckedHistory {
     #[serde(flatten)]
     pub(super) report: Report,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -114,7 +114,7 @@ impl<'a> HistoryCheck<'a> {
     /// Reads the whole history and checks it.
     pub(super) fn check(&self) -> Result<CheckedHistory, CheckError> {
         let report = match self.source.path() {
-            Some(path) => self.spec.check_file(path),
+            Some(path) => self.spec.clone().keep_outline().check_file(path),
             None => self.spec.check_reader(io::stdin(), &self.source.name()),
         };
         let mut report = report.map_err(|error| self.explain_wrong_file_type(error))?;
@@ -129,8 +129,9 @@ impl<'a> HistoryCheck<'a> {
     fn violation_missing_from_history(&self) -> Option<String> {
         let path = self.source.path().filter(|_| !self.system.is_empty())?;
         let results = Results::read(&RunDir::open(path.parent()?)).ok()??;
-        let is_unrecorded =
-            results.verdict == verdict::VerdictKind::Violation && results.findings().is_empty();
+        // A violated guarantee is not missing: the user may have asked for other guarantees.
+        let is_unrecorded = results.verdict == verdict::VerdictKind::Violation
+            && results.findings().decisive()?.kind != verdict::FindingKind::Guarantee;
         is_unrecorded.then(|| {
             format!(
                 "the run's results.json records a violation that the history does not show: {}",
