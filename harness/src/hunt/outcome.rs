@@ -1,14 +1,18 @@
 //! Classifies a run's result as a new violation, an anomaly that the store documents, or neither.
 //! Also determines which steps of the fault schedule took effect.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeSet;
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::verdict::{Finding, FindingKind, Findings};
+use rashomon_nemesis::{Directive, Fault, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 
 use super::patterns::{FLIP, TRUNCATE};
 use super::trial::{Step, Timeline};
-use crate::campaign::{Ending, Record, Signature};
+use crate::campaign::{Record, Signature};
 use crate::guarantees::{Row, Status};
 use crate::judge::Caveat;
 use crate::results::{Results, VerdictKind};
@@ -44,12 +48,15 @@ pub struct Outcome {
     /// Start time of the last fault in milliseconds, if the run was stopped early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_after: Option<u64>,
+    /// The run's findings. Those that the hunt excuses are waived.
+    #[serde(default, skip_serializing_if = "Findings::is_empty")]
+    pub(super) findings: Findings,
 }
 
 impl Outcome {
     /// Extracts the outcome from the `results` of a run of `timeline`. If the store's documentation
-    /// describes the violation, that violation is removed from `record`. The record then reports
-    /// another violation from the run if there is one, and is valid otherwise.
+    /// describes the violation, its finding is waived. `record` then reports another violation from
+    /// the run if there is one, and is valid otherwise.
     pub fn of(
         timeline: &Timeline,
         directory: &RunDir,
@@ -59,8 +66,9 @@ impl Outcome {
         let faults = &results.coverage.faults;
         let last = faults.iter().map(|fault| fault.from_ns / 1_000_000).max().unwrap_or(0);
         let mut outcome = Outcome {
-            effective: effective_step_indices(timeline, faults),
+            effective: effective_step_indices(timeline, &results.plan.faults, faults),
             stopped_after: results.stopped_by.is_some().then_some(last),
+            findings: results.findings(),
             ..Outcome::default()
         };
         let documented = Caveat::explaining(directory, results);
@@ -71,29 +79,22 @@ impl Outcome {
         // After a power loss that the store does not claim to survive, no anomaly counts as a
         // violation.
         let power_loss_caveats = Caveat::about_power_loss(directory, results);
-        let (sources, other) = match (power_loss_caveats.is_empty(), documented.is_empty()) {
-            (true, true) => return outcome,
-            (true, false) if signature.guarantee == "recovery" => (documented, None),
-            (true, false) => (documented, Some(without_guarantee_checks(results))),
-            (false, _) => (power_loss_caveats, None),
-        };
+        let excuses_all = !power_loss_caveats.is_empty()
+            || outcome.violation(record).as_ref().is_some_and(is_recovery_timeout);
+        let sources = if power_loss_caveats.is_empty() { documented } else { power_loss_caveats };
+        if sources.is_empty() {
+            return outcome;
+        }
         // Report data loss rather than its consequences, such as diverged replicas.
-        let loss = results.guarantees.iter().find(|row| is_data_loss(row) && other.is_none());
+        let loss = results.guarantees.iter().find(|row| is_data_loss(row) && excuses_all);
         let (anomaly, why) = match loss {
             Some(row) => (signature_of(row, results), row.why.clone().unwrap_or_default()),
             None => (signature, results.why.clone()),
         };
         outcome.weaknesses = vec![Weakness { anomaly: anomaly.to_string(), why, sources }];
         outcome.is_excused = true;
-        record.proof.clear();
-        record.kind = other.as_ref().and_then(Signature::of);
-        match other.filter(|_| record.kind.is_some()) {
-            Some(other) => record.why = other.why,
-            None => {
-                record.ending = Ending::Valid;
-                record.why = format!("a documented weakness: {}", results.why);
-            }
-        }
+        let is_excused = |finding: &Finding| excuses_all || finding.kind == FindingKind::Guarantee;
+        outcome.excuse(record, is_excused, "a documented weakness");
         outcome
     }
 
@@ -102,23 +103,75 @@ impl Outcome {
     /// the damaged node, but its guarantees must hold and its replicas must stay equal.
     pub fn excuse_damage(&mut self, timeline: &Timeline, system: &dyn System, record: &mut Record) {
         let has = |verb: &str| self.effective_steps(timeline).any(|step| step.verb() == verb);
-        let Some(signature) = record.kind.as_ref().filter(|_| has(FLIP) || has(TRUNCATE)) else {
+        let Some(signature) = record.kind.clone().filter(|_| has(FLIP) || has(TRUNCATE)) else {
             return;
         };
-        let is_guarantee = signature.guarantee != "recovery"
-            && FindingKind::all().all(|kind| kind.as_str() != signature.guarantee);
-        let is_wrong = is_guarantee || signature.cause == "replicas-differ";
-        if is_wrong && system.detects_corruption() && !has(TRUNCATE) {
-            return;
+        let must_be_correct = system.detects_corruption() && !has(TRUNCATE);
+        let is_excused = |finding: &Finding| {
+            let is_wrong = finding.kind == FindingKind::Guarantee
+                || finding.name.as_deref() == Some("replicas-differ");
+            !(is_wrong && must_be_correct)
+        };
+        let (anomaly, why) = (format!("{signature} after damage to a file"), record.why.clone());
+        let reason = "after file corruption that the store does not claim to survive";
+        if self.excuse(record, is_excused, reason) {
+            self.weaknesses = vec![Weakness { anomaly, why, sources: Vec::new() }];
         }
-        let anomaly = format!("{signature} after damage to a file");
-        self.weaknesses = vec![Weakness { anomaly, why: record.why.clone(), sources: Vec::new() }];
+    }
+
+    /// Makes `record` inconclusive if the store only failed to recover in time, on a machine that
+    /// was overloaded with a load average of `load` per CPU.
+    #[doc(hidden)]
+    pub fn excuse_overload(&mut self, load: f64, record: &mut Record) {
+        if self.violation(record).as_ref().is_some_and(is_recovery_timeout) {
+            let why = format!(
+                "the machine was overloaded (load average {load:.0} per CPU): {}",
+                record.why
+            );
+            self.findings.waive_if(is_recovery_timeout);
+            self.findings.add(Finding::new(FindingKind::OverBudget, why));
+            self.update(record);
+        }
+    }
+
+    /// Returns the finding behind the violation in `record`, if it has one. Adds that finding if it
+    /// is missing, as it is from the results of early releases.
+    fn violation(&mut self, record: &Record) -> Option<Finding> {
+        let signature = record.kind.as_ref()?;
+        if self.findings.verdict() != VerdictKind::Violation {
+            self.findings.add(signature.to_finding(&record.why));
+        }
+        self.findings.decisive().cloned()
+    }
+
+    /// Waives the violations that `is_excused` selects, if they include the one in `record`, and
+    /// returns whether they do. Gaps in the evidence are waived with them, because a run ends early
+    /// or tests little as a result of its violation.
+    fn excuse(
+        &mut self,
+        record: &mut Record,
+        is_excused: impl Fn(&Finding) -> bool,
+        reason: &str,
+    ) -> bool {
+        if !self.violation(record).as_ref().is_some_and(&is_excused) {
+            return false;
+        }
+        self.findings.waive_if(|it| is_excused(it) || it.kind.verdict() == VerdictKind::Unknown);
+        record.why = format!("{reason}: {}", record.why);
+        self.update(record);
+        true
+    }
+
+    /// Derives the outcome in `record` from the findings, after its violation has been waived.
+    fn update(&self, record: &mut Record) {
+        let (verdict, decisive) = (self.findings.verdict(), self.findings.decisive());
+        (record.ending, record.untested) = (verdict.into(), self.findings.is_untested());
+        let violation = decisive.filter(|_| verdict == VerdictKind::Violation);
+        record.kind = violation.map(Signature::of_finding);
         record.proof.clear();
-        (record.kind, record.ending) = (None, Ending::Valid);
-        record.why = format!(
-            "after file corruption that the store does not claim to survive: {}",
-            record.why
-        );
+        if let Some(finding) = decisive {
+            record.why.clone_from(&finding.message);
+        }
     }
 
     /// Returns `timeline` without the steps that cannot have mattered: steps after the end of the
@@ -146,46 +199,69 @@ impl Outcome {
 
 /// Returns the indices of the steps that took effect or reached their crash point, in chronological
 /// order.
-fn effective_step_indices(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
-    let actions: Vec<String> =
-        timeline.steps.iter().map(|step| canonical_action(&step.action)).collect();
+fn effective_step_indices(
+    timeline: &Timeline,
+    plan: &FaultPlan,
+    faults: &[FaultSpan],
+) -> Vec<usize> {
+    let request = |step: &Step| Request::of_step(&step.to_string().parse().ok()?, 0);
+    let requests: Vec<Option<Request>> = timeline.steps.iter().map(request).collect();
     let mut indices = Vec::new();
     for fault in faults {
+        let Some(request) = Request::fulfilled_by(fault, plan) else { continue };
+        // A step can be delayed by earlier steps, but never runs early.
         let matches_fault = |index: &usize| {
-            let (step, action) = (&timeline.steps[*index], &actions[*index]);
-            let matches = match &step.aim {
-                Some(aim) => {
-                    fault.stack().is_some() && fault.asked.contains(&format!(" {aim}then "))
-                }
-                None => {
-                    // The history records a custom fault with a ` for DURATION` suffix, which the
-                    // step's action lacks.
-                    let asked = fault.asked.split(" for ").next().unwrap_or_default();
-                    fault.took_effect && asked.ends_with(action)
-                }
-            };
-            // A step can be delayed by earlier steps, but never runs early.
-            matches && fault.from_ns / 1_000_000 + 1 >= step.at && !indices.contains(index)
+            requests[*index].as_ref() == Some(&request)
+                && fault.from_ns / 1_000_000 + 1 >= timeline.steps[*index].at
+                && !indices.contains(index)
         };
         indices.extend((0..timeline.steps.len()).find(matches_fault));
     }
     indices
 }
 
-/// Returns an action in the canonical form used in histories.
-fn canonical_action(action: &str) -> String {
-    let fault = action.parse::<rashomon_nemesis::Fault>();
-    fault
-        .map_or(action.to_owned(), |fault| rashomon_nemesis::verbs::to_original(&fault.to_string()))
+/// What a step asks for, without its times. A timeline that was read from a plan has rounded and
+/// merged times.
+#[derive(Debug, PartialEq)]
+enum Request {
+    Fault(Fault),
+    Directive(Directive),
 }
 
-/// Returns the results with only the findings that are not about guarantees, such as crashes.
-fn without_guarantee_checks(results: &Results) -> Results {
-    let mut rest = results.clone();
-    rest.guarantees.retain(Row::is_finding);
-    let findings = rest.findings();
-    rest.set_findings(&findings);
-    rest
+impl Request {
+    fn of_step(schedule: &Schedule, index: usize) -> Option<Self> {
+        let Some(mut directive) = schedule.directive(index).cloned() else {
+            return Some(Request::Fault(schedule.steps().get(index)?.fault.clone()));
+        };
+        match &mut directive {
+            Directive::When(when) => (when.window, when.lasts) = (None, None),
+            Directive::Inject { lasts, .. } => *lasts = None,
+            _ => {}
+        }
+        Some(Request::Directive(directive))
+    }
+
+    /// Returns the request in `plan` that caused `fault`, if the fault took effect or reached its
+    /// crash point.
+    fn fulfilled_by(fault: &FaultSpan, plan: &FaultPlan) -> Option<Self> {
+        let request = match (fault.requested_fault(), plan) {
+            (Some(requested), _) => Request::Fault(requested),
+            (None, FaultPlan::Given(schedule)) => {
+                Request::of_step(schedule, fault.step_in(schedule)?)?
+            }
+            (None, FaultPlan::Drawn { .. }) => return None,
+        };
+        let is_fulfilled = match request {
+            Request::Directive(Directive::When(_)) => fault.stack().is_some(),
+            _ => fault.took_effect,
+        };
+        is_fulfilled.then_some(request)
+    }
+}
+
+/// Returns whether `finding` says only that the store did not become available in time.
+fn is_recovery_timeout(finding: &Finding) -> bool {
+    finding.kind == FindingKind::NotRecovered && finding.name.is_none()
 }
 
 fn is_data_loss(row: &Row) -> bool {

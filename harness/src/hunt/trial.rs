@@ -107,7 +107,7 @@ impl Step {
     }
 
     /// Parses a line produced by [`Schedule::lines`].
-    fn parse_line(line: &str) -> Option<Self> {
+    pub(super) fn parse_line(line: &str) -> Option<Self> {
         let (at, rest) = line.strip_prefix("at ")?.split_once(' ')?;
         let is_first_start = at == "start";
         let at = if is_first_start { 0 } else { parse_millis(at)? };

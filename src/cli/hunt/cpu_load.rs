@@ -4,8 +4,6 @@
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use rashomon_harness::campaign::{Ending, Record};
-
 /// Load average per CPU above which healthy nodes miss their timeouts. A hunt by itself stays well
 /// below this.
 const MAX_LOAD_PER_CPU: f64 = 12.0;
@@ -64,43 +62,7 @@ fn load_average() -> Option<f64> {
     fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
 }
 
-/// Changes the verdict of a run from VIOLATION to UNKNOWN if the store only failed to recover in
-/// time while the machine is overloaded.
-pub(super) fn downgrade_if_overloaded(record: &mut Record) {
-    downgrade_recovery_timeout(record, load_average().unwrap_or(0.0) / available_cpus() as f64);
-}
-
-fn downgrade_recovery_timeout(record: &mut Record, load: f64) {
-    if load > MAX_LOAD_PER_CPU && record.kind.take_if(|kind| kind.guarantee == "recovery").is_some()
-    {
-        record.ending = Ending::Unknown;
-        record.why =
-            format!("the machine was overloaded (load average {load:.0} per CPU): {}", record.why);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use rashomon_harness::campaign::{Shard, Signature};
-
-    use super::*;
-
-    #[test]
-    fn overload_downgrades_only_recovery_timeouts() {
-        let cell = &rashomon_harness::hunt::plan("etcd", None, 1, Shard::WHOLE).parts[0].cell;
-        for (guarantee, load, expected) in [
-            ("recovery", 20.0, Ending::Unknown),
-            ("recovery", 3.0, Ending::Violation),
-            ("linearizable", 20.0, Ending::Violation),
-            ("crash", 20.0, Ending::Violation),
-        ] {
-            let mut record = Record::new(cell, 1, Ending::Violation, String::new(), String::new());
-            record.kind = Some(Signature { guarantee: guarantee.into(), cause: String::new() });
-            downgrade_recovery_timeout(&mut record, load);
-            assert_eq!(
-                (record.ending, record.kind.is_some()),
-                (expected, expected == Ending::Violation)
-            );
-        }
-    }
+/// Returns the load average per CPU, if it is so high that healthy nodes miss their timeouts.
+pub(super) fn overload() -> Option<f64> {
+    Some(load_average()? / available_cpus() as f64).filter(|load| *load > MAX_LOAD_PER_CPU)
 }

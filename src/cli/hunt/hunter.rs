@@ -14,7 +14,7 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{System, Unsuitable};
 use rashomon_report::campaign::short;
 
-use super::cpu_load::{CpuIdleMeter, downgrade_if_overloaded};
+use super::cpu_load::{CpuIdleMeter, overload};
 use super::format_summary;
 use super::minimiser::{ScheduleMinimiser, reproduce_command};
 use crate::cli::campaign::executor::{CampaignExecutor, CampaignLimits, seconds};
@@ -219,7 +219,9 @@ impl Hunter {
                     executor.run_live(cell, system, &plan, &mut |directory, results, record| {
                         outcome = Outcome::of(&trial.timeline, directory, results, record);
                         outcome.excuse_damage(&trial.timeline, system, record);
-                        downgrade_if_overloaded(record);
+                        if let Some(load) = overload() {
+                            outcome.excuse_overload(load, record);
+                        }
                         // Only runs traced for crash points have this file.
                         let file = fs::read(directory.crash_points()).unwrap_or_default();
                         seen = serde_json::from_slice(&file).unwrap_or_default();
