@@ -508,8 +508,12 @@ impl<R: Replica, W> World<R, W> {
                 self.on_strobe_timer(node);
                 WorldEvent::Nothing
             }
-            Event::NextPhase { node, generation, slow } => {
-                self.start_next_fault_phase(node, generation, slow);
+            Event::Throttle { node, generation } => {
+                self.start_throttle_cycle(node, generation);
+                WorldEvent::Nothing
+            }
+            Event::StrobePhase { node, generation, slow } => {
+                self.start_strobe_phase(node, generation, slow);
                 WorldEvent::Nothing
             }
             Event::Restart { node } => self.on_restart_timer(node),
@@ -734,6 +738,7 @@ impl<R: Replica, W> World<R, W> {
                 }
                 let envelope = self.observe(id, |observer, now| observer.sent(now, to, &message));
                 let envelope = envelope.map(Box::new);
+                self.network.traffic.sent += 1;
                 self.send_message(id, to, Packet { message, envelope });
             }
             Effect::Reply { to, reply, .. } => {

@@ -189,7 +189,6 @@ impl<M: Serialize> Network<M> {
         now: u64,
         environment: &Environment,
     ) -> Delivery {
-        self.traffic.sent += 1;
         let decision =
             self.policy.as_mut().map(|policy| policy.borrow_mut().decide(message, &mut self.rng));
         let extra_delay = match self.links.transmit((from, to), message, now, &mut self.rng) {
@@ -304,8 +303,7 @@ mod tests {
         for _ in 0..10_000 {
             network.decide_delivery((A, B), &1, 0, &environment);
         }
-        let Traffic { sent, lost, duplicated, held, .. } = network.traffic;
-        assert_eq!(sent, 10_000);
+        let Traffic { lost, duplicated, held, .. } = network.traffic;
         assert!((2_300..2_700).contains(&lost), "{lost} lost");
         for count in [duplicated, held] {
             assert!((1_700..2_050).contains(&count), "{count} of the three quarters that arrive");

@@ -1,5 +1,7 @@
 //! Tests that overlapping faults are healed independently.
 
+use std::time::Duration;
+
 use rashomon_checker::history::{Event, EventType};
 
 use super::{settings, workload};
@@ -24,6 +26,25 @@ fn accepts_writes_later(schedule: &str) -> bool {
     let writes = |events: &[Event]| events.iter().filter(is_late_write).count();
     assert_eq!(writes(&again.recorded.events), writes(&run.recorded.events), "{schedule}");
     writes(&run.recorded.events) > 0
+}
+
+#[test]
+fn each_message_is_counted_once_under_every_link_fault() {
+    for fault in ["hold n1 | rest", "hold n1 -> rest", "cut n1 | rest", "slow n1 | rest by 50ms"] {
+        let mut settings = settings(workload("register"), "none", None);
+        let schedule = format!("at 0.5s {fault} for 1s; at 2s {fault} for 0.5s");
+        settings.schedule = Some(schedule.parse().expect(fault));
+        settings.time_limit = Duration::from_secs(3);
+        let scenario =
+            Scenario { climate: Environment::FAULT_FREE, ..Scenario::generate(1, &settings) };
+        let run =
+            run_scenario(&Stores, scenario, RecordOptions::NOTHING).expect("the run completes");
+        let traffic = run.recorded.traffic;
+        assert!(traffic.waited + traffic.stopped + traffic.slowed > 50, "{fault}: {traffic:?}");
+        // Only the messages in flight at the end are neither delivered nor lost.
+        let in_flight = traffic.sent - traffic.delivered - traffic.stopped;
+        assert!(in_flight < 20, "{fault}: {traffic:?}");
+    }
 }
 
 #[test]

@@ -21,9 +21,10 @@ pub(super) enum Event<R: Replica, W> {
     StartRandomFault { node: NodeId, fault: RandomFault },
     EndRandomFault { node: NodeId, fault: RandomFault },
     Strobe { node: NodeId },
-    // A node with a slow-CPU or clock-strobe fault switches to its next slow or fast phase. Ignored
-    // if `generation` belongs to an earlier fault.
-    NextPhase { node: NodeId, generation: u64, slow: bool },
+    // The next cycle of a slow-CPU fault, or phase of a scheduled clock strobe. Ignored if
+    // `generation` belongs to an earlier fault.
+    Throttle { node: NodeId, generation: u64 },
+    StrobePhase { node: NodeId, generation: u64, slow: bool },
     // A supervisor restarts the node.
     Restart { node: NodeId },
     PowerLoss { node: NodeId, incarnation: u64 },
@@ -47,7 +48,8 @@ impl<R: Replica, W> Event<R, W> {
             | Event::StartRandomFault { .. }
             | Event::EndRandomFault { .. }
             | Event::Strobe { .. }
-            | Event::NextPhase { .. }
+            | Event::Throttle { .. }
+            | Event::StrobePhase { .. }
             | Event::Restart { .. }
             | Event::PowerLoss { .. }
             | Event::DeliverMarker { .. }

@@ -1,5 +1,8 @@
 //! Node faults that the schedule injects and heals. Unscheduled faults are in `random_faults`.
 
+#[cfg(test)]
+mod tests;
+
 use std::time::Duration;
 
 use rashomon_nemesis::{FileFault, KeptFaults, Node, NodeFault, Part, Percent};
@@ -25,10 +28,10 @@ pub(super) struct ScheduledFaults {
     clock_rate: Percent,
     /// Duration of each fast or slow phase of a strobing clock, in nanoseconds.
     strobe: Option<u64>,
-    /// Number of the current slow-CPU or clock-strobe fault. These faults alternate between slow
-    /// and fast phases, driven by queued events. Each injection increments the number, so that the
-    /// events of an earlier fault are ignored.
-    generation: u64,
+    /// Generation counters of the slow-CPU and clock-strobe faults, which are driven by queued
+    /// events. Each injection increments its counter, so that an earlier fault's events are ignored.
+    throttle_generation: u64,
+    strobe_generation: u64,
     /// Sum of the wall clock's backward jumps. Healing does not undo them.
     pub(super) wall_clock_lag: Duration,
     /// Extra duration of each fsync, in nanoseconds.
@@ -46,14 +49,15 @@ impl Default for ScheduledFaults {
         let (paused, out_of_memory) = (false, false);
         let (disk_full, fsync_fails) = (false, false);
         let (throttle, strobe, lacked_resource) = (None, None, None);
-        let (clock_rate, generation, fsync_delay) = (Percent::WHOLE, 0, 0);
+        let (clock_rate, fsync_delay) = (Percent::WHOLE, 0);
         ScheduledFaults {
             paused,
             throttle,
             out_of_memory,
             clock_rate,
             strobe,
-            generation,
+            throttle_generation: 0,
+            strobe_generation: 0,
             wall_clock_lag: Duration::ZERO,
             fsync_delay,
             disk_full,
@@ -72,16 +76,13 @@ impl<R: Replica, W> World<R, W> {
             return false;
         }
         let ns = |by: Duration| u64::try_from(by.as_nanos()).unwrap_or(u64::MAX / 4);
-        if matches!(fault, NodeFault::Throttle(_) | NodeFault::Strobe(_)) {
-            node.faults.generation += 1;
-        }
-        let first_phase =
-            Event::NextPhase { node: id, generation: node.faults.generation, slow: false };
         match fault {
             NodeFault::Pause => node.faults.paused = true,
             NodeFault::Throttle(share) => {
                 node.faults.throttle = Some(share);
-                self.queue.push(now, first_phase);
+                node.faults.throttle_generation += 1;
+                let generation = node.faults.throttle_generation;
+                self.queue.push(now, Event::Throttle { node: id, generation });
             }
             NodeFault::Squeeze => node.faults.out_of_memory = true,
             NodeFault::Leap(by) => match (fault.backward_jump(), &mut node.running) {
@@ -97,7 +98,9 @@ impl<R: Replica, W> World<R, W> {
             }
             NodeFault::Strobe(by) => {
                 node.faults.strobe = Some(ns(by).max(1));
-                self.queue.push(now, first_phase);
+                node.faults.strobe_generation += 1;
+                let generation = node.faults.strobe_generation;
+                self.queue.push(now, Event::StrobePhase { node: id, generation, slow: false });
             }
             NodeFault::Stall(by) => node.faults.fsync_delay = ns(by),
             NodeFault::Fill => node.faults.disk_full = true,
@@ -163,27 +166,25 @@ impl<R: Replica, W> World<R, W> {
         Ok(restarted)
     }
 
-    /// Switches a node with a slow-CPU or clock-strobe fault to its next slow or fast phase.
-    pub(super) fn start_next_fault_phase(&mut self, id: NodeId, generation: u64, slow: bool) {
-        let now = self.now;
+    /// Starts the next pause-and-run cycle of a node with a slow-CPU fault.
+    pub(super) fn start_throttle_cycle(&mut self, id: NodeId, generation: u64) {
         let node = &mut self.nodes[node_index(id)];
-        let (throttle, strobe) = (node.faults.throttle, node.faults.strobe);
-        if node.faults.generation != generation || (throttle, strobe) == (None, None) {
-            return;
-        }
-        if let Some(share) = throttle {
-            let pause = THROTTLE_PERIOD / 100 * (100 - u64::from(share.get().min(100)));
-            node.busy_until = node.busy_until.max(now + pause);
-        }
+        let is_current = node.faults.throttle_generation == generation;
+        let Some(share) = node.faults.throttle.filter(|_| is_current) else { return };
+        let pause = THROTTLE_PERIOD / 100 * (100 - u64::from(share.get().min(100)));
+        node.busy_until = node.busy_until.max(self.now + pause);
+        self.queue.push(self.now + THROTTLE_PERIOD, Event::Throttle { node: id, generation });
+    }
+
+    /// Switches a strobing clock to its next slow or fast phase.
+    pub(super) fn start_strobe_phase(&mut self, id: NodeId, generation: u64, slow: bool) {
+        let node = &mut self.nodes[node_index(id)];
+        let is_current = node.faults.strobe_generation == generation;
+        let Some(phase) = node.faults.strobe.filter(|_| is_current) else { return };
         let clock_rate = if slow { 10 } else { 190 };
-        if strobe.is_some() {
-            node.clock.change_rate(now, (clock_rate - 100) * 10_000);
-        }
-        let next = Event::NextPhase { node: id, generation, slow: !slow };
-        self.queue.push(now + strobe.unwrap_or(THROTTLE_PERIOD), next);
-        if strobe.is_some() {
-            self.reschedule_timers(id);
-        }
+        node.clock.change_rate(self.now, (clock_rate - 100) * 10_000);
+        self.queue.push(self.now + phase, Event::StrobePhase { node: id, generation, slow: !slow });
+        self.reschedule_timers(id);
     }
 
     /// Applies a file fault to a node that is down. Returns `false` if the node is running or there
