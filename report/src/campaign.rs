@@ -127,9 +127,8 @@ pub fn sentence(summary: &Summary) -> String {
             count(summary.left_out() as usize)
         );
     }
-    if !summary.missing.is_empty() {
-        let missing: Vec<String> = summary.missing.iter().map(Shard::to_string).collect();
-        let _ = write!(text, "; incomplete: shard {}", missing.join(", "));
+    if let Some(incomplete) = Shard::finding(&summary.missing) {
+        let _ = write!(text, "; {}", incomplete.message);
     }
     text
 }

@@ -4,11 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::campaign::{Loaded, LogError, Summary, runs_of};
+use rashomon_harness::campaign::{Loaded, LogError, Shard, Summary, runs_of};
 use rashomon_harness::hunt::is_hunt;
 use rashomon_report::campaign::link;
 
 use super::campaign::{SummaryOptions, pages};
+use super::shards::{Mergeable, merge};
 use super::{check, hunt, print_error, sim};
 use crate::exit::Exit;
 
@@ -37,28 +38,72 @@ pub(super) fn run(arguments: &MergeArguments) -> Exit {
 }
 
 fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
-    let baseline = arguments.summary_options.baseline()?;
-    let mut paths = Vec::new();
-    let mut merged: Option<Loaded> = None;
-    for (path, loaded) in load_all_campaigns(&arguments.directories)? {
-        paths.push(path);
-        let Some(all) = &mut merged else {
-            merged = Some(loaded);
-            continue;
-        };
-        all.add(loaded).map_err(|[one, other]| {
-            format!("these are shards of different campaigns:\n  {one}\n  {other}")
-        })?;
+    let (options, path) = (&arguments.summary_options, arguments.directories[0].display());
+    let directories: Vec<PathBuf> =
+        arguments.directories.iter().flat_map(|it| searched(it)).collect();
+    let (campaign, seeds, keys) =
+        (merge(&directories)?, merge(&directories)?, merge(&directories)?);
+    let found = [
+        (campaign.is_some(), "`campaign` or `hunt`"),
+        (seeds.is_some(), "`sim --shard`"),
+        (keys.is_some(), "`check --shard`"),
+    ];
+    for (_, command) in found.iter().filter(|(is_found, _)| *is_found).skip(1) {
+        print_stderr!(
+            "warning: the results of {command} are ignored; merge each command's directories separately"
+        );
     }
-    let (Some(merged), Some(path)) = (merged, paths.first()) else {
-        return merge_sim_or_check(arguments);
-    };
+    match (campaign, seeds, keys) {
+        (Some(campaign), ..) => print_campaign(campaign, options),
+        _ if !options.is_text_or_json_only() => {
+            let problem =
+                "--against, --markdown and --junit apply only to the results of a campaign";
+            Err(format!("{problem}, and {path} contains none").into())
+        }
+        (_, Some(seeds), _) => Ok(sim::shards::print_merged(seeds, options.is_json())),
+        (.., Some(keys)) => Ok(check::shards::print_merged(keys, options.is_json())),
+        (None, None, None) => {
+            let commands = "`campaign`, `hunt`, `sim --shard` or `check --shard`";
+            Err(format!("{path} contains no results of {commands}").into())
+        }
+    }
+}
+
+/// The logs of a campaign or a hunt, and the directories that they come from.
+struct Campaign {
+    merged: Loaded,
+    paths: Vec<PathBuf>,
+}
+
+impl Mergeable for Campaign {
+    fn read(directory: &Path) -> Result<Vec<Self>, Failure> {
+        match Loaded::read(directory) {
+            Ok(merged) => Ok(vec![Campaign { merged, paths: vec![directory.to_owned()] }]),
+            Err(LogError::None(_)) => Ok(Vec::new()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// A directory may hold any of the shards, and the order of records does not matter.
+    fn position(&self) -> Shard {
+        Shard::WHOLE
+    }
+
+    fn add(&mut self, other: Self) -> Result<(), [String; 2]> {
+        self.paths.extend(other.paths);
+        self.merged.add(other.merged)
+    }
+}
+
+fn print_campaign(
+    Campaign { merged, paths }: Campaign,
+    options: &SummaryOptions,
+) -> Result<Exit, Failure> {
+    let (baseline, path) = (options.baseline()?, &paths[0]);
     let mut summary = Summary::merged(&merged);
     paths.iter().for_each(|path| link(&mut summary, path));
     let runs = runs_of(&merged.plan, &merged.records);
-    if let Some(output) =
-        arguments.summary_options.hunt_output_options().filter(|_| is_hunt(&merged.plan))
-    {
+    if let Some(output) = options.hunt_output_options().filter(|_| is_hunt(&merged.plan)) {
         let state = hunt::load_hunt(&merged.plan, &paths)?;
         return Ok(hunt::print_hunt_summary(&state, &summary, &runs, &paths, output));
     }
@@ -67,63 +112,17 @@ fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
     if paths.len() == 1 {
         pages::write_index(path, &summary, baseline.as_ref());
     }
-    Ok(arguments.summary_options.print(summary, baseline.as_ref(), &runs, path))
+    Ok(options.print(summary, baseline.as_ref(), &runs, path))
 }
 
-/// Merges the results of `rashomon sim --shard` or `rashomon check --shard`.
-fn merge_sim_or_check(arguments: &MergeArguments) -> Result<Exit, Failure> {
-    let paths =
-        arguments.directories.iter().flat_map(|it| [vec![it.clone()], subdirectories(it)].concat());
-    let paths: Vec<PathBuf> = paths.collect();
-    let json = arguments.summary_options.is_json();
-    if !arguments.summary_options.is_text_or_json_only() {
-        let path = arguments.directories[0].display();
-        let problem = "--against, --markdown and --junit apply only to the results of a campaign";
-        return Err(format!("{problem}, and {path} contains none").into());
-    }
-    let exit = match sim::shards::merge(&paths, json)? {
-        None => check::shards::merge(&paths, json)?,
-        exit => exit,
-    };
-    exit.ok_or_else(|| {
-        let path = arguments.directories[0].display();
-        format!(
-            "{path} contains no results of `campaign`, `hunt`, `sim --shard` or `check --shard`"
-        )
-        .into()
-    })
-}
-
-/// Returns the immediate subdirectories of `directory`, sorted, without symlinks.
-fn subdirectories(directory: &Path) -> Vec<PathBuf> {
+/// Returns the directories to search for results: `directory` and, unless it holds a campaign, its
+/// immediate subdirectories, sorted and without symlinks.
+fn searched(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let mut subdirectories: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-    subdirectories.retain(|path| path.is_dir() && !path.is_symlink());
-    subdirectories.sort();
-    subdirectories
-}
-
-/// Loads the campaigns in `directories`, or in their immediate subdirectories.
-fn load_all_campaigns(directories: &[PathBuf]) -> Result<Vec<(PathBuf, Loaded)>, Failure> {
-    let mut found = Vec::new();
-    for directory in directories {
-        match load_campaign(directory)? {
-            Some(loaded) => found.push((directory.clone(), loaded)),
-            None => {
-                for path in subdirectories(directory) {
-                    found.extend(load_campaign(&path)?.map(|loaded| (path, loaded)));
-                }
-            }
-        }
-    }
-    Ok(found)
-}
-
-/// Loads the campaign in `directory`, if there is one.
-fn load_campaign(directory: &Path) -> Result<Option<Loaded>, LogError> {
-    match Loaded::read(directory) {
-        Ok(loaded) => Ok(Some(loaded)),
-        Err(LogError::None(_)) => Ok(None),
-        Err(error) => Err(error),
-    }
+    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    let is_parent = !Loaded::is_in(directory);
+    paths.retain(|path| is_parent && path.is_dir() && !path.is_symlink());
+    paths.sort();
+    paths.insert(0, directory.to_owned());
+    paths
 }

@@ -1,11 +1,12 @@
-//! Writes and merges the result files of `sim --shard` and `check --shard`.
+//! Merges the results of shards, and writes the result files of `sim --shard` and `check --shard`.
 //!
-//! Each shard writes one file when it finishes, and starts again from the beginning if it is
-//! interrupted. Campaigns can be resumed, so they use a log instead.
+//! A shard of those two commands writes one file when it finishes, and starts again from the
+//! beginning if it is interrupted. Campaigns can be resumed, so they use a log instead.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs};
 
+use rashomon_checker::verdict::Finding;
 use rashomon_harness::campaign::Shard;
 use rashomon_harness::text_file;
 use rashomon_harness::version::Versioned;
@@ -14,101 +15,127 @@ use serde::{Deserialize, Serialize};
 
 use crate::output::OutputKind;
 
-/// The result file of a finished shard.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct ShardResult<W, S> {
-    /// Identifies the command and input that were split into shards. Only results with equal values
-    /// can be merged.
-    work: W,
-    shard: Shard,
-    summary: S,
-}
-
-/// The merged results of several shards.
-#[derive(Debug)]
-pub(super) struct MergedShards<W, S> {
-    pub(super) work: W,
-    pub(super) summary: S,
-    /// Shards without a result file.
-    pub(super) missing: Vec<Shard>,
-}
-
 type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
-/// Atomically writes the result file of a shard to `directory`. The file name starts with `stem`.
-pub(super) fn write_result<W: Serialize, S: Serialize>(
+/// The stored results of one or more shards of a command.
+pub(super) trait Mergeable: Sized {
+    /// Reads the results of this kind in `directory`.
+    fn read(directory: &Path) -> Fallible<Vec<Self>>;
+
+    /// Returns the key by which results are sorted before they are merged.
+    fn position(&self) -> Shard;
+
+    /// Adds the results of other shards.
+    ///
+    /// # Errors
+    /// If they come from another command. Returns a description of each command.
+    fn add(&mut self, other: Self) -> Result<(), [String; 2]>;
+}
+
+/// Merges all results of one kind in `directories`. Returns `None` if there are none.
+pub(super) fn merge<M: Mergeable>(directories: &[PathBuf]) -> Fallible<Option<M>> {
+    let mut parts = Vec::new();
+    for directory in directories {
+        parts.extend(M::read(directory)?);
+    }
+    parts.sort_by_key(M::position);
+    let mut parts = parts.into_iter();
+    let Some(mut merged) = parts.next() else { return Ok(None) };
+    parts.try_for_each(|part| merged.add(part)).map_err(|[one, other]| {
+        format!("cannot merge shards that come from different commands:\n  {one}\n  {other}")
+    })?;
+    Ok(Some(merged))
+}
+
+/// The command and input that were split into shards. Only results of equal work can be merged.
+pub(super) trait Work: PartialEq + fmt::Display + Serialize + DeserializeOwned {
+    /// File name prefix of the results.
+    const PREFIX: &str;
+    /// The result of a shard.
+    type Summary: Serialize + DeserializeOwned;
+
+    /// Adds the result of a later shard to `summary`.
+    fn add(summary: &mut Self::Summary, later: Self::Summary);
+
+    /// Returns `true` if `shard` has nothing to do, and so writes no result.
+    fn is_empty_in(&self, _shard: Shard) -> bool {
+        false
+    }
+}
+
+/// The result file of a finished shard, or several merged ones.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ShardResult<W, S = <W as Work>::Summary> {
+    work: W,
+    shard: Shard,
+    pub(super) summary: S,
+    /// The other shards that have been merged in, in ascending order.
+    #[serde(skip)]
+    added: Vec<Shard>,
+}
+
+/// Atomically writes the result file of a shard to `directory`.
+pub(super) fn write_result<W: Work>(
     directory: &Path,
-    stem: &str,
-    (work, shard, summary): (W, Shard, S),
+    (work, shard, summary): (W, Shard, &W::Summary),
 ) -> Fallible<()> {
-    let Shard { index, count } = shard;
-    let path = directory.join(format!("{stem}-{index}-of-{count}.json"));
-    let text = serde_json::to_vec(&Versioned::new(ShardResult { work, shard, summary }))?;
+    let path = directory.join(format!("{}-{}-of-{}.json", W::PREFIX, shard.index, shard.count));
+    let result = ShardResult { work, shard, summary, added: Vec::new() };
+    let text = serde_json::to_vec(&Versioned::new(result))?;
     fs::create_dir_all(directory)
         .and_then(|()| OutputKind::Shard.check(&path))
         .and_then(|()| text_file::replace(&path, &std::process::id().to_string(), &text))
         .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }
 
-/// Reads the shard result files in `directories` whose names start with `stem`.
-pub(super) fn read_results<W: DeserializeOwned, S: DeserializeOwned>(
-    directories: &[PathBuf],
-    stem: &str,
-) -> Fallible<Vec<ShardResult<W, S>>> {
-    let mut results = Vec::new();
-    for directory in directories {
+impl<W: Work> ShardResult<W> {
+    fn includes(&self, shard: Shard) -> bool {
+        shard == self.shard || self.added.binary_search(&shard).is_ok()
+    }
+
+    /// Returns the finding that lists the shards without a result, if there are any.
+    pub(super) fn incomplete(&self) -> Option<Finding> {
+        let is_complete = |shard| self.includes(shard) || self.work.is_empty_in(shard);
+        Shard::finding(&Shard::missing(self.shard.count, is_complete))
+    }
+}
+
+impl<W: Work> Mergeable for ShardResult<W> {
+    fn read(directory: &Path) -> Fallible<Vec<Self>> {
         let entries = fs::read_dir(directory)
             .map_err(|error| format!("cannot read {}: {error}", directory.display()))?;
         let is_result = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let rest = name.strip_prefix(stem).and_then(|rest| rest.strip_prefix('-'));
+            let rest = name.strip_prefix(W::PREFIX).and_then(|rest| rest.strip_prefix('-'));
             rest.is_some_and(|rest| rest.ends_with(".json"))
         };
         let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         paths.retain(is_result);
         paths.sort();
-        for path in paths {
-            let failed = |error: &dyn std::fmt::Display| {
+        let read = |path: &PathBuf| {
+            let failed = |error: &dyn fmt::Display| {
                 format!("{} is not a valid shard result: {error}", path.display())
             };
-            let text = fs::read(&path).map_err(|error| failed(&error))?;
-            results.push(serde_json::from_slice(&text).map_err(|error| failed(&error))?);
-        }
+            let text = fs::read(path).map_err(|error| failed(&error))?;
+            Ok(serde_json::from_slice(&text).map_err(|error| failed(&error))?)
+        };
+        paths.iter().map(read).collect()
     }
-    Ok(results)
-}
 
-/// Merges shard results in shard order, using `add`. Returns `None` if there are none.
-pub(super) fn merge<W: PartialEq + std::fmt::Display, S>(
-    mut shards: Vec<ShardResult<W, S>>,
-    add: impl Fn(&mut S, S),
-) -> Fallible<Option<MergedShards<W, S>>> {
-    shards.sort_by_key(|it| it.shard);
-    shards.dedup_by_key(|it| it.shard);
-    let mut shards = shards.into_iter();
-    let Some(ShardResult { work, shard, mut summary }) = shards.next() else { return Ok(None) };
-    let mut present = vec![shard];
-    for ShardResult { work: other, shard: later, summary: more } in shards {
-        if other != work || later.count != shard.count {
-            let (one, other) = (
-                format!("{work}, in {} shards", shard.count),
-                format!("{other}, in {} shards", later.count),
+    fn position(&self) -> Shard {
+        self.shard
+    }
+
+    fn add(&mut self, other: Self) -> Result<(), [String; 2]> {
+        if other.work != self.work || other.shard.count != self.shard.count {
+            return Err(
+                [&*self, &other].map(|it| format!("{}, in {} shards", it.work, it.shard.count))
             );
-            return Err(format!(
-                "cannot merge shards that come from different commands:\n  {one}\n  {other}"
-            )
-            .into());
         }
-        present.push(later);
-        add(&mut summary, more);
+        if !self.includes(other.shard) {
+            self.added.push(other.shard);
+            W::add(&mut self.summary, other.summary);
+        }
+        Ok(())
     }
-    let all = (1..=shard.count).map(|index| Shard { index, ..shard });
-    let missing = all.filter(|shard| !present.contains(shard)).collect();
-    Ok(Some(MergedShards { work, summary, missing }))
-}
-
-/// Formats the list of missing shards.
-pub(super) fn describe_missing(missing: &[Shard]) -> String {
-    let missing: Vec<String> = missing.iter().map(Shard::to_string).collect();
-    format!("incomplete: shard {}", missing.join(", "))
 }

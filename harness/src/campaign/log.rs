@@ -97,7 +97,7 @@ impl Log {
         let path = directory.join(format!("runs{}.jsonl", shard.suffix()));
         // A campaign writes its plan first. If there is no plan, a non-empty file must belong to
         // something else, so it is not overwritten.
-        let has_plan = directory.join(PLAN_FILE).exists();
+        let has_plan = Loaded::is_in(directory);
         for file in [&path, &summary_path(directory, shard)] {
             if file.symlink_metadata().is_ok_and(|it| it.is_symlink() || it.len() > 0 && !has_plan)
             {
@@ -187,6 +187,12 @@ pub struct Loaded {
 }
 
 impl Loaded {
+    /// Returns whether `directory` holds a campaign.
+    #[doc(hidden)]
+    pub fn is_in(directory: &Path) -> bool {
+        directory.join(PLAN_FILE).exists()
+    }
+
     /// Reads the campaign in `directory`.
     ///
     /// # Errors

@@ -22,6 +22,7 @@
 //! together: 113 of 502 pairs, up from 64.
 
 mod log;
+mod missing_shards;
 mod plan;
 mod record;
 mod summary;

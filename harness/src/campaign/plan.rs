@@ -25,6 +25,13 @@ pub struct Cell {
 }
 
 impl Cell {
+    /// Value of [`Cell::faults`] that marks a campaign as a hunt.
+    pub(crate) const HUNT: &'static str = "hunt";
+
+    pub(crate) fn is_hunt(&self) -> bool {
+        self.faults == Cell::HUNT
+    }
+
     /// Returns the store's name, followed by its planted bug if it has one.
     pub fn system(&self) -> String {
         let store = crate::plan::as_given(&self.store);

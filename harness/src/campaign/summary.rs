@@ -175,16 +175,14 @@ impl Summary {
     pub fn merged(loaded: &Loaded) -> Self {
         let plan = &loaded.plan;
         let runs = records_by_slot(plan, &loaded.records);
-        let is_missing = |shard: &Shard| {
-            let is_complete =
-                loaded.complete.contains(shard) || loaded.complete.contains(&Shard::WHOLE);
-            !is_complete && plan.slots(*shard).any(|slot| !runs.contains_key(&slot))
+        let is_complete = |shard: Shard| {
+            loaded.complete.iter().any(|it| [shard, Shard::WHOLE].contains(it))
+                || plan.slots(shard).all(|slot| runs.contains_key(&slot))
         };
-        let shards = (1..=plan.shards).map(|index| Shard { index, count: plan.shards });
         let mut summary = Self::from_records(plan, Shard::WHOLE, &runs);
-        summary.missing = shards.filter(is_missing).collect();
-        if !summary.missing.is_empty() {
-            summary.verdict = summary.verdict.max(Ending::Unknown);
+        summary.missing = Shard::missing(plan.shards, is_complete);
+        if let Some(finding) = Shard::finding(&summary.missing) {
+            summary.verdict = summary.verdict.max(finding.kind.verdict().into());
         }
         summary
     }
@@ -225,9 +223,11 @@ impl Summary {
         }
     }
 
-    /// Returns the number of planned runs that were not executed.
+    /// Returns the number of planned runs that were not executed. That is 0 for a hunt, which has
+    /// a time budget instead of a number of runs.
     pub fn left_out(&self) -> u64 {
-        self.planned - self.counts.runs()
+        let is_hunt = self.cells.iter().any(|row| row.cell.is_hunt());
+        if is_hunt { 0 } else { self.planned - self.counts.runs() }
     }
 
     /// Writes the summary next to the shard's records, which marks the shard as complete.

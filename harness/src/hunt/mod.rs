@@ -41,8 +41,6 @@ use crate::campaign::{Cell, Part, Plan, Shard};
 use crate::comparison::plan::Mode;
 use crate::shell::quote;
 
-/// Value of [`Cell::faults`] that marks a campaign as a hunt.
-const HUNT_MARKER: &str = "hunt";
 /// Number of consecutive run seeds reserved for one hunt, so that hunts with different seeds share
 /// no runs.
 const SEEDS_PER_HUNT: u64 = 1_000_000;
@@ -54,7 +52,7 @@ pub fn plan(store: &str, bug: Option<&str>, seed: u32, shard: Shard) -> Plan {
     let given = quote(crate::plan::as_given(store));
     let command = format!("rashomon hunt --store {given}{planted} --seed {seed}");
     let (store, bug) = (store.to_owned(), bug.map(str::to_owned));
-    let cell = Cell { store, bug, workload: "all".into(), faults: HUNT_MARKER.into() };
+    let cell = Cell { store, bug, workload: "all".into(), faults: Cell::HUNT.into() };
     let first = u64::from(seed) * SEEDS_PER_HUNT;
     Plan {
         schema: Plan::SCHEMA,
@@ -69,5 +67,5 @@ pub fn plan(store: &str, bug: Option<&str>, seed: u32, shard: Shard) -> Plan {
 
 /// Returns whether a campaign is a hunt.
 pub fn is_hunt(plan: &Plan) -> bool {
-    plan.parts.iter().any(|part| part.cell.faults == HUNT_MARKER)
+    plan.parts.iter().any(|part| part.cell.is_hunt())
 }

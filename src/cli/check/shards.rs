@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use rashomon_checker::Spec;
 use rashomon_checker::history::Share;
-use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::campaign::Shard;
 use serde::{Deserialize, Serialize};
 
@@ -17,18 +16,13 @@ use super::arguments::SpecArguments;
 use super::format_results::{self, HistoryResult, JsonOutput};
 use super::history_check::{CheckError, CheckedHistory, HistoryCheck};
 use super::sources::{HistorySource, HistorySources};
-use crate::cli::shards::{self, MergedShards};
+use crate::cli::shards::{self, ShardResult, Work};
 use crate::cli::{look, print, print_error, print_results};
 use crate::exit::Exit;
 
-/// File name prefix of the shard results.
-const RESULT_FILE_PREFIX: &str = "keys";
-
-type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
-
 /// Identifies the history and the specification that all shards of one check share.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct ShardedCheckInput {
+pub(in crate::cli) struct ShardedCheckInput {
     file: String,
     /// Number of invocations and `ok` or `fail` completions, across all keys.
     events: u32,
@@ -78,7 +72,7 @@ pub(super) fn run(
     } else {
         checked.exit()
     };
-    if let Err(error) = shards::write_result(out, RESULT_FILE_PREFIX, (identity, shard, &checked)) {
+    if let Err(error) = shards::write_result(out, (identity, shard, &checked)) {
         print_error(&*error, None);
         return exit.worst(Exit::Infrastructure);
     }
@@ -99,23 +93,25 @@ fn check_shard(
     Ok((ShardedCheckInput { file: source.name(), events, model, guarantees }, checked))
 }
 
-/// Merges and prints the shard results in `directories`. Returns `None` if there are none.
-pub(in crate::cli) fn merge(directories: &[PathBuf], json: bool) -> Fallible<Option<Exit>> {
-    let results =
-        shards::read_results::<ShardedCheckInput, CheckedHistory>(directories, RESULT_FILE_PREFIX)?;
-    let Some(MergedShards { summary: mut checked, missing, .. }) =
-        shards::merge(results, CheckedHistory::merge_shard)?
-    else {
-        return Ok(None);
-    };
-    if !missing.is_empty() {
-        let missing = shards::describe_missing(&missing);
-        checked.report.add(Finding::new(FindingKind::MissingShards, &missing));
-        print_stderr!("{missing}");
+impl Work for ShardedCheckInput {
+    const PREFIX: &str = "keys";
+    type Summary = CheckedHistory;
+
+    fn add(summary: &mut CheckedHistory, later: CheckedHistory) {
+        summary.merge_shard(later);
+    }
+}
+
+/// Prints the merged results of shards, and returns the exit code.
+pub(in crate::cli) fn print_merged(merged: ShardResult<ShardedCheckInput>, json: bool) -> Exit {
+    let (incomplete, mut checked) = (merged.incomplete(), merged.summary);
+    if let Some(finding) = incomplete {
+        print_stderr!("{}", finding.message);
+        checked.report.add(finding);
     }
     let exit = checked.exit();
     print_check_result(checked, json);
-    Ok(Some(exit))
+    exit
 }
 
 fn print_check_result(checked: CheckedHistory, json: bool) {

@@ -4,14 +4,12 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rashomon_harness::campaign::{Ending, Signature};
+use rashomon_harness::campaign::{Ending, Shard, Signature};
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::hunt::{Covered, Finding, PointCounts, Reproduction, Summary, WeaknessSeen};
 use rashomon_harness::plan::as_given;
 use rashomon_nemesis::verbs;
 use rashomon_report::campaign::short;
-
-use crate::cli::shards::describe_missing;
 
 /// Width of the label column in findings, in characters.
 const LABEL_WIDTH: usize = 11;
@@ -231,8 +229,8 @@ pub(super) fn format_summary(summary: &Summary, directories: &[PathBuf]) -> Stri
         (0, _) => format!("no finding in {runs}, {} of them valid", summary.counts.valid),
         (findings, _) => format!("{} in {runs}", many(findings, "finding")),
     };
-    if !summary.missing.is_empty() {
-        sentence += &format!("; {}", describe_missing(&summary.missing));
+    if let Some(incomplete) = Shard::finding(&summary.missing) {
+        sentence += &format!("; {}", incomplete.message);
     }
     format!(
         "{text}{}\n{:10} {sentence}\n",

@@ -2,24 +2,21 @@
 
 use std::fmt;
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::VerdictKind;
 use rashomon_harness::campaign::Shard;
 use rashomon_nemesis::verbs;
 use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::summary::{Summary, print_summary};
-use crate::cli::shards::{self, MergedShards};
+use crate::cli::shards::{self, ShardResult, Work};
 use crate::exit::Exit;
-
-/// File name prefix of the shard results.
-const RESULT_FILE_PREFIX: &str = "seeds";
 
 /// The full seed range and the settings that all shards share.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct ShardedSeeds {
+pub(in crate::cli) struct ShardedSeeds {
     /// The command that runs seed 0, which includes every setting.
     command: String,
     first: u64,
@@ -59,25 +56,31 @@ impl ShardedSeeds {
         shard: Shard,
         summary: Summary,
     ) -> Result<(), Box<dyn std::error::Error>> {
-        shards::write_result(directory, RESULT_FILE_PREFIX, (self, shard, summary))
+        shards::write_result(directory, (self, shard, &summary))
     }
 }
 
-/// Merges and prints the shard results in `directories`. Returns `None` if there are none.
-pub(in crate::cli) fn merge(
-    directories: &[PathBuf],
-    json: bool,
-) -> Result<Option<Exit>, Box<dyn std::error::Error>> {
-    let results = shards::read_results::<ShardedSeeds, Summary>(directories, RESULT_FILE_PREFIX)?;
-    let Some(merged) = shards::merge(results, Summary::add)? else { return Ok(None) };
-    let MergedShards { work, mut summary, mut missing } = merged;
-    missing.retain(|shard| work.of_shard(*shard).is_some());
-    if !missing.is_empty() {
-        summary.verdict = summary.verdict.worst(FindingKind::MissingShards.verdict());
+impl Work for ShardedSeeds {
+    const PREFIX: &str = "seeds";
+    type Summary = Summary;
+
+    fn add(summary: &mut Summary, later: Summary) {
+        summary.add(later);
     }
+
+    fn is_empty_in(&self, shard: Shard) -> bool {
+        self.of_shard(shard).is_none()
+    }
+}
+
+/// Prints the merged results of shards, and returns the exit code.
+pub(in crate::cli) fn print_merged(merged: ShardResult<ShardedSeeds>, json: bool) -> Exit {
+    let (incomplete, mut summary) = (merged.incomplete(), merged.summary);
+    let verdicts = incomplete.iter().map(|finding| finding.kind.verdict());
+    summary.verdict = verdicts.fold(summary.verdict, VerdictKind::worst);
     print_summary(&summary, json);
-    if !missing.is_empty() {
-        print_stderr!("{}", shards::describe_missing(&missing));
+    if let Some(finding) = incomplete {
+        print_stderr!("{}", finding.message);
     }
-    Ok(Some(summary.verdict.into()))
+    summary.verdict.into()
 }

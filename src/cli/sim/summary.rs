@@ -20,7 +20,7 @@ pub(super) const SCHEMA: u32 = 2;
 
 /// The results of a range of seeds, as printed by `--json`.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Summary {
+pub(in crate::cli) struct Summary {
     schema: u32,
     pub(super) verdict: VerdictKind,
     pub(super) coverage: Coverage,
@@ -70,11 +70,13 @@ impl Summary {
 /// Returns the overall verdict of a range of seeds. Seeds that tested nothing, for example because
 /// no fault took effect, are ignored unless no seed is valid.
 fn overall_verdict(coverage: &Coverage) -> VerdictKind {
-    match (coverage.violations, coverage.unknown, coverage.valid) {
-        (1.., _, _) => VerdictKind::Violation,
-        (_, 1.., _) | (_, _, 0) => VerdictKind::Unknown,
-        _ => VerdictKind::Valid,
-    }
+    let seeds = [
+        (coverage.valid, VerdictKind::Valid),
+        (coverage.unknown, VerdictKind::Unknown),
+        (coverage.violations, VerdictKind::Violation),
+    ];
+    let verdicts = seeds.into_iter().filter(|(count, _)| *count > 0).map(|(_, verdict)| verdict);
+    verdicts.reduce(VerdictKind::worst).unwrap_or(VerdictKind::Unknown)
 }
 
 /// Describes `scenario` in a few lines.
