@@ -3,8 +3,10 @@
 //!
 //! The histories are not part of this repository. `RASHOMON_HISTORIES` names their directory, whose
 //! `index.tsv` has a row for each file: path, format, model, expected verdict, number of operations
-//! and, if known, the 0-based index of the first event that cannot be linearized.
+//! and, if known, the 0-based index of the first event that cannot be linearized. A small corpus in
+//! the same formats is always checked.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -22,7 +24,7 @@ struct IndexRow {
 }
 
 fn rows(directory: &Path) -> Vec<IndexRow> {
-    let index = std::fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
+    let index = fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
     let row = |line: &str| {
         let column: Vec<&str> = line.split('\t').collect();
         IndexRow {
@@ -46,7 +48,7 @@ fn check_row(row: &IndexRow) -> String {
         History::from_events(&recording.events).unwrap_or_else(|error| panic!("{name}: {error}"));
     assert_eq!(history.len(), row.operations, "{name}");
     let model: Model = row.model.parse().unwrap_or_else(|error| panic!("{name}: {error}"));
-    let options = Options::within(Duration::from_secs(20));
+    let options = Options::within(Duration::from_secs(120));
     let start = Instant::now();
     let verdict =
         check(&history, &model, &options).unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -66,19 +68,60 @@ fn check_row(row: &IndexRow) -> String {
             let size = explanation.minimal.len();
             format!("{} in {size}: {}", explanation.cause, explanation.sentence())
         }
-        Verdict::Unknown(bound) => format!("UNKNOWN: {bound}"),
+        Verdict::Unknown(bound) => panic!("{name}: expected {}, but {bound}", row.expected),
     };
     format!("{name}\t{elapsed:?}\t{summary}")
 }
 
-#[test]
-fn recorded_histories_have_their_expected_verdicts() {
-    let Some(directory) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else {
-        return;
-    };
-    let rows = rows(Path::new(&directory));
+fn check_corpus(directory: &Path) {
+    let rows = rows(directory);
     assert!(!rows.is_empty(), "the index has no rows");
     for row in &rows {
         println!("{}", check_row(row));
     }
+}
+
+#[test]
+fn recorded_histories_have_their_expected_verdicts() {
+    if let Some(directory) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") {
+        check_corpus(&directory);
+    }
+}
+
+#[test]
+fn a_stale_read_is_found_in_the_format_of_each_recorded_corpus() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut index = String::from("file\tformat\tmodel\texpected\toperations\tfirst bad\n");
+    for (format, model, [write, read], template) in [
+        ("edn", "cas-register", ["write", "read"], "{:process 0, :type :TYPE, :f :F, :value V}"),
+        (
+            "porcupine-kv",
+            "kv",
+            ["put", "get"],
+            r#"{:process 0, :type :TYPE, :f :F, :key "k", :value "V"}"#,
+        ),
+        (
+            "porcupine-etcd",
+            "cas-register",
+            ["write", "read"],
+            "INFO  jepsen.util - 0\t:TYPE\t:F\tV",
+        ),
+    ] {
+        let event = |kind, f, value| {
+            template.replace("TYPE", kind).replace(":F", &format!(":{f}")).replace('V', value)
+                + "\n"
+        };
+        let written = |value| event("invoke", write, value) + &event("ok", write, value);
+        for (expected, value) in [("valid", "2"), ("invalid", "1")] {
+            let text = written("1")
+                + &written("2")
+                + &event("invoke", read, "nil")
+                + &event("ok", read, value);
+            let file = format!("{format}-{expected}");
+            fs::write(directory.path().join(&file), text).expect("a file");
+            index += &format!("{file}\t{format}\t{model}\t{expected}\t3\t5\n");
+        }
+    }
+    fs::write(directory.path().join("index.tsv"), index).expect("a file");
+    check_corpus(directory.path());
 }

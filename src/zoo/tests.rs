@@ -87,14 +87,22 @@ const HARD_TO_FIND_BUGS: &[&str] = &[
     "sent-is-stored",
 ];
 
+/// Planted bugs of Raft, Paxos and the eventual store that the first seeds find. The fast tier
+/// searches only for these.
+const EASIEST_BUGS: &[&str] =
+    &["follower-read", "cache-kept", "larger-set-wins", "sibling-dropped"];
+
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn mutants_are_caught_from_the_client_history() {
     assert!(HARD_TO_FIND_BUGS.iter().all(|name| !planted_bug(name).is_control()));
     let is_shown = |shows| matches!(shows, BugSymptom::Anomaly(_) | BugSymptom::Broken(_));
     let shown = all_planted_bugs().filter(|(_, mutant)| is_shown(mutant.shows));
-    let quick: Vec<_> =
+    let mut quick: Vec<_> =
         shown.filter(|(_, mutant)| !HARD_TO_FIND_BUGS.contains(&mutant.name)).collect();
+    if cfg!(debug_assertions) {
+        quick.retain(|(_, mutant)| EASIEST_BUGS.contains(&mutant.name));
+        assert_eq!(quick.len(), EASIEST_BUGS.len());
+    }
     // Searches for one planted bug. Returns its name and diagnosis if the diagnosis does not
     // suspect the mechanism that the bug breaks.
     let caught = |(store, mutant): &(Store, &'static Mutant)| {

@@ -1,10 +1,10 @@
 //! End-to-end tests of `rashomon runs`, `prune` and `serve`.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -16,21 +16,46 @@ fn run(dir: &TestDir, seed: &str, more: &[&str]) {
     assert!(matches!(run.code(), Some(0 | 1)), "{}", run.full_output());
 }
 
-/// Requests `path` and reads the response until it contains `end`. If `end` is empty, reads until
-/// the connection closes.
-fn get(port: u16, host: &str, path: &str, end: &str) -> String {
-    let timeout = Duration::from_secs(60);
-    let started = Instant::now();
-    let mut stream = loop {
-        match TcpStream::connect(("127.0.0.1", port)) {
-            Ok(stream) => break stream,
-            Err(error) if started.elapsed() > timeout => panic!("no server: {error}"),
-            Err(_) => thread::sleep(Duration::from_millis(20)),
-        }
-    };
-    stream.set_read_timeout(Some(timeout)).expect("the timeout can be set");
+/// A running `rashomon serve`, which is killed when it is dropped.
+struct Server(Child);
+
+impl Server {
+    /// Starts the server on a free port, and returns that port once it listens.
+    fn start(dir: &TestDir) -> (Server, u16) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
+        command.args(["serve", "--port=0"]).current_dir(dir.path()).stderr(Stdio::piped());
+        let (mut server, mut line) =
+            (Server(command.spawn().expect("the binary starts")), String::new());
+        let stderr = server.0.stderr.as_mut().expect("the stream is piped");
+        BufReader::new(stderr).read_line(&mut line).expect("a line");
+        let port = line
+            .split_once("127.0.0.1:")
+            .and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
+        (server, port.expect(&line))
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn request(port: u16, host: &str, path: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("the server listens");
+    stream.set_read_timeout(Some(Duration::from_secs(60))).expect("the timeout can be set");
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")
         .expect("the request is sent");
+    stream
+}
+
+fn get(port: u16, host: &str, path: &str) -> String {
+    read_until(&mut request(port, host, path), "")
+}
+
+/// Reads a response until it contains `end`. If `end` is empty, reads until the connection closes.
+fn read_until(stream: &mut TcpStream, end: &str) -> String {
     let (mut response, mut buffer) = (Vec::new(), [0; 4096]);
     while end.is_empty() || !String::from_utf8_lossy(&response).contains(end) {
         match stream.read(&mut buffer).expect("a timely response") {
@@ -58,28 +83,22 @@ fn runs_are_listed_served_and_pruned() {
     assert_eq!(single.len(), 1, "{}", all.full_output());
     let name = single[0]["run"].as_str().expect("a name").to_owned();
 
-    // Ask the kernel for a free port.
-    let port = TcpListener::bind(("127.0.0.1", 0))
-        .and_then(|it| it.local_addr())
-        .expect("a free port")
-        .port();
-    let server = dir.start(&["serve", "--port", &port.to_string()]);
-    let page = get(port, "127.0.0.1", "/", "");
+    let (server, port) = Server::start(&dir);
+    let page = get(port, "127.0.0.1", "/");
     assert!(page.contains("200 OK") && page.contains(&name), "{page}");
-    let report = get(port, "localhost", &format!("/{name}/report.html"), "");
+    let report = get(port, "localhost", &format!("/{name}/report.html"));
     assert!(report.contains("text/html") && report.contains("VALID"), "{report}");
     assert!(report.contains("content-security-policy: sandbox allow-scripts; default-src 'none'"));
-    let redirect = get(port, "127.0.0.1", &format!("//{name}"), "");
+    let redirect = get(port, "127.0.0.1", &format!("//{name}"));
     assert!(redirect.contains(&format!("location: /{name}/")), "{redirect}");
-    assert!(get(port, "evil.example", "/", "").contains("403 Forbidden"));
-    assert!(get(port, "127.0.0.1", "/../Cargo.toml", "").contains("404 Not Found"));
-    let updates = thread::spawn(move || get(port, "127.0.0.1", "/-/news", "\"seed\":5,"));
-    // Give the request time to subscribe before the new run appears.
-    thread::sleep(Duration::from_millis(300));
+    assert!(get(port, "evil.example", "/").contains("403 Forbidden"));
+    assert!(get(port, "127.0.0.1", "/../Cargo.toml").contains("404 Not Found"));
+    // The server subscribes the request to updates before it sends the headers.
+    let mut updates = request(port, "127.0.0.1", "/-/news");
+    assert!(read_until(&mut updates, "\r\n\r\n").contains("text/event-stream"));
     run(&dir, "5", &["--store=single", "--nemesis=kill"]);
-    assert!(updates.join().expect("the update stream").contains("\"seed\":5,"));
-    server.signal("KILL");
-    server.finish();
+    assert!(read_until(&mut updates, "\"seed\":5,").contains("\"seed\":5,"));
+    drop(server);
 
     let site = dir.rashomon(&["serve", "--site=site"]);
     assert_eq!(site.code(), Some(0), "{}", site.full_output());

@@ -12,7 +12,7 @@ fn test(dir: &TestDir, client: &str, workload: &str) -> CommandOutput {
     dir.write("client.py", client);
     dir.write("store.toml", format!("nodes = ['{address}']\nclient = 'python3 client.py'"));
     let words =
-        "test --store store.toml --time-limit 2s --rate 100 --concurrency 1 --seed 1 --workload";
+        "test --store store.toml --time-limit 4s --rate 100 --concurrency 1 --seed 1 --workload";
     dir.rashomon(&words.split(' ').chain([workload]).collect::<Vec<_>>())
 }
 
@@ -36,8 +36,7 @@ fn data_left_by_the_smoke_test_causes_no_false_violation() {
     // `watch` runs twice, so that the second run also sees the events of the first.
     for workload in ["bank", "queue", "log", "lease", "watch", "watch"] {
         let run = test(&dir, include_str!("nodes/collections.py"), workload);
-        // A short run on a busy machine may test too little, which is exit code 3.
-        assert!(matches!(run.code(), Some(0 | 3)), "{workload}: {}", run.full_output());
+        assert_eq!(run.code(), Some(0), "{workload}: {}", run.full_output());
     }
 }
 

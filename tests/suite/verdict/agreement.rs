@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::Path;
+use std::thread;
 use std::time::Duration;
 
 use rand::seq::IndexedRandom;
@@ -18,11 +19,10 @@ use rashomon_harness::run::fault_log;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::RecordOptions;
 use rashomon_simulator::verdict::{run_seed, write_history};
-use rashomon_stores::catalogue::Store;
 use serde_json::{Value, json};
 
 use super::mock::{Behaviour, Faults, Mock};
-use super::{kinds, only_run, results, words};
+use super::{IS_QUICK, kinds, only_run, results, shuffled_mutants, words};
 use crate::support::TestDir;
 
 /// Checks a run's history through the library: as a whole, as a stream, and in shards if it can be
@@ -97,22 +97,25 @@ fn expected(behaviour: Behaviour, faults: Faults) -> (i32, &'static str, &'stati
 }
 
 fn assert_commands_agree(behaviour: Behaviour, faults: Faults, rng: &mut ChaCha8Rng) {
-    let (dir, mock) = (TestDir::new(), Mock::start(behaviour));
-    Mock::describe(&[&mock], &dir, faults);
     let (code, verdict, kind) = expected(behaviour, faults);
     let (seed, clients) = (rng.random_range(1..1_000), rng.random_range(3..8));
+    let rate = if IS_QUICK { 50 } else { 200 };
     let common = format!(
-        "--nemesis {} --concurrency {clients} --rate 200 --time-limit 3s --recovery-timeout 2s",
+        "--nemesis {} --concurrency {clients} --rate {rate} --time-limit 3s --recovery-timeout 2s",
         faults.nemesis()
     );
-    for (out, command) in [
+    let shards = rng.random_range(1..4);
+    let commands = [
         ("test", format!("test --store store.toml --seed {seed}")),
         ("compare", format!("compare store.toml --seed {seed}")),
         (
             "campaign",
             format!("campaign --store store.toml --seeds {seed}..{seed} --retries 0 --keep-valid"),
         ),
-    ] {
+    ];
+    let assert_agrees = |(out, command): &(&str, String)| {
+        let (dir, mock) = (TestDir::new(), Mock::start(behaviour));
+        Mock::describe(&[&mock], &dir, faults);
         let finished = dir.rashomon(&words(&format!("{command} {common} --out {out}")));
         let case =
             format!("{behaviour:?}, {faults:?}: {command} {common}\n{}", finished.full_output());
@@ -122,7 +125,8 @@ fn assert_commands_agree(behaviour: Behaviour, faults: Faults, rng: &mut ChaCha8
         assert_eq!(results["verdict"], verdict, "{case}");
         assert_eq!(kinds(&results).first().copied().unwrap_or_default(), kind, "{case}");
         assert!(run.join("report.html").is_file(), "{case}");
-        if matches!(kind, "no-writes" | "always-failed") {
+        // In the fast tier, other tests load the machine, so timeouts may be the most common error.
+        if !IS_QUICK && matches!(kind, "no-writes" | "always-failed") {
             let status = match behaviour {
                 Behaviour::BreaksOnWrites => "500",
                 Behaviour::RejectsCas => "mismatch",
@@ -132,14 +136,21 @@ fn assert_commands_agree(behaviour: Behaviour, faults: Faults, rng: &mut ChaCha8
                 results["why"].as_str().unwrap().split_once("most common error").expect(&case);
             assert!(error.contains(status), "{case}");
         }
-        assert_checks_agree(&dir, &run, (verdict, kind), rng.random_range(1..4));
-    }
+        assert_checks_agree(&dir, &run, (verdict, kind), shards);
+    };
+    thread::scope(|scope| {
+        for command in &commands {
+            scope.spawn(|| assert_agrees(command));
+        }
+    });
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn commands_agree_on_valid_runs_and_violations() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    if IS_QUICK {
+        return assert_commands_agree(Behaviour::Forgets, Faults::None, rng);
+    }
     assert_commands_agree(Behaviour::Correct, Faults::None, rng);
     for behaviour in [Behaviour::Forgets, Behaviour::BreaksOnReads] {
         let faults = *[Faults::None, Faults::Ineffective].choose(rng).unwrap();
@@ -148,9 +159,11 @@ fn commands_agree_on_valid_runs_and_violations() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn commands_agree_on_runs_that_tested_nothing() {
     let rng = &mut ChaCha8Rng::seed_from_u64(2);
+    if IS_QUICK {
+        return assert_commands_agree(Behaviour::RejectsWrites, Faults::None, rng);
+    }
     assert_commands_agree(Behaviour::Correct, Faults::Ineffective, rng);
     for behaviour in [Behaviour::RejectsWrites, Behaviour::BreaksOnWrites, Behaviour::RejectsCas] {
         let faults = *[Faults::None, Faults::Ineffective].choose(rng).unwrap();
@@ -159,25 +172,26 @@ fn commands_agree_on_runs_that_tested_nothing() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn commands_agree_on_runs_that_fail_midway() {
     let rng = &mut ChaCha8Rng::seed_from_u64(3);
-    for behaviour in [Behaviour::Correct, Behaviour::Forgets] {
-        assert_commands_agree(behaviour, Faults::FailedRestart, rng);
+    assert_commands_agree(Behaviour::Correct, Faults::FailedRestart, rng);
+    if !IS_QUICK {
+        assert_commands_agree(Behaviour::Forgets, Faults::FailedRestart, rng);
     }
 }
 
 /// Simulated runs cover every workload and guarantee, invariant violations, and stores that never
 /// recover.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn checking_the_history_of_a_simulated_run_gives_the_same_verdict() {
     let temporary = tempfile::tempdir().unwrap();
     let (directory, mut seen) = (RunDir::open(temporary.path()), BTreeSet::new());
     let rng = &mut ChaCha8Rng::seed_from_u64(4);
-    for (store, mutant) in
-        Store::ALL.iter().flat_map(|store| store.mutants().map(|it| (*store, it)))
-    {
+    let needed = [None, Some(FindingKind::Guarantee), Some(FindingKind::Invariant)].into();
+    for (store, mutant) in shuffled_mutants() {
+        if IS_QUICK && seen.is_superset(&needed) {
+            break;
+        }
         let settings = zoo::settings(store, mutant, Duration::from_secs(1));
         let mut run =
             run_seed(&settings, rng.random_range(1..1_000), RecordOptions::NOTHING).unwrap();
@@ -194,15 +208,12 @@ fn checking_the_history_of_a_simulated_run_gives_the_same_verdict() {
         }
         seen.insert(results.findings().decisive().map(|finding| finding.kind));
     }
-    for kind in [None, Some(FindingKind::Guarantee), Some(FindingKind::Invariant)] {
-        assert!(seen.contains(&kind), "{seen:?}");
-    }
+    assert!(seen.is_superset(&needed), "{seen:?}");
 }
 
 /// Replicas of a correct eventual store diverge temporarily, so a prefix of its history must not
 /// give a violation.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_run_interrupted_at_any_point_gives_no_false_violation() {
     let dir = TestDir::new();
     let rng = &mut ChaCha8Rng::seed_from_u64(5);
@@ -213,7 +224,7 @@ fn a_run_interrupted_at_any_point_gives_no_false_violation() {
         assert_eq!(run.code(), Some(0), "{}", run.full_output());
         let history = dir.latest_run().join("history.jsonl");
         let events = rashomon_checker::history::read_file(&history).unwrap().events;
-        for _ in 0..10 {
+        for _ in 0..if IS_QUICK { 2 } else { 10 } {
             // Start the final reads while the replicas still differ.
             let mut prefix = events[..rng.random_range(20..events.len())].to_vec();
             let marker = rng.random_range(10..prefix.len());
@@ -247,10 +258,9 @@ fn a_missing_shard_is_a_finding() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_comparison_waives_only_faults_that_a_store_does_not_support() {
     let dir = TestDir::new();
-    for (out, mode) in [("live", "--live"), ("sim", "--sim")] {
+    for (out, mode) in [("live", "--live"), ("sim", "--sim")].into_iter().skip(IS_QUICK.into()) {
         let command =
             format!("compare single {mode} --nemesis partition --time-limit 2s --out {out}");
         let finished = dir.rashomon(&words(&command));

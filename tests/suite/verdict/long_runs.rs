@@ -14,15 +14,22 @@ use rashomon_simulator::verdict::run_system_seed;
 use rashomon_simulator::{RecordOptions, Settings, Simulated};
 use rashomon_stores::catalogue::Store;
 
+use super::{IS_QUICK, shuffled_mutants};
+
 /// Runs every planted bug whose workload can be checked key by key, which gives both valid runs and
 /// many kinds of violation.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn streaming_and_whole_history_checks_give_the_same_results() {
     let temporary = tempfile::tempdir().expect("a directory");
     let (directory, mut verdicts) = (RunDir::open(temporary.path()), Vec::new());
-    let mutants = Store::ALL.iter().flat_map(|store| store.mutants().map(|it| (*store, it)));
-    for (seed, (store, mutant)) in (1..).zip(mutants) {
+    let has_every_case = |verdicts: &[(bool, VerdictKind)]| {
+        let has_both = |it| verdicts.contains(&(true, it)) && verdicts.contains(&(false, it));
+        has_both(VerdictKind::Valid) && has_both(VerdictKind::Violation)
+    };
+    for (seed, (store, mutant)) in (1..).zip(shuffled_mutants()) {
+        if IS_QUICK && has_every_case(&verdicts) {
+            break;
+        }
         let settings = zoo::settings(store, mutant, Duration::from_secs(2));
         let mut run =
             run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING)
@@ -53,18 +60,20 @@ fn streaming_and_whole_history_checks_give_the_same_results() {
         assert_same(&judged.results, &whole);
         verdicts.push((whole.plan.guarantees.linearizable, whole.verdict));
     }
-    for verdict in [VerdictKind::Valid, VerdictKind::Violation] {
-        assert!(verdicts.contains(&(true, verdict)) && verdicts.contains(&(false, verdict)));
-    }
+    assert!(has_every_case(&verdicts), "{verdicts:?}");
 }
 
 /// Events arrive one at a time at first, so short prefixes of a key are checked too, including
 /// those with only reads.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn correct_stores_give_no_false_violation_for_any_batching_of_events() {
-    for store in ["raft", "eventual", "eventual:sessions,siblings"] {
-        for (seed, workload) in (1..).zip(["register", "delete", "append", "set", "counter"]) {
+    for (number, store) in
+        ["raft", "eventual", "eventual:sessions,siblings"].into_iter().enumerate()
+    {
+        let workloads = (1..).zip(["register", "delete", "append", "set", "counter"]);
+        // The quick form tests each workload on one of the stores.
+        let (first, step) = if IS_QUICK { (number, 3) } else { (0, 1) };
+        for (seed, workload) in workloads.skip(first).step_by(step) {
             let mutant = Store::default().mutants().next().expect("a planted bug");
             let settings = Settings {
                 profile: StoresWithoutInvariants.profile(store, 3).expect("a known store"),

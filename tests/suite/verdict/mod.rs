@@ -3,14 +3,33 @@
 
 mod agreement;
 mod long_runs;
+mod merging;
 mod mock;
 mod plans;
+mod routes;
+mod stored_results;
 mod termination;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rand::SeedableRng;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+use rashomon_stores::catalogue::{Mutant, Store};
 use serde_json::Value;
+
+/// Whether tests run their cheap form, as they do in the fast tier.
+const IS_QUICK: bool = cfg!(debug_assertions);
+
+/// Returns every planted bug, in an order that mixes the stores, so that a quick test can stop
+/// early.
+fn shuffled_mutants() -> Vec<(Store, &'static Mutant)> {
+    let mut all: Vec<_> =
+        Store::ALL.iter().flat_map(|store| store.mutants().map(|it| (*store, it))).collect();
+    all.shuffle(&mut ChaCha8Rng::seed_from_u64(1));
+    all
+}
 
 /// Splits a command line that has no quoting.
 fn words(line: &str) -> Vec<&str> {
