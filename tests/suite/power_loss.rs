@@ -137,6 +137,8 @@ fn a_node_that_needs_asynchronous_io_to_start_gets_an_explanation() {
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_crash_after_a_refused_call_is_a_violation_only_if_the_node_had_a_fallback() {
     let schedule = "at 1.9s power-loss n1 for 50ms";
+    let in_smoke_test = run(Disk::Simulated, "{data}/state sync io-at-once", "", schedule);
+    assert_outcome(in_smoke_test, 4, &["Rashomon made `io_setup` fail on n1"], &["VIOLATION"]);
     let later = run(Disk::Simulated, "{data}/state sync io-later", "", schedule);
     assert_outcome(later, 4, &["Rashomon made `io_setup` fail on n1"], &["VIOLATION"]);
     let fallback = run(Disk::Simulated, "{data}/state sync io-fallback", "", schedule);

@@ -34,8 +34,9 @@ pub struct WrittenFiles {
     data: PathBuf,
     /// The covered directories, as the node sees them.
     covered: Vec<PathBuf>,
-    /// The directory of the node's log, which belongs to the run and not to the store.
-    log_directory: Option<PathBuf>,
+    /// Directories that are not reported: that of the node's log, which belongs to the run, and a
+    /// confined node's `/dev/shm`, which every restart empties.
+    ignored: Vec<PathBuf>,
     /// The version of each file in the data directory when the workload began.
     initial: BTreeMap<PathBuf, u64>,
     has_written_covered_file: bool,
@@ -47,11 +48,15 @@ impl WrittenFiles {
     /// Creates the observer of the node that `launch` starts.
     pub fn new(node: Node, launch: &Launch, confinement: Option<&Confinement>) -> Self {
         let private = confinement.into_iter().flat_map(Confinement::directories_in_data);
+        let log_directory = launch.log.parent().and_then(|it| it.canonicalize().ok());
         WrittenFiles {
             node,
             data: launch.data.clone(),
             covered: private.chain([&launch.data]).cloned().collect(),
-            log_directory: launch.log.parent().and_then(|it| it.canonicalize().ok()),
+            ignored: log_directory
+                .into_iter()
+                .chain(confinement.map(|_| "/dev/shm".into()))
+                .collect(),
             initial: BTreeMap::new(),
             has_written_covered_file: false,
             uncovered: BTreeSet::new(),
@@ -117,7 +122,7 @@ impl WrittenFiles {
             if self.uncovered.len() >= MAX_UNCOVERED_FILES
                 || self.uncovered.contains(&path)
                 || self.is_covered(&path)
-                || self.log_directory.as_ref().is_some_and(|it| path.starts_with(it))
+                || self.ignored.iter().any(|it| path.starts_with(it))
             {
                 continue;
             }

@@ -55,6 +55,9 @@ pub(super) enum FileEffect {
 /// identifies its file, and its effect on that file.
 struct TracedSyscall(u32, Option<&'static str>, FileArgument, FileEffect);
 
+/// The only directory below `/dev` that holds ordinary files.
+pub(super) const SHARED_MEMORY: &str = "/dev/shm";
+
 /// The number of `openat2`, whose flags are in memory, where the seccomp filter cannot read them.
 const OPENAT2: u32 = 437;
 
@@ -183,7 +186,8 @@ impl FileSyscall {
             FileArgument::At(at) => (resolve_at(arguments[at] as i32, arguments[at + 1])?, None),
             FileArgument::None => (PathBuf::new(), None),
         };
-        let is_special = ["/dev", "/proc", "/sys"].iter().any(|root| path.starts_with(root));
+        let is_special = ["/dev", "/proc", "/sys"].iter().any(|root| path.starts_with(root))
+            && !path.starts_with(SHARED_MEMORY);
         let is_file = path.is_absolute() && !is_special || matches!(target, FileArgument::None);
         is_file.then_some(FileSyscall { name: *name, effect: *effect, arguments, path, descriptor })
     }

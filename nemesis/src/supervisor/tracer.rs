@@ -247,6 +247,9 @@ impl Tracer {
         call: &FileSyscall,
     ) -> bool {
         let Some(name) = call.name else { return false };
+        if call.path.starts_with(syscalls::SHARED_MEMORY) && !call.path.starts_with(&state.data) {
+            return false;
+        }
         let image = self.image_of_thread(state, thread);
         let stack = || image.as_ref().map_or(Vec::new(), |image| image.stack(registers));
         if call.path == state.log {

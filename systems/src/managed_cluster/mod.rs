@@ -599,6 +599,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
 
     fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async {
+            self.supervision.save_warning(&self.directory);
             self.handle.api.heal_custom_faults().await;
             self.supervision
                 .save_reached_crash_points(self.faults.injector.hosts(), &self.directory);

@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::plan::Plan;
+use rashomon_harness::results::Remarks;
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{Applied, BoxFuture, SystemError, Unsuitable};
@@ -158,6 +159,15 @@ impl NodeSupervisors {
     pub(crate) fn take_findings(&self, hosts: &Hosts) -> Vec<Finding> {
         self.power_losses().update(hosts);
         std::mem::take(&mut self.findings.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Writes the warning about the power losses, if there is one, to the run's directory.
+    pub(crate) fn save_warning(&self, directory: &RunDir) {
+        let Some(warning) = self.power_losses().warning.take() else { return };
+        let remarks =
+            Remarks { figures: vec![format!("warning: {warning}")], ..Remarks::default() };
+        // An error is ignored, as in `save_reached_crash_points`.
+        let _ = serde_json::to_vec(&remarks).map(|json| std::fs::write(directory.remarks(), json));
     }
 
     /// Writes the crash points that any node has reached to the run's directory.

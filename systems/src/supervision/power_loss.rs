@@ -23,8 +23,10 @@ pub(crate) struct PowerLossEvidence {
     running: BTreeSet<Node>,
     /// For each active power loss, by fault id, whether it took effect and what was observed.
     active: BTreeMap<u64, (bool, String)>,
-    /// The names of the findings about files that were already reported.
-    reported: BTreeSet<String>,
+    /// Whether a finding has reported that all data is outside the data directory.
+    has_missed_data: bool,
+    /// A warning about files that a power loss did not cover, or about a lack of files.
+    pub(crate) warning: Option<String>,
 }
 
 impl PowerLossEvidence {
@@ -96,16 +98,14 @@ impl PowerLossEvidence {
             applied.observed += &observed;
         }
         self.active.insert(fault, (took_effect, observed));
-        let finding = self.files_finding(&nodes);
-        findings
-            .extend(finding.filter(|it| self.reported.insert(it.name.clone().unwrap_or_default())));
+        findings.extend(self.report_missed_files(&nodes));
         findings
     }
 
-    /// Returns a finding if `nodes` wrote files that a power loss does not cover, or if no node
-    /// wrote any that it does. It affects the verdict only if both are true: then the store keeps
-    /// its data elsewhere, and its durability cannot be tested.
-    fn files_finding(&self, nodes: &BTreeSet<Node>) -> Option<Finding> {
+    /// Records a warning if `nodes` wrote files that a power loss does not cover, or if no node
+    /// wrote any that it does. Returns a finding if both are true: then the store keeps its data
+    /// elsewhere, and its durability cannot be tested.
+    fn report_missed_files(&mut self, nodes: &BTreeSet<Node>) -> Option<Finding> {
         let is_any_covered = self.nodes.values().any(WrittenFiles::has_written_covered_file);
         let affected = self.nodes.iter().filter(|(node, _)| nodes.contains(node));
         let uncovered: BTreeSet<_> = affected.flat_map(|(_, files)| files.uncovered()).collect();
@@ -114,33 +114,27 @@ impl PowerLossEvidence {
         let nodes = nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ");
         let remedy = "keep the store's data in `{data}`, or list its directory in \
                       `private_directories` with `confine = true`";
-        let (name, message) = match (is_any_covered, is_all_covered) {
-            (true, true) => return None,
-            (true, false) => (
-                "power-loss-missed-files",
-                format!(
-                    "the power loss of {nodes} did not cover files that were written outside the \
-                     data directory: {files}; if they must be durable, {remedy}"
-                ),
-            ),
-            (false, false) => (
-                "power-loss-missed-data",
-                format!(
-                    "the power loss of {nodes} could discard nothing, because all data was written \
-                     outside the data directory: {files}; {remedy}"
-                ),
-            ),
-            (false, true) => (
-                "power-loss-without-files",
-                format!(
-                    "the power loss of {nodes} was only a kill, because no data had been written \
-                     to the data directory since the workload began"
-                ),
-            ),
-        };
-        let mut finding = Finding::new(FindingKind::NoEffectiveFault, message).named(name);
-        finding.waived = is_any_covered || is_all_covered;
-        Some(finding)
+        if !is_any_covered && !is_all_covered {
+            let message = format!(
+                "the power loss of {nodes} could discard nothing, because all data was written \
+                 outside the data directory: {files}; {remedy}"
+            );
+            let finding = Finding::new(FindingKind::NoEffectiveFault, message).named("power-loss");
+            return (!std::mem::replace(&mut self.has_missed_data, true)).then_some(finding);
+        }
+        // A later power loss has seen more of the run, so its warning replaces an earlier one.
+        if !is_all_covered {
+            self.warning = Some(format!(
+                "the power loss of {nodes} did not cover files that were written outside the data \
+                 directory: {files}; if they must be durable, {remedy}"
+            ));
+        } else if !is_any_covered {
+            self.warning = Some(format!(
+                "the power loss of {nodes} was only a kill, because no data had been written to \
+                 the data directory since the workload began"
+            ));
+        }
+        None
     }
 }
 

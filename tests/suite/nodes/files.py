@@ -8,6 +8,7 @@ OPTION       behaviour
 sync         syncs each element before it acknowledges
 log          logs each request to a file in DATA
 io-at-start  exits at start unless io_uring works
+io-at-once   exits at its first write unless Linux AIO works
 io-later     exits at its 30th write unless Linux AIO works
 io-fallback  tries io_uring at start, does without it, and crashes at its 30th write
 """
@@ -34,7 +35,7 @@ lock = _thread.allocate_lock()
 
 
 def add(key, element):
-    if len(elements) == 30 and "io-later" in options:
+    if "io-at-once" in options or len(elements) == 30 and "io-later" in options:
         if syscall(206, 8, ctypes.byref(ctypes.c_ulong(0))) != 0:
             os.abort()
     if len(elements) == 30 and "io-fallback" in options:
