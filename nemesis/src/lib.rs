@@ -54,6 +54,8 @@ mod step_order;
 mod supervisor;
 mod swarm;
 mod syntax;
+#[cfg(target_os = "linux")]
+mod tool;
 pub mod verbs;
 
 pub use action::{Action, Resolved};

@@ -1,15 +1,15 @@
 //! Injects `fsync` faults into a running process: delays, failures and silent no-ops.
 
 use std::fs;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{DiskError, external_tool};
+use super::DiskError;
 use crate::journal::{CleanupJournal, Identity, JournalEntry, Resource};
+use crate::tool::{STRACE, ToolError};
 
 /// Timeout for attaching to or detaching from a process.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(20);
@@ -60,14 +60,12 @@ impl FsyncInjector {
         fault: FsyncFault,
         journal: &CleanupJournal,
     ) -> Result<Self, DiskError> {
-        let mut command = Command::new("strace");
+        let mut command = STRACE.command()?;
         command.args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e"]);
         command.arg(fault.strace_argument()).args(["-p", &pid.to_string()]).envs(journal.mark());
-        // Ctrl-C in the terminal must reach only the harness, which then heals the fault.
-        command.process_group(0);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let tracer =
-            command.spawn().map_err(|error| external_tool::spawn_error(&command, &error))?;
+            command.spawn().map_err(|error| ToolError::failed(&command, error.to_string()))?;
         let identity = Identity::of(tracer.id());
         let mut fsyncs = FsyncInjector { pid, tracer, entry: None };
         let of = format!("strace of process {pid}");

@@ -7,7 +7,6 @@
 //! and Rebello et al., "Can Applications Recover from fsync Failures?" (ATC 2020).
 //! [`FsyncInjector`] uses `strace` to tamper with system calls.
 
-mod external_tool;
 mod fsync_faults;
 mod volume;
 
@@ -15,6 +14,7 @@ use std::io;
 use std::path::PathBuf;
 
 use crate::journal::JournalError;
+use crate::tool::{Tool, ToolError};
 
 pub use fsync_faults::{FsyncFault, FsyncInjector};
 pub use volume::Volume;
@@ -64,4 +64,15 @@ pub enum DiskError {
     /// The clean-up journal cannot be written.
     #[error(transparent)]
     JournalEntry(#[from] JournalError),
+}
+
+impl From<ToolError> for DiskError {
+    fn from(error: ToolError) -> Self {
+        match error {
+            ToolError::Missing(Tool { name, package }) => {
+                DiskError::Missing { program: name.into(), package }
+            }
+            ToolError::Failed { command, message } => DiskError::Tool { command, said: message },
+        }
+    }
 }

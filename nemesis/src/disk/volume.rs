@@ -13,8 +13,8 @@ use rustix::io::Errno;
 use rustix::ioctl::{Setter, ioctl, opcode};
 
 use super::DiskError;
-use super::external_tool::run_tool;
 use crate::journal::{CleanupJournal, JournalEntry, Resource};
+use crate::tool::{self, FSFREEZE, LOSETUP, MKFS_EXT4, MOUNT, Tool, UMOUNT};
 
 /// Timeout for a file system to stop being busy after the processes using it have exited.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,7 +62,7 @@ impl Volume {
         let image = fs::canonicalize(image).map_err(failed(image))?;
         // Reserve no blocks for root, and disable lazy initialisation in the background.
         let options = ["-q", "-F", "-m", "0", "-E", "lazy_itable_init=0,lazy_journal_init=0"];
-        run_tool(command_with_run_marker("mkfs.ext4", journal).args(options).arg(&image))?;
+        run_tool(command_with_run_marker(MKFS_EXT4, journal)?.args(options).arg(&image))?;
         let holding = Resource::Mount { at: at.clone(), image: image.clone() };
         let entry = Some(journal.record(holding)?);
         let volume = Volume { at, image, entry, journal: journal.clone() };
@@ -80,7 +80,7 @@ impl Volume {
 
     fn mount(&self) -> Result<(), DiskError> {
         // The loop device is removed when the file system is unmounted.
-        let mut mount = command_with_run_marker("mount", &self.journal);
+        let mut mount = command_with_run_marker(MOUNT, &self.journal)?;
         run_tool(mount.args(["-t", "ext4", "-o", "loop"]).arg(&self.image).arg(&self.at))
             .map(|_| ())
     }
@@ -138,7 +138,7 @@ impl Volume {
     /// # Errors
     /// Fails if `fsfreeze` fails, for example because the volume is already frozen.
     pub fn freeze(&mut self) -> Result<(), DiskError> {
-        run_tool(command_with_run_marker("fsfreeze", &self.journal).arg("-f").arg(&self.at))
+        run_tool(command_with_run_marker(FSFREEZE, &self.journal)?.arg("-f").arg(&self.at))
             .map(|_| ())
     }
 
@@ -147,7 +147,7 @@ impl Volume {
     /// # Errors
     /// Fails if `fsfreeze` fails, for example because the volume is not frozen.
     pub fn thaw(&mut self) -> Result<(), DiskError> {
-        run_tool(Command::new("fsfreeze").arg("-u").arg(&self.at)).map(|_| ())
+        run_tool(FSFREEZE.command()?.arg("-u").arg(&self.at)).map(|_| ())
     }
 
     /// Fills the disk completely.
@@ -210,7 +210,7 @@ impl Volume {
     }
 
     fn remount(&self, options: &str) -> Result<(), DiskError> {
-        run_tool(Command::new("mount").args(["-o", options]).arg(&self.at)).map(|_| ())
+        run_tool(MOUNT.command()?.args(["-o", options]).arg(&self.at)).map(|_| ())
     }
 }
 
@@ -226,10 +226,14 @@ impl Drop for Volume {
 
 /// Returns a command whose environment has a variable that identifies this run, so that `rashomon
 /// heal` can find and kill the process before removing anything that it creates.
-fn command_with_run_marker(program: &str, journal: &CleanupJournal) -> Command {
-    let mut command = Command::new(program);
+fn command_with_run_marker(tool: Tool, journal: &CleanupJournal) -> Result<Command, DiskError> {
+    let mut command = tool.command()?;
     command.envs(journal.mark());
-    command
+    Ok(command)
+}
+
+fn run_tool(command: &mut Command) -> Result<String, DiskError> {
+    Ok(tool::run(command, "")?)
 }
 
 /// Shuts down a file system immediately, without writing anything more to its device.
@@ -265,8 +269,10 @@ fn allocate_free_space(file: &File) -> rustix::io::Result<u64> {
 
 /// Unfreezes the file system mounted at `at`, if it is frozen.
 pub(crate) fn thaw(at: &Path) {
-    if is_mounted(at) {
-        let _ = run_tool(Command::new("fsfreeze").arg("-u").arg(at));
+    if is_mounted(at)
+        && let Ok(mut command) = FSFREEZE.command()
+    {
+        let _ = run_tool(command.arg("-u").arg(at));
     }
 }
 
@@ -280,8 +286,8 @@ pub(crate) fn release(at: &Path, image: &Path) -> Result<Vec<String>, String> {
         steps.push(format!("unmounted {}", at.display()));
     }
     for device in loop_devices(image).unwrap_or_default() {
-        run_tool(Command::new("losetup").args(["-d", &device]))
-            .map_err(|error| error.to_string())?;
+        let detach = || run_tool(LOSETUP.command()?.args(["-d", &device]));
+        detach().map_err(|error| error.to_string())?;
         steps.push(format!("detached {device}"));
     }
     Ok(steps)
@@ -289,7 +295,7 @@ pub(crate) fn release(at: &Path, image: &Path) -> Result<Vec<String>, String> {
 
 /// Returns the loop devices attached to `image`.
 fn loop_devices(image: &Path) -> Result<Vec<String>, DiskError> {
-    let listed = run_tool(Command::new("losetup").args(["-n", "-O", "NAME", "-j"]).arg(image))?;
+    let listed = run_tool(LOSETUP.command()?.args(["-n", "-O", "NAME", "-j"]).arg(image))?;
     Ok(listed.lines().map(|device| device.trim().to_owned()).collect())
 }
 
@@ -297,7 +303,7 @@ fn loop_devices(image: &Path) -> Result<Vec<String>, DiskError> {
 fn unmount(at: &Path) -> Result<(), DiskError> {
     let began = Instant::now();
     while is_mounted(at) {
-        if let Err(error) = run_tool(Command::new("umount").arg(at)) {
+        if let Err(error) = run_tool(UMOUNT.command()?.arg(at)) {
             if began.elapsed() > BUSY_TIMEOUT {
                 return Err(error);
             }

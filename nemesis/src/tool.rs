@@ -1,0 +1,145 @@
+//! Finds and runs the external tools that set up networks and disks, such as `ip` and `mount`.
+
+use std::ffi::OsStr;
+use std::io::Write;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process_group};
+
+/// Timeout for a tool. It is long, so that only a hang reaches it, even on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// An external tool and the package that provides it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Tool {
+    pub(crate) name: &'static str,
+    /// The package name in Debian, Ubuntu and most other distributions.
+    pub(crate) package: &'static str,
+}
+
+pub(crate) const FSFREEZE: Tool = Tool { name: "fsfreeze", package: "util-linux" };
+pub(crate) const IP: Tool = Tool { name: "ip", package: "iproute2" };
+pub(crate) const IPTABLES: Tool = Tool { name: "iptables", package: "iptables" };
+pub(crate) const LOSETUP: Tool = Tool { name: "losetup", package: "mount" };
+pub(crate) const MKFS_EXT4: Tool = Tool { name: "mkfs.ext4", package: "e2fsprogs" };
+pub(crate) const MOUNT: Tool = Tool { name: "mount", package: "mount" };
+pub(crate) const NFT: Tool = Tool { name: "nft", package: "nftables" };
+pub(crate) const SS: Tool = Tool { name: "ss", package: "iproute2" };
+pub(crate) const STRACE: Tool = Tool { name: "strace", package: "strace" };
+pub(crate) const TC: Tool = Tool { name: "tc", package: "iproute2" };
+pub(crate) const UMOUNT: Tool = Tool { name: "umount", package: "mount" };
+pub(crate) const UNSHARE: Tool = Tool { name: "unshare", package: "util-linux" };
+
+/// The reason why a tool did not succeed.
+#[derive(Debug)]
+pub(crate) enum ToolError {
+    Missing(Tool),
+    Failed { command: String, message: String },
+}
+
+impl ToolError {
+    pub(crate) fn failed(command: &Command, message: String) -> Self {
+        let words = std::iter::once(command.get_program()).chain(command.get_args());
+        let command = words.map(OsStr::to_string_lossy).collect::<Vec<_>>().join(" ");
+        ToolError::Failed { command, message }
+    }
+}
+
+impl Tool {
+    /// Returns the tool's path. Also searches the standard system directories, because `/usr/sbin`
+    /// and `/sbin` are not in an ordinary Debian user's `PATH`.
+    pub(crate) fn find(self) -> Result<PathBuf, ToolError> {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let directories = std::env::split_paths(&path)
+            .chain(["/usr/sbin", "/sbin", "/usr/bin", "/bin"].map(PathBuf::from));
+        directories
+            .map(|directory| directory.join(self.name))
+            .find(|program| program.is_file())
+            .ok_or(ToolError::Missing(self))
+    }
+
+    /// Returns a command that runs the tool in its own process group, so that Ctrl-C cannot
+    /// interrupt it while it heals a fault.
+    pub(crate) fn command(self) -> Result<Command, ToolError> {
+        let mut command = Command::new(self.find()?);
+        command.env("LC_ALL", "C").process_group(0);
+        Ok(command)
+    }
+}
+
+/// Runs a command from [`Tool::command`] with the standard input `input`, and returns its standard
+/// output. Kills its process group after [`TIMEOUT`].
+pub(crate) fn run(command: &mut Command, input: &str) -> Result<String, ToolError> {
+    run_within(command, input, TIMEOUT).map_err(|message| ToolError::failed(command, message))
+}
+
+fn run_within(command: &mut Command, input: &str, timeout: Duration) -> Result<String, String> {
+    let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = piped.spawn().map_err(|error| error.to_string())?;
+    let (group, input) = (Pid::from_child(&child), input.to_owned());
+    let (sender, outputs) = mpsc::channel();
+    // The thread is not joined, because a process that waits for a frozen disk cannot be killed.
+    let waiter = std::thread::Builder::new().name("tool".into()).spawn(move || {
+        // If the tool exits without reading all input, it reports its own error.
+        let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
+        let _ = sender.send(child.wait_with_output());
+    });
+    let output = waiter.map_err(|error| error.to_string()).and_then(|_| {
+        outputs.recv_timeout(timeout).map_err(|_| format!("it did not end within {timeout:?}"))
+    });
+    let output = output.inspect_err(|_| _ = kill_process_group(group, Signal::KILL))?;
+    let output = output.map_err(|error| error.to_string())?;
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    }
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    Err(if stderr.is_empty() { output.status.to_string() } else { stderr })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use super::*;
+
+    fn shell(script: &str) -> Command {
+        let mut command = Tool { name: "sh", package: "dash" }.command().unwrap();
+        command.args(["-c", script]);
+        command
+    }
+
+    #[test]
+    fn a_tool_returns_its_output_or_the_reason_for_its_failure() {
+        for (script, expected) in [
+            ("cat", Ok("input")),
+            ("echo out; echo reason >&2; exit 1", Err("reason")),
+            ("exit 3", Err("exit status: 3")),
+        ] {
+            let result = run_within(&mut shell(script), "input", TIMEOUT);
+            assert_eq!(result.as_deref().map_err(String::as_str), expected, "{script}");
+        }
+    }
+
+    #[test]
+    fn a_tool_that_hangs_is_killed_with_its_children() {
+        let directory = tempfile::tempdir().unwrap();
+        let pipe = directory.path().join("pipe");
+        rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
+        let mut command = shell(r#"sleep 600 > "$0" & wait"#);
+        command.arg(&pipe);
+        // Without `O_NONBLOCK`, opening would wait for the child.
+        let flags = rustix::fs::OFlags::RDONLY | rustix::fs::OFlags::NONBLOCK;
+        let reader =
+            rustix::fs::open(&pipe, flags | rustix::fs::OFlags::CLOEXEC, 0.into()).unwrap();
+        let result = run_within(&mut command, "", Duration::from_millis(300));
+        assert_eq!(result, Err("it did not end within 300ms".into()));
+        // The read fails with `WouldBlock` for as long as `sleep` holds the pipe open.
+        let mut reader = std::fs::File::from(reader);
+        let mut polls = (0..3_000).inspect(|_| std::thread::sleep(Duration::from_millis(10)));
+        assert!(polls.any(|_| reader.read(&mut [0]).is_ok()));
+    }
+}
