@@ -29,11 +29,13 @@ pub(super) struct RefusedCalls {
     /// Number of refusals despite which the node completed its first start. `None` until then.
     tolerated: Option<usize>,
     has_synced_since: bool,
+    /// The time at which the node's last process exited, if that was after the last refusal.
+    exited: Option<Instant>,
 }
 
 impl RefusedCalls {
     pub(super) fn on_refusal(&mut self, name: &'static str, now: Instant) {
-        (self.last, self.has_synced_since) = (Some((name, now)), false);
+        (self.last, self.has_synced_since, self.exited) = (Some((name, now)), false, None);
         self.count += 1;
     }
 
@@ -45,15 +47,20 @@ impl RefusedCalls {
         self.tolerated = Some(self.count);
     }
 
+    pub(super) fn on_exit(&mut self, now: Instant) {
+        self.exited = Some(now);
+    }
+
     pub(super) fn on_start(&mut self) {
         (self.last, self.count) = (None, 0);
     }
 
     pub(super) fn last(&self, now: Instant) -> Option<RefusedCall> {
         let (name, time) = self.last?;
+        let failed = self.exited.unwrap_or(now);
         let explains_failure = match self.tolerated {
             None => !self.has_synced_since,
-            Some(tolerated) => self.count > tolerated && now < time + ATTRIBUTION_PERIOD,
+            Some(tolerated) => self.count > tolerated && failed < time + ATTRIBUTION_PERIOD,
         };
         Some(RefusedCall { name, explains_failure })
     }
@@ -76,6 +83,8 @@ mod tests {
             ("serve refuse sync", Some(true)),
             ("serve start refuse", Some(true)),
             ("serve refuse wait", Some(false)),
+            ("serve refuse exit wait", Some(true)),
+            ("serve refuse wait exit", Some(false)),
             ("serve refuse start", None),
         ] {
             let (mut calls, mut now) = (RefusedCalls::default(), Instant::now());
@@ -84,6 +93,7 @@ mod tests {
                     "refuse" => calls.on_refusal("io_setup", now),
                     "sync" => calls.on_sync(),
                     "serve" => calls.on_first_start_finished(),
+                    "exit" => calls.on_exit(now),
                     "start" => calls.on_start(),
                     _ => now += ATTRIBUTION_PERIOD,
                 }

@@ -88,7 +88,9 @@ impl Tracer {
                 }
             }
         }
-        if let Some(copy) = &mut supervisor.state().copy {
+        let state = &mut *supervisor.state();
+        state.refused_calls.on_exit(Instant::now());
+        if let Some(copy) = &mut state.copy {
             self.pending.drain().for_each(|(_, pending)| pending.on_thread_killed(copy));
             copy.on_killed();
         }
