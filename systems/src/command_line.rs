@@ -12,7 +12,7 @@ const OUTPUT_EXTENSIONS: [&str; 5] = ["log", "out", "err", "pid", "db"];
 
 /// Returns the program that `command` runs in `directory`, and the existing files among its arguments.
 pub(crate) fn referenced_files(command: &str, directory: &Path) -> Vec<PathBuf> {
-    let words = split_words(command);
+    let words = split_words(command, directory);
     let is_program = |word: &&String| {
         let is_wrapper_argument =
             word.contains('=') || word.starts_with(|it: char| it == '-' || it.is_ascii_digit());
@@ -40,27 +40,26 @@ pub(crate) fn existing_input_files(words: &[String], directory: &Path) -> Vec<Pa
             files.push(file);
         } else if word.contains(' ') {
             // The word may be an inline script, as in `sh -c './store --fast'`.
-            files.extend(existing_input_files(&split_words(word), directory));
+            files.extend(existing_input_files(&split_words(word, directory), directory));
         }
     }
     files
 }
 
-/// Splits a command at spaces and operators outside of quotes. Of the operators, only `>` is kept.
-fn split_words(command: &str) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
-    for character in command.chars() {
-        match (quote, character) {
-            (Some(open), _) if open == character => quote = None,
-            (None, '\'' | '"') => quote = Some(character),
-            (None, _) if character.is_whitespace() || ";|&()<>".contains(character) => {
-                words.push(std::mem::take(&mut word));
-                words.extend((character == '>').then(|| ">".to_owned()));
-            }
-            _ => word.push(character),
+/// Splits a command into words, and those at operators unless they name a file in `directory`. Of
+/// the operators, only `>` is kept.
+fn split_words(command: &str, directory: &Path) -> Vec<String> {
+    let mut words = Vec::new();
+    for word in shlex::Shlex::new(command) {
+        // Only a quoted word can contain a space.
+        if word.contains(' ') || directory.join(&word).is_file() {
+            words.push(word);
+        } else {
+            let spaced = word.replace('>', " > ").replace([';', '|', '&', '(', ')', '<'], " ");
+            words.extend(spaced.split_whitespace().map(str::to_owned));
         }
     }
-    words.into_iter().chain([word]).filter(|word| !word.is_empty()).collect()
+    words
 }
 
 #[cfg(test)]
@@ -70,13 +69,15 @@ mod tests {
     #[test]
     fn finds_the_programs_and_input_files_of_a_command_but_not_its_outputs() {
         let directory = tempfile::tempdir().unwrap();
-        for name in ["store", "a b.py", "my.yml", "output", "store.log"] {
+        for name in ["store", "a b.py", "c(1).py", "my.yml", "output", "store.log"] {
             std::fs::write(directory.path().join(name), "").unwrap();
         }
         for (command, expected) in [
             ("./store --config=my.yml --log store.log >> output 2>&1", &["store", "my.yml"][..]),
             ("env DEBUG=1 python3 'a b.py' missing.py", &["python3", "a b.py"]),
             ("sh -c 'sleep 1; ./store x'", &["sh", "store"]),
+            (r"python3 a\ b.py 'c(1).py' # my.yml", &["python3", "a b.py", "c(1).py"]),
+            ("(true&&./store>output)", &["true", "store"]),
         ] {
             let found = referenced_files(command, directory.path());
             let names: Vec<_> = found.iter().filter_map(|it| it.file_name()?.to_str()).collect();

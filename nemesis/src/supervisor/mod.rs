@@ -5,6 +5,7 @@
 //! breakpoints, which are removed when they are first reached, so each costs one stop. Functions in
 //! shared libraries and in code compiled at run time cannot be crash points. Needs Linux on x86-64.
 
+mod demangle;
 mod file_changes;
 mod process_image;
 mod ptrace;

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use object::{Object, ObjectSection, ObjectSymbol, SymbolKind};
 
+use super::demangle::demangle;
+
 /// Go packages and functions that are not useful as crash points: logging and encoding libraries,
 /// and generated code.
 const IGNORED_GO_SYMBOLS: [&str; 16] = [
@@ -80,12 +82,13 @@ impl SymbolTable {
             let Some(first_byte) = offset.and_then(|it| code.get(it as usize)).copied() else {
                 continue;
             };
-            let is_application_code = if is_go {
-                is_application_go_function(name)
+            let (name, is_application_code) = if is_go {
+                (shorten_go_name(name), is_application_go_function(name))
             } else {
-                is_application_native_function(name)
+                let name = sanitize_function_name(demangle(name).as_deref().unwrap_or(name));
+                let is_application_code = is_application_native_function(&name);
+                (name, is_application_code)
             };
-            let name = if is_go { shorten_go_name(name) } else { demangle(name) };
             functions.insert(start, Function { start, end, name, is_application_code, first_byte });
         }
         let functions: Vec<Function> = functions.into_values().collect();
@@ -182,7 +185,7 @@ fn is_application_go_function(name: &str) -> bool {
 }
 
 fn is_application_native_function(name: &str) -> bool {
-    let runtimes = ["_ZN3std", "_ZN4core", "_ZN5alloc", "_ZNSt", "_ZNKSt", "_ZSt", "__", "_start"];
+    let runtimes = ["std.", "core.", "alloc.", "__", "_start"];
     !runtimes.iter().any(|prefix| name.starts_with(prefix))
 }
 
@@ -190,28 +193,6 @@ fn is_application_native_function(name: &str) -> bool {
 fn shorten_go_name(name: &str) -> String {
     let name = name.split('[').next().unwrap_or_default();
     sanitize_function_name(name.rsplit('/').next().unwrap_or_default())
-}
-
-/// Turns the C++ or Rust symbol `_ZN3Log5flushEv` into `Log.flush`, without types and hashes.
-fn demangle(symbol: &str) -> String {
-    let Some(mut rest) = symbol.strip_prefix("_Z") else { return sanitize_function_name(symbol) };
-    let is_nested = rest.starts_with('N');
-    rest = rest.trim_start_matches(['N', 'K', 'L']);
-    let mut parts = Vec::new();
-    while let Some(digits) = rest.find(|it: char| !it.is_ascii_digit())
-        && let Ok(length) = rest[..digits].parse::<usize>()
-        && let Some((part, after)) = rest[digits..].split_at_checked(length)
-        && (is_nested || parts.is_empty())
-    {
-        let is_hash = length == 17 && part.starts_with('h');
-        parts.extend((!is_hash).then_some(part));
-        rest = after;
-    }
-    if parts.is_empty() {
-        sanitize_function_name(symbol)
-    } else {
-        sanitize_function_name(&parts.join("."))
-    }
 }
 
 /// Removes the characters that are not allowed in a function name in a schedule.
@@ -229,15 +210,6 @@ mod tests {
             shorten_go_name("go.etcd.io/etcd/v3/backend.(*tx).commit[a/b.T]"),
             "backend.tx.commit"
         );
-        for (symbol, name) in [
-            ("flushAppendOnlyFile", "flushAppendOnlyFile"),
-            ("_ZN3Log5flushEv", "Log.flush"),
-            ("_Z6commit3THD", "commit"),
-            ("_ZN5store4save17h0123456789abcdefE", "store.save"),
-            ("_ZN99", "_ZN99"),
-        ] {
-            assert_eq!(demangle(symbol), name);
-        }
         assert!(
             is_application_go_function("go.etcd.io/bbolt.(*Tx).write")
                 && is_application_go_function("main.save")
