@@ -302,12 +302,14 @@ impl System for StoreFileDefinition {
                 + 2 * Duration::from_millis(plan.operation_timeout_ms);
             match sample {
                 Some(sample) => {
-                    smoke_test::custom::run(&mut *client, &sample, deadline).await?;
+                    let result = smoke_test::custom::run(&mut *client, &sample, deadline).await;
+                    result.map_err(|error| blame_run_failure(error, &*cluster))?;
                 }
                 None => {
                     let has_cas = self.undeclared_operation().is_none();
                     let missing = smoke_test::run(&mut *client, plan.workload, has_cas, deadline);
-                    let missing = missing.await?;
+                    let missing =
+                        missing.await.map_err(|error| blame_run_failure(error, &*cluster))?;
                     if plan.workload.functions.contains(&"cas") && !self.declares_cas() {
                         *self.found_missing.lock().unwrap_or_else(PoisonError::into_inner) =
                             missing;
@@ -317,6 +319,14 @@ impl System for StoreFileDefinition {
             Ok(cluster)
         })
     }
+}
+
+/// Replaces the `error` of a smoke test by its cause, if `cluster` knows of one that is not the
+/// store's, such as a system call that the supervisor refused.
+fn blame_run_failure(error: impl Into<SystemError>, cluster: &dyn Cluster) -> SystemError {
+    let mut findings = cluster.take_findings().into_iter();
+    let cause = findings.find(|it| it.kind == rashomon_checker::verdict::FindingKind::RunFailed);
+    cause.map_or_else(|| error.into(), |cause| SystemError::Missing(cause.message))
 }
 
 #[cfg(target_os = "linux")]
