@@ -74,7 +74,7 @@ async fn every_write_method_is_durable_exactly_with_a_successful_sync() {
                     fs::write(file, vec![b'o'; size]).unwrap();
                 }
             }
-            node.run_and_lose_power(include_str!("write_methods.py"), sync).await;
+            node.run_and_lose_power(include_str!("../../tests/write_methods.py"), sync).await;
             assert!(node.log().contains("pwritev2.append"), "{sync}: {}", node.log());
             for name in node.log().lines() {
                 let left = fs::read(node.launch.data.join(name)).unwrap();

@@ -35,9 +35,9 @@ lock = _thread.allocate_lock()
 
 
 def add(key, element):
-    if "io-at-once" in options or len(elements) == 30 and "io-later" in options:
-        if syscall(206, 8, ctypes.byref(ctypes.c_ulong(0))) != 0:
-            os.abort()
+    needs_aio = "io-at-once" in options or (len(elements) == 30 and "io-later" in options)
+    if needs_aio and syscall(206, 8, ctypes.byref(ctypes.c_ulong(0))) != 0:
+        os.abort()
     if len(elements) == 30 and "io-fallback" in options:
         os.abort()
     with open(f"{directory}/{key}.{element}.element", "wb", buffering=0) as file:
@@ -61,7 +61,7 @@ def serve(connection):
                     print(*request, file=log)
             if request[0] == "POST":
                 add(key, body)
-            reply = "[%s]" % ",".join(it[1] for it in elements if it[0] == key)
+            reply = "[" + ",".join(it[1] for it in elements if it[0] == key) + "]"
         connection.sendall(f"HTTP/1.1 200 OK\r\nContent-Length: {len(reply)}\r\n\r\n{reply}".encode())
 
 

@@ -69,7 +69,7 @@ os.write(local_source, DATA)
 
 for name in sorted(os.listdir(directory)):
     method, path = name.split(".")[0], f"{directory}/{name}"
-    if "RWF" in sync and method != "pwritev2" or "O_" in sync and method in MAPPINGS:
+    if ("RWF" in sync and method != "pwritev2") or ("O_" in sync and method in MAPPINGS):
         continue
     file = os.open(path, os.O_RDWR | (flag if sync.startswith("O_") else 0))
     if method in MAPPINGS:
