@@ -22,6 +22,9 @@ pub(crate) async fn inject(
     }
     let Some(pid) = process.pid() else { return Ok(false) };
     wait_for_exec(pid).await;
+    if process.exited()?.is_some() {
+        return Ok(false);
+    }
     let mut clock = ProcessClock::of(pid)?;
     clock.set_paused(process.is_paused());
     match (node_fault, node_fault.jump_ns()) {
@@ -32,13 +35,19 @@ pub(crate) async fn inject(
     Ok(true)
 }
 
-/// Waits until `ip netns exec` has executed the node's binary, because `exec` would reset the
-/// clock.
+/// Waits until the programs that launch a node have executed its binary, because `exec` would reset
+/// the clock. A shell gets less time, because it may be the node itself.
 #[cfg(target_os = "linux")]
 async fn wait_for_exec(pid: u32) {
+    let mut shell_polls = 0..250;
     for _ in 0..1_000 {
-        match std::fs::read_link(format!("/proc/{pid}/exe")) {
-            Ok(program) if program.file_name().is_some_and(|name| name == "ip") => {}
+        let Ok(command) = std::fs::read(format!("/proc/{pid}/cmdline")) else { return };
+        let mut words = command.split(|byte| *byte == 0);
+        let program = words.next().and_then(|path| path.rsplit(|byte| *byte == b'/').next());
+        match (program.unwrap_or_default(), words.next()) {
+            // The command line is empty in the middle of an `exec`.
+            (b"" | b"ip" | b"unshare", _) => {}
+            (b"sh", Some(b"-c")) if shell_polls.next().is_some() => {}
             _ => return,
         }
         tokio::time::sleep(std::time::Duration::from_millis(2)).await;
@@ -60,6 +69,29 @@ mod tests {
     use super::*;
     use crate::child::SpawnEnvironment;
     use crate::{Launch, Node, Supervisor};
+
+    #[tokio::test]
+    async fn a_jump_in_either_direction_outlasts_the_shell_that_launches_a_node() {
+        let hour = Duration::from_secs(3_600);
+        for jump in [NodeFault::Leap(hour), NodeFault::jump_back(hour)] {
+            let directory = tempfile::tempdir().unwrap();
+            let (data, log) = (directory.path().join("data"), directory.path().join("log"));
+            let args = vec!["-c".into(), "read go; exec cat".into()];
+            let launch = Launch { program: "/bin/sh".into(), args, data, log: log.clone() };
+            let environment = SpawnEnvironment { host: None, supervisor: None };
+            let mut process = NodeProcess::start_in(Node(1), launch, environment).unwrap();
+            process.send_line("go\nready").await.unwrap();
+            assert!(inject(&mut process, jump).await.unwrap());
+            for _ in 0..3_000 {
+                if std::fs::read_to_string(&log).unwrap().contains("ready") {
+                    break;
+                }
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            let clock = crate::clock::ProcessClock::of(process.pid().unwrap()).unwrap();
+            assert_eq!(clock.ahead_ns().ok(), jump.jump_ns());
+        }
+    }
 
     #[tokio::test]
     async fn a_clock_fault_does_not_resume_a_paused_supervised_process() {
