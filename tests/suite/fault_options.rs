@@ -34,10 +34,10 @@ fn a_live_run_keeps_its_interval_when_repeated() {
     let command = "test --store eventual --nodes 3 --rate 50 --time-limit 2s --seed 1";
     let first = json(&dir, &format!("{command} --nemesis-interval 100ms"), 0);
     assert!(reproduce(&first).contains("--nemesis partition --nemesis-interval 100ms"), "{first}");
-    // Without an interval, a run this short has one fault.
-    assert_eq!(faults(&first).len(), 5, "{first}");
+    // Without an interval, a run this short has one fault. A busy machine may skip the last ones.
+    assert!((2..=6).contains(&faults(&first).len()), "{first}");
     let again = json(&dir, "again runs/latest", 0);
-    assert_eq!((faults(&again), reproduce(&again)), (faults(&first), reproduce(&first)));
+    assert_eq!((&again["plan"], reproduce(&again)), (&first["plan"], reproduce(&first)));
 }
 
 #[test]

@@ -441,7 +441,9 @@ for count, line in enumerate(sys.stdin):
         ("'1e999'", 0),
         (r#"'{"$number":"x"}'"#, 0),
     ] {
-        let arguments = format!("--time-limit 1 --rate 20 --availability total -- {value}");
+        // Exceeding a limit ends the run at once, but reading 64 MiB is slow on a busy machine.
+        let seconds = if code == 0 { 1 } else { 120 };
+        let arguments = format!("--time-limit {seconds} --rate 20 --availability total -- {value}");
         let run = test_on(1, &dir, "unique-ids", &arguments);
         assert_eq!(run.code(), Some(code), "{value}: {}", run.full_output());
         assert!(code == 0 || run.full_output().contains("Rashomon cannot read"), "{value}");
