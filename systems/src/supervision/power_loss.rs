@@ -1,7 +1,8 @@
 //! Decides whether a power loss took effect, and reports the files that it could not affect.
 //!
 //! A power loss takes effect on a node only if the node has written a file that the fault covers,
-//! and if the loss could be simulated. Otherwise it is only a kill.
+//! and if the loss could be simulated. The exception is a store without any files, for which a
+//! power loss is the same as a kill.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -76,12 +77,19 @@ impl PowerLossEvidence {
         let (mut findings, mut dropped, mut observed) = (Vec::new(), Vec::new(), String::new());
         let mut took_effect = false;
         let nodes = nodes & &self.running;
+        let has_files = |files: &WrittenFiles| {
+            files.has_written_covered_file() || !files.uncovered().is_empty()
+        };
+        let is_in_memory = !self.nodes.values().any(has_files);
         for node in &nodes {
             let loss = hosts.supervisors().get(node).and_then(|it| it.take_losses().pop());
             dropped.extend(loss.iter().flat_map(|it| &it.dropped).map(|it| format!("{node} {it}")));
             if let Some(reason) = loss.as_ref().and_then(|loss| loss.unmodelled.first()) {
                 findings.push(unmodelled_finding(*node, reason));
                 observed += &format!("; the power loss of {node} could not be simulated");
+            } else if is_in_memory {
+                took_effect = true;
+                observed += &format!("; {node} was only killed, because it had written no files");
             } else if self.nodes.get(node).is_none_or(WrittenFiles::has_written_covered_file) {
                 took_effect = true;
             } else {
@@ -130,8 +138,8 @@ impl PowerLossEvidence {
             ));
         } else if !is_any_covered {
             self.warning = Some(format!(
-                "the power loss of {nodes} was only a kill, because no data had been written to \
-                 the data directory since the workload began"
+                "the power loss of {nodes} was only a kill, so durability was not tested: no files \
+                 had been written to the data directory since the workload began"
             ));
         }
         None
