@@ -4,12 +4,13 @@
 //! either missed the effect of the other operation, or saw an effect that it should not have seen.
 //! The nodes that served the two operations, and the faults active at the time, point to the cause.
 
+use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::explain::{self, Role};
-use rashomon_checker::history::{History, OpId, Operation, Outcome, Value};
+use rashomon_checker::history::{History, OpId};
 use rashomon_checker::transactions::{self, Dependency};
 
 use crate::guarantees::Row;
-use crate::operation::{TRANSACTION, is_read, steps};
+use crate::operation::is_read;
 use crate::results::Finding;
 
 /// The class of a violation, used to suggest likely bugs.
@@ -49,8 +50,10 @@ pub(super) enum Symptom {
     TwoOwners,
     /// A lease expired early.
     Expired,
-    /// Any other violation.
+    /// Any other result that no order of the operations explains.
     Other,
+    /// A violation that points to no kind of bug, such as a log consumer that goes backwards.
+    Unclassified,
 }
 
 /// The symptom of a violation and the operations involved.
@@ -61,17 +64,6 @@ pub(super) struct Conflict {
     pub(super) observer: OpId,
     /// The operation that the wrong result contradicts, such as a write that a read missed.
     pub(super) other: Option<OpId>,
-}
-
-/// Evidence from later reads about a value that an earlier read wrongly missed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LaterReadEvidence {
-    /// A later read returned the value. Holds the ID of that read.
-    SeenAgain(OpId),
-    /// No later read returned the value. Holds the number of later reads that missed it.
-    Gone(usize),
-    /// Later reads do not show whether the value was lost.
-    Unknown,
 }
 
 impl Conflict {
@@ -157,54 +149,6 @@ impl Conflict {
         let other = other.or_else(|| last.clone().find(|line| line.id != observer.id));
         Some(Conflict { symptom, observer: observer.id, other: other.map(|line| line.id) })
     }
-
-    /// Returns whether the read with the wrong result saw a value that was added after the value it
-    /// missed. If so, the replica that served the read has diverged, and is not just lagging.
-    pub(super) fn replica_has_diverged(&self, history: &History) -> bool {
-        let other = self.other.map(|id| history.operation(id));
-        let Some((other, (key, missed))) = other.and_then(|it| Some((it, written_value(&it)?)))
-        else {
-            return false;
-        };
-        let observed: Vec<Value> = read_values(&history.operation(self.observer), &key).collect();
-        let observed: Vec<&Value> = observed.iter().filter_map(Value::as_list).flatten().collect();
-        !observed.is_empty()
-            && !observed.contains(&&missed)
-            && history.operations().filter(|it| it.call() > other.ret()).any(|it| {
-                written_value(&it).is_some_and(|(other_key, value)| {
-                    other_key == key && observed.contains(&&value)
-                })
-            })
-    }
-
-    /// Checks whether later reads returned the value that the wrong read missed.
-    pub(super) fn later_read_evidence(&self, history: &History) -> LaterReadEvidence {
-        let Some(other) = self.other.map(|id| history.operation(id)) else {
-            return LaterReadEvidence::Unknown;
-        };
-        let Some((key, written)) = written_value(&other) else { return LaterReadEvidence::Unknown };
-        let observer = history.operation(self.observer);
-        let old = read_values(&observer, &key).next();
-        let mut misses = 0;
-        let is_later = |it: &Operation<'_>| {
-            it.call() > observer.ret() && it.outcome() == Outcome::Ok && it.id() != other.id()
-        };
-        for later in history.operations().filter(is_later) {
-            for value in read_values(&later, &key) {
-                match contains_value(&value, &written) {
-                    true => return LaterReadEvidence::SeenAgain(later.id()),
-                    // If a later read of a register returns a new value, that may just be a later
-                    // write. But a list never drops elements, so an element that is still missing
-                    // was lost.
-                    false if value.as_list().is_some() || Some(&value) == old.as_ref() => {
-                        misses += 1;
-                    }
-                    false => return LaterReadEvidence::Unknown,
-                }
-            }
-        }
-        if misses == 0 { LaterReadEvidence::Unknown } else { LaterReadEvidence::Gone(misses) }
-    }
 }
 
 /// Returns the symptom for a violation of a guarantee or collection property.
@@ -224,47 +168,9 @@ fn symptom_of_guarantee(guarantee: &str) -> Symptom {
         | "no-messages-from-nowhere"
         | "no-events-from-nowhere" => Symptom::UnwrittenValue,
         "no-duplicates" | "unique" => Symptom::Duplicated,
-        _ => Symptom::Stale,
+        "one-message-per-offset" => Symptom::Reordered,
+        "no-stale-reads" => Symptom::Stale,
+        name if name.parse::<Guarantee>().is_ok() => Symptom::Stale,
+        _ => Symptom::Unclassified,
     }
-}
-
-/// Returns the key and the value that `operation` wrote.
-fn written_value(operation: &Operation<'_>) -> Option<(Option<Value>, Value)> {
-    let input = operation.input();
-    if operation.f() == TRANSACTION {
-        let step = steps(&input).find(|step| !step.is_read())?;
-        return Some((Some(step.key), step.value));
-    }
-    match (operation.f(), input.as_list()) {
-        ("read" | "get", _) => None,
-        ("cas", Some([_, new])) => Some((operation.key(), new.clone())),
-        // Log reads return a message with its offset, the same form as the output of `send`.
-        ("send", _) if operation.outcome() == Outcome::Ok => {
-            Some((operation.key(), operation.output()))
-        }
-        _ => Some((operation.key(), input)),
-    }
-}
-
-/// Returns the values that `operation` read from `key`.
-fn read_values<'a>(
-    operation: &Operation<'_>,
-    key: &'a Option<Value>,
-) -> impl Iterator<Item = Value> + use<'a> {
-    let output = operation.output();
-    let values: Vec<Value> = if operation.f() == TRANSACTION {
-        let of_key =
-            |step: &crate::operation::Step| step.is_read() && Some(&step.key) == key.as_ref();
-        steps(&output).filter(of_key).map(|step| step.value).collect()
-    } else if operation.key() == *key && is_read(operation.f(), || operation.input()) {
-        vec![output]
-    } else {
-        Vec::new()
-    };
-    values.into_iter()
-}
-
-/// Returns whether `value` equals `written` or is a list that contains it.
-fn contains_value(value: &Value, written: &Value) -> bool {
-    value == written || value.as_list().is_some_and(|list| list.contains(written))
 }

@@ -8,18 +8,24 @@
 //! | module | purpose |
 //! |---|---|
 //! | `conflict` | finds the two conflicting operations and classifies the violation |
-//! | `nodes` | reconstructs each node's state at a given time |
+//! | `builder` | writes the sentences, and collects the facts behind the likely bugs |
+//! | `later_reads` | determines what became of a write that a read missed |
+//! | `nodes` | describes a fault's effect on a node |
+//! | `timeline` | reconstructs each node's state at a given time |
 //! | `clocks` | computes clock offsets |
-//! | `suspects` | selects the likely bugs |
+//! | `suspects` | selects the likely bugs for which there is evidence |
 //!
 //! The approach is that of a post-mortem: Jepsen's analyses name the responding node and the active
 //! partition, and Lu et al. (MUCHI, ASPLOS 2008) classify bugs by mechanism.
 
+mod builder;
 pub mod clocks;
 mod conflict;
 mod formatting;
+mod later_reads;
 pub mod nodes;
 pub mod suspects;
+mod timeline;
 
 #[cfg(test)]
 mod tests;
@@ -27,19 +33,14 @@ mod tests;
 use std::borrow::Cow;
 
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::history::{History, Operation, Outcome};
-use rashomon_nemesis::{Action, Shutdown};
+use rashomon_checker::history::History;
 use serde::{Deserialize, Serialize};
 
 use crate::guarantees::{self, LINEARIZABLE, Row};
-use crate::operation::{TRANSACTION, is_read};
-use crate::results::{Coverage, Finding, OperationLine};
-use crate::run::FINAL_READERS;
-use crate::run::fault_log::FaultSpan;
-use conflict::{Conflict, LaterReadEvidence, Symptom};
-use formatting::{format_time, join_with_and};
-use nodes::{ActiveFault, AffectedComponent, ClusterTimeline, Interval};
-use suspects::ViolationFacts;
+use crate::results::{Coverage, Finding};
+use builder::CauseBuilder;
+use conflict::Conflict;
+use formatting::truncate_text;
 
 /// The diagnosis of a violation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -171,302 +172,5 @@ fn reads_by_lease(system: &str) -> bool {
     settings.split(',').any(|setting| setting == "reads=lease")
 }
 
-/// Stores whose algorithms are known, so a likely bug can be suggested without direct evidence.
-const BUILT_IN_STORES: [&str; 4] = ["raft", "paxos", "eventual", "single"];
-
 /// Maximum number of likely bugs in a diagnosis.
 const MAX_SUSPECTS: usize = 2;
-
-/// Maximum number of faults reported per node.
-const MAX_FAULTS_PER_NODE: usize = 2;
-
-/// Builds a [`Cause`]: collects sentences about the cluster's state, and the facts used to select
-/// likely bugs.
-struct CauseBuilder<'a> {
-    history: &'a History,
-    nodes: ClusterTimeline<'a>,
-    conflict: Conflict,
-    facts: ViolationFacts,
-    because: Vec<Statement>,
-    /// IDs of the faults that the diagnosis already mentions.
-    mentioned_faults: Vec<u64>,
-}
-
-impl<'a> CauseBuilder<'a> {
-    fn new(case: &Case<'a>, conflict: Conflict, needs_agreement: bool) -> Self {
-        let observer = case.history.operation(conflict.observer);
-        let since =
-            conflict.other.and_then(|id| case.history.operation(id).call_time()).unwrap_or(0);
-        let between = since..=observer.return_time().unwrap_or(u64::MAX);
-        let is_power_loss = |fault: &FaultSpan| {
-            fault.took_effect
-                && matches!(fault.action(), Some(Action::Shutdown(Shutdown::Unplug, _)))
-        };
-        let facts = ViolationFacts {
-            is_built_in: BUILT_IN_STORES
-                .contains(&case.system.split(':').next().unwrap_or_default()),
-            lost_power: case
-                .coverage
-                .faults
-                .iter()
-                .any(|it| is_power_loss(it) && between.contains(&it.from_ns)),
-            has_system_name: !case.system.is_empty(),
-            has_leader: !case.coverage.leaders.is_empty(),
-            needs_agreement,
-            leases: reads_by_lease(case.system),
-            transactions: observer.f() == TRANSACTION,
-            ..ViolationFacts::default()
-        };
-        let nodes = ClusterTimeline::new(case.coverage);
-        let (because, mentioned_faults) = (Vec::new(), Vec::new());
-        CauseBuilder { history: case.history, nodes, conflict, facts, because, mentioned_faults }
-    }
-
-    fn build(mut self) -> Cause {
-        let observer = self.history.operation(self.conflict.observer);
-        let other = self.conflict.other.map(|id| self.history.operation(id));
-        self.refine_classification(&observer, other.as_ref());
-        self.describe_serving_node(&observer, other.as_ref());
-        if let Some(other) = &other {
-            self.describe_conflicting_operation(other);
-            self.describe_events_between(other, &observer);
-        } else if !self.facts.is_built_in && self.facts.has_system_name {
-            self.describe_last_restart(&observer);
-        }
-        self.describe_clocks(&observer);
-        self.check_later_reads();
-        if self.because.is_empty() && self.nodes.has_events() {
-            let text = "No fault was active at that time.".to_owned();
-            self.because.push(Statement::new(text, []));
-        }
-        // If nothing is known about the system or its faults, only a transaction anomaly is
-        // specific enough to suggest a bug.
-        let look_for = match self.nodes.has_events()
-            || self.facts.transactions
-            || self.facts.has_system_name
-        {
-            true => suspects::most_likely(self.conflict.symptom, &self.facts),
-            false => Vec::new(),
-        };
-        Cause { because: self.because, look_for }
-    }
-
-    /// Refines the classification of the violation, using only the two conflicting operations.
-    fn refine_classification(&mut self, observer: &Operation<'_>, other: Option<&Operation<'_>>) {
-        let Some(other) = other else { return };
-        let deletes = other.f() == "delete" || other.f() == "write" && other.input().is_nil();
-        if deletes && matches!(self.conflict.symptom, Symptom::Stale | Symptom::Lost) {
-            self.conflict.symptom = Symptom::Resurrected;
-        }
-        self.facts.same_node =
-            other.answered_by().is_some() && other.answered_by() == observer.answered_by();
-        self.facts.other_pending = observer.ret() < other.ret();
-    }
-
-    /// Describes the node that returned the wrong result of `observer`: whether it was the leader,
-    /// and which faults affected it.
-    fn describe_serving_node(&mut self, observer: &Operation<'_>, other: Option<&Operation<'_>>) {
-        let (Some(node), Some(during)) = (observer.answered_by(), operation_interval(observer))
-        else {
-            return;
-        };
-        let mut clauses = Vec::new();
-        let leader = self.nodes.leader_at(during.from);
-        let before = other.copied().and_then(Operation::return_time).unwrap_or(0);
-        match (leader, self.nodes.last_election_of(node, during.from)) {
-            (Some(leader), _) if leader.node == node => {
-                self.facts.new_leader = leader.time_ns > before;
-                clauses.push(format!(
-                    "had led term {} since {}",
-                    leader.term,
-                    format_time(leader.time_ns)
-                ));
-            }
-            (Some(_), Some(own)) => {
-                self.facts.deposed = true;
-                clauses.push(format!("was the former leader (term {})", own.term));
-            }
-            (Some(_), None) => {
-                self.facts.is_follower = true;
-                clauses.push("was not a known leader".to_owned());
-            }
-            (None, _) => {}
-        }
-        clauses.extend(self.describe_faults(node, during));
-        let verb = if observer.outcome() == Outcome::Ok { "served" } else { "was sent" };
-        let text = match clauses.is_empty() {
-            true => format!("{node} {verb} the request, and no fault affected it then."),
-            false => format!("{node} {verb} the request: it {}.", join_with_and(&clauses)),
-        };
-        if !clauses.is_empty() || self.nodes.has_events() {
-            self.because.push(Statement::new(text, [node]));
-        }
-        if let Some(leader) = leader.filter(|leader| leader.node != node) {
-            let since = format_time(leader.time_ns);
-            let text = format!("{} had led term {} since {since}.", leader.node, leader.term);
-            self.because.push(Statement::new(text, [&*leader.node]));
-        }
-    }
-
-    /// Describes the faults that affected `node`, network faults first, skipping any already
-    /// mentioned.
-    fn describe_faults(&mut self, node: &str, during: Interval) -> Vec<String> {
-        let mut active_faults = self.nodes.active_faults(node, during);
-        self.facts.clocks |= active_faults
-            .iter()
-            .any(|active_fault| active_fault.component() == AffectedComponent::Clock);
-        active_faults.retain(|active_fault| !self.mentioned_faults.contains(&active_fault.fault));
-        active_faults.sort_by_key(ActiveFault::component);
-        active_faults.truncate(MAX_FAULTS_PER_NODE);
-        self.mentioned_faults.extend(active_faults.iter().map(|active_fault| active_fault.fault));
-        active_faults.into_iter().map(|active_fault| active_fault.phrase).collect()
-    }
-
-    /// Describes `other`, the operation that the wrong result contradicts, and the node that served
-    /// it.
-    fn describe_conflicting_operation(&mut self, other: &Operation<'_>) {
-        let (Some(node), Some(during)) = (other.answered_by(), operation_interval(other)) else {
-            return;
-        };
-        let label = truncate_text(&OperationLine::of(self.history, other.id()).label, 40);
-        let reads = is_read(other.f(), || other.input());
-        let at = format_time(during.to);
-        let mut text = match other.outcome() {
-            Outcome::Ok if reads => format!("{node} had returned `{label}` at {at}"),
-            Outcome::Ok => format!("{node} had acknowledged `{label}` at {at}"),
-            Outcome::Fail => format!("{node} had rejected `{label}` at {at}"),
-            Outcome::Info => format!("{node} had been sent `{label}`, which is indeterminate"),
-        };
-        let active_faults = self.describe_faults(node, during);
-        if !active_faults.is_empty() {
-            text += &format!("; it {}", join_with_and(&active_faults));
-        }
-        self.because.push(Statement::new(text + ".", [node]));
-    }
-
-    /// Describes the last node restart before the operation `observer`. Used when the violation
-    /// involves only this operation, so there is no interval between two operations to describe.
-    fn describe_last_restart(&mut self, observer: &Operation<'_>) {
-        let Some(during) = operation_interval(observer) else { return };
-        let restarted = self.nodes.restarts_in(Interval { from: 0, to: during.to });
-        let Some((names, how, restart_ns)) = restarted.last() else { return };
-        let nodes: Vec<String> = names.iter().cloned().collect();
-        let (who, at, how) = (join_with_and(&nodes), format_time(*restart_ns), how.verb());
-        self.because.push(Statement {
-            text: format!("Before that, {who} restarted at {at} ({how})."),
-            nodes,
-        });
-    }
-
-    /// Describes the restarts and elections between the two conflicting operations, and records
-    /// whether the membership changed.
-    fn describe_events_between(&mut self, other: &Operation<'_>, observer: &Operation<'_>) {
-        let (Some(first), Some(last)) = (operation_interval(other), operation_interval(observer))
-        else {
-            return;
-        };
-        let within = Interval { from: first.from.min(last.from), to: first.to.max(last.from) };
-        self.facts.members = self.nodes.members_changed(Interval { from: 0, ..within });
-        let restarted = self.nodes.restarts_in(within);
-        let elected: Vec<_> = self.nodes.elections_in(within).collect();
-        (self.facts.restarted, self.facts.elected) = (!restarted.is_empty(), !elected.is_empty());
-        if matches!(self.conflict.symptom, Symptom::Stale | Symptom::SessionAnomaly)
-            && self.facts.deposed
-        {
-            return;
-        }
-        let mut events = Vec::new();
-        let mut nodes: Vec<String> = Vec::new();
-        if let Some((names, how, restart_ns)) = restarted.last() {
-            let names: Vec<&String> = names.iter().collect();
-            events.push(format!(
-                "{} restarted at {} ({})",
-                join_with_and(&names),
-                format_time(*restart_ns),
-                how.verb()
-            ));
-            nodes.extend(names.into_iter().cloned());
-        }
-        let leader = self.nodes.leader_at(within.to);
-        if let Some(leader) = elected.last().filter(|it| Some(**it) != leader) {
-            events.push(format!("{} became leader of term {}", leader.node, leader.term));
-            nodes.push(leader.node.clone());
-        }
-        if !events.is_empty() {
-            let text = format!("Between the two operations, {}.", join_with_and(&events));
-            self.because.push(Statement { text, nodes });
-        }
-    }
-
-    /// Describes the latest clock fault on any node. Every node's clock matters if the store orders
-    /// writes by timestamp.
-    fn describe_clocks(&mut self, observer: &Operation<'_>) {
-        let Some(during) = operation_interval(observer)
-            .filter(|_| !self.facts.needs_agreement && !self.facts.clocks)
-        else {
-            return;
-        };
-        if let Some((node, active_fault)) = self.nodes.latest_clock_fault(during.to) {
-            self.facts.clocks = true;
-            self.because.push(Statement::new(format!("{node} {}.", active_fault.phrase), [&*node]));
-        }
-    }
-
-    /// Uses later reads to decide whether the value that a read missed was lost or only temporarily
-    /// invisible.
-    fn check_later_reads(&mut self) {
-        let symptom = self.conflict.symptom;
-        if !matches!(symptom, Symptom::Stale | Symptom::Lost | Symptom::Other) {
-            return;
-        }
-        // By the final reads, every node has had time to catch up, so a value missing then is not
-        // due to lag.
-        let is_final = self.history.operation(self.conflict.observer).process() >= FINAL_READERS;
-        let replica_has_diverged = is_final || self.conflict.replica_has_diverged(self.history);
-        match self.conflict.later_read_evidence(self.history) {
-            LaterReadEvidence::SeenAgain(later) if replica_has_diverged => {
-                self.conflict.symptom = Symptom::Reordered;
-                let node = self.history.operation(later).answered_by().unwrap_or("another node");
-                let text = format!("The replicas have diverged: {node} still has the value.");
-                self.because.push(Statement::new(text, [node]));
-            }
-            LaterReadEvidence::SeenAgain(later) => {
-                (self.conflict.symptom, self.facts.seen_again) = (Symptom::Stale, true);
-                // If a former leader served the stale read, no further explanation is needed.
-                let later = self.history.operation(later);
-                if self.facts.deposed {
-                    return;
-                }
-                if let (Some(node), Some(time)) = (later.answered_by(), later.return_time()) {
-                    let text = format!(
-                        "The value was not lost: {node} returned it at {}.",
-                        format_time(time)
-                    );
-                    self.because.push(Statement::new(text, [node]));
-                }
-            }
-            LaterReadEvidence::Gone(reads) => {
-                self.conflict.symptom = Symptom::Lost;
-                let reads = crate::figures::many(reads, "later read");
-                let text =
-                    format!("The acknowledged value is lost: {reads} did not return it either.");
-                self.because.push(Statement::new(text, []));
-            }
-            LaterReadEvidence::Unknown => {}
-        }
-    }
-}
-
-/// Returns the interval from the operation's invocation to its completion.
-fn operation_interval(operation: &Operation<'_>) -> Option<Interval> {
-    let from = operation.call_time()?;
-    Some(Interval { from, to: operation.return_time().unwrap_or(from) })
-}
-
-/// Truncates `text` to `max_chars` characters, ending with an ellipsis if it was cut.
-fn truncate_text(text: &str, max_chars: usize) -> String {
-    match text.chars().count() > max_chars {
-        true => text.chars().take(max_chars - 1).chain(['…']).collect(),
-        false => text.to_owned(),
-    }
-}

@@ -9,14 +9,40 @@ use std::borrow::Cow;
 use super::conflict::Symptom;
 use super::{MAX_SUSPECTS, Suspect};
 
+/// A built-in store. Its algorithm is known, so a bug can be suggested on weaker evidence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BuiltIn {
+    Raft,
+    Paxos,
+    Eventual,
+    Single,
+}
+
+impl BuiltIn {
+    /// Recognises a store's name, which may be followed by settings.
+    pub(super) fn of(system: &str) -> Option<Self> {
+        match system.split(':').next()? {
+            "raft" => Some(BuiltIn::Raft),
+            "paxos" => Some(BuiltIn::Paxos),
+            "eventual" => Some(BuiltIn::Eventual),
+            "single" => Some(BuiltIn::Single),
+            _ => None,
+        }
+    }
+}
+
 /// Facts about the store and the cluster at the time of a violation, used to select likely bugs.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ViolationFacts {
     /// Whether the history comes from a Rashomon run, so the system's name is known.
     pub(super) has_system_name: bool,
-    /// Whether the store is a built-in one, whose algorithm is known.
-    pub(super) is_built_in: bool,
-    /// Whether a node lost power before the violation was observed.
+    /// The store, if it is a built-in one.
+    pub(super) built_in: Option<BuiltIn>,
+    /// Whether any operation deleted a key.
+    pub(super) deletes: bool,
+    /// Whether the effect of either conflicting operation depends on the earlier value.
+    pub(super) updates: bool,
+    /// Whether a node that may have held the value lost power before the violation was observed.
     pub(super) lost_power: bool,
     /// Whether a later read returned the value that the wrong read missed.
     pub(super) seen_again: bool,
@@ -30,14 +56,18 @@ pub(super) struct ViolationFacts {
     pub(super) transactions: bool,
     /// Whether the node that returned the wrong result was a former leader that had been replaced.
     pub(super) deposed: bool,
-    /// Whether the node that returned the wrong result had never been leader, and another node was
-    /// the leader.
+    /// Whether that former leader had recently been paused or partitioned.
+    pub(super) was_isolated: bool,
+    /// Whether the node that returned the wrong result had not led since it started, and another
+    /// node was the leader.
     pub(super) is_follower: bool,
     /// Whether the node that returned the wrong result became leader after the conflicting
     /// operation completed.
     pub(super) new_leader: bool,
     /// Whether a node restarted between the two conflicting operations.
     pub(super) restarted: bool,
+    /// Whether a node restarted at any time before the violation was observed.
+    pub(super) has_restarts: bool,
     /// Whether the leader changed between the two conflicting operations.
     pub(super) elected: bool,
     /// Whether the cluster membership changed.
@@ -46,8 +76,17 @@ pub(super) struct ViolationFacts {
     pub(super) clocks: bool,
     /// Whether the same node served both conflicting operations.
     pub(super) same_node: bool,
+    /// Whether the two conflicting operations are known to have been served by different nodes.
+    pub(super) other_node: bool,
     /// Whether the wrong result was returned before the conflicting operation completed.
     pub(super) other_pending: bool,
+}
+
+impl ViolationFacts {
+    /// Returns whether the history comes from a run of a store that is not built in.
+    pub(super) fn is_external(&self) -> bool {
+        self.built_in.is_none() && self.has_system_name
+    }
 }
 
 macro_rules! suspects {
@@ -163,7 +202,15 @@ pub(super) fn find_by_names(names: &[&str]) -> Vec<Suspect> {
 
 /// Returns up to [`MAX_SUSPECTS`] kinds of bug that could explain the violation, most likely first.
 pub(super) fn most_likely(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
-    let candidates = match symptom {
+    let Some(store) = facts.built_in else { return for_unknown_algorithm(symptom, facts) };
+    let candidates = candidates(symptom, facts).into_iter();
+    candidates.filter(|it| is_possible(it, store, facts)).take(MAX_SUSPECTS).collect()
+}
+
+/// Returns the kinds of bug that can produce `symptom`, most likely first.
+fn candidates(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
+    match symptom {
+        Symptom::Unclassified => Vec::new(),
         Symptom::Stale if facts.transactions && !facts.deposed => {
             vec![MISSED_CONFLICT, UNCONFIRMED_READ]
         }
@@ -207,71 +254,109 @@ pub(super) fn most_likely(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspe
             lost_write_suspects(facts)
         }
         _ => weak_consistency_suspects(symptom, facts),
-    };
-    if facts.is_built_in {
-        return candidates.into_iter().take(MAX_SUSPECTS).collect();
     }
-    let may_be_loss = match symptom {
-        Symptom::Stale | Symptom::SessionAnomaly => !facts.seen_again,
-        Symptom::Lost
-        | Symptom::Other
-        | Symptom::Reordered
-        | Symptom::LostUpdate
-        | Symptom::TwoOwners
-        | Symptom::Diverged => true,
-        _ => false,
-    };
-    if facts.lost_power && may_be_loss {
+}
+
+/// Returns whether the built-in `store` has the mechanism that `suspect` names, and the history
+/// shows that the mechanism was used.
+fn is_possible(suspect: &Suspect, store: BuiltIn, facts: &ViolationFacts) -> bool {
+    let conditions = [
+        (FOLLOWER_READ, facts.is_follower || facts.deposed),
+        (UNCONFIRMED_READ, facts.has_leader),
+        (UNSAFE_ELECTION, facts.has_leader),
+        (LOG_REPAIR, facts.has_leader),
+        (UNSAFE_PAXOS_PROPOSAL, store == BuiltIn::Paxos),
+        (REPLICA_READ, store != BuiltIn::Single),
+        (EARLY_ACK, store != BuiltIn::Single),
+        (WRONG_MERGE, store == BuiltIn::Eventual),
+        (ANTI_ENTROPY, store == BuiltIn::Eventual),
+        (TIMESTAMPS, store == BuiltIn::Eventual),
+        (UNSYNCED_WRITE, facts.has_restarts),
+        (STATE_LOST_ON_RESTART, facts.has_restarts),
+        (CHECK_THEN_ACT, facts.updates),
+        (TOMBSTONES, facts.deletes),
+    ];
+    conditions.iter().all(|(it, holds)| it != suspect || *holds)
+}
+
+/// Returns the likely bugs of a store whose algorithm is unknown.
+fn for_unknown_algorithm(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
+    if facts.lost_power && may_be_loss(symptom, facts) {
         return vec![UNSYNCED_WRITE];
     }
     // Only a power loss destroys unsynced writes. After a plain restart, suggest the loss of
     // in-memory state instead.
-    let candidates = candidates
+    let candidates = candidates(symptom, facts)
         .into_iter()
         .map(|it| if it == UNSYNCED_WRITE { STATE_LOST_ON_RESTART } else { it });
-    let others =
-        [EARLY_ACK, STATE_LOST_ON_RESTART].into_iter().filter(|_| symptom == Symptom::Lost);
+    let others = match symptom {
+        Symptom::Lost => vec![EARLY_ACK, STATE_LOST_ON_RESTART],
+        _ => vec![UNCONFIRMED_READ],
+    };
     let mut all = Vec::new();
     for suspect in candidates.chain(others) {
-        if !all.contains(&suspect) {
+        if !all.contains(&suspect) && has_evidence_for(&suspect, symptom, facts) {
             all.push(suspect);
         }
     }
-    let supported = all.into_iter().filter(|it| has_evidence_for(it, symptom, facts));
     // An external store may have neither votes nor terms, so describe the lost state in general
     // words.
     let what = "state that a node keeps only in memory and loses when it restarts";
     let general =
         |it| if it == STATE_LOST_ON_RESTART { Suspect { what: what.into(), ..it } } else { it };
-    supported.map(general).take(MAX_SUSPECTS).collect()
+    all.into_iter().map(general).take(MAX_SUSPECTS).collect()
 }
 
-/// Returns whether the history has evidence for the bug `suspect`. Used for stores whose algorithm
-/// is unknown.
+/// Returns whether the loss of stored data could produce the violation.
+fn may_be_loss(symptom: Symptom, facts: &ViolationFacts) -> bool {
+    match symptom {
+        Symptom::Stale | Symptom::SessionAnomaly => !facts.seen_again && !facts.was_isolated,
+        Symptom::Lost
+        | Symptom::Other
+        | Symptom::Reordered
+        | Symptom::LostUpdate
+        | Symptom::TwoOwners
+        | Symptom::Resurrected
+        | Symptom::Diverged => true,
+        _ => false,
+    }
+}
+
+/// Returns whether the history has evidence for the bug `suspect` in a store whose algorithm is
+/// unknown. A bug that is not listed here is never suggested for such a store.
 fn has_evidence_for(suspect: &Suspect, symptom: Symptom, facts: &ViolationFacts) -> bool {
     let is_stale = matches!(symptom, Symptom::Stale | Symptom::SessionAnomaly);
+    let is_conflict = matches!(symptom, Symptom::LostUpdate | Symptom::WriteSkew);
+    let is_torn = matches!(symptom, Symptom::Torn | Symptom::WrongBalance);
+    let may_be_loss = may_be_loss(symptom, facts);
     let conditions = [
-        (UNSAFE_PAXOS_PROPOSAL, false),
-        (STATE_LOST_ON_RESTART, facts.restarted),
+        (STATE_LOST_ON_RESTART, may_be_loss && facts.restarted),
         (EARLY_ACK, symptom == Symptom::Lost && facts.elected),
         (UNSAFE_ELECTION, facts.elected && symptom == Symptom::Reordered),
         (LOG_REPAIR, facts.elected && symptom == Symptom::Reordered),
-        (MEMBERSHIP, facts.members),
-        (UNCONFIRMED_READ, is_stale && facts.deposed),
+        (MEMBERSHIP, may_be_loss && facts.members),
+        (UNCONFIRMED_READ, is_stale && facts.was_isolated),
         (FOLLOWER_READ, is_stale && facts.is_follower),
-        (REPLICA_READ, is_stale && !facts.same_node && (facts.seen_again || !facts.restarted)),
+        (NEW_LEADER_READ, is_stale && facts.new_leader && facts.seen_again),
+        (REPLICA_READ, is_stale && facts.other_node && (facts.seen_again || !facts.restarted)),
+        (SESSION_LAG, symptom == Symptom::SessionAnomaly && facts.other_node),
         (DUPLICATED_RETRY, symptom == Symptom::Duplicated),
-        (CHECK_THEN_ACT, symptom == Symptom::LostUpdate),
-        (MISSED_CONFLICT, matches!(symptom, Symptom::LostUpdate | Symptom::WriteSkew)),
-        (SESSION_LAG, symptom == Symptom::SessionAnomaly),
+        (FALSE_FAILURE, symptom == Symptom::FailedWriteVisible),
+        (DIRTY_READ, symptom == Symptom::FailedWriteVisible && facts.other_pending),
+        (ROLLBACK, symptom == Symptom::FailedWriteVisible),
+        (CHECK_THEN_ACT, symptom == Symptom::LostUpdate && facts.updates),
+        (MISSED_CONFLICT, is_conflict),
+        (READ_CONFLICTS, symptom == Symptom::WriteSkew),
+        (SNAPSHOT_READ, is_torn),
+        (ATOMICITY, is_torn),
+        (MISSED_OWN_WRITE, symptom == Symptom::OwnWriteMissed),
+        (EARLY_LEASE_EXPIRY, symptom == Symptom::Expired),
+        (TOMBSTONES, symptom == Symptom::Resurrected && facts.deletes),
+        (TIMESTAMPS, may_be_loss && facts.clocks),
         (WRONG_MERGE, matches!(symptom, Symptom::Diverged | Symptom::Siblings)),
-        (
-            ANTI_ENTROPY,
-            matches!(symptom, Symptom::Diverged | Symptom::Resurrected) && !facts.has_leader,
-        ),
+        (ANTI_ENTROPY, symptom == Symptom::Diverged && !facts.has_leader),
     ];
-    // A bug that is not in `conditions` needs no evidence beyond the kind of violation.
-    conditions.into_iter().find(|(it, _)| it == suspect).is_none_or(|(_, holds)| holds)
+    conditions.iter().any(|(it, holds)| it == suspect && *holds)
 }
 
 /// Returns the likely bugs behind a violation of a weak guarantee, under which replicas may

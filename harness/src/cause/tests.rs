@@ -211,11 +211,11 @@ fn distinguishes_lost_writes_from_stale_reads() {
         fault(1, "kill n1, n2", 2100, 2300),
         leader_event("n3", 2, 2400),
         operation(3, "read", "1", 2500, 2510, "n3"),
-        operation(4, "read", "1", 2600, 2610, "n1"),
+        operation(4, "read", "1", 2600, 2610, "n2"),
     ];
     let lost = diagnose(parts.clone(), "linearizable", "raft");
     let text = lost.explanation();
-    assert!(text.contains("n1 and n2 restarted at 2.30 s (kill)"), "{text}");
+    assert!(text.contains("n1 and n2 were down until 2.30 s (kill)"), "{text}");
     assert!(
         text.ends_with("The acknowledged value is lost: 1 later read did not return it either."),
         "{text}"
@@ -299,11 +299,125 @@ fn violations_of_weaker_guarantees_are_diagnosed() {
     skewed.push(fault(1, "leap n2 by 3s", 100, 200));
     let cause = diagnose(skewed, "read-your-writes", "eventual");
     assert!(
-        cause.explanation().contains("a clock that was 3.0 s ahead since 0.10 s"),
+        cause.explanation().contains("a clock that jumped 3.0 s ahead at 0.10 s"),
         "{}",
         cause.explanation()
     );
     assert_eq!(suspect_names(&cause)[0], "stamps");
+}
+
+/// Returns a history of a store without terms, in which n3 is paused and replaced by n1, and then
+/// serves a stale read between the times `from` and `to`.
+fn paused_leader(from: u32, to: u32) -> Vec<Vec<(u32, String)>> {
+    vec![
+        leader_event("n3", 0, 100),
+        operation(1, "write", "1", 500, 510, "n3"),
+        fault(1, "pause n3", 1000, 4000),
+        leader_event("n1", 0, 2500),
+        operation(2, "write", "2", 2450, 2460, "n1"),
+        operation(3, "read", "1", from, to, "n3"),
+    ]
+}
+
+#[test]
+fn names_a_paused_former_leader_whenever_it_serves_the_read() {
+    for (from, to, pause) in [
+        // The read begins before the successor is recorded.
+        (2470, 4010, "was paused from 1.00 s to 4.00 s"),
+        (3900, 4010, "was paused from 1.00 s to 4.00 s"),
+        // The response arrives before the end of the pause is recorded.
+        (3900, 3999, "had been paused at 1.00 s"),
+        (4050, 4060, "was paused from 1.00 s to 4.00 s"),
+    ] {
+        let cause = diagnose(paused_leader(from, to), "linearizable", "store.toml");
+        let expected = format!(
+            "n3 served the request: it was the former leader and {pause}. n1 had led since 2.50 s. \
+             n1 had acknowledged `write 2` at 2.46 s."
+        );
+        assert_eq!(cause.explanation(), expected);
+        assert_eq!(suspect_names(&cause), ["unconfirmed-read"]);
+    }
+    let much_later = diagnose(paused_leader(20_000, 20_010), "linearizable", "store.toml");
+    assert_eq!(suspect_names(&much_later), [""; 0], "{}", much_later.explanation());
+}
+
+#[test]
+fn a_follower_read_is_suggested_only_while_another_leader_is_known() {
+    let first = || leader_event("n1", 0, 30);
+    for (records, is_suggested) in [
+        (vec![first()], true),
+        (vec![], false),
+        // Earlier releases recorded only the first leader of a store without terms.
+        (vec![first(), fault(1, "kill n1", 200, 300)], false),
+        (vec![first(), fault(1, "pause n1", 200, 300)], false),
+        (vec![first(), fault(1, "cut n1 | n2, n3", 200, 300)], false),
+        (vec![first(), fault(1, "cut n3 | n1, n2", 200, 3000)], true),
+        // The serving node may already have been elected.
+        (vec![first(), leader_event("n3", 0, 2100)], false),
+    ] {
+        let mut parts = records;
+        parts.push(operation(1, "write", "1", 1000, 1010, "n1"));
+        parts.push(operation(2, "read", "null", 2000, 2010, "n3"));
+        let cause = diagnose(parts, "linearizable", "store.toml");
+        assert_eq!(suspect_names(&cause).contains(&"follower-read"), is_suggested, "{cause:?}");
+        assert!(!cause.explanation().contains("term"), "{cause:?}");
+    }
+}
+
+#[test]
+fn a_value_is_called_lost_only_if_later_reads_prove_it() {
+    let read = |value, node| operation(4, "read", value, 3000, 3010, node);
+    let write = |value| operation(5, "write", value, 2700, 2710, "n1");
+    for (later, expected) in [
+        (vec![read("1", "n1")], Some("The acknowledged value is lost")),
+        (vec![read("1", "n2")], Some("The value is also missing from 1 later read")),
+        (vec![read("2", "n1")], Some("The value still existed: n1 returned it at 3.01 s")),
+        (vec![], None),
+        // Another write explains each of these results.
+        (vec![write("1"), read("1", "n1")], None),
+        (vec![write("2"), read("2", "n1")], None),
+        (vec![write("3"), read("3", "n1")], None),
+    ] {
+        let mut parts = vec![
+            operation(1, "write", "1", 1000, 1010, "n1"),
+            operation(2, "write", "2", 2000, 2010, "n1"),
+            operation(3, "read", "1", 2500, 2510, "n2"),
+        ];
+        parts.extend(later);
+        let text = diagnose(parts, "linearizable", "store.toml").explanation();
+        assert_eq!(text.contains("value"), expected.is_some(), "{text}");
+        assert!(text.contains(expected.unwrap_or_default()), "{text}");
+    }
+}
+
+#[test]
+fn a_value_in_any_final_read_is_not_lost() {
+    let start = r#"{"process":"monitor","type":"info","f":"final-reads","time":1500000000}"#;
+    for holder in 1..=3 {
+        let mut parts =
+            vec![operation(1, "write", "1", 1000, 1010, "n1"), vec![(1500, start.into())]];
+        for node in 1..=3 {
+            let (value, at) = (if node == holder { "1" } else { "null" }, 2000 + 100 * node);
+            parts.push(operation(node + 1, "read", value, at, at + 10, &format!("n{node}")));
+        }
+        let text = diagnose(parts, "linearizable", "store.toml").explanation();
+        assert!(!text.contains("lost"), "{text}");
+    }
+}
+
+#[test]
+fn tombstones_are_suggested_only_if_a_delete_was_undone() {
+    let hints = |second: &str, reader| {
+        let parts = vec![
+            operation(1, "write", "1", 1000, 1010, "n1"),
+            operation(2, "write", second, 2000, 2010, "n1"),
+            operation(3, "read", "1", 2500, 2510, reader),
+        ];
+        diagnose(parts, "linearizable", "store.toml").hints()
+    };
+    assert!(hints("null", "n1").contains("tombstone"));
+    assert!(!hints("null", "n2").contains("tombstone"), "n2 may not have received the delete");
+    assert!(!hints("2", "n1").contains("tombstone"));
 }
 
 #[test]

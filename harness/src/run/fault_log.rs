@@ -84,6 +84,11 @@ pub enum Impact {
     Disk,
 }
 
+/// The [observed](FaultSpan::observed) effect of a shutdown that ended without a restart.
+pub(crate) const NODES_LEFT: &str = "its nodes are no members any more";
+/// The kind of the fault that records a node whose data is damaged.
+pub(crate) const BIT_ROT: &str = "bit-rot";
+
 /// The kinds of fault that are recorded as the kind followed by a node, and not as an [`Action`]:
 /// the simulator's random node faults, and the faults of a [`Directive`].
 const KINDS_WITHOUT_ACTION: [(&str, Impact); 10] = [
@@ -92,7 +97,7 @@ const KINDS_WITHOUT_ACTION: [(&str, Impact); 10] = [
     ("slow-cpu", Impact::Slow),
     ("fsync-failure", Impact::Disk),
     ("full-disk", Impact::Disk),
-    ("bit-rot", Impact::Disk),
+    (BIT_ROT, Impact::Disk),
     (CRASH_POINT, Impact::Slow),
     (DISK_ERROR, Impact::Disk),
     (ADMIN, Impact::Slow),

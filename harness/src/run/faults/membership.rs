@@ -198,7 +198,7 @@ impl FaultScheduler {
             _ => false,
         };
         for OpenFault { id, took_effect, .. } in self.open.extract_if(.., is_over) {
-            out.record(fault_log::healed(id, took_effect, "its nodes are no members any more"));
+            out.record(fault_log::healed(id, took_effect, fault_log::NODES_LEFT));
         }
     }
 

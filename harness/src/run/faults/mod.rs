@@ -645,7 +645,7 @@ impl FaultScheduler {
         for node in applied.lost {
             self.lost.insert(node);
             let sentence = format!("{node} does not start any more: its data is damaged");
-            let id = self.record_unscheduled_fault("bit-rot", node, &sentence, out);
+            let id = self.record_unscheduled_fault(fault_log::BIT_ROT, node, &sentence, out);
             out.record(fault_log::healed(id, true, "the node is left out from now on"));
         }
         for ended in applied.ended {
