@@ -3,6 +3,10 @@
 
 use std::net::TcpListener;
 
+use rashomon_harness::guarantees::Status;
+use rashomon_harness::results::Results;
+use rashomon_harness::run::run_dir::RunDir;
+
 use crate::support::{CommandOutput, TestDir};
 
 /// Runs a workload with a client program that keeps the data itself.
@@ -36,7 +40,13 @@ fn data_left_by_the_smoke_test_causes_no_false_violation() {
     // `watch` runs twice, so that the second run also sees the events of the first.
     for workload in ["bank", "queue", "log", "lease", "watch", "watch"] {
         let run = test(&dir, include_str!("nodes/collections.py"), workload);
-        assert_eq!(run.code(), Some(0), "{workload}: {}", run.full_output());
+        let case = format!("{workload}: {}", run.full_output());
+        let results = Results::read(&RunDir::open(dir.latest_run())).unwrap().expect(&case);
+        // On a busy machine, only the final reads may succeed. They still see all the data.
+        assert_eq!(run.code(), Some(if results.untested { 3 } else { 0 }), "{case}");
+        let claimed = || results.checked_guarantees().filter(|row| row.given);
+        assert!(claimed().all(|row| row.verdict == Status::Held), "{case}");
+        assert!(claimed().any(|row| row.tested > Some(0)), "{case}");
     }
 }
 
