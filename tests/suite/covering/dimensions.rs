@@ -116,7 +116,7 @@ pub(super) fn obstacles() -> Vec<Obstacle> {
         (format!("workload={stateful}"), Refuse, "workload"),
         ("command=campaign|parallel-campaign|hunt roam=yes".into(), Refuse, "--roam"),
         ("command=hunt fault=!default".into(), Refuse, "--nemesis|--schedule"),
-        ("command=compare fault=@membership".into(), Refuse, "member"),
+        ("command=compare fault=random-membership".into(), Refuse, "member"),
         ("fault=stall|fsync-failure|clock-strobe|random-disk".into(), Refuse, "VERB"),
         ("fault=full-disk user=ordinary".into(), Refuse, "root"),
         (format!("{external} fault=!{by_command}"), Refuse, "VERB|member"),

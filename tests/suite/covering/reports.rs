@@ -70,9 +70,14 @@ pub(super) fn differences(
     let workload: WorkloadName = plan["workload"].as_str().unwrap().parse().unwrap();
     let is_implied = workload.functions.contains(&"txn");
     let model: &[&str] = if is_implied { &[] } else { &["--model", workload.model] };
-    for way in ["moved.jsonl", "-", "compressed.jsonl.gz", &converted] {
+    for way in ["moved.jsonl", "-", "compressed.jsonl.gz"] {
         compare(("in its run", &in_run), (way, &check(&[model, &[way]].concat())));
     }
+    // In Jepsen's formats, a register read of nil means an unknown result. `convert` then names the
+    // option that keeps the meaning.
+    let absent = format!("{}(nil=absent)", workload.model);
+    let advised = if conversion.stderr.contains("nil=absent") { &["--model", &absent] } else { model };
+    compare(("in its run", &in_run), (&converted, &check(&[advised, &[&converted]].concat())));
     // Following stops at the first violation, and so may miss later findings.
     let followed = check(&[model, &["--follow", "-"]].concat());
     match in_run["verdict"] == "violation" {

@@ -145,13 +145,16 @@ impl Judge<'_> {
     }
 
     fn check_results(&mut self, run: &Run, results: &Value) {
-        let findings = results["findings"].as_array().into_iter().flatten();
-        let mut unexpected = findings.filter(|it| {
-            it["waived"] != true && !CHANCE_FINDINGS.iter().any(|kind| it["kind"] == *kind)
-        });
+        let mut findings = results["findings"].as_array().into_iter().flatten();
+        // An operation that the store lacks must not be sent at all.
+        let is_chance = |finding: &Value| match finding["kind"].as_str().unwrap_or_default() {
+            "always-failed" => self.cell.obstacles().is_empty(),
+            kind => CHANCE_FINDINGS.contains(&kind),
+        };
+        let unexpected = findings.find(|it| it["waived"] != true && !is_chance(it));
         if self.cell.is("bug=none") && results["verdict"] == "violation" {
             self.fail(NO_FALSE_ALARM, &results["why"].to_string());
-        } else if let Some(finding) = unexpected.next()
+        } else if let Some(finding) = unexpected
             && self.cell.is("bug=none")
             && self.can_work()
         {
