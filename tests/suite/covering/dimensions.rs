@@ -117,7 +117,10 @@ pub(super) fn obstacles() -> Vec<Obstacle> {
         ("command=campaign|parallel-campaign|hunt roam=yes".into(), Refuse, "--roam"),
         ("command=hunt fault=!default".into(), Refuse, "--nemesis|--schedule"),
         ("command=compare fault=random-membership".into(), Refuse, "member"),
-        ("fault=stall|fsync-failure|clock-strobe|random-disk".into(), Refuse, "VERB"),
+        ("fault=stall|fsync-failure|clock-strobe".into(), Refuse, "VERB"),
+        ("fault=random-disk command=!compare".into(), Refuse, "VERB"),
+        // A comparison keeps the power losses among its random disk faults.
+        ("fault=random-disk".into(), Admit, "VERB"),
         ("fault=full-disk user=ordinary".into(), Refuse, "root"),
         (format!("{external} fault=!{by_command}"), Refuse, "VERB|member"),
         (format!("{external} fault=inject-data"), Refuse, "{data}"),

@@ -76,7 +76,8 @@ pub(super) fn differences(
     // In Jepsen's formats, a register read of nil means an unknown result. `convert` then names the
     // option that keeps the meaning.
     let absent = format!("{}(nil=absent)", workload.model);
-    let advised = if conversion.stderr.contains("nil=absent") { &["--model", &absent] } else { model };
+    let advised =
+        if conversion.stderr.contains("nil=absent") { &["--model", &absent] } else { model };
     compare(("in its run", &in_run), (&converted, &check(&[advised, &[&converted]].concat())));
     // Following stops at the first violation, and so may miss later findings.
     let followed = check(&[model, &["--follow", "-"]].concat());
