@@ -67,7 +67,11 @@ fn arguments(cell: &Cell) -> Vec<String> {
     };
     let is_refused = cell.obstacles().iter().any(|it| it.response == Response::Refuse);
     if cell.is("command=!hunt") {
-        let length = if cell.is("fault=random-pause") { "3s" } else { "2s" };
+        let length = match cell.get("fault") {
+            "pause" => "3s",
+            "random-pause" => "4s",
+            _ => "2s",
+        };
         line += &format!(" --concurrency 3 --rate 60 --time-limit {length}");
     } else if cell.is("access=tables|program") {
         line += " --jobs 1";

@@ -122,7 +122,7 @@ pub(super) fn obstacles() -> Vec<Obstacle> {
         // A comparison keeps the power losses among its random disk faults.
         ("fault=random-disk".into(), Admit, "VERB"),
         ("fault=full-disk user=ordinary".into(), Refuse, "root"),
-        (format!("{external} fault=!{by_command}"), Refuse, "VERB|member"),
+        (format!("{external} fault=!{by_command}"), Refuse, "VERB|member|save"),
         (format!("{external} fault=inject-data"), Refuse, "{data}"),
         (format!("{external} command=parallel-campaign"), Admit, "--jobs|one job|at a time"),
         (

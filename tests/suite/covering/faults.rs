@@ -6,6 +6,8 @@ use rashomon_nemesis::{Fault, FaultKind, ParseError};
 /// One way to request faults.
 pub(super) struct FaultChoice {
     pub(super) name: String,
+    /// The word by which Rashomon's output names the fault.
+    pub(super) verb: &'static str,
     /// The kind of fault, or a name for a family of steps that have no kind.
     pub(super) kind: &'static str,
     /// The option and its value. `LEADER` stands for a selector of the leader.
@@ -43,31 +45,31 @@ const ARGUMENTS: [(&str, &str); 19] = [
 ];
 
 pub(super) fn all() -> Vec<FaultChoice> {
-    let choice = |name: &str, kind, option, trace| FaultChoice {
+    let choice = |name: &'static str, kind, option, trace| FaultChoice {
         name: name.to_owned(),
+        verb: name,
         kind,
         option,
         trace,
     };
     let schedule = |steps: &str| Some(("--schedule", format!("{AT} {steps}")));
+    let crash = "when n1 calls create on * then kill n1 for 200ms; at 800ms admin compact on n1";
+    let jump_back = schedule("clock-jump LEADER by -3s");
     let mut choices = vec![
         choice("default", "default", None, None),
         choice("none", "none", Some(("--nemesis", "none".into())), None),
         choice("admin", "admin", schedule("admin compact on LEADER"), Some(("compact", 0))),
         choice("inject", "custom", schedule("inject busy on n2 for 400ms"), Some(("busy", 0))),
         choice("inject-data", "custom", schedule("inject inspect on n1 for 400ms"), None),
-        choice(
-            "crash-point",
-            "crash-point",
-            schedule(
-                "when n1 calls create on * then kill n1 for 200ms; at 800ms admin compact on n1",
-            ),
-            RESTARTED,
-        ),
+        FaultChoice {
+            verb: "crash point",
+            ..choice("crash-point", "crash-point", schedule(crash), RESTARTED)
+        },
+        FaultChoice { verb: "clock-jump", ..choice("clock-jump-back", "clock", jump_back, None) },
     ];
     for kind in FaultKind::ALL.map(FaultKind::name) {
-        let option = Some(("--nemesis", kind.to_owned()));
-        choices.push(choice(&format!("random-{kind}"), kind, option, None));
+        let random = choice(kind, kind, Some(("--nemesis", kind.to_owned())), None);
+        choices.push(FaultChoice { name: format!("random-{kind}"), ..random });
     }
     choices.extend(verbs().into_iter().filter_map(scheduled));
     choices
@@ -107,9 +109,16 @@ fn scheduled(verb: &'static str) -> Option<FaultChoice> {
         (_, Fault::Shutdown(..)) => (format!("{AT} {step} for 200ms"), RESTARTED),
         (_, Fault::Add(_)) => (format!("{AT} {step}"), Some(("join", 0))),
         _ if fault.is_reconfiguration() => (format!("{AT} {step}"), Some(("took over", 0))),
-        // A fault of an external node counts only if requests stall for half a second.
+        // A pause of an external node counts only if successive requests stall.
+        ("pause", _) => (format!("{AT} {step} for 1800ms"), None),
         _ => (format!("{AT} {step} for 900ms"), None),
     };
     let kind = FaultKind::of(&fault).map_or("file", FaultKind::name);
-    Some(FaultChoice { name: verb.to_owned(), kind, option: Some(("--schedule", steps)), trace })
+    Some(FaultChoice {
+        name: verb.to_owned(),
+        verb,
+        kind,
+        option: Some(("--schedule", steps)),
+        trace,
+    })
 }

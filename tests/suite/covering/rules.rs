@@ -112,7 +112,7 @@ impl Judge<'_> {
 
     fn check_obstacles(&mut self) {
         let Execution { output, runs, .. } = self.execution;
-        let verb = self.cell.fault().name.trim_start_matches("random-").replace("-point", " point");
+        let verb = self.cell.fault().verb;
         let mut obstacles = self.cell.obstacles();
         if obstacles.iter().any(|it| it.response == Response::Refuse) {
             obstacles.retain(|it| it.response == Response::Refuse);
@@ -121,7 +121,7 @@ impl Judge<'_> {
             }
         }
         let words = obstacles.iter().flat_map(|it| it.words.split('|'));
-        let words: Vec<String> = words.map(|it| it.replace("VERB", &verb)).collect();
+        let words: Vec<String> = words.map(|it| it.replace("VERB", verb)).collect();
         let is_named =
             words.iter().any(|it| output.stdout.contains(it) || output.stderr.contains(it));
         if !obstacles.is_empty() && matches!(output.code(), Some(0 | 2)) && !is_named {
@@ -192,7 +192,7 @@ impl Judge<'_> {
 /// schedule may still have made the run VALID.
 fn has_effective_fault(cell: &Cell, results: &Value) -> bool {
     let faults = results["coverage"]["faults"].as_array().into_iter().flatten();
-    let mut own = faults.filter(|it| it["kind"] == verbs::original(&cell.fault().name));
+    let mut own = faults.filter(|it| it["kind"] == verbs::original(cell.fault().verb));
     own.all(|it| it["took_effect"] == true)
 }
 
