@@ -21,11 +21,12 @@ request = "GET /{key}"
 nil = ["404"]
 "#;
 
-/// A store of lists. The smoke test's short list always gets a plain response.
+/// A store of lists. The smoke test always gets plain responses.
 struct Store {
     form: &'static str,
     lists: BTreeMap<String, Vec<i64>>,
-    requests: u32,
+    /// Numbers of writes and of reads since the smoke test.
+    requests: [usize; 2],
 }
 
 impl Store {
@@ -38,10 +39,13 @@ impl Store {
         let (key, element) = target[1..].split_once('/').unwrap_or((&target[1..], ""));
         let list = self.lists.entry(key.to_owned()).or_default();
         list.extend(element.parse::<i64>());
-        self.requests += 1;
+        let is_smoke_test = key.ends_with("rehearsal");
+        let count = &mut self.requests[usize::from(element.is_empty())];
+        *count += usize::from(!is_smoke_test && !list.is_empty());
         let (mut status, mut header, mut body) = (200, "", format!("{list:?}").into_bytes());
-        let is_rare = self.requests.is_multiple_of(5);
-        match if list.len() > 1 { self.form } else { "plain" } {
+        // The first request is affected, so that even a run on a busy machine sees the form.
+        let is_rare = *count % 5 == 1;
+        match if is_smoke_test { "plain" } else { self.form } {
             _ if !head.iter().any(|line| line == "accept-encoding: identity") => status = 406,
             _ if list.is_empty() => status = 404,
             "gzip" => {
@@ -54,7 +58,7 @@ impl Store {
             "302" if is_rare && !element.is_empty() => (status, header) = (302, "location: /\r\n"),
             "error" if is_rare => body = b"Error: the database is closed".to_vec(),
             "cut" => {
-                body.truncate(if is_rare { self.requests as usize % 4 } else { body.len() });
+                body.truncate(if is_rare { *count % 4 } else { body.len() });
                 return stream.write_all(&[b"HTTP/1.0 200 OK\r\n\r\n", &body[..]].concat());
             }
             _ => {}
@@ -71,7 +75,7 @@ fn test_form(form: &'static str) -> CommandOutput {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("an address");
     dir.write("store.toml", format!("nodes = ['{address}']{REQUESTS}"));
-    let mut store = Store { form, lists: BTreeMap::new(), requests: 0 };
+    let mut store = Store { form, lists: BTreeMap::new(), requests: [0; 2] };
     thread::scope(|scope| {
         let options = "--time-limit 1s --rate 100 --concurrency 2";
         let run = scope.spawn(move || test_and_check(&dir, "append", options));
