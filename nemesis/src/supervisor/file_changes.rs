@@ -1,8 +1,10 @@
 //! Records a node's file system calls in its [`DurableCopy`], the model of what survives a power
 //! loss.
 //!
-//! A call is recorded when it returns. A sync that fails must not count, and if a write were
-//! recorded earlier, a sync in another thread could mark its pages clean before the data is written.
+//! A sync is recorded when it starts, because it covers only earlier changes. It is left out if it
+//! is going to fail: if its arguments are invalid, or if a fault makes it fail. A write is recorded
+//! when it returns, because a sync in another thread could otherwise mark its pages clean before
+//! the data is written.
 
 use std::fs::{self, File};
 use std::ops::Range;
@@ -17,34 +19,26 @@ use super::syscalls::{FileEffect, FileSyscall, read_word};
 use crate::durable::DurableCopy;
 use crate::mappings::shared_mappings;
 
-/// A call that changes or syncs files, and has not returned yet.
+/// The size of a page of memory on x86-64.
+const PAGE_SIZE: u64 = 4096;
+
+/// A call that changes a file, and has not returned yet.
 #[derive(Debug)]
-pub(super) enum InFlightFileChange {
-    /// A call on one file. The open handle keeps the file reachable if the thread is killed.
-    File(File, FileChange),
-    /// An `msync` of these ranges of the files with these inodes; `None` if they are unknown.
-    SyncMappings(Option<Vec<(u64, Range<u64>)>>),
-    SyncAll,
+pub(super) struct InFlightFileChange {
+    /// An open handle, which keeps the file reachable if the writing thread is killed.
+    file: File,
+    change: FileChange,
 }
 
 #[derive(Debug)]
-pub(super) enum FileChange {
+enum FileChange {
     /// A write that begins at the offset `start`. If `descriptor` is given, the write ends at that
     /// descriptor's file position after the call.
-    Write {
-        start: u64,
-        descriptor: Option<i32>,
-        appends: bool,
-        is_synchronous: bool,
-    },
+    Write { start: u64, descriptor: Option<i32>, appends: bool, is_synchronous: bool },
     /// The file's size may change, and its contents from `offset` on may become zeros.
-    Resize {
-        offset: u64,
-        is_synchronous: bool,
-    },
+    Resize { offset: u64, is_synchronous: bool },
     /// Any of the file's contents may change.
     Rewrite,
-    Sync,
 }
 
 /// Records the start of `call` in the power-loss model, if the call's file is on `device`. Returns
@@ -55,18 +49,31 @@ pub(super) fn on_syscall_entry(
     thread: Tid,
     call: &FileSyscall,
 ) -> Option<InFlightFileChange> {
-    let [_, second, third, ..] = call.arguments;
+    let [first, second, third, ..] = call.arguments;
+    let open_flags =
+        || call.descriptor.and_then(|it| position_and_flags(thread, it)).map(|it| it.1);
     match call.effect {
         FileEffect::None => return None,
         FileEffect::Open(flags) if call.arguments[flags] as i32 & libc::O_TRUNC == 0 => {
             return None;
         }
-        FileEffect::SyncMappings => {
-            let is_synchronous = third as i32 & libc::MS_SYNC != 0;
-            return is_synchronous
-                .then(|| InFlightFileChange::SyncMappings(mapped_ranges(thread, call)));
+        // The call fails with `EBADF`.
+        FileEffect::Sync | FileEffect::SyncAll
+            if open_flags().is_some_and(|flags| flags & libc::O_PATH != 0) =>
+        {
+            return None;
         }
-        FileEffect::SyncAll => return Some(InFlightFileChange::SyncAll),
+        FileEffect::SyncMappings => {
+            // A gap between mappings gives `ENOMEM`, but the call still syncs them.
+            if first % PAGE_SIZE == 0 && third as i32 & !libc::MS_INVALIDATE == libc::MS_SYNC {
+                copy.on_msync(mapped_ranges(thread, call));
+            }
+            return None;
+        }
+        FileEffect::SyncAll => {
+            copy.on_sync_all();
+            return None;
+        }
         FileEffect::Protect => {
             // Memory allocators make this call often, so read the mappings only if necessary.
             if copy.has_read_only_mappings() {
@@ -81,14 +88,15 @@ pub(super) fn on_syscall_entry(
     let file = File::from(rustix::fs::open(call.proc_path(thread), flags, Mode::empty()).ok()?);
     let status = file.metadata().ok().filter(|status| status.dev() == device)?;
     let size = status.len();
-    let open_flags =
-        || call.descriptor.and_then(|it| position_and_flags(thread, it)).map(|it| it.1);
     let resize = |offset: u64| FileChange::Resize {
         offset: offset.min(size),
         is_synchronous: open_flags().is_some_and(|flags| flags & libc::O_DSYNC != 0),
     };
     let change = match call.effect {
-        FileEffect::Sync => FileChange::Sync,
+        FileEffect::Sync => {
+            copy.on_sync(&proc_fd_path(&file));
+            return None;
+        }
         _ if !status.is_file() => return None,
         FileEffect::Map => {
             if third as i32 & libc::PROT_WRITE != 0 {
@@ -111,7 +119,7 @@ pub(super) fn on_syscall_entry(
         },
         _ => resize(0),
     };
-    Some(InFlightFileChange::File(file, change))
+    Some(InFlightFileChange { file, change })
 }
 
 /// Determines where a call writes to a file of `size` bytes, and whether it also syncs the data.
@@ -147,35 +155,16 @@ fn mapped_ranges(thread: Tid, call: &FileSyscall) -> Option<Vec<(u64, Range<u64>
 
 impl InFlightFileChange {
     /// Records the completed call in the power-loss model. `result` is its return value or error
-    /// number. Returns `true` if a failed sync has left data that later syncs will not write.
-    pub(super) fn on_return(
-        self,
-        copy: &mut DurableCopy,
-        thread: Tid,
-        result: Result<u64, i32>,
-    ) -> bool {
-        match (self, result) {
-            (Self::File(file, FileChange::Sync), Err(libc::EIO | libc::ENOSPC | libc::EDQUOT)) => {
-                copy.on_failed_sync(&proc_fd_path(&file));
-                return true;
-            }
-            (Self::File(file, change), Ok(count)) => {
-                change.record(copy, &proc_fd_path(&file), thread, count);
-            }
-            // `msync` reports a gap between mappings with `ENOMEM`, but still syncs them.
-            (Self::SyncMappings(ranges), Ok(_) | Err(libc::ENOMEM)) => copy.on_msync(ranges),
-            (Self::SyncAll, Ok(_)) => copy.on_sync_all(),
-            (_, Err(_)) => {}
+    /// number.
+    pub(super) fn on_return(self, copy: &mut DurableCopy, thread: Tid, result: Result<u64, i32>) {
+        if let Ok(count) = result {
+            self.change.record(copy, &proc_fd_path(&self.file), thread, count);
         }
-        false
     }
 
-    /// Records that the thread was killed during the call, so a file may be partly written.
+    /// Records that the thread was killed during the call, so the file may be partly written.
     pub(super) fn on_thread_killed(self, copy: &mut DurableCopy) {
-        match self {
-            Self::File(_, FileChange::Sync) | Self::SyncMappings(_) | Self::SyncAll => {}
-            Self::File(file, _) => copy.on_unknown_change(&proc_fd_path(&file)),
-        }
+        copy.on_unknown_change(&proc_fd_path(&self.file));
     }
 }
 
@@ -183,7 +172,6 @@ impl FileChange {
     /// Records a successful call on the file at `path`, which returned `count`.
     fn record(self, copy: &mut DurableCopy, path: &Path, thread: Tid, count: u64) {
         match self {
-            FileChange::Sync => copy.on_sync(path),
             FileChange::Rewrite => copy.on_unknown_change(path),
             FileChange::Resize { offset, is_synchronous } => {
                 copy.on_resize(path, offset);
@@ -217,4 +205,34 @@ fn position_and_flags(thread: Tid, descriptor: i32) -> Option<(u64, i32)> {
     let info = fs::read_to_string(format!("/proc/{thread}/fdinfo/{descriptor}")).ok()?;
     let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
     Some((field("pos:")?.parse().ok()?, i32::from_str_radix(field("flags:")?, 8).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sync_does_not_cover_a_write_that_is_made_before_it_returns() {
+        let thread = std::process::id() as Tid;
+        for effect in [FileEffect::Sync, FileEffect::SyncAll] {
+            let mut outcomes = std::collections::BTreeSet::new();
+            for seed in 0..16 {
+                let root = tempfile::tempdir().unwrap();
+                let path = root.path().join("log");
+                let file = File::create(&path).unwrap();
+                let mut copy = DurableCopy::new(root.path()).unwrap();
+                fs::write(&path, "early").unwrap();
+                copy.on_write(&path, 0..5);
+                let (descriptor, device) = (Some(file.as_raw_fd()), file.metadata().unwrap().dev());
+                let call = FileSyscall { name: None, effect, arguments: [0; 6], path, descriptor };
+                let pending = on_syscall_entry(&mut copy, device, thread, &call);
+                fs::write(&call.path, "early late").unwrap();
+                copy.on_write(&call.path, 5..10);
+                pending.into_iter().for_each(|it| it.on_return(&mut copy, thread, Ok(0)));
+                assert_eq!(copy.lose_power(seed).unwrap().unmodelled, [""; 0]);
+                outcomes.insert(fs::read_to_string(&call.path).unwrap());
+            }
+            assert_eq!(outcomes.first().unwrap(), "early", "{effect:?}");
+        }
+    }
 }

@@ -76,7 +76,7 @@ const SYSCALLS: [TracedSyscall; 33] = {
         TracedSyscall(75, Some("fdatasync"), Descriptor(0), FileEffect::Sync),
         TracedSyscall(26, Some("msync"), FileArgument::None, FileEffect::SyncMappings),
         TracedSyscall(162, None, FileArgument::None, FileEffect::SyncAll), // sync
-        TracedSyscall(306, None, FileArgument::None, FileEffect::SyncAll), // syncfs
+        TracedSyscall(306, None, Descriptor(0), FileEffect::SyncAll),      // syncfs
         TracedSyscall(76, Some("truncate"), Path(0), FileEffect::Truncate),
         TracedSyscall(77, Some("truncate"), Descriptor(0), FileEffect::Truncate), // ftruncate
         TracedSyscall(285, Some("fallocate"), Descriptor(0), FileEffect::Allocate),

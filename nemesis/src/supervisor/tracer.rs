@@ -119,9 +119,7 @@ impl Tracer {
             return;
         };
         let Some(result) = result else { return pending.on_thread_killed(copy) };
-        if pending.on_return(copy, thread, result) {
-            self.failed_syncs.extend(process_of(thread));
-        }
+        pending.on_return(copy, thread, result);
     }
 
     fn on_stop(&mut self, state: &mut SupervisorState, thread: Tid, signal: i32, event: i32) {
@@ -340,8 +338,10 @@ impl Tracer {
                     (call, error, Registers::of(thread))
                 {
                     let errno = if error == CallError::Io { libc::EIO } else { libc::ENOSPC };
-                    self.begin_syscall(state, thread, &call);
-                    self.finish_syscall(state, thread, Some(Err(errno)));
+                    if let (FileEffect::Sync, Some(copy)) = (call.effect, &mut state.copy) {
+                        copy.on_failed_sync(&call.proc_path(thread));
+                        self.failed_syncs.extend(process_of(thread));
+                    }
                     registers.fail_syscall(thread, errno);
                 }
                 ptrace::resume(thread, ResumeMode::Run(0));
