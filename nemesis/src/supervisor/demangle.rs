@@ -20,6 +20,25 @@ pub(super) fn demangle(symbol: &str) -> Option<String> {
     Some(path.split("::").filter(|part| !part.is_empty()).collect::<Vec<_>>().join("."))
 }
 
+/// Returns the identifiers at the start of a `_Z` symbol, undecoded and joined by dots. Stored plans
+/// name functions in this way, or by the whole symbol if there are no such identifiers.
+pub(super) fn leading_identifiers(symbol: &str) -> Option<String> {
+    let mut rest = symbol.strip_prefix("_Z")?;
+    let is_nested = rest.starts_with('N');
+    rest = rest.trim_start_matches(['N', 'K', 'L']);
+    let mut parts = Vec::new();
+    while let Some(digits) = rest.find(|it: char| !it.is_ascii_digit())
+        && let Ok(length) = rest[..digits].parse::<usize>()
+        && let Some((part, after)) = rest[digits..].split_at_checked(length)
+        && (is_nested || parts.is_empty())
+    {
+        let is_hash = length == 17 && part.starts_with('h');
+        parts.extend((!is_hash).then_some(part));
+        rest = after;
+    }
+    (!parts.is_empty()).then(|| parts.join("."))
+}
+
 /// Removes everything in brackets, except the type in a leading `<Type>` or `<Type as Trait>`.
 fn remove_brackets(name: &str) -> String {
     // The signs in `operator<` and `fn() -> T` are not brackets.

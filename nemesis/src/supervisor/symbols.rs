@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use object::{Object, ObjectSection, ObjectSymbol, SymbolKind};
 
-use super::demangle::demangle;
+use super::demangle::{demangle, leading_identifiers};
 
 /// Go packages and functions that are not useful as crash points: logging and encoding libraries,
 /// and generated code.
@@ -34,6 +34,8 @@ pub(super) struct Function {
     end: u64,
     /// A short name, such as `backend.backend.defrag`.
     pub(super) name: String,
+    /// Another spelling of the name, which stored plans may use.
+    alias: Option<String>,
     /// Whether the function is the program's own code rather than its runtime or a common library.
     pub(super) is_application_code: bool,
     /// The function's first byte, which a breakpoint overwrites.
@@ -41,9 +43,14 @@ pub(super) struct Function {
 }
 
 impl Function {
-    /// Returns `true` if `name` is the function's full name or its trailing components.
+    /// Returns `true` if `name` is one of the function's full names, or its trailing components.
     pub(super) fn is_named(&self, name: &str) -> bool {
-        self.name.strip_suffix(name).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+        let mut prefixes = self.names().filter_map(|it| it.strip_suffix(name));
+        prefixes.any(|rest| rest.is_empty() || rest.ends_with('.'))
+    }
+
+    fn names(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.name.as_str()).chain(self.alias.as_deref())
     }
 }
 
@@ -52,7 +59,7 @@ impl Function {
 pub(super) struct SymbolTable {
     pub(super) functions: Vec<Function>,
     pub(super) entry: u64,
-    /// Indices into `functions`, by the last component of the name.
+    /// Indices into `functions`, by the last component of each name.
     by_name: HashMap<String, Vec<usize>>,
 }
 
@@ -82,19 +89,25 @@ impl SymbolTable {
             let Some(first_byte) = offset.and_then(|it| code.get(it as usize)).copied() else {
                 continue;
             };
-            let (name, is_application_code) = if is_go {
-                (shorten_go_name(name), is_application_go_function(name))
+            let (name, alias, is_application_code) = if is_go {
+                (shorten_go_name(name), None, is_application_go_function(name))
             } else {
-                let name = sanitize_function_name(demangle(name).as_deref().unwrap_or(name));
+                let (name, alias) = native_name_and_alias(name);
                 let is_application_code = is_application_native_function(&name);
-                (name, is_application_code)
+                (name, alias, is_application_code)
             };
-            functions.insert(start, Function { start, end, name, is_application_code, first_byte });
+            let function = Function { start, end, name, alias, is_application_code, first_byte };
+            functions.insert(start, function);
         }
         let functions: Vec<Function> = functions.into_values().collect();
         let mut by_name: HashMap<String, Vec<usize>> = HashMap::new();
         for (index, function) in functions.iter().enumerate() {
-            by_name.entry(last_component(&function.name).to_owned()).or_default().push(index);
+            for name in function.names() {
+                let indices = by_name.entry(last_component(name).to_owned()).or_default();
+                if indices.last() != Some(&index) {
+                    indices.push(index);
+                }
+            }
         }
         Some(SymbolTable { functions, entry: file.entry(), by_name })
     }
@@ -184,6 +197,13 @@ fn is_application_go_function(name: &str) -> bool {
         && !IGNORED_GO_SYMBOLS.iter().any(|it| name.contains(it))
 }
 
+fn native_name_and_alias(symbol: &str) -> (String, Option<String>) {
+    let [name, alias] = [demangle(symbol), leading_identifiers(symbol)]
+        .map(|it| sanitize_function_name(it.as_deref().unwrap_or(symbol)));
+    let alias = (alias != name).then_some(alias);
+    (name, alias)
+}
+
 fn is_application_native_function(name: &str) -> bool {
     let runtimes = ["std.", "core.", "alloc.", "__", "_start"];
     !runtimes.iter().any(|prefix| name.starts_with(prefix))
@@ -218,6 +238,22 @@ mod tests {
             !is_application_go_function("net/http.Get")
                 && !is_application_go_function("go.uber.org/zap.New")
         );
+    }
+
+    #[test]
+    fn the_names_in_stored_plans_are_aliases() {
+        for (symbol, alias) in [
+            ("_ZN12_GLOBAL__N_14syncEv", "_GLOBAL__N_1.sync"),
+            ("_ZN3LogC2Ev", "Log"),
+            ("_ZNK2db5TableIiE4sizeEv", "db.Table"),
+            ("_RNvCs1234_5store4save", "_RNvCs1234_5store4save"),
+            (
+                "_ZN45_$LT$store..Log$u20$as$u20$std..io..Write$GT$5flush17h0123456789abcdefE",
+                "_LTstore..Logu20asu20std..io..WriteGT.flush",
+            ),
+        ] {
+            assert_eq!(native_name_and_alias(symbol).1.as_deref(), Some(alias));
+        }
     }
 
     #[test]

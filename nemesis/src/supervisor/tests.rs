@@ -126,6 +126,7 @@ assert ctypes.get_errno() == errno.ENOSYS";
 #[tokio::test]
 async fn a_function_is_reached_in_a_process_that_makes_no_traced_call() {
     let source = r#"#include <unistd.h>
+        void handle(void) __asm__("_ZN12_GLOBAL__N_16handleEv");
         void handle(void) {}
         int main(void) { char it; write(1, "ready", 5); while (read(0, &it, 1) > 0) handle(); }"#;
     let Some(mut node) = TestNode::needing("cc") else { return };
@@ -142,10 +143,11 @@ async fn a_function_is_reached_in_a_process_that_makes_no_traced_call() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     node.supervisor.begin_work();
-    let (sender, mut hits) = unbounded_channel();
-    let point = CrashPoint::Function("handle".into());
-    node.supervisor.arm(&point, sender).unwrap();
-    process.send_line("").await.unwrap();
-    let hit = tokio::time::timeout(TIMEOUT, hits.recv()).await.unwrap().unwrap();
-    assert_eq!(hit.stack[0], "handle");
+    for name in ["handle", "_GLOBAL__N_1.handle"] {
+        let (sender, mut hits) = unbounded_channel();
+        node.supervisor.arm(&CrashPoint::Function(name.into()), sender).unwrap();
+        process.send_line("").await.unwrap();
+        let hit = tokio::time::timeout(TIMEOUT, hits.recv()).await.unwrap().unwrap();
+        assert_eq!(hit.stack[0], "handle");
+    }
 }
