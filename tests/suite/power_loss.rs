@@ -15,8 +15,8 @@ request = "POST /{key}"
 body = "{value}"
 "#;
 
-/// The second power loss follows a restart, at which the store rewrites its pid file and its
-/// configuration.
+/// The second power loss follows a restart, at which the store rewrites its pid file, its stamp
+/// and its configuration.
 const TWO_POWER_LOSSES: &str = "at 600ms power-loss n1 for 50ms; at 1.5s power-loss n1 for 50ms";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -86,6 +86,12 @@ fn a_simulated_power_loss_that_misses_the_data_has_no_effect() {
 }
 
 #[test]
+fn a_power_loss_of_a_store_without_files_is_a_kill_with_a_warning() {
+    let run = run(Disk::Simulated, "./state no-files", "", TWO_POWER_LOSSES);
+    assert_outcome(run, 0, &["VALID", "warning the power loss of n1 was only a kill"], &[]);
+}
+
+#[test]
 fn a_real_power_loss_names_the_files_that_it_misses() {
     assert_data_beside_a_covered_log_is_named(Disk::Real, "./state", "");
 }
@@ -141,6 +147,8 @@ fn a_crash_after_a_refused_call_is_a_violation_only_if_the_node_had_a_fallback()
     assert_outcome(in_smoke_test, 4, &["Rashomon made `io_setup` fail on n1"], &["VIOLATION"]);
     let later = run(Disk::Simulated, "{data}/state sync io-later", "", schedule);
     assert_outcome(later, 4, &["Rashomon made `io_setup` fail on n1"], &["VIOLATION"]);
-    let fallback = run(Disk::Simulated, "{data}/state sync io-fallback", "", schedule);
-    assert_outcome(fallback, 1, &["SIGABRT", "io_uring_setup"], &[]);
+    for option in ["io-fallback", "io-lazy"] {
+        let fallback = run(Disk::Simulated, &format!("{{data}}/state sync {option}"), "", schedule);
+        assert_outcome(fallback, 1, &["SIGABRT", "io_uring_setup"], &[]);
+    }
 }

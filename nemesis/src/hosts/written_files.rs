@@ -25,6 +25,8 @@ use crate::process::Launch;
 const MAX_UNCOVERED_FILES: usize = 1_000;
 /// Size in bytes up to which a file is compared by its contents instead of its time of change.
 const MAX_HASHED_BYTES: u64 = 16 << 10;
+/// Size in bytes up to which a file with the name of a pid or lock file is taken to be one.
+const MAX_MARKER_BYTES: u64 = 64;
 
 /// The files that one node has written since the workload began.
 #[doc(hidden)]
@@ -37,8 +39,8 @@ pub struct WrittenFiles {
     /// Directories that are not reported: that of the node's log, which belongs to the run, and a
     /// confined node's `/dev/shm`, which every restart empties.
     ignored: Vec<PathBuf>,
-    /// The version of each file in the data directory when the workload began.
-    initial: BTreeMap<PathBuf, u64>,
+    /// The changes in the data directory. `None` until the workload begins.
+    changes: Option<DirectoryChanges>,
     has_written_covered_file: bool,
     uncovered: BTreeSet<PathBuf>,
     watch: Option<MountWatch>,
@@ -57,7 +59,7 @@ impl WrittenFiles {
                 .into_iter()
                 .chain(confinement.map(|_| "/dev/shm".into()))
                 .collect(),
-            initial: BTreeMap::new(),
+            changes: None,
             has_written_covered_file: false,
             uncovered: BTreeSet::new(),
             watch: None,
@@ -66,14 +68,21 @@ impl WrittenFiles {
 
     /// Starts observing. Files that the node has written so far do not count.
     pub fn begin_work(&mut self, hosts: &Hosts) {
-        self.initial = list_files(&self.data).map(|it| (it.0.clone(), version(&it))).collect();
+        self.changes = Some(DirectoryChanges::since_now(&self.data));
         self.watch = hosts.disks.contains_key(&self.node).then(MountWatch::new).flatten();
         self.update(hosts);
     }
 
-    /// Collects the writes outside the covered directories. Call this regularly, because paths can
-    /// be resolved only while the node is running.
+    /// Records that the node is being started after the workload began.
+    pub fn on_start(&mut self) {
+        self.changes.iter_mut().for_each(|changes| changes.starts += 1);
+    }
+
+    /// Collects the node's writes. Call this regularly, because paths can be resolved only while
+    /// the node is running, and because a small file may have to be seen changing several times.
     pub fn update(&mut self, hosts: &Hosts) {
+        self.has_written_covered_file = self.has_written_covered_file
+            || self.changes.as_mut().is_some_and(|changes| changes.finds_data(&self.data));
         let processes = self.processes(hosts);
         let mut paths = BTreeSet::new();
         if let Some(watch) = &mut self.watch {
@@ -85,7 +94,7 @@ impl WrittenFiles {
         self.add_uncovered(paths, &processes);
     }
 
-    /// Brings all observations up to date. Call this just before a power loss.
+    /// Brings all observations up to date. Call this just before the node is shut down.
     pub fn update_all(&mut self, hosts: &Hosts) {
         self.update(hosts);
         let processes = self.processes(hosts);
@@ -94,9 +103,8 @@ impl WrittenFiles {
         let (covered, others): (Vec<SharedMapping>, _) =
             mappings.filter(|it| it.is_writable).partition(|it| self.is_covered(&it.path));
         self.add_uncovered(others.into_iter().map(|it| it.path).collect(), &processes);
-        self.has_written_covered_file = self.has_written_covered_file
-            || covered.iter().any(|it| may_hold_data(&it.path))
-            || list_files(&self.data).any(|it| self.initial.get(&it.0) != Some(&version(&it)));
+        // A file that is worth mapping is not tiny.
+        self.has_written_covered_file |= covered.iter().any(|it| may_hold_data(&it.path, u64::MAX));
     }
 
     /// Returns `true` if the node has written a file that a power loss covers.
@@ -127,30 +135,62 @@ impl WrittenFiles {
                 continue;
             }
             let found = processes.iter().take(2).find_map(|process| resolve_file(*process, &path));
-            let found = found.filter(|it| !self.is_covered(it) && may_hold_data(it));
-            self.uncovered.extend(found);
+            let found = found.filter(|(it, size)| !self.is_covered(it) && may_hold_data(it, *size));
+            self.uncovered.extend(found.map(|(path, _)| path));
         }
     }
 }
 
-/// Returns the path without symbolic links of the regular file that `process` sees at `path`.
-/// Returns `None` if there is none, as for a temporary file that was deleted.
-fn resolve_file(process: i32, path: &Path) -> Option<PathBuf> {
+/// Tells a store's data from the stamps that it writes when it starts. Each start may create one
+/// small file, and give each small file new contents once.
+#[derive(Debug)]
+struct DirectoryChanges {
+    /// The versions that each file was seen to have, including its first.
+    versions: BTreeMap<PathBuf, BTreeSet<u64>>,
+    created_files: usize,
+    starts: usize,
+}
+
+impl DirectoryChanges {
+    fn since_now(root: &Path) -> Self {
+        let versions = list_files(root).map(|it| (it.0.clone(), [version(&it)].into())).collect();
+        DirectoryChanges { versions, created_files: 0, starts: 0 }
+    }
+
+    /// Lists the files again. Returns `true` if the starts cannot explain the changes.
+    fn finds_data(&mut self, root: &Path) -> bool {
+        list_files(root).any(|file| {
+            let versions = self.versions.entry(file.0.clone()).or_default();
+            self.created_files += usize::from(versions.is_empty());
+            // A file is empty for a moment while it is rewritten.
+            let is_new =
+                (versions.is_empty() || file.1.len() > 0) && versions.insert(version(&file));
+            is_new && file.1.len() > MAX_HASHED_BYTES
+                || self.created_files.max(versions.len() - 1) > self.starts
+        })
+    }
+}
+
+/// Returns the path without symbolic links of the regular file that `process` sees at `path`, and
+/// its size. Returns `None` if there is none, as for a temporary file that was deleted.
+fn resolve_file(process: i32, path: &Path) -> Option<(PathBuf, u64)> {
     // If the file was replaced, its successor has the same name.
     let path = path.to_str().map_or(path, |it| Path::new(it.trim_end_matches(" (deleted)")));
     let path = Path::new(&format!("/proc/{process}/root")).join(path.strip_prefix("/").ok()?);
     let file = rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok()?;
     let link = format!("/proc/self/fd/{}", file.as_raw_fd());
-    fs::metadata(&link).ok()?.is_file().then(|| fs::read_link(link).ok())?
+    let size = fs::metadata(&link).ok().filter(Metadata::is_file)?.len();
+    Some((fs::read_link(link).ok()?, size))
 }
 
 /// Returns `false` for files that hold none of a store's data: process ids, locks, the caches of
 /// Java and Python, and the file that fills a full disk.
-fn may_hold_data(path: &Path) -> bool {
+fn may_hold_data(path: &Path, size: u64) -> bool {
     let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let is_marker = |word| matches!(word, "pid" | "pidfile" | "lock" | "lockfile");
     let directory = path.parent().map(name).unwrap_or_default();
-    !name(path).split(['.', '-', '_']).any(is_marker)
+    (size > MAX_MARKER_BYTES || !name(path).split(['.', '-', '_']).any(is_marker))
+        && name(path) != "lock.mdb"
         && name(path) != FILLER_FILE
         && !directory.starts_with("hsperfdata_")
         && directory != "__pycache__"
@@ -166,7 +206,7 @@ fn list_files(root: &Path) -> impl Iterator<Item = (PathBuf, Metadata)> {
             if metadata.is_dir() {
                 pending
                     .extend(fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path()));
-            } else if metadata.is_file() && may_hold_data(&path) {
+            } else if metadata.is_file() && may_hold_data(&path, metadata.len()) {
                 return Some((path, metadata));
             }
         }
@@ -191,10 +231,47 @@ mod tests {
     #[test]
     fn process_ids_locks_and_caches_are_not_data() {
         for path in ["pid", "a/redis.pid", "LOCK", "lock.mdb", ".lock", "hsperfdata_root/7"] {
-            assert!(!may_hold_data(Path::new(path)), "{path}");
+            assert!(!may_hold_data(Path::new(path), 6), "{path}");
         }
         for path in ["log", "000003.log", "blocks/block-1", "rapid.db", "pid/wal", "clock"] {
-            assert!(may_hold_data(Path::new(path)), "{path}");
+            assert!(may_hold_data(Path::new(path), 6), "{path}");
+        }
+        for path in ["lock.db", "lock-table.wal", "pid_map.log"] {
+            assert!(may_hold_data(Path::new(path), MAX_MARKER_BYTES + 1), "{path}");
+        }
+        assert!(!may_hold_data(Path::new("lock.mdb"), 8_192));
+    }
+
+    #[test]
+    fn a_change_is_data_unless_a_start_explains_it() {
+        // The files `a` and `b` exist at first, and contain 0.
+        for (events, expected) in [
+            ("a=0", false),
+            ("a=1", true),
+            ("c=", true),
+            ("start a=1 b=1", false),
+            ("start a= a=1 start a=0 a=2", false),
+            ("start c= c=1 start d=1", false),
+            ("a=1 start", true),
+            ("start a=1 a=2", true),
+            ("start c=1 d=1", true),
+            ("start a=large", true),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let write = |name, contents: &str| fs::write(root.path().join(name), contents).unwrap();
+            ["a", "b"].into_iter().for_each(|name| write(name, "0"));
+            let (mut changes, mut has_data) = (DirectoryChanges::since_now(root.path()), false);
+            for event in events.split(' ') {
+                match event.split_once('=') {
+                    None => changes.starts += 1,
+                    Some((name, "large")) => {
+                        write(name, &"1".repeat(MAX_HASHED_BYTES as usize + 1))
+                    }
+                    Some((name, contents)) => write(name, contents),
+                }
+                has_data |= changes.finds_data(root.path());
+            }
+            assert_eq!(has_data, expected, "{events}");
         }
     }
 }

@@ -201,6 +201,14 @@ impl Supervisor {
         state.copy.iter_mut().for_each(DurableCopy::on_sync_all);
     }
 
+    /// Tolerates as many refused calls in each start as `other` did in its first start. Call this
+    /// for a joining node, whose work begins before it has started.
+    #[doc(hidden)]
+    pub fn tolerate_refusals_like(&self, other: &Supervisor) {
+        let count = other.state().refused_calls.tolerated();
+        self.state().refused_calls.tolerate(count);
+    }
+
     /// Treats the current files of a stopped node as durable. Call this after a file fault has
     /// changed them.
     ///

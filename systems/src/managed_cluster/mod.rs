@@ -338,7 +338,7 @@ impl<D: Database> ManagedCluster<D> {
         })?;
         self.launch(endpoint, launch)?;
         self.faults.monitor.set_member(node, false);
-        self.supervision.begin_work(self.faults.injector.hosts(), node);
+        self.supervision.begin_joining(self.faults.injector.hosts(), node);
         Ok(())
     }
 
@@ -346,7 +346,9 @@ impl<D: Database> ManagedCluster<D> {
     /// their after-restart steps.
     fn start_after_restart_steps(&mut self, before: &[(Node, u32)]) {
         let (database, endpoints) = (&self.handle.api, self.handle.members.current());
-        self.restarts.on_pids_changed(before, &self.faults.injector.pids(), |node, progress| {
+        let after = self.faults.injector.pids();
+        self.supervision.on_pids_changed(before, &after);
+        self.restarts.on_pids_changed(before, &after, |node, progress| {
             database.after_restart(
                 *endpoints.iter().find(|it| it.node == node)?,
                 &endpoints,

@@ -95,6 +95,21 @@ impl NodeSupervisors {
         hosts.supervisors().get(&node).into_iter().for_each(Supervisor::begin_work);
     }
 
+    /// Like `begin_work`, for a node that has just been launched to join the cluster.
+    pub(crate) fn begin_joining(&self, hosts: &Hosts, node: Node) {
+        self.begin_work(hosts, node);
+        self.power_losses().on_start(node);
+        if let Some(joining) = hosts.supervisors().get(&node) {
+            hosts.supervisors().values().for_each(|other| joining.tolerate_refusals_like(other));
+        }
+    }
+
+    /// Records the restarts that the nodes' processes `before` and `after` an action show.
+    pub(crate) fn on_pids_changed(&self, before: &[(Node, u32)], after: &[(Node, u32)]) {
+        let restarted = after.iter().filter(|it| !before.contains(it));
+        restarted.for_each(|(node, _)| self.power_losses().on_start(*node));
+    }
+
     /// Makes the observations that `action` would destroy. `running` lists the nodes' processes.
     pub(crate) fn before_action(&self, hosts: &Hosts, action: &Action, running: &[(Node, u32)]) {
         self.power_losses().before_action(hosts, action, running.iter().map(|it| it.0).collect());

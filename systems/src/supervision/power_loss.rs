@@ -39,19 +39,23 @@ impl PowerLossEvidence {
         self.nodes.get_mut(&node).into_iter().for_each(|files| files.begin_work(hosts));
     }
 
+    pub(crate) fn on_start(&mut self, node: Node) {
+        self.nodes.get_mut(&node).into_iter().for_each(WrittenFiles::on_start);
+    }
+
     pub(crate) fn update(&mut self, hosts: &Hosts) {
         self.nodes.values_mut().for_each(|files| files.update(hosts));
     }
 
-    /// Observes the files of the `running` nodes if `action` is a power loss. Afterwards, a node's
-    /// mappings are gone and its disk may be unreadable.
+    /// Observes the files of the `running` nodes if `action` is a shutdown. Afterwards, a node's
+    /// mappings are gone, its disk may be unreadable, and its next start may write files.
     pub(crate) fn before_action(
         &mut self,
         hosts: &Hosts,
         action: &Action,
         running: BTreeSet<Node>,
     ) {
-        if matches!(action, Action::Shutdown(Shutdown::Unplug, _)) {
+        if matches!(action, Action::Shutdown(..)) {
             let nodes = self.nodes.iter_mut().filter(|(node, _)| running.contains(node));
             nodes.for_each(|(_, files)| files.update_all(hosts));
         }

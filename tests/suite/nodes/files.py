@@ -2,15 +2,18 @@
 
     python3 files.py ADDRESS DATA DIRECTORY [OPTION...]
 
-The elements are stored in DIRECTORY. DATA always gets a pid file and a configuration file.
+The elements are stored in DIRECTORY. At each start, DATA gets a pid file, a stamp and a
+configuration file.
 
 OPTION       behaviour
 sync         syncs each element before it acknowledges
+no-files     keeps each element as a directory, and so writes no file
 log          logs each request to a file in DATA
 io-at-start  exits at start unless io_uring works
 io-at-once   exits at its first write unless Linux AIO works
 io-later     exits at its 30th write unless Linux AIO works
 io-fallback  tries io_uring at start, does without it, and crashes at its 30th write
+io-lazy      like io-fallback, but tries io_uring at each write
 """
 
 import _thread
@@ -25,12 +28,13 @@ if "io-at-start" in options or "io-fallback" in options:
     works = syscall(425, 8, ctypes.create_string_buffer(120)) >= 0
     if not works and "io-at-start" in options:
         sys.exit("cannot start the disk thread")
-for name, text in [("store.pid", os.getpid()), ("store.conf", address)]:
+for name, text in [("store.pid", os.getpid()), ("started", os.getpid()), ("store.conf", address)]:
     with open(f"{data}/{name}", "w") as file:
         print(text, file=file)
 os.makedirs(directory, exist_ok=True)
 names = [it for it in os.listdir(directory) if it.endswith(".element")]
-elements = [it.split(".")[:2] for it in names if os.path.getsize(f"{directory}/{it}")]
+names = [it for it in names if "no-files" in options or os.path.getsize(f"{directory}/{it}")]
+elements = [it.split(".")[:2] for it in names]
 lock = _thread.allocate_lock()
 
 
@@ -38,12 +42,17 @@ def add(key, element):
     needs_aio = "io-at-once" in options or (len(elements) == 30 and "io-later" in options)
     if needs_aio and syscall(206, 8, ctypes.byref(ctypes.c_ulong(0))) != 0:
         os.abort()
-    if len(elements) == 30 and "io-fallback" in options:
+    if "io-lazy" in options:
+        syscall(425, 8, ctypes.create_string_buffer(120))
+    if len(elements) == 30 and ("io-fallback" in options or "io-lazy" in options):
         os.abort()
-    with open(f"{directory}/{key}.{element}.element", "wb", buffering=0) as file:
-        file.write(b"present")
-        if "sync" in options:
-            os.fsync(file)
+    if "no-files" in options:
+        os.makedirs(f"{directory}/{key}.{element}.element", exist_ok=True)
+    else:
+        with open(f"{directory}/{key}.{element}.element", "wb", buffering=0) as file:
+            file.write(b"present")
+            if "sync" in options:
+                os.fsync(file)
     elements.append([key, element])
 
 
