@@ -316,6 +316,28 @@ pub struct Remarks {
     pub broken: Option<String>,
 }
 
+impl Remarks {
+    /// Creates remarks that consist of [warnings about the verdict](Results::add_warning).
+    #[doc(hidden)]
+    pub fn of_warnings(warnings: impl IntoIterator<Item = String>) -> Self {
+        let figures = warnings.into_iter().map(|it| format!("{WARNING_PREFIX}{it}")).collect();
+        Remarks { figures, ..Remarks::default() }
+    }
+
+    /// Adds these remarks to those that are already saved in `directory`.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    #[doc(hidden)]
+    pub fn add_to(mut self, directory: &RunDir) -> io::Result<()> {
+        let saved = crate::judge::remarks(directory).unwrap_or_default();
+        self.warnings.extend(saved.warnings);
+        self.figures.extend(saved.figures);
+        self.broken = self.broken.or(saved.broken);
+        fs::write(directory.remarks(), serde_json::to_vec(&self)?)
+    }
+}
+
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -412,6 +434,17 @@ impl Latency {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn remarks_from_several_sources_are_all_saved() {
+        let directory = tempfile::tempdir().unwrap();
+        let directory = RunDir::open(directory.path());
+        for warning in ["clients", "disks"] {
+            Remarks::of_warnings([warning.to_owned()]).add_to(&directory).unwrap();
+        }
+        let saved = crate::judge::remarks(&directory).unwrap();
+        assert_eq!(saved.figures, ["warning: disks", "warning: clients"]);
+    }
 
     #[test]
     fn latency_quantiles_are_values_from_the_sample() {

@@ -41,8 +41,15 @@ fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
     let (options, path) = (&arguments.summary_options, arguments.directories[0].display());
     let directories: Vec<PathBuf> =
         arguments.directories.iter().flat_map(|it| searched(it)).collect();
-    let (campaign, seeds, keys) =
-        (merge(&directories)?, merge(&directories)?, merge(&directories)?);
+    let campaign = merge(&directories)?;
+    let (seeds, keys) = match (merge(&directories), merge(&directories)) {
+        // A missing directory or a stray file must not hide the violations of the other shards.
+        (Err(error), _) | (_, Err(error)) if campaign.is_some() => {
+            print_stderr!("warning: {error}");
+            (None, None)
+        }
+        (seeds, keys) => (seeds?, keys?),
+    };
     let found = [
         (campaign.is_some(), "`campaign` or `hunt`"),
         (seeds.is_some(), "`sim --shard`"),

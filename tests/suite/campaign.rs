@@ -159,6 +159,13 @@ fn a_campaign_and_its_merged_shards_get_the_same_page() {
     assert_eq!(dir.rashomon(&["merge", "shards"]).code(), Some(1));
     assert_eq!(page("shards").expect("merge writes the page"), expected);
 
+    dir.write("shards/seeds-extra.json", "[]");
+    for directories in [&["shards"][..], &["shards", "missing"]] {
+        let merged = dir.rashomon(&[&["merge"], directories].concat());
+        let has_warning = merged.stderr.contains("warning: ");
+        assert_eq!((merged.code(), has_warning), (Some(1), true), "{}", merged.full_output());
+    }
+
     fs::write(dir.path().join("shards/index.html"), "my notes").expect("the file is writable");
     let merged = dir.rashomon(&["merge", "shards"]);
     assert!(merged.stderr.contains("warning: cannot write"), "{}", merged.full_output());

@@ -2,7 +2,6 @@
 //! and the verdict.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -11,6 +10,7 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use super::driver::FindingLog;
 use crate::figures::many;
 use crate::plan::Plan;
+use crate::results::Remarks;
 use crate::run::{FINAL_READERS, Worker, nanoseconds};
 use crate::run_files::retraction::Retraction;
 use crate::run_files::run_dir::RunDir;
@@ -114,12 +114,10 @@ impl ClientProblems {
         else {
             return;
         };
-        let directory = RunDir::open(directory);
-        let mut remarks = crate::judge::remarks(&directory).unwrap_or_default();
-        remarks.figures.extend(counts.values().map(|(first, count)| {
-            format!("warning: {} ({}): {}", first.what, many(*count, "time"), first.detail)
-        }));
+        let warnings = counts.values().map(|(first, count)| {
+            format!("{} ({}): {}", first.what, many(*count, "time"), first.detail)
+        });
         // The remarks do not affect the verdict, so a full disk may lose them.
-        let _ = fs::write(directory.remarks(), serde_json::to_vec(&remarks).unwrap_or_default());
+        let _ = Remarks::of_warnings(warnings).add_to(&RunDir::open(directory));
     }
 }

@@ -46,7 +46,6 @@ mod topology;
 mod violation_advice;
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -580,9 +579,7 @@ impl Cluster for MaelstromCluster {
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let remarks =
-                serde_json::to_string(&self.collect_remarks()).expect("remarks have a JSON form");
-            let written = fs::write(self.directory.remarks(), remarks);
+            let written = self.collect_remarks().add_to(&self.directory);
             self.processes.stop(&self.router).await;
             written.expect("the run directory is writable");
         })

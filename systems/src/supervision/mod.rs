@@ -179,10 +179,8 @@ impl NodeSupervisors {
     /// Writes the warning about the power losses, if there is one, to the run's directory.
     pub(crate) fn save_warning(&self, directory: &RunDir) {
         let Some(warning) = self.power_losses().warning.take() else { return };
-        let remarks =
-            Remarks { figures: vec![format!("warning: {warning}")], ..Remarks::default() };
         // An error is ignored, as in `save_reached_crash_points`.
-        let _ = serde_json::to_vec(&remarks).map(|json| std::fs::write(directory.remarks(), json));
+        let _ = Remarks::of_warnings([warning]).add_to(directory);
     }
 
     /// Writes the crash points that any node has reached to the run's directory.
