@@ -243,9 +243,13 @@ impl<'a> ClusterTimeline<'a> {
                 (_, _, Some(end)) => format!("{phrase} {}", period(fault.from_ns, end)),
             };
             let active_fault = ActiveFault { fault: fault.id, kind, peers, overlap, phrase };
-            // Among similar faults, keep the one that involves the most nodes.
+            // Among similar faults, keep the one that involves the most nodes. Among clock faults,
+            // keep the latest.
+            let is_clock = kind == EffectKind::WrongClock;
             match active_faults.iter_mut().find(|known| known.is_duplicate_of(&active_fault)) {
-                Some(known) if known.peers < active_fault.peers => *known = active_fault,
+                Some(known) if is_clock || known.peers < active_fault.peers => {
+                    *known = active_fault
+                }
                 Some(_) => {}
                 None => active_faults.push(active_fault),
             }

@@ -21,7 +21,8 @@ pub enum Hosting {
     /// Each run starts unmodified binaries in a sandbox, where they can be traced. Their data is in
     /// directories of the run.
     Sandbox,
-    /// The nodes are tasks in this process.
+    /// The nodes are tasks in this process, or talk only to it through pipes. Only the kinds of
+    /// fault in the profile can act on them.
     Embedded,
     /// The nodes are already running. Their data is out of reach, and all runs share them.
     External,
@@ -62,6 +63,8 @@ pub struct Capabilities {
     pub profile: Profile,
     /// The cluster size.
     pub nodes: u16,
+    /// The store as the user named it, for messages.
+    name: String,
     hosting: Hosting,
     machine: Machine,
     admin_actions: Vec<String>,
@@ -78,6 +81,7 @@ impl Capabilities {
     pub fn of(system: &dyn System, nodes: Option<u16>) -> Result<Self, Unsuitable> {
         let (nodes, profile) = super::profile(system, nodes)?;
         Ok(Capabilities {
+            name: as_given(&system.name()).to_owned(),
             hosting: system.hosting(),
             admin_actions: system.admin_actions(),
             custom_faults: system.custom_faults(),
@@ -90,6 +94,7 @@ impl Capabilities {
     /// completely.
     pub fn of_profile(profile: Profile, nodes: u16) -> Self {
         Capabilities {
+            name: as_given(&profile.name).to_owned(),
             profile,
             nodes,
             hosting: Hosting::Processes,
@@ -101,10 +106,6 @@ impl Capabilities {
             custom_faults: Vec::new(),
             missing_operations: Vec::new(),
         }
-    }
-
-    fn name(&self) -> &str {
-        as_given(&self.profile.name)
     }
 
     /// Returns whether the nodes can be held at crash points.
@@ -146,13 +147,13 @@ impl Capabilities {
             }
             (_, Hosting::Sandbox) => return None,
             _ if is_listed && !matches!(fault, Fault::Node(NodeFault::Squeeze, _)) => return None,
-            (_, Hosting::Embedded) => "does not support this fault, because it is embedded",
+            (_, Hosting::Embedded) => "does not support this fault",
             (_, Hosting::External) => {
                 "has no command for this fault in `[faults]`; nodes that are already running can \
                  have `kill`, `stop`, `pause`, `cut` and custom faults"
             }
         };
-        Some(format!("{} {why}", self.name()))
+        Some(format!("{} {why}", self.name))
     }
 
     /// Checks that every fault of `schedule` can act on the nodes.
@@ -184,7 +185,7 @@ impl Capabilities {
     /// # Errors
     /// Names the first one that it lacks.
     pub fn check_directives(&self, schedule: &Schedule) -> Result<(), Unsuitable> {
-        let name = self.name();
+        let name = &self.name;
         if schedule.needs_supervisor() && !self.can_trace() {
             return Err(Unsuitable(match self.hosting {
                 Hosting::Sandbox => "--schedule: crash points work only on x86-64".into(),
@@ -225,7 +226,7 @@ impl Capabilities {
         let why = format!(
             "the nodes of {} are already running, so the faults of one run would affect the \
              others",
-            self.name()
+            self.name
         );
         match requested.filter(|jobs| *jobs > NonZeroU16::MIN) {
             Some(jobs) => Err(Unsuitable(format!("--jobs {jobs}: {why}; use --jobs 1"))),

@@ -57,7 +57,7 @@ use rashomon_checker::verdict::Finding;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::operation::{Operation, Outcome};
-use rashomon_harness::plan::{ConsistencyModel, Plan};
+use rashomon_harness::plan::{ConsistencyModel, Hosting, Plan};
 use rashomon_harness::results::Remarks;
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::inputs::Inputs;
@@ -157,6 +157,10 @@ impl System for Maelstrom {
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
         let named = self.names.as_ref().and_then(|names| u16::try_from(names.ids().len()).ok());
         named.map_or((1..=NODES_MAX, 5), |count| (count..=count, count))
+    }
+
+    fn hosting(&self) -> Hosting {
+        Hosting::Embedded
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {

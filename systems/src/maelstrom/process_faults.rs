@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::{Action, KeptFaults, Node, NodeFault, Outcome, Part, Shutdown};
@@ -14,53 +15,80 @@ use tokio::time::Instant;
 
 use super::MaelstromCluster;
 
-/// The nodes that faults have made unavailable, shared with the clients.
+/// The outages of each node in order of time, shared with the clients.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Outages(Arc<Mutex<BTreeMap<Node, Outage>>>);
+pub(super) struct Outages(Arc<Mutex<BTreeMap<Node, Vec<Period>>>>);
 
-/// The latest outage of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outage {
     /// The node was killed, and has not been initialised again.
     Down,
     Paused,
-    EndedAt(Instant),
 }
+
+#[derive(Clone, Copy, Debug)]
+struct Period {
+    outage: Outage,
+    from: Instant,
+    to: Option<Instant>,
+}
+
+/// A pause loses no message. It therefore explains a node's failure to respond only if the node was
+/// paused for this share of the wait.
+const PAUSED_SHARE: f64 = 0.8;
 
 /// The nodes that were down or paused during an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unavailable {
     NoNode,
+    /// Another node, or the operation's own node for too short a time to explain its silence.
     OtherNode,
     /// The node to which the operation was sent.
     OwnNode,
 }
 
 impl Outages {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Node, Outage>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Node, Vec<Period>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn set(&self, node: Node, outage: Outage) {
-        self.lock().insert(node, outage);
+    /// Ends the current outage of `node`, if any, and begins `outage`.
+    fn set(&self, node: Node, outage: Option<Outage>) {
+        let (mut outages, now) = (self.lock(), Instant::now());
+        let periods = outages.entry(node).or_default();
+        periods.last_mut().into_iter().for_each(|last| _ = last.to.get_or_insert(now));
+        periods.extend(outage.map(|outage| Period { outage, from: now, to: None }));
     }
 
     fn nodes_in(&self, outage: Outage) -> BTreeSet<Node> {
-        self.lock().iter().filter(|(_, it)| **it == outage).map(|(node, _)| *node).collect()
+        let is_current = |it: &Period| it.outage == outage && it.to.is_none();
+        let outages = self.lock();
+        let nodes = outages.iter().filter(|(_, periods)| periods.last().is_some_and(is_current));
+        nodes.map(|(node, _)| *node).collect()
     }
 
     pub(super) fn is_down(&self, node: Node) -> bool {
-        self.lock().get(&node) == Some(&Outage::Down)
+        self.nodes_in(Outage::Down).contains(&node)
     }
 
     /// Returns which nodes have been unavailable since an operation was sent to `home` at `start`.
     pub(super) fn since(&self, start: Instant, home: Node) -> Unavailable {
-        let overlaps = |outage: &Outage| !matches!(outage, Outage::EndedAt(end) if *end < start);
+        self.between(start, Instant::now(), home)
+    }
+
+    fn between(&self, start: Instant, now: Instant, home: Node) -> Unavailable {
+        let overlaps = |period: &&Period| period.to.is_none_or(|end| end >= start);
         let outages = self.lock();
-        match outages.get(&home) {
-            Some(outage) if overlaps(outage) => Unavailable::OwnNode,
-            _ if outages.values().any(overlaps) => Unavailable::OtherNode,
-            _ => Unavailable::NoNode,
+        let own = outages.get(&home).into_iter().flatten().rev().take_while(overlaps);
+        let length = |period: &Period| period.to.unwrap_or(now) - period.from.max(start);
+        let paused: Duration = own.clone().map(length).sum();
+        let is_long = !paused.is_zero() && paused >= (now - start).mul_f64(PAUSED_SHARE);
+        if is_long || own.clone().any(|period| period.outage == Outage::Down) {
+            Unavailable::OwnNode
+        } else if outages.values().filter_map(|periods| periods.last()).any(|it| overlaps(&it)) {
+            Unavailable::OtherNode
+        } else {
+            Unavailable::NoNode
         }
     }
 }
@@ -89,7 +117,7 @@ impl MaelstromCluster {
                 for node in self.outages.nodes_in(Outage::Paused) {
                     if !kept.contains(node, NodeFault::Pause) {
                         self.processes.signal(node, Signal::CONT).await;
-                        self.outages.set(node, Outage::EndedAt(Instant::now()));
+                        self.outages.set(node, None);
                         outcome.cured.push((node, "resumed".to_owned()));
                     }
                 }
@@ -109,11 +137,11 @@ impl MaelstromCluster {
         let mut affected = Vec::new();
         for node in nodes - &self.outages.nodes_in(Outage::Down) {
             // Record the outage first, so that no failed operation lacks its explanation.
-            self.outages.set(node, outage);
+            self.outages.set(node, Some(outage));
             match self.processes.signal(node, signal).await {
                 true => affected.push(node),
                 // The node has crashed, which is reported separately.
-                false => self.outages.set(node, Outage::EndedAt(Instant::now())),
+                false => self.outages.set(node, None),
             }
         }
         affected
@@ -124,8 +152,36 @@ impl MaelstromCluster {
         self.initialise(nodes).await?;
         for node in nodes {
             self.processes.release_held_messages(*node);
-            self.outages.set(*node, Outage::EndedAt(Instant::now()));
+            self.outages.set(*node, None);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kill_or_a_long_pause_explains_silence_but_a_short_pause_does_not() {
+        let origin = Instant::now();
+        let at = |second: u64| origin + Duration::from_secs(second);
+        for (node, outage, periods, expected) in [
+            (1, Outage::Down, &[(11, Some(12))][..], Unavailable::OwnNode),
+            (1, Outage::Down, &[(1, Some(9))], Unavailable::NoNode),
+            (2, Outage::Down, &[(11, None)], Unavailable::OtherNode),
+            (1, Outage::Paused, &[(1, None)], Unavailable::OwnNode),
+            (1, Outage::Paused, &[(1, Some(15)), (16, None)], Unavailable::OwnNode),
+            (1, Outage::Paused, &[(1, Some(11)), (19, None)], Unavailable::OtherNode),
+        ] {
+            let period = |&(from, to): &(u64, Option<u64>)| Period {
+                outage,
+                from: at(from),
+                to: to.map(at),
+            };
+            let outages = Outages::default();
+            outages.lock().insert(Node(node), periods.iter().map(period).collect());
+            assert_eq!(outages.between(at(10), at(20), Node(1)), expected, "{periods:?}");
+        }
     }
 }

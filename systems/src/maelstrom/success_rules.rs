@@ -2,7 +2,8 @@
 //! operation of each kind, and the fraction that `--availability` requires.
 //!
 //! No node can respond while it is killed or paused, so those failures are not counted. A failure
-//! during another node's outage counts only towards `--availability`.
+//! during another node's outage counts only towards `--availability`, unless it is an echo, which
+//! needs no other node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,7 +59,7 @@ impl SuccessCounts {
         let counts = self.by_function.entry(operation.f.clone()).or_default();
         match outcome {
             Outcome::Ok(_) => counts.succeeded += 1,
-            _ if unavailable == Unavailable::OtherNode => {}
+            _ if unavailable == Unavailable::OtherNode && &*operation.f != "echo" => {}
             // A compare-and-set that finds another value or no key is not counted as a failure,
             // because a correct node returns these errors too.
             Outcome::Fail(why)
@@ -138,7 +139,7 @@ mod tests {
     fn an_outage_excuses_the_failures_that_it_explains() {
         for (unavailable, broken_rules) in [
             (Unavailable::NoNode, [true, true, true]),
-            (Unavailable::OtherNode, [false, false, true]),
+            (Unavailable::OtherNode, [true, true, true]),
             (Unavailable::OwnNode, [false, false, false]),
         ] {
             let (mut counts, echo) = (SuccessCounts::default(), "echo 1".parse().expect("an echo"));
@@ -150,6 +151,14 @@ mod tests {
             ];
             assert_eq!(rules.map(|it| it.is_some()), broken_rules, "{unavailable:?}");
         }
+        let (mut counts, read) = (SuccessCounts::default(), "read x".parse().expect("a read"));
+        counts.add(
+            Protocol::LinKv,
+            &read,
+            &Outcome::Fail("no leader".into()),
+            Unavailable::OtherNode,
+        );
+        assert_eq!(counts.describe_always_failed(), None);
     }
 
     #[test]

@@ -4,11 +4,13 @@
 /// Words that begin or end a compound command.
 const RESERVED_WORDS: [&str; 13] =
     ["if", "then", "elif", "else", "fi", "for", "while", "until", "do", "done", "esac", "{", "}"];
-/// Shell builtins that may follow the server, and are never the server themselves.
-const BUILTINS: [&str; 7] = [":", "echo", "exit", "false", "printf", "true", "wait"];
+/// Commands that may follow the server, and are never the server themselves.
+const TRAILING_COMMANDS: [&str; 10] =
+    [":", "cd", "echo", "exit", "false", "kill", "printf", "rm", "sleep", "true"];
 
-/// Returns `script` as one shell command, with `exec` before its last command that is not a
-/// builtin. A script that uses `exec` itself is not changed. Returns `None` if the script ends in a
+/// Returns `script` as one shell command, with `exec` before its last command that can be
+/// the server. A script that uses `exec` or `wait` manages its processes itself, and is not changed.
+/// Returns `None` if the script ends in a
 /// compound command without `exec`, because any of its branches could be the server.
 pub(super) fn exec_server(script: &str) -> Option<String> {
     let word_at = |offset: usize| {
@@ -16,13 +18,16 @@ pub(super) fn exec_server(script: &str) -> Option<String> {
         script[offset..].split(is_end).next().unwrap_or_default()
     };
     let starts = command_starts(script);
-    let server = starts.iter().copied().rfind(|start| !BUILTINS.contains(&word_at(*start)));
+    if starts.iter().any(|start| ["exec", "wait"].contains(&word_at(*start))) {
+        return Some(format!("{{ {script}\n}}"));
+    }
+    let server =
+        starts.iter().copied().rfind(|start| !TRAILING_COMMANDS.contains(&word_at(*start)));
     let server = server.unwrap_or(0);
     let is_compound = RESERVED_WORDS.contains(&word_at(server)) || word_at(server).starts_with('(');
     let has_exec =
         || script.split(|it: char| it.is_whitespace() || it == '(').any(|it| it == "exec");
     let exec = match word_at(server) {
-        "exec" => "",
         _ if is_compound => has_exec().then_some("")?,
         // `env` takes the variable assignments that precede a command.
         word if word.split('/').next().is_some_and(|it| it.contains('=')) => "exec env ",
@@ -127,7 +132,10 @@ mod tests {
             let script = script.replace('@', "exec ");
             assert_eq!(exec_server(&script), Some(format!("{{ {script}\n}}")));
         }
-        assert_eq!(exec_server("./a & wait").unwrap(), "{ exec ./a & wait\n}");
-        assert_eq!(exec_server("a; exec b").unwrap(), "{ a; exec b\n}");
+        for script in ["a; exec b", "./a & ./init; wait", "./a & p=$!; trap 'kill $p' 15; wait $p"]
+        {
+            assert_eq!(exec_server(script), Some(format!("{{ {script}\n}}")));
+        }
+        assert_eq!(exec_server("./a; rm -f pid").unwrap(), "{ exec ./a; rm -f pid\n}");
     }
 }
