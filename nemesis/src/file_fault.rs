@@ -120,11 +120,13 @@ impl FileFault {
             FileFault::Truncate => choice.corrupt_one_file(truncate_randomly, directory, rng),
             FileFault::Save if directory.is_dir() => {
                 let files = copy_directory(directory, &saved)?;
-                Ok(Some(format!("{} saved", count_with_noun(files, "file"))))
+                Ok((files > 0).then(|| format!("{} saved", count_with_noun(files, "file"))))
             }
             FileFault::Rollback if saved.is_dir() => {
+                let had_files = has_data_files(directory);
                 let files = copy_directory(&saved, directory)?;
-                Ok(Some(format!("{} put back", count_with_noun(files, "file"))))
+                let description = format!("{} put back", count_with_noun(files, "file"));
+                Ok((had_files || files > 0).then_some(description))
             }
             FileFault::Save | FileFault::Rollback => Ok(None),
         }
@@ -134,6 +136,15 @@ impl FileFault {
 /// Returns the sibling directory that holds the saved copy of `directory`.
 fn backup_directory(directory: &Path) -> PathBuf {
     directory.with_extension("saved")
+}
+
+/// Returns whether a node keeps any file under `directory`. An unreadable directory may have some.
+pub(crate) fn has_data_files(directory: &Path) -> bool {
+    #[cfg(target_os = "linux")]
+    let is_data = |file: &PathBuf| !file.ends_with(crate::disk::FILLER_FILE);
+    #[cfg(not(target_os = "linux"))]
+    let is_data = |_: &PathBuf| true;
+    list_files(directory).map_or(true, |files| files.iter().any(is_data))
 }
 
 /// Lists the files under `directory` recursively, sorted by path. Symbolic links are not followed.

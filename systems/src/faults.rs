@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_checker::verdict::Finding;
 use rashomon_harness::system::{Applied, Ended, SystemError};
 use rashomon_nemesis::{
-    Action, InjectError, Injector, KeptFaults, LinkImpact, Network, Node, Outcome, Part, Shutdown,
+    Action, InjectError, Injector, KeptFaults, LinkImpact, Network, Node, NodeFault, Outcome, Part,
+    Shutdown,
 };
 
 use crate::monitor::{FaultCondition, Monitor};
@@ -161,8 +162,8 @@ impl<W: Network> FaultTracker<W> {
         outcome: Outcome,
         (fault, ends): (Option<u64>, &[u64]),
     ) -> Applied {
-        let affected_nodes =
-            [&outcome.ended, &outcome.ailing].iter().any(|nodes| !nodes.is_empty());
+        let affected_nodes = !outcome.ended.is_empty()
+            || outcome.ailing.iter().any(|node| self.can_notice(action, *node));
         let applied = Applied {
             took_effect: affected_nodes || !outcome.damaged.is_empty(),
             observed: outcome.to_string(),
@@ -173,6 +174,13 @@ impl<W: Network> FaultTracker<W> {
             self.active.insert(fault, (action.clone(), outcome));
         }
         applied
+    }
+
+    /// Returns `false` if `action` fills a disk on which an unmodified binary keeps no files.
+    fn can_notice(&self, action: &Action, node: Node) -> bool {
+        W::HEARD
+            || !matches!(action, Action::Node(NodeFault::Fill, _))
+            || self.injector.has_data_files(node)
     }
 
     /// Stops tracking `fault`, which `action` has healed, and reports whether the fault took
@@ -188,11 +196,11 @@ impl<W: Network> FaultTracker<W> {
             (Action::Node(node_fault, _), _) => {
                 // A low-memory or full-disk fault took effect only if the node exited. Third-party
                 // databases may instead reject writes, which cannot be observed here, so their disk
-                // faults always count as effective.
+                // faults count as effective if they keep files on that disk.
                 let may_keep_running = !W::HEARD && node_fault.part() == Part::Disk;
-                let was_affected = |node| {
+                let was_affected = |node: &Node| {
                     !node_fault.exhausts_resource()
-                        || may_keep_running
+                        || may_keep_running && self.can_notice(&injected, *node)
                         || outcome.restarted.contains(node)
                 };
                 (effect.ailing.iter().any(was_affected), format!("{effect}; {outcome}"))

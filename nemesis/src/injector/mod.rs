@@ -245,6 +245,13 @@ impl<W: Network> Injector<W> {
         self.processes.iter().filter_map(pid).collect()
     }
 
+    /// Returns whether the node's data directory has a file that a disk fault could affect.
+    #[doc(hidden)]
+    pub fn has_data_files(&self, node: Node) -> bool {
+        let process = self.processes.get(&node);
+        process.is_some_and(|it| crate::file_fault::has_data_files(&it.launch().data))
+    }
+
     /// Returns the node's process id, if it is running.
     pub fn pid(&self, node: Node) -> Option<u32> {
         self.processes.get(&node).and_then(NodeProcess::pid)
