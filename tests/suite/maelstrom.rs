@@ -382,7 +382,7 @@ fn a_run_can_be_repeated() {
     assert_eq!(again.code(), Some(0), "{}", again.full_output());
 }
 
-const DURABLE: &str = include_str!("nodes/durable.py");
+const DURABLE: &str = include_str!("nodes/lin_kv_backed.py");
 
 fn assert_survives_kills_and_pauses(workload: &str) {
     let Some(dir) = with_node(DURABLE) else { return };

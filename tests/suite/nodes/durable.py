@@ -1,76 +1,101 @@
-"""A Maelstrom node that keeps its state in lin-kv, so that it survives kills.
+"""A single-node HTTP store of sets, with optional durability bugs.
 
-It crashes on any message that arrives before it is initialised. With `--forgetful`, it keeps its state in memory.
+    python3 durable.py ADDRESS DATA STORAGE BUG
+
+`POST /key` adds the body to a set, and `GET /key` returns the set.
+
+STORAGE   BUG              behaviour
+log       none             appends to a log, syncs it, then acknowledges
+log       missing-fsync    does not sync the log
+log       early-ack        acknowledges before it appends
+snapshot  none             writes and syncs a new file, renames it, then syncs the directory
+snapshot  unsynced-rename  does not sync the directory
+any       half-created     does not start after a crash before it has created its file
+any       empty-file       does not start if its file `pid` is empty
+
+It imports little, so that it restarts quickly on a busy machine.
 """
-
-import json
+import _thread
+import os
+import socket
 import sys
-import time
-import uuid
 
-FORGETFUL = "--forgetful" in sys.argv
-me, peers, waiting, memory = None, None, {}, {}
-count = 0
+address, data, storage, bug = sys.argv[1:]
+path = os.path.join(data, storage)
+marker = os.path.join(data, "created")
+if bug == "half-created" and os.path.exists(marker) and not os.path.exists(path):
+    sys.exit("the data is incomplete")
+os.makedirs(marker, exist_ok=True)
+pid = os.path.join(data, "pid")
+if bug == "empty-file" and os.path.exists(pid) and not os.path.getsize(pid):
+    sys.exit("the file pid is empty")
+with open(pid, "wb", buffering=0) as file:
+    file.write(b"%d" % os.getpid())
+    file.write(b"\n")
+directory = os.open(data, os.O_RDONLY)
+lock = _thread.allocate_lock()
 
-
-def send(dest, body, then=None):
-    global count
-    count += 1
-    waiting[count] = then
-    line = json.dumps({"src": me, "dest": dest, "body": {**body, "msg_id": count}})
-    # Most of the time, the output ends in the middle of a line.
-    print(line[1:] if count > 1 else line, end="\n{", flush=True)
-
-
-def update(change, then):
-    """Replaces the state by `change(state)`, and calls `then` with the new state."""
-    global memory
-    if FORGETFUL:
-        memory = change(memory)
-        return then(memory)
-
-    def replace(body):
-        old = body.get("value", {})
-        cas = {"type": "cas", "key": 0, "from": old, "to": change(old), "create_if_not_exists": True}
-        send("lin-kv", cas, lambda body: then(cas["to"]) if body["type"] == "cas_ok" else update(change, then))
-
-    send("lin-kv", {"type": "read", "key": 0}, replace)
+# Recovery drops a torn last line, and syncs what a killed process left in the page cache.
+file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND)
+stored = os.read(file, os.fstat(file).st_size)
+stored = stored[: stored.rfind(b"\n") + 1]
+os.ftruncate(file, len(stored))
+os.fsync(file)
+os.fsync(directory)
+lines = stored.splitlines(keepends=True)
 
 
-def handle(src, body):
-    global me, peers
-
-    def answer(**fields):
-        send(src, {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], **fields})
-
-    kind = body["type"]
-    if kind == "init":
-        time.sleep(0.1)
-        me = body["node_id"]
-        return answer()
-    assert me
-    if "in_reply_to" in body:
-        waiting.pop(body["in_reply_to"])(body)
-    elif kind == "topology":
-        peers = body["topology"][me]
-        answer()
-    elif kind == "echo":
-        answer(echo=body["echo"])
-    elif kind == "generate":
-        answer(id=count if FORGETFUL else str(uuid.uuid4()))
-    elif kind == "broadcast":
-        for peer in peers:
-            send(peer, {"type": "hello"})
-        update(lambda state: {**state, str(body["message"]): 1}, lambda _: answer())
-    elif kind == "hello":
-        assert peers is not None
-    elif "key" in body:
-        send("lin-kv", body, lambda reply: send(src, {**reply, "in_reply_to": body["msg_id"]}))
-    else:
-        update(lambda state: state, lambda state: answer(messages=[int(it) for it in state]))
+def append_to_log():
+    os.write(file, lines[-1])
+    if bug != "missing-fsync":
+        os.fsync(file)
 
 
-for line in sys.stdin:
-    message = json.loads(line)
-    handle(message["src"], message["body"])
-print('"src": "c0", "dest": "c0", "body": {"in_reply_to": 0}}')
+def replace_snapshot():
+    new = os.open(path + ".new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+    os.write(new, b"".join(lines))
+    os.fsync(new)
+    os.close(new)
+    os.rename(path + ".new", path)
+    if bug != "unsynced-rename":
+        os.fsync(directory)
+
+
+def respond(connection, body):
+    head = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n" % len(body)
+    try:  # noqa: SIM105 (importing contextlib would slow the start)
+        connection.sendall(head + body)
+    except OSError:
+        pass  # The client has timed out.
+
+
+def serve(connection):
+    with connection, connection.makefile("rb") as stream:
+        request, length = stream.readline().split(), 0
+        while header := stream.readline().strip().lower():
+            if header.startswith(b"content-length:"):
+                length = int(header.split(b":")[1])
+        body = stream.read(length)
+        if len(request) != 3 or len(body) != length:
+            return
+        prefix = request[1] + b" "
+        with lock:
+            if request[0] == b"GET":
+                members = (line[len(prefix) : -1] for line in lines if line.startswith(prefix))
+                respond(connection, b"[%s]" % b",".join(dict.fromkeys(members)))
+                return
+            lines.append(prefix + body + b"\n")
+            if bug == "early-ack":
+                respond(connection, b"")
+            try:
+                {"log": append_to_log, "snapshot": replace_snapshot}[storage]()
+            except OSError:
+                lock.acquire()  # After a disk error it answers nothing until it is restarted.
+            if bug != "early-ack":
+                respond(connection, b"")
+
+
+host, port = address.split(":")
+listener = socket.create_server((host, int(port)))
+while True:
+    _thread.start_new_thread(serve, (listener.accept()[0],))
