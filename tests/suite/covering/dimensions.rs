@@ -89,6 +89,8 @@ pub(super) enum Response {
     Refuse,
     /// Refuse, or run and report that the result is limited.
     Admit,
+    /// Refuse, or run and report that the fault had no effect.
+    Discount,
     /// Test the rest as usual, and say so.
     Narrow,
 }
@@ -103,7 +105,7 @@ pub(super) struct Obstacle {
 }
 
 pub(super) fn obstacles() -> Vec<Obstacle> {
-    use Response::{Admit, Narrow, Refuse};
+    use Response::{Admit, Discount, Narrow, Refuse};
     let needing = |function: &str| {
         let workloads = workload::ALL.iter().filter(|it| it.functions.contains(&function));
         workloads.map(|it| it.name).collect::<Vec<_>>().join("|")
@@ -111,6 +113,7 @@ pub(super) fn obstacles() -> Vec<Obstacle> {
     let (started, external) = ("access=tables|program", "access=external|external-program");
     let by_command =
         "default|none|admin|inject|inject-data|@partition|@kill|@restart|pause|random-pause";
+    let on_files = "full-disk|flip|truncate|crash-point";
     let stateful = [workload::LOCKS, workload::LONG_WATCHES].map(needing).join("|");
     let obstacles = [
         (format!("workload={stateful}"), Refuse, "workload"),
@@ -130,9 +133,9 @@ pub(super) fn obstacles() -> Vec<Obstacle> {
             Admit,
             "first.log|second.log|{data}",
         ),
-        (format!("{started} data=working-directory fault=full-disk|@file"), Admit, "VERB"),
+        (format!("{started} data=working-directory fault={on_files}"), Discount, "VERB"),
         // The limit applies only to the process that Rashomon started.
-        (format!("{started} process=forked fault=squeeze"), Admit, "VERB"),
+        (format!("{started} process=forked fault=squeeze"), Discount, "VERB"),
         (format!("cas=missing workload={}", needing("cas")), Narrow, "compare-and-set|`cas`|[cas]"),
     ];
     obstacles.map(|(pattern, response, words)| Obstacle { pattern, response, words }).into()

@@ -101,7 +101,9 @@ fn scheduled(verb: &'static str) -> Option<FaultChoice> {
         }
         // These faults act only when the node needs more memory or space.
         ("squeeze" | "full-disk", _) => {
-            (format!("{AT} {step} for 600ms; at 800ms admin compact on n1"), RESTARTED)
+            // The compaction may fit into the space that it frees.
+            let trace = RESTARTED.filter(|_| verb == "squeeze");
+            (format!("{AT} {step} for 600ms; at 800ms admin compact on n1"), trace)
         }
         (_, Fault::File(..)) => {
             (format!("{AT} kill n1; at 700ms {step}; at 800ms restart"), RESTARTED)

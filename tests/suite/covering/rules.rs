@@ -124,7 +124,11 @@ impl Judge<'_> {
         let words: Vec<String> = words.map(|it| it.replace("VERB", verb)).collect();
         let is_named =
             words.iter().any(|it| output.stdout.contains(it) || output.stderr.contains(it));
-        if !obstacles.is_empty() && matches!(output.code(), Some(0 | 2)) && !is_named {
+        let needs_words = match output.code() {
+            Some(0) => obstacles.iter().any(|it| it.response != Response::Discount),
+            code => code == Some(2) && !obstacles.is_empty(),
+        };
+        if needs_words && !is_named {
             self.fail(NO_EMPTY_PASS, &format!("the output has none of {words:?}"));
         }
     }
@@ -160,6 +164,10 @@ impl Judge<'_> {
         {
             self.fail(REALLY_TESTED, &finding.to_string());
         }
+        let cannot_act = self.cell.obstacles().iter().any(|it| it.response == Response::Discount);
+        if results["verdict"] == "valid" && cannot_act && has_effective_fault(self.cell, results) {
+            self.fail(NO_EMPTY_PASS, "the fault cannot act, but counts as having taken effect");
+        }
         if results["verdict"] == "valid" && self.can_work() && self.cell.is("command=!hunt") {
             self.check_evidence(run, results);
         }
@@ -192,7 +200,10 @@ impl Judge<'_> {
 /// schedule may still have made the run VALID.
 fn has_effective_fault(cell: &Cell, results: &Value) -> bool {
     let faults = results["coverage"]["faults"].as_array().into_iter().flatten();
-    let mut own = faults.filter(|it| it["kind"] == verbs::original(cell.fault().verb));
+    let fault = cell.fault();
+    let is_own =
+        |it: &&Value| it["kind"] == verbs::original(fault.verb) || it["kind"] == fault.name;
+    let mut own = faults.filter(is_own);
     own.all(|it| it["took_effect"] == true)
 }
 
