@@ -27,7 +27,7 @@ const ARGUMENTS: [(&str, &str); 19] = [
     ("hold", "LEADER | rest"),
     ("slow", "LEADER | rest by 50ms"),
     ("lose", "LEADER | rest at 30%"),
-    ("limit", "LEADER -> rest to 2kB/s"),
+    ("limit", "LEADER | rest to 200B/s"),
     ("reset", "LEADER | rest"),
     ("half-open", "LEADER | rest"),
     ("slow-cpu", "LEADER at 10%"),
@@ -113,7 +113,7 @@ fn scheduled(verb: &'static str) -> Option<FaultChoice> {
         _ if fault.is_reconfiguration() => (format!("{AT} {step}"), Some(("took over", 0))),
         // A pause of an external node counts only if successive requests stall.
         ("pause", _) => (format!("{AT} {step} for 1800ms"), None),
-        _ => (format!("{AT} {step} for 900ms"), None),
+        _ => (format!("{AT} {step} for 1200ms"), None),
     };
     let kind = FaultKind::of(&fault).map_or("file", FaultKind::name);
     Some(FaultChoice {
