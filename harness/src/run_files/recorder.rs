@@ -195,7 +195,7 @@ impl Recorder {
 fn rewrite(path: &Path, retraction: Retraction) -> io::Result<()> {
     let staging = path.with_file_name("corrected");
     let staged = staging.join(path.file_name().unwrap_or_default());
-    let replace = || {
+    let stage = || {
         fs::create_dir(&staging)?;
         let (mut file, mut line) = (HistoryFile::create(&staged)?, Vec::new());
         retraction.apply(path, |event| {
@@ -203,13 +203,29 @@ fn rewrite(path: &Path, retraction: Retraction) -> io::Result<()> {
             jsonl::write_event(&mut line, event).and_then(|()| file.write(&line))
         })?;
         file.finish()?;
-        let (old, new) = (Rotated::parts(path)?, Rotated::parts(&staged)?);
-        for part in &new {
-            fs::rename(part, path.with_file_name(part.file_name().unwrap_or_default()))?;
-        }
-        old.iter().skip(new.len()).try_for_each(fs::remove_file)
+        Ok((Rotated::parts(path)?, Rotated::parts(&staged)?))
     };
-    replace().and(fs::remove_dir_all(&staging))
+    let (old, new) = stage().inspect_err(|_: &io::Error| drop(fs::remove_dir_all(&staging)))?;
+    replace_parts(path, &old, &new, &staging)
+}
+
+/// Replaces the `old` parts of the history at `path` by the `new` ones in `staging`. After a failure
+/// the history may mix both, so `staging` is kept.
+fn replace_parts(path: &Path, old: &[PathBuf], new: &[PathBuf], staging: &Path) -> io::Result<()> {
+    let explain = |error: io::Error| {
+        let remedy = format!(
+            "move the files in {} to its parent, and keep only the first {} parts of the history",
+            staging.display(),
+            new.len()
+        );
+        io::Error::new(error.kind(), format!("{error}; {remedy}"))
+    };
+    for part in new {
+        let target = path.with_file_name(part.file_name().unwrap_or_default());
+        fs::rename(part, target).map_err(explain)?;
+    }
+    old.iter().skip(new.len()).try_for_each(fs::remove_file).map_err(explain)?;
+    fs::remove_dir_all(staging)
 }
 
 impl RecorderState {
@@ -228,6 +244,26 @@ impl RecorderState {
                 self.failure = Some(Arc::new(error));
                 false
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn corrected_parts_that_cannot_be_moved_are_kept() {
+        for blocked in 0..3 {
+            let dir = tempfile::tempdir().unwrap();
+            let staging = dir.path().join("corrected");
+            let [old, new] = [dir.path(), &staging].map(|it| ["a", "b", "c"].map(|n| it.join(n)));
+            fs::create_dir(&staging).unwrap();
+            new.iter().for_each(|part| fs::write(part, "new").unwrap());
+            fs::create_dir(&old[blocked]).unwrap();
+            let error = replace_parts(&old[0], &old, &new, &staging).unwrap_err();
+            assert!(error.to_string().contains("corrected"), "{error}");
+            assert!(old[..blocked].iter().chain(&new[blocked..]).all(|part| part.is_file()));
         }
     }
 }
