@@ -11,7 +11,7 @@ use rashomon_checker::transactions::Order;
 use rashomon_harness::operation::{Answer, Operation};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::retry::{Attempt, Next, RETRY_DELAY, RetryState};
-use rashomon_harness::system::{BoxFuture, Client, ClientProblem, SessionId};
+use rashomon_harness::system::{BoxFuture, Client, ClientProblem, ProblemEffect, SessionId};
 use rashomon_nemesis::Node;
 
 use super::{
@@ -25,10 +25,10 @@ const DETOUR_OPERATIONS: u32 = 10;
 /// The way in which a run's verdict depends on which operations share a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SessionUse {
-    /// The verdict does not depend on sessions.
+    /// The verdict does not depend on sessions, so a client keeps its process.
     Unused,
-    /// The workload may rely on state that a session keeps, such as a log position or a lock.
-    State,
+    /// The workload relies on a position in a log, which a session keeps.
+    Position,
     /// The store claims a guarantee about sessions, such as read-your-writes.
     Guarantee,
 }
@@ -41,12 +41,12 @@ impl SessionUse {
         let sessionless =
             [Regular, Safe, Convergence, NoLostWrites, NoResurrection, NoValuesFromNowhere];
         let claimed = &plan.guarantees;
-        if !claimed.others.iter().all(|guarantee| sessionless.contains(guarantee))
+        if plan.workload.model == "log" {
+            SessionUse::Position
+        } else if !claimed.others.iter().all(|guarantee| sessionless.contains(guarantee))
             || claimed.isolation.is_some_and(|level| level.order == Order::Session)
         {
             SessionUse::Guarantee
-        } else if plan.workload.custom().is_some() || plan.workload.model == "log" {
-            SessionUse::State
         } else {
             SessionUse::Unused
         }
@@ -63,6 +63,9 @@ pub(super) struct RetryingClient<A> {
     detour: Option<(Node, u32)>,
     /// The session that the next operation must not leave.
     required_session: Option<SessionId>,
+    /// The session of the last operation, unless that was indeterminate.
+    last_session: Option<SessionId>,
+    problems: Vec<ClientProblem>,
 }
 
 impl<A: DatabaseApi> RetryingClient<A> {
@@ -72,22 +75,41 @@ impl<A: DatabaseApi> RetryingClient<A> {
         home: Node,
         is_final_reader: bool,
     ) -> Self {
-        let (detour, required_session) = (None, None);
-        RetryingClient { handle, connection, home, is_final_reader, detour, required_session }
+        RetryingClient {
+            handle,
+            connection,
+            home,
+            is_final_reader,
+            detour: None,
+            required_session: None,
+            last_session: None,
+            problems: Vec::new(),
+        }
     }
 
     /// Returns the session in which a request to `endpoint` would run.
     fn session_at(&mut self, endpoint: Endpoint) -> SessionId {
-        // A client without state that roams is meant to test one session across the nodes.
-        let is_tied_to_node =
-            self.handle.session_use == SessionUse::Guarantee && !self.handle.rotates_home;
-        match self.connection.session(endpoint) {
-            SessionKind::Numbered(session) => session,
-            SessionKind::AtNode if is_tied_to_node => {
-                SessionId { node: Some(endpoint.node), number: 0 }
-            }
-            SessionKind::AtNode | SessionKind::Portable => SessionId::default(),
+        use SessionKind::{AtNode, Numbered, Portable, Program};
+        use SessionUse::{Guarantee, Position, Unused};
+        match (self.handle.session_use, self.connection.session(endpoint)) {
+            (Unused, _) | (_, Portable) | (Position, AtNode) => SessionId::default(),
+            (Position, Program { position, .. }) => position,
+            (Guarantee, Program { restarts, .. }) => SessionId { node: None, number: restarts },
+            // A client that roams is meant to test one session across the nodes.
+            (Guarantee, _) if self.handle.rotates_home => SessionId::default(),
+            (Guarantee, AtNode) => SessionId { node: Some(endpoint.node), number: 0 },
+            (_, Numbered(session)) => session,
         }
+    }
+
+    /// Returns the warning that a change of session leaves something untested.
+    fn session_change(&self) -> ClientProblem {
+        let detail = match self.handle.session_use {
+            SessionUse::Position => "the order of fetches was not tested across sessions",
+            _ => "session guarantees were not tested across sessions",
+        };
+        let what = "a client reconnected, restarted or changed nodes, and so changed its session";
+        ClientProblem { what, detail: detail.into(), effect: ProblemEffect::Harmless }
     }
 
     async fn perform_with_retries(&mut self, operation: &Operation) -> Answer {
@@ -113,6 +135,9 @@ impl<A: DatabaseApi> RetryingClient<A> {
             let endpoint = endpoint_or_next(&endpoints, retry.node);
             retry.node = endpoint.node;
             let attempt = self.connection.send(endpoint, operation, remaining()).await;
+            if let Some(node) = self.connection.take_redirect().filter(|_| !self.handle.sticky) {
+                self.detour = Some((node, DETOUR_OPERATIONS));
+            }
             let before = retry.clone();
             let next = retry.after(attempt.clone(), remaining());
             if let Next::End(answer) = next {
@@ -169,7 +194,9 @@ impl<A: DatabaseApi> Client for RetryingClient<A> {
         self.handle.api.caller_selects_node() || self.connection.responding_node().is_some()
     }
 
-    fn renew(&mut self, _process: u64) {}
+    fn renew(&mut self, _process: u64) {
+        self.last_session = None;
+    }
 
     fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
         Box::pin(self.perform_with_retries(operation))
@@ -185,11 +212,15 @@ impl<A: DatabaseApi> Client for RetryingClient<A> {
         // A final reader takes no detours, because it must ask its own node about every key.
         let is_required = self.handle.session_use != SessionUse::Unused && !self.is_final_reader;
         self.required_session = is_required.then_some(session);
+        if self.last_session.replace(session).is_some_and(|last| last != session) {
+            self.problems.push(self.session_change());
+        }
         session
     }
 
     fn take_problems(&mut self) -> Vec<ClientProblem> {
-        self.connection.take_problems()
+        self.problems.extend(self.connection.take_problems());
+        std::mem::take(&mut self.problems)
     }
 
     fn close(&mut self) -> BoxFuture<'_, ()> {
@@ -289,7 +320,7 @@ mod tests {
     #[tokio::test]
     async fn an_operation_takes_effect_only_in_the_session_that_was_announced() {
         for (seed, session_use) in
-            (0..20).zip([SessionUse::State, SessionUse::Guarantee].repeat(10))
+            (0..20).zip([SessionUse::Position, SessionUse::Guarantee].repeat(10))
         {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             let respond = move |node: Node| match rng.random_range(0..6) {
@@ -301,7 +332,7 @@ mod tests {
             let used = Arc::<Mutex<Vec<_>>>::default();
             let connection =
                 MockConnection { respond, numbers: Some([].into()), used: used.clone() };
-            let mut client = client(connection, session_use, seed >= 10);
+            let mut client = client(connection, session_use, seed >= 10 && seed % 2 == 0);
             for operation in ["read x", "write x 1"].repeat(50) {
                 let announced = SessionKind::Numbered(client.next_session());
                 let answer = client.perform(&operation.parse().unwrap()).await;
@@ -315,16 +346,16 @@ mod tests {
 
     #[tokio::test]
     async fn a_rejected_client_continues_at_another_node_and_returns_later() {
-        use SessionUse::{Guarantee, State, Unused};
+        use SessionUse::{Guarantee, Position, Unused};
         // `-` is a failed operation, and a digit is the node of a successful operation's session.
         let (detour, one_session) = ("-2222222222-2", "1111111111111");
         for (has_state, session_use, rejection, expected) in [
-            (true, State, elsewhere(Some(2), "not the leader"), detour),
+            (true, Position, elsewhere(Some(2), "not the leader"), detour),
             (true, Guarantee, elsewhere(None, NO_CONNECTION), detour),
-            (true, Unused, elsewhere(Some(2), "not the leader"), one_session),
+            (true, Unused, elsewhere(Some(2), "not the leader"), "0000000000000"),
             (false, Guarantee, elsewhere(None, NO_CONNECTION), detour),
             (false, Guarantee, elsewhere(Some(2), "307"), one_session),
-            (false, State, elsewhere(Some(2), "307"), "0000000000000"),
+            (false, Position, elsewhere(Some(2), "307"), "0000000000000"),
         ] {
             let respond = move |node| match node {
                 Node(1) => rejection.clone(),
@@ -341,6 +372,52 @@ mod tests {
                 }
             }
             assert_eq!(found, expected, "{has_state} {session_use:?}");
+        }
+    }
+
+    /// A connection that has a session of the given kind at each node. Node 1 redirects.
+    struct Follower(fn(SessionId) -> SessionKind);
+
+    impl Connection for Follower {
+        fn send<'a>(
+            &'a mut self,
+            endpoint: Endpoint,
+            _: &'a Operation,
+            _: Duration,
+        ) -> BoxFuture<'a, Attempt> {
+            Box::pin(async move {
+                match endpoint.node {
+                    Node(1) => elsewhere(Some(2), "not the leader"),
+                    _ => Attempt::Done(Value::Nil),
+                }
+            })
+        }
+
+        fn session(&mut self, Endpoint { node, .. }: Endpoint) -> SessionKind {
+            self.0(SessionId { node: Some(node), number: 0 })
+        }
+    }
+
+    #[tokio::test]
+    async fn sessions_are_split_only_where_needed_and_with_a_warning() {
+        use SessionUse::{Guarantee, Position, Unused};
+        let program: fn(_) -> _ = |position| SessionKind::Program { position, restarts: 0 };
+        // Whether the client changes its session, without and with `--roam`.
+        for (kind, session_use, is_split) in [
+            (program, Unused, [false, false]),
+            (program, Guarantee, [false, false]),
+            (program, Position, [true, true]),
+            (SessionKind::Numbered, Unused, [false, false]),
+            (SessionKind::Numbered, Guarantee, [true, false]),
+            (|_| SessionKind::AtNode, Guarantee, [false, false]),
+        ] {
+            for (roams, is_split) in [false, true].into_iter().zip(is_split) {
+                let mut client = client(Follower(kind), session_use, roams);
+                let first = client.next_session();
+                client.perform(&"write x 1".parse().unwrap()).await;
+                let found = (client.next_session() != first, !client.take_problems().is_empty());
+                assert_eq!(found, (is_split, is_split), "{:?} {session_use:?}", kind(first));
+            }
         }
     }
 }

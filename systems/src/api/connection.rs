@@ -45,6 +45,12 @@ pub(crate) trait Connection: Send {
         self.wrapped().map_or(SessionKind::Portable, |wrapped| wrapped.session(endpoint))
     }
 
+    /// Returns the node that the last response redirected to, if the operation could not be resent
+    /// there because it may have taken effect.
+    fn take_redirect(&mut self) -> Option<Node> {
+        self.wrapped()?.take_redirect()
+    }
+
     /// Returns the connection's own problems since the last call.
     fn take_problems(&mut self) -> Vec<ClientProblem> {
         self.wrapped().map_or_else(Vec::new, |wrapped| wrapped.take_problems())
@@ -67,6 +73,13 @@ pub(crate) enum SessionKind {
     Portable,
     /// Requests carry no state, so the store can recognise a session only by the node that it uses.
     AtNode,
-    /// The state lives in a client program or a server connection, and is lost when that ends.
+    /// The state lives in a server connection, and is lost when that ends.
     Numbered(SessionId),
+    /// The state lives in client programs, of which there may be one for each node.
+    Program {
+        /// Identifies the fetches that continue from each other's position in a log.
+        position: SessionId,
+        /// Number of times that one of the client's programs was restarted.
+        restarts: u64,
+    },
 }

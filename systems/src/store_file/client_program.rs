@@ -2,8 +2,8 @@
 //! and prints one line in response.
 //!
 //! If a program exits, hangs or prints an invalid response, it is restarted. Its operation is then
-//! indeterminate, or failed if it is a read. Each process is a separate session, because it may
-//! keep state, such as a position in a log.
+//! indeterminate, or failed if it is a read. A restart begins a new session, because the program
+//! may have kept state, such as a position in a log.
 
 mod process;
 mod protocol;
@@ -30,7 +30,7 @@ use super::command::NodeCommandTemplate;
 use super::smoke_test::SMOKE_TEST_KEY;
 use super::template::node_placeholder_value;
 use crate::api::{Connection, Endpoint, Endpoints, SessionKind, TIMEOUT};
-use process::{ClientProcess, Failure};
+use process::{ClientProcess, Failure, POSSIBLY_SHIFTED};
 
 /// The prefix of every error message that blames the user's client program rather than the store.
 pub(super) const CLIENT_ERROR_PREFIX: &str = "the client program ";
@@ -64,6 +64,10 @@ pub(super) struct ClientProcesses {
     problems: Vec<ClientProblem>,
     /// Number of attempts in a row that failed for another reason than a timeout.
     consecutive_errors: u32,
+    restarts: u64,
+    /// Number of processes that ended before a shift of their responses could be ruled out, and
+    /// have not been reported yet.
+    unverified_ends: usize,
 }
 
 /// One of a client's commands, and the process that runs it.
@@ -72,7 +76,7 @@ struct Program {
     endpoint: Endpoint,
     arguments: Vec<OsString>,
     process: Option<ClientProcess>,
-    /// Incremented whenever the program may have lost its state.
+    /// Incremented whenever the program may have lost its position in a log.
     session: u64,
 }
 
@@ -134,6 +138,8 @@ impl ClientProcesses {
             request_id: 0,
             problems: Vec::new(),
             consecutive_errors: 0,
+            restarts: 0,
+            unverified_ends: 0,
         };
         let index = client.program_for(home);
         let process = client.start_process(index).map_err(|source| SystemError::Io {
@@ -201,6 +207,7 @@ impl ClientProcesses {
         // the restart fails, the next operation reports the error.
         self.programs[index].process = self.start_process(index).ok();
         self.programs[index].session += 1;
+        self.restarts += 1;
         let why = failure.error.clone();
         self.consecutive_errors = if why == TIMEOUT { 0 } else { self.consecutive_errors + 1 };
         self.report(failure);
@@ -220,12 +227,18 @@ impl ClientProcesses {
             None => self.start_process(index).map_err(|error| Failure::not_started(&error))?,
         };
         let timeout = *self.limit.get_or_insert(timeout);
+        // The process is counted in advance, because it is also killed if this future is dropped.
+        let unverified = usize::from(process.has_unverified_responses());
+        self.unverified_ends += unverified;
         let parse = |line: &str| {
             let request = (operation, self.request_id);
             protocol::parse_response(self.workload, request, line, |it| self.resolve_node(it))
         };
         let request = (self.request_id, self.request(operation));
         let response = process.exchange(request, timeout, parse).await;
+        if !response.as_ref().is_err_and(|it| it.effect == ProblemEffect::Harmless) {
+            self.unverified_ends -= unverified;
+        }
         process.take_ignored().into_iter().for_each(|failure| self.report(failure));
         let (attempt, node) = response?;
         self.reported_node = node;
@@ -269,7 +282,7 @@ impl ClientProcesses {
     fn report(&mut self, Failure { what, detail, mut effect, .. }: Failure) {
         let is_stuck =
             self.client_number >= FINAL_READERS && self.consecutive_errors >= MAX_FINAL_READ_ERRORS;
-        if is_stuck && effect == ProblemEffect::Harmless {
+        if is_stuck && effect == ProblemEffect::Harmless && what != POSSIBLY_SHIFTED {
             effect = ProblemEffect::Inconclusive;
         }
         let separator = if detail.is_empty() { "" } else { "; " };
@@ -313,10 +326,14 @@ impl Connection for ClientProcesses {
     fn session(&mut self, endpoint: Endpoint) -> SessionKind {
         let index = self.program_for(endpoint);
         let Program { endpoint, session, .. } = self.programs[index];
-        SessionKind::Numbered(SessionId { node: Some(endpoint.node), number: session })
+        let position = SessionId { node: Some(endpoint.node), number: session };
+        SessionKind::Program { position, restarts: self.restarts }
     }
 
     fn take_problems(&mut self) -> Vec<ClientProblem> {
+        for _ in 0..std::mem::take(&mut self.unverified_ends) {
+            self.report(Failure::possibly_shifted());
+        }
         std::mem::take(&mut self.problems)
     }
 

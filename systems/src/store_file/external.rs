@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rashomon_checker::history::Value;
 use rashomon_checker::verdict::Finding;
-use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
+use rashomon_harness::operation::{Operation, TRANSACTION};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{
@@ -266,23 +266,25 @@ impl KeyPrefixConnection {
         let key = operation.key.as_ref().map(&renamed);
         let is_transaction = &*operation.f == TRANSACTION;
         let value = match is_transaction {
-            true => rename_transaction_keys(&operation.value, |_, key| renamed(key)),
+            true => rename_transaction_keys(&operation.value, |key| Some(renamed(key))),
             false => operation.value.clone(),
         };
         let sent = Operation { f: operation.f.clone(), key, value };
         match self.connection.send(endpoint, &sent, timeout).await {
             Attempt::Done(value) if is_transaction => {
                 let requested = operation.steps();
-                let original_key = |index: usize, key: &Value| {
-                    requested.get(index).map_or(key, |it| &it.key).clone()
+                let original_key = |key: &Value| {
+                    requested.iter().map(|it| &it.key).find(|it| renamed(it) == *key).cloned()
                 };
                 Attempt::Done(rename_transaction_keys(&value, original_key))
             }
             // A watch reports events for all keys, so drop the events for the keys of earlier test
-            // runs.
+            // runs. A key that is not text is damaged, and is left for the checker.
             Attempt::Done(value) if &*operation.f == "watch" => {
-                let original_key =
-                    |key: &Value| key.as_text()?.strip_prefix(&*self.prefix).map(Value::text);
+                let original_key = |key: &Value| match key.as_text() {
+                    Some(text) => text.strip_prefix(&*self.prefix).map(Value::text),
+                    None => Some(key.clone()),
+                };
                 Attempt::Done(map_watch_event_keys(&value, original_key))
             }
             attempt => attempt,
@@ -290,12 +292,14 @@ impl KeyPrefixConnection {
     }
 }
 
-/// Returns the steps of a transaction with their keys replaced by `rename`.
-fn rename_transaction_keys(value: &Value, rename: impl Fn(usize, &Value) -> Value) -> Value {
-    let renamed = steps(value)
-        .enumerate()
-        .map(|(index, step)| Step { key: rename(index, &step.key), ..step });
-    Value::list(renamed.map(Value::from))
+/// Replaces the key of each step for which `rename` returns one, and keeps the rest of `value`.
+fn rename_transaction_keys(value: &Value, rename: impl Fn(&Value) -> Option<Value>) -> Value {
+    let renamed = |step: &Value| {
+        let [f, key, value] = step.as_list()? else { return None };
+        Some(Value::list([f.clone(), rename(key)?, value.clone()]))
+    };
+    let Some(steps) = value.as_list() else { return value.clone() };
+    Value::list(steps.iter().map(|step| renamed(step).unwrap_or_else(|| step.clone())))
 }
 
 impl Connection for KeyPrefixConnection {
@@ -323,6 +327,7 @@ impl Connection for KeyPrefixConnection {
 
 #[cfg(test)]
 mod tests {
+    use super::super::smoke_test_filter::SmokeTestDataFilter;
     use super::super::template::tests::endpoints;
     use super::*;
 
@@ -358,8 +363,38 @@ mod tests {
             Attempt::Done(txn.value.clone()),
             "the prefix is removed from the result"
         );
-        let sent =
-            rename_transaction_keys(&txn.value, |_, key| Value::text(format!("7-{}", key.name())));
+        let sent = rename_transaction_keys(&txn.value, |key| {
+            Some(Value::text(format!("7-{}", key.name())))
+        });
         assert_eq!(sent.to_string(), r#"[["r" "7-x" nil] ["w" "7-y" 1]]"#);
+    }
+
+    /// A connection that returns the same result for every operation.
+    struct FixedConnection(Value);
+
+    impl Connection for FixedConnection {
+        fn send<'a>(
+            &'a mut self,
+            _: Endpoint,
+            _: &'a Operation,
+            _: Duration,
+        ) -> BoxFuture<'a, Attempt> {
+            Box::pin(async { Attempt::Done(self.0.clone()) })
+        }
+    }
+
+    #[tokio::test]
+    async fn a_result_of_another_shape_is_passed_on_unchanged() {
+        let damaged_event = r#"[{"events":[[1,5,2],[3]]},{"events":7}]"#;
+        for operation in ["txn r x".parse().unwrap(), Operation::read("watch", "x".into())] {
+            for result in [r#""Error""#, "null", "[7]", r#"[["r","z",1],5]"#, damaged_event] {
+                let value: Value = serde_json::from_str(result).expect(result);
+                let filter = SmokeTestDataFilter::new(Box::new(FixedConnection(value.clone())));
+                let mut prefixed =
+                    KeyPrefixConnection { connection: Box::new(filter), prefix: "7-".into() };
+                let attempt = prefixed.send(endpoints()[0], &operation, Duration::ZERO).await;
+                assert_eq!(attempt, Attempt::Done(value), "{operation}");
+            }
+        }
     }
 }

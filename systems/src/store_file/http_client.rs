@@ -7,6 +7,7 @@
 mod body;
 mod classify;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -21,6 +22,8 @@ use rashomon_nemesis::Node;
 use reqwest::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
 use reqwest::redirect::Policy;
 use reqwest::{Method, Url};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 use super::file::{File, Request};
 use super::response::Response;
@@ -89,7 +92,9 @@ impl Http {
         for (name, value) in &self.file.headers {
             request = request.header(name, value);
         }
+        let deadline = tokio::time::Instant::now() + timeout;
         let mut response = request.headers(headers).send().await?;
+        let server = response.remote_addr();
         let (status, headers) = (response.status(), response.headers().clone());
         let location = headers.get(LOCATION).and_then(|it| it.to_str().ok()).map(str::to_owned);
         let mut body = Vec::new();
@@ -103,6 +108,11 @@ impl Http {
             Method::HEAD => Response::new(status.as_u16(), ""),
             _ => body::decode(status.as_u16(), &headers, body),
         };
+        if let Some(server) = server.filter(|_| body::is_ambiguous(&response))
+            && let Ok(Ok(())) = tokio::time::timeout_at(deadline, probe(server)).await
+        {
+            response.doubt = None;
+        }
         for (name, value) in &headers {
             response
                 .headers
@@ -110,6 +120,15 @@ impl Http {
         }
         Ok((response, location.filter(|_| status.is_redirection())))
     }
+}
+
+/// Checks that `server` is still running, so that no crash cut its last response. The server must
+/// close an empty connection, because a dying process can still have a listening socket. Its
+/// pending connections are then reset.
+async fn probe(server: SocketAddr) -> std::io::Result<()> {
+    let mut stream = TcpStream::connect(server).await?;
+    stream.shutdown().await?;
+    stream.read(&mut [0]).await.map(drop)
 }
 
 /// The HTTP connection of one client.
@@ -127,6 +146,8 @@ pub(super) struct HttpConnection {
     /// The expected value of the smoke test's last compare-and-set, and the key version that was
     /// sent with that request.
     smoke_test_version: Option<(Value, String)>,
+    /// The target of the last redirect that left a write indeterminate.
+    redirect: Option<Node>,
     problems: Vec<ClientProblem>,
 }
 
@@ -145,6 +166,7 @@ impl HttpConnection {
             request_id: 0,
             pending_version: None,
             smoke_test_version: None,
+            redirect: None,
             problems: Vec::new(),
         }
     }
@@ -182,6 +204,9 @@ impl HttpConnection {
                     let leader = location.and_then(|it| self.redirect_target(&it));
                     let rules = Rules { file: &file, workload: self.workload, request };
                     let attempt = rules.classify(operation, (&response, &name), leader);
+                    self.redirect = leader.filter(|_| {
+                        attempt.as_ref().is_err_and(|it| it.what == classify::AMBIGUOUS_REDIRECT)
+                    });
                     attempt.unwrap_or_else(|problem| self.report(problem, &response))
                 }
                 Err(attempt) => attempt,
@@ -326,6 +351,10 @@ impl Connection for HttpConnection {
         SessionKind::AtNode
     }
 
+    fn take_redirect(&mut self) -> Option<Node> {
+        self.redirect.take()
+    }
+
     fn take_problems(&mut self) -> Vec<ClientProblem> {
         std::mem::take(&mut self.problems)
     }
@@ -339,8 +368,6 @@ mod tests {
 
     #[tokio::test]
     async fn an_endless_response_is_cut_off() {
-        use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/x", listener.local_addr().unwrap());
         tokio::spawn(async move {
@@ -353,5 +380,35 @@ mod tests {
         let response =
             http.exchange(endpoints()[0], (&Method::GET, url), None, Duration::from_secs(120));
         assert_eq!(response.await.unwrap_err().to_string(), "the response is longer than 64 MiB");
+    }
+
+    #[tokio::test]
+    async fn a_number_without_a_length_is_used_only_if_the_server_survives() {
+        for (body, survives, is_used) in [
+            ("12", true, true),
+            ("", true, true),
+            ("[12", true, false),
+            ("12", false, false),
+            ("", false, false),
+            ("[12]", false, true),
+        ] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("http://{}/x", listener.local_addr().unwrap());
+            tokio::spawn(async move {
+                let (mut socket, _) = listener.accept().await?;
+                socket.read_u8().await?;
+                socket.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{body}").as_bytes()).await?;
+                socket.shutdown().await?;
+                socket.read_to_end(&mut Vec::new()).await?;
+                if survives {
+                    listener.accept().await?;
+                }
+                std::io::Result::Ok(())
+            });
+            let http = Http::new(Arc::new(file("start = './store'"))).unwrap();
+            let response =
+                http.exchange(endpoints()[0], (&Method::GET, url), None, Duration::from_secs(120));
+            assert_eq!(response.await.unwrap().0.doubt.is_none(), is_used, "{body} {survives}");
+        }
     }
 }

@@ -19,8 +19,9 @@ pub(super) fn returns_value(workload: WorkloadName, operation: &Operation) -> bo
 /// workload, the result is always `value`, or the argument if a write has no `value`.
 ///
 /// # Errors
-/// When `value` is missing, or has the wrong shape for a write, where it may be an error message.
-/// A read of the wrong shape is returned, and the run reports it as a damaged value.
+/// When `value` is missing, or may be an error message: it has the wrong shape for a write, or is not
+/// a list for a transaction or `drain`. Any other read of the wrong shape is returned, and the run
+/// reports it as a damaged value.
 pub(super) fn outcome_of_success(
     workload: WorkloadName,
     operation: &Operation,
@@ -32,10 +33,9 @@ pub(super) fn outcome_of_success(
     }
     if &*operation.f == TRANSACTION {
         let value = value.ok_or("a transaction without a value")?;
-        // An object is likely to be an error message, and complete steps for other keys to be the
-        // response to another request.
+        // Complete steps for other keys are likely to be the response to another request.
         let is_damaged_read = operation.is_read()
-            && !matches!(value, Value::Map(_))
+            && value.as_list().is_some()
             && steps(&value).count() != operation.steps().len();
         return match is_damaged_read || operation.is_repeated_by(&value) {
             true => Ok(Attempt::Done(value)),
@@ -48,7 +48,7 @@ pub(super) fn outcome_of_success(
     let is_positioned = |value: &Value| matches!(value.as_list(), Some([Value::Int(_), _]));
     Ok(Attempt::Done(match &*operation.f {
         "dequeue" => value.ok_or("a dequeue without a value")?,
-        "drain" => value.filter(|it| !it.is_nil()).ok_or("a drain without a list")?,
+        "drain" => value.filter(|it| it.as_list().is_some()).ok_or("a drain without a list")?,
         "put" => value.filter(is_positioned).ok_or("a put without [revision, value]")?,
         "send" => value.filter(is_positioned).unwrap_or_else(|| operation.value.clone()),
         _ => operation.value.clone(),
@@ -83,10 +83,22 @@ mod tests {
         }
         let reads: Operation = "txn r x".parse().expect("an operation");
         for (result, is_returned) in
-            [("7", true), ("[]", true), (r#"[["r","z",7]]"#, false), (r#"{"error":1}"#, false)]
+            [("[7]", true), ("[]", true), (r#"[["r","z",7]]"#, false), (r#"{"error":1}"#, false)]
         {
             let outcome = outcome_of_success(WorkloadName::default(), &reads, Some(value(result)));
             assert_eq!(outcome.is_ok(), is_returned, "{result}");
+        }
+    }
+
+    #[test]
+    fn an_error_message_is_not_the_result_of_a_transaction_or_drain() {
+        for operation in ["txn r x", "txn r x, w y 1", "drain"] {
+            for result in [r#""Error: locked""#, "7", "false", "null", r#"{"error":1}"#] {
+                let value = serde_json::from_str(result).expect(result);
+                let operation = operation.parse().expect(operation);
+                let outcome = outcome_of_success(WorkloadName::default(), &operation, Some(value));
+                assert!(outcome.is_err(), "{operation} {result}");
+            }
         }
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct Response {
     pub(super) headers: Map<String, Json>,
     /// Whether the headers say where the body ends.
     pub(super) has_length: bool,
+    /// Whether the headers declare a character set other than UTF-8.
+    pub(super) has_other_charset: bool,
     /// The reason why `body` may differ from what the store meant, if there is one.
     pub(super) doubt: Option<BodyDoubt>,
 }
@@ -36,14 +38,22 @@ pub(super) struct Response {
 pub(super) enum BodyDoubt {
     /// The body has this encoding, which cannot be decoded.
     Undecodable(String),
-    /// The body has no length and no visible end, so a crash may have truncated it.
+    /// The body has no length and is the start of a longer JSON value, so a crash may have
+    /// truncated it.
     MayBeCut,
 }
 
 impl Response {
     pub(super) fn new(status: u16, body: &str) -> Self {
         let body = serde_json::from_str(body).unwrap_or_else(|_| body.trim_end().into());
-        Response { status, body, headers: Map::new(), has_length: true, doubt: None }
+        Response {
+            status,
+            body,
+            headers: Map::new(),
+            has_length: true,
+            has_other_charset: false,
+            doubt: None,
+        }
     }
 
     /// Returns the status and the first 120 characters of the body, for the history.
@@ -95,14 +105,11 @@ impl Pointer {
         response.doubt.clone().filter(|_| !self.is_header)
     }
 
-    /// Whether the selected value had bytes that are not UTF-8.
-    pub(super) fn has_invalid_text(&self, response: &Response) -> bool {
-        let has_replacement = |json| to_text(json).contains(char::REPLACEMENT_CHARACTER);
-        let decoded = self.get(response).and_then(Json::as_str).filter(|_| self.base64);
-        match decoded.and_then(|text| STANDARD.decode(text).ok()) {
-            Some(bytes) => str::from_utf8(&bytes).is_err(),
-            None => has_replacement(self.get(response).unwrap_or(&response.body)),
-        }
+    /// Whether the selected value had bytes that are not UTF-8, but may be valid in the response's
+    /// character set. Without such a character set, those bytes are a damaged value.
+    pub(super) fn has_foreign_text(&self, response: &Response) -> bool {
+        let selected = self.get(response).unwrap_or(&response.body);
+        response.has_other_charset && to_text(selected).contains(char::REPLACEMENT_CHARACTER)
     }
 
     fn get<'a>(&self, response: &'a Response) -> Option<&'a Json> {
@@ -133,7 +140,7 @@ impl Pointer {
             return Some(serde_json::from_str(text).unwrap_or_else(|_| Value::text(text)));
         }
         let bytes = STANDARD.decode(text).ok()?;
-        let text = String::from_utf8(bytes).ok()?;
+        let text = String::from_utf8_lossy(&bytes).into_owned();
         Some(serde_json::from_str(&text).unwrap_or_else(|_| Value::text(text)))
     }
 }

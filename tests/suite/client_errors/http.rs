@@ -1,8 +1,9 @@
-//! Correct HTTP stores whose responses have unusual forms.
+//! HTTP stores whose responses have unusual forms.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
@@ -10,6 +11,7 @@ use flate2::Compression;
 use flate2::read::GzEncoder;
 
 use super::{assert_outcome, test_and_check};
+use crate::store_files::python;
 use crate::support::{CommandOutput, TestDir};
 
 const REQUESTS: &str = r#"
@@ -54,7 +56,15 @@ impl Store {
                 header = "content-encoding: gzip\r\n";
             }
             "br" if element.is_empty() => (header, body) = ("content-encoding: br\r\n", vec![7]),
-            "latin-1" if is_rare => body.push(0xA0),
+            "latin-1" if is_rare => {
+                header = "content-type: text/plain; charset=ISO-8859-1\r\n";
+                body.push(0xA0);
+            }
+            "flipped" if is_rare => body[1] ^= 0x80,
+            "flipped without length" => {
+                body[1] ^= 0x40;
+                return stream.write_all(&[b"HTTP/1.0 200 OK\r\n\r\n", &body[..]].concat());
+            }
             "302" if is_rare && !element.is_empty() => (status, header) = (302, "location: /\r\n"),
             "error" if is_rare => body = b"Error: the database is closed".to_vec(),
             "cut" => {
@@ -112,4 +122,51 @@ fn responses_that_decide_nothing_are_indeterminate() {
     ] {
         assert_outcome(&test_form(form), &[code], words, form);
     }
+}
+
+#[test]
+fn a_damaged_body_is_a_violation() {
+    for form in ["flipped", "flipped without length"] {
+        assert_outcome(&test_form(form), &[1], "VIOLATION", form);
+    }
+}
+
+/// Runs `workload` against `server.py`, whose nodes have the given `quirk`.
+#[track_caller]
+fn test_server(workload: &str, quirk: &str) -> Option<(CommandOutput, String)> {
+    let (python, dir, mut nodes) = (python()?, TestDir::new(), String::new());
+    let arguments = ["-c", include_str!("server.py"), quirk];
+    let mut server = Command::new(python).args(arguments).stdout(Stdio::piped()).spawn().unwrap();
+    BufReader::new(server.stdout.take().unwrap()).read_line(&mut nodes).unwrap();
+    let put = |f, path| format!("[{f}]\nrequest = 'PUT {path}'\nbody = '{{value}}'\n");
+    let read = "[read]\nrequest = 'GET /{key}'\nnil = ['404']\n";
+    let (write, txn) = (put("write", "/{key}"), put("txn", "/txn"));
+    dir.write("store.toml", format!("nodes = {nodes}{read}{write}{txn}"));
+    let run = test_and_check(&dir, workload, "--time-limit 4s --rate 50 --concurrency 2");
+    server.kill().and_then(|()| server.wait()).unwrap();
+    let history = std::fs::read_to_string(dir.path().join("runs/latest/history.jsonl"));
+    Some((run, history.unwrap_or_default()))
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+fn bare_numbers_and_error_messages_accuse_no_store() {
+    for (workload, quirk, words) in [
+        ("register", "no-length", "neither Content-Length nor chunked"),
+        ("list-append", "locked", "list it in `info`"),
+    ] {
+        let Some((run, _)) = test_server(workload, quirk) else { return };
+        assert_outcome(&run, &[0], words, quirk);
+    }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+fn a_client_continues_at_the_node_that_a_302_names() {
+    let Some((run, history)) = test_server("register", "302") else { return };
+    assert_outcome(&run, &[0], "a redirect left a write indeterminate", "302");
+    let events = history.lines().map(|it| serde_json::from_str::<serde_json::Value>(it).unwrap());
+    let writes = events.filter(|it| it["f"] == "write" && it["type"] == "ok");
+    let clients: BTreeSet<_> = writes.map(|it| it["process"].as_u64().unwrap() % 2).collect();
+    assert_eq!(clients.len(), 2, "{history}");
 }

@@ -3,7 +3,7 @@
 //! A response with `in_reply_to` is matched by that id. Any other is matched by its position, so an
 //! extra response shifts all later ones. That shows only afterwards, when the program has printed
 //! more responses than it got requests. All outcomes that were matched by position are then
-//! discarded.
+//! discarded. If the program ends early, a shift cannot be ruled out, and the run has a warning.
 
 use std::io;
 use std::path::Path;
@@ -26,8 +26,14 @@ use crate::process_group::ProcessGroup;
 
 /// Extra time for a program's first response, because starting can be slow on a busy machine.
 const STARTUP_ALLOWANCE: Duration = Duration::from_secs(10);
+/// Time to wait for the response that an extra response has displaced.
+const SHIFT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time for a program to print its remaining output and exit, once its input is closed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The warning for a program that ended while its responses were matched by position.
+pub(super) const POSSIBLY_SHIFTED: &str =
+    "an extra response of the client program could not be ruled out";
 
 /// A misbehaviour of a client program.
 #[derive(Debug)]
@@ -50,9 +56,15 @@ impl Failure {
         Failure::new("the client program could not be started", error.to_string())
     }
 
+    pub(super) fn possibly_shifted() -> Self {
+        let detail = "that would cause a false violation, so copy each request's `msg_id` to \
+                      `in_reply_to`";
+        Failure::new(POSSIBLY_SHIFTED, detail.into())
+    }
+
     /// Returns the failure for a `line` that is not a valid response, as `error` explains.
     fn invalid(line: &str, error: String) -> Self {
-        let detail = format!("{:?}", excerpt(line));
+        let detail = format!(r#"{:?}; report an error with "type":"info""#, excerpt(line));
         Failure { error, ..Failure::new("the client program printed an invalid response", detail) }
     }
 
@@ -179,9 +191,22 @@ impl ClientProcess {
         self.ignored.take()
     }
 
-    /// Stops the program after its last request. Returns a failure if its responses were shifted.
+    /// Whether some response was matched only by its position.
+    pub(super) fn has_unverified_responses(&self) -> bool {
+        self.unverified_since.is_some()
+    }
+
+    /// Stops the program after its last request. Returns a failure if its responses were shifted,
+    /// or may have been.
     pub(super) async fn close(mut self) -> Option<Failure> {
-        self.find_shift(None, 0).await
+        self.unverified_since?;
+        if let Some(shift) = self.find_shift(None, 0).await {
+            return Some(shift);
+        }
+        self.input = None;
+        // This may be a very late response, but also a message that the program prints on exit.
+        let late = self.next_response(tokio::time::Instant::now() + EXIT_TIMEOUT).await;
+        late.map(|_| Failure::possibly_shifted())
     }
 
     /// Returns the next line that the program has already printed, except for repeated responses.
@@ -218,28 +243,32 @@ impl ClientProcess {
         is_repeated
     }
 
-    /// Closes the program's input, and counts the responses among the line `received` and the
-    /// remaining output. Returns a failure if there are more of them than `pending` requests, and
-    /// some earlier response was matched by its position.
-    async fn find_shift(&mut self, received: Option<&str>, pending: usize) -> Option<Failure> {
-        let since = self.unverified_since?;
-        self.input = None;
-        let deadline = tokio::time::Instant::now() + EXIT_TIMEOUT;
-        let (mut received, mut responses) = (received.map(str::to_owned), 0);
+    fn is_new_response(&mut self, line: &str) -> bool {
+        ResponseHeader::of(line).is_some() && !self.ignore_if_repeated(line)
+    }
+
+    /// Returns the next response that the program prints before `deadline`.
+    async fn next_response(&mut self, deadline: tokio::time::Instant) -> Option<String> {
         loop {
-            let line = match received.take() {
-                Some(line) => line,
-                None => tokio::time::timeout_at(deadline, self.output.next_line())
-                    .await
-                    .ok()?
-                    .ok()??,
-            };
-            if ResponseHeader::of(&line).is_some() && !self.ignore_if_repeated(&line) {
-                responses += 1;
-            }
-            if responses > pending {
-                return Some(Failure::shifted(&line, since));
+            let line = tokio::time::timeout_at(deadline, self.output.next_line()).await;
+            let line = line.ok()?.ok()??;
+            if self.is_new_response(&line) {
+                return Some(line);
             }
         }
+    }
+
+    /// Counts the responses among the line `received` and the output that follows while the input
+    /// stays open. Returns a failure if there are more of them than `pending` requests, and some
+    /// earlier response was matched by its position.
+    async fn find_shift(&mut self, received: Option<&str>, pending: usize) -> Option<Failure> {
+        let since = self.unverified_since?;
+        let deadline = tokio::time::Instant::now() + SHIFT_TIMEOUT;
+        let mut responses = Vec::new();
+        responses.extend(received.filter(|line| self.is_new_response(line)).map(str::to_owned));
+        while responses.len() <= pending {
+            responses.push(self.next_response(deadline).await?);
+        }
+        Some(Failure::shifted(&responses[pending], since))
     }
 }

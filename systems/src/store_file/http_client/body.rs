@@ -7,7 +7,7 @@ use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 use reqwest::header::{
     CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, TRANSFER_ENCODING,
 };
-use serde::de::IgnoredAny;
+use serde_json::Value as Json;
 
 use super::super::response::{BodyDoubt, Response};
 use crate::message_limits::MAX_MESSAGE_BYTES;
@@ -21,13 +21,17 @@ pub(super) fn decode(status: u16, headers: &HeaderMap, body: Vec<u8>) -> Respons
         || codings.last().is_some_and(|it| it == "chunked");
     codings.retain(|it| !body.is_empty() && it != "chunked" && it != "identity");
     let decoded = codings.iter().rev().try_fold(body, |body, coding| decompress(coding, &body));
-    let text = decoded.and_then(|bytes| to_text(headers, &bytes));
+    let types = list(headers, &CONTENT_TYPE).concat();
+    let charset = types.split_once("charset=").map_or("", |it| it.1.trim_matches(['"', ' ']));
+    let text = decoded.and_then(|bytes| to_text(charset, &bytes));
     let mut response = Response::new(status, text.as_deref().unwrap_or_default());
     response.has_length = has_length;
+    response.has_other_charset =
+        !charset.is_empty() && !["utf-8", "utf8"].iter().any(|it| charset.starts_with(it));
     response.doubt = match text {
         Err(encoding) => Some(BodyDoubt::Undecodable(encoding)),
         // A compressed stream marks its own end.
-        Ok(text) if has_length || !codings.is_empty() || shows_its_end(&text) => None,
+        Ok(text) if has_length || !codings.is_empty() || !may_continue(&text) => None,
         Ok(_) => Some(BodyDoubt::MayBeCut),
     };
     response
@@ -61,23 +65,33 @@ fn read_all(decoder: impl Read) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Decodes `bytes` as UTF-8. Invalid bytes become U+FFFD, and matter only if the operation's value
-/// has one. The error names a character set that does not extend ASCII.
-fn to_text(headers: &HeaderMap, bytes: &[u8]) -> Result<String, String> {
-    let types = list(headers, &CONTENT_TYPE).concat();
-    let charset = types.split_once("charset=").map_or("", |it| it.1.trim_matches(['"', ' ']));
+/// Decodes `bytes` as UTF-8. Invalid bytes become U+FFFD. The error names a character set that does
+/// not extend ASCII.
+fn to_text(charset: &str, bytes: &[u8]) -> Result<String, String> {
     let is_wide = ["utf-16", "utf-32", "ucs-"].iter().any(|it| charset.starts_with(it));
     if is_wide && !bytes.is_empty() {
         return Err(format!("the character set {charset:?}"));
     }
-    Ok(String::from_utf8_lossy(bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(bytes)).into_owned())
+    if [&b"\xFF\xFE"[..], b"\xFE\xFF", b"\0\0\xFE\xFF"].iter().any(|it| bytes.starts_with(it)) {
+        return Err("a byte order mark of UTF-16 or UTF-32".into());
+    }
+    let mark = &b"\xEF\xBB\xBF"[..bytes.len().min(3)];
+    Ok(String::from_utf8_lossy(bytes.strip_prefix(mark).unwrap_or(bytes)).into_owned())
 }
 
-/// Whether `text` is JSON that cannot be the start of a longer value. `12` may be the start of
-/// `123`.
-fn shows_its_end(text: &str) -> bool {
-    !text.ends_with(|it: char| it.is_ascii_digit())
-        && serde_json::from_str::<IgnoredAny>(text).is_ok()
+/// Whether `text` is the start of a longer JSON value. `12` may be the start of `123`.
+fn may_continue(text: &str) -> bool {
+    match serde_json::from_str::<Json>(text) {
+        Ok(_) => text.ends_with(|it: char| it.is_ascii_digit()),
+        Err(error) => error.is_eof(),
+    }
+}
+
+/// Whether the body of `response` may have been cut, but may also be all that the store meant to
+/// send, such as a bare number. An unclosed list, object or string never is.
+pub(super) fn is_ambiguous(response: &Response) -> bool {
+    let is_unclosed = |text: &str| text.trim_start().starts_with(['[', '{', '"']);
+    response.doubt == Some(BodyDoubt::MayBeCut) && !response.body.as_str().is_some_and(is_unclosed)
 }
 
 #[cfg(test)]
@@ -138,6 +152,7 @@ mod tests {
             (("content-encoding", "gzip"), &too_long),
             (("transfer-encoding", "compress, chunked"), b"12"),
             (("content-type", "application/json; charset=\"UTF-16LE\""), b"1\x002\x00"),
+            (("content-type", "text/plain"), b"\xFF\xFE5\x00"),
         ] {
             let doubt = response(&[header, ("content-length", "2")], body).doubt;
             assert!(matches!(doubt, Some(BodyDoubt::Undecodable(_))), "{header:?}");
@@ -156,8 +171,11 @@ mod tests {
                 }
             }
         }
-        for text in ["123", "not JSON", ""] {
+        for text in ["123", "[1, 2", ""] {
             assert_eq!(response(&[], text.as_bytes()).doubt, Some(BodyDoubt::MayBeCut));
+        }
+        for text in ["[r, 3, 5, 6]", "[1, 2]]", "not JSON", "error 5"] {
+            assert_eq!(response(&[], text.as_bytes()).doubt, None, "{text}");
         }
     }
 }

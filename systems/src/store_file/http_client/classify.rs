@@ -13,11 +13,12 @@ use super::super::file::{File, Request};
 use super::super::outcome::{outcome_of_success, returns_value};
 use super::super::response::{BodyDoubt, Condition, Response};
 
+pub(super) const AMBIGUOUS_REDIRECT: &str = "a redirect left a write indeterminate";
 pub(super) const NO_LENGTH: &str = "a response had neither Content-Length nor chunked encoding";
 
 /// Returns the problem of a response whose headers do not say where it ends.
 pub(super) fn missing_length() -> ClientProblem {
-    let detail = "a crash can truncate such a body, so it is used only if it is complete JSON; \
+    let detail = "a crash can truncate such a body, so it is not used if it may be incomplete; \
                   make the store send Content-Length";
     ClientProblem { what: NO_LENGTH, detail: detail.into(), effect: ProblemEffect::Harmless }
 }
@@ -97,7 +98,7 @@ impl Rules<'_> {
             301 | 302 if workload.is_read(operation) => Ok(elsewhere()),
             // Servers also send these after they have applied a write (RFC 9110, section 15.4).
             status @ (301 | 302) => Err(ClientProblem {
-                what: "a redirect left a write indeterminate",
+                what: AMBIGUOUS_REDIRECT,
                 detail: format!(
                     "if status {status} means that the write had no effect, add it to `elsewhere`"
                 ),
@@ -117,20 +118,29 @@ impl Rules<'_> {
         if returns_value(workload, operation)
             && let Some(doubt) = pointer
                 .doubt(response)
-                .or_else(|| pointer.has_invalid_text(response).then(invalid_text))
+                .or_else(|| pointer.has_foreign_text(response).then(invalid_text))
         {
             return Err(problem_of(doubt));
         }
-        let indeterminate =
-            |why| Attempt::Unsure(format!("invalid response ({why}): {}", response.summary()));
+        let invalid = |why: &str| ClientProblem {
+            what: "a successful response had no valid result",
+            detail: format!("{why}; if such a response is an error, list it in `info`"),
+            effect: ProblemEffect::Harmless,
+        };
         let mut value = pointer.value(response);
         if workload.custom().is_some() && !workload.is_read(operation) {
             if value.is_none() {
-                return Ok(indeterminate("no result at the location that `value` specifies"));
+                return Err(invalid("no result at the location that `value` specifies"));
             }
             value.take_if(|it| pointer.is_whole_body() && it.as_text() == Some(""));
         }
-        Ok(outcome_of_success(workload, operation, value).unwrap_or_else(indeterminate))
+        match outcome_of_success(workload, operation, value).map_err(invalid)? {
+            // A server that fails after sending its headers leaves an empty body, even if it survives.
+            Attempt::Done(value) if !response.has_length && value.as_text() == Some("") => {
+                Err(missing_length())
+            }
+            attempt => Ok(attempt),
+        }
     }
 }
 
@@ -191,8 +201,9 @@ value = "/steps"
             );
         }
         for (operation, body) in [("read x", r#"{"val":5}"#), ("txn w x 5", r#"{"steps":[5]}"#)] {
-            let indeterminate = classify_test_response(operation, 200, body);
-            assert!(matches!(indeterminate, Some(Attempt::Unsure(_))), "{indeterminate:?}");
+            let problem = classify(operation, &Response::new(200, body)).unwrap_err();
+            assert!(problem.detail.ends_with("list it in `info`"), "{problem:?}");
+            assert_eq!(problem.effect, ProblemEffect::Harmless);
         }
     }
 
@@ -264,11 +275,14 @@ value = "/steps"
     }
 
     #[test]
-    fn invalid_text_matters_only_in_the_value() {
-        let response = |body: &[u8]| Response::new(200, &String::from_utf8_lossy(body));
+    fn text_in_another_character_set_matters_only_in_the_value() {
+        let response = |body: &[u8]| Response {
+            has_other_charset: true,
+            ..Response::new(200, &String::from_utf8_lossy(body))
+        };
         let beside = response(b"{\"value\":5,\"by\":\"\xE9\"}");
         assert_eq!(classify("read x", &beside), Ok(Attempt::Done(Value::Int(5))));
-        for body in [&b"{\"value\":\"\xE9\"}"[..], b"\xFF\xFE5\x00"] {
+        for body in [&b"{\"value\":\"\xE9\"}"[..], b"\xA05"] {
             let problem = classify("read x", &response(body)).unwrap_err();
             assert_eq!(problem.effect, ProblemEffect::Inconclusive);
             assert_eq!(classify("write x 5", &response(body)), Ok(Attempt::Done(Value::Int(5))));
