@@ -113,7 +113,7 @@ pub(super) fn obstacles() -> Vec<Obstacle> {
     let (started, external) = ("access=tables|program", "access=external|external-program");
     let by_command =
         "default|none|admin|inject|inject-data|@partition|@kill|@restart|pause|random-pause";
-    let on_files = "full-disk|flip|truncate|crash-point";
+    let on_files = "full-disk|flip|truncate";
     let stateful = [workload::LOCKS, workload::LONG_WATCHES].map(needing).join("|");
     let obstacles = [
         (format!("workload={stateful}"), Refuse, "workload"),
