@@ -122,8 +122,13 @@ impl Judge<'_> {
         }
         let words = obstacles.iter().flat_map(|it| it.words.split('|'));
         let words: Vec<String> = words.map(|it| it.replace("VERB", verb)).collect();
-        let is_named =
-            words.iter().any(|it| output.stdout.contains(it) || output.stderr.contains(it));
+        // Progress lines and the summary name a fault even if it did nothing.
+        let is_remark = |line: &&str| {
+            let labels = ["warning", "note", "waived"];
+            output.code() == Some(2) || labels.iter().any(|label| line.starts_with(label))
+        };
+        let mut remarks = output.stdout.lines().chain(output.stderr.lines()).filter(is_remark);
+        let is_named = remarks.any(|line| words.iter().any(|it| line.contains(it)));
         let needs_words = match output.code() {
             Some(0) => obstacles.iter().any(|it| it.response != Response::Discount),
             code => code == Some(2) && !obstacles.is_empty(),
@@ -183,6 +188,11 @@ impl Judge<'_> {
         if self.cell.is("fault=!none") && !faults.any(|it| it["took_effect"] == true) {
             self.fail(NO_EMPTY_PASS, "no fault took effect");
         }
+        let own = own_faults(self.cell, results);
+        let is_ineffective = !own.is_empty() && own.iter().all(|it| it["took_effect"] != true);
+        if is_ineffective && !results["figures"].to_string().contains("never took effect") {
+            self.fail(NO_EMPTY_PASS, "no warning names the fault that had no effect");
+        }
         if let Some((text, usual)) = self.cell.fault().trace
             && has_effective_fault(self.cell, results)
             && logged(run, text) <= 3 * usual
@@ -199,12 +209,16 @@ impl Judge<'_> {
 /// Returns `false` if `results` say that the cell's fault had no effect. Another step of its
 /// schedule may still have made the run VALID.
 fn has_effective_fault(cell: &Cell, results: &Value) -> bool {
+    own_faults(cell, results).iter().all(|it| it["took_effect"] == true)
+}
+
+/// Returns the recorded faults of the cell's kind.
+fn own_faults<'a>(cell: &Cell, results: &'a Value) -> Vec<&'a Value> {
     let faults = results["coverage"]["faults"].as_array().into_iter().flatten();
     let fault = cell.fault();
     let is_own =
         |it: &&Value| it["kind"] == verbs::original(fault.verb) || it["kind"] == fault.name;
-    let mut own = faults.filter(is_own);
-    own.all(|it| it["took_effect"] == true)
+    faults.filter(is_own).collect()
 }
 
 /// Counts the lines with which the run's nodes reported `event`.
