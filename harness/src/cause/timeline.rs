@@ -248,7 +248,7 @@ impl<'a> ClusterTimeline<'a> {
             let is_clock = kind == EffectKind::WrongClock;
             match active_faults.iter_mut().find(|known| known.is_duplicate_of(&active_fault)) {
                 Some(known) if is_clock || known.peers < active_fault.peers => {
-                    *known = active_fault
+                    *known = active_fault;
                 }
                 Some(_) => {}
                 None => active_faults.push(active_fault),

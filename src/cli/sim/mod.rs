@@ -314,7 +314,7 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
     print_speed(summary.coverage.virtual_ns, summary.coverage.events, elapsed);
     let mut exit = saved.worst(summary.verdict.into());
     if let (Some(shard), Some(out), None) = (arguments.shard, &arguments.out, signals.exit())
-        && let Err(error) = all.write_result(out, shard, summary)
+        && let Err(error) = all.write_result(out, shard, &summary)
     {
         print_error(&*error, None);
         exit = exit.worst(Exit::Infrastructure);

@@ -54,9 +54,9 @@ impl ShardedSeeds {
         self,
         directory: &Path,
         shard: Shard,
-        summary: Summary,
+        summary: &Summary,
     ) -> Result<(), Box<dyn std::error::Error>> {
-        shards::write_result(directory, (self, shard, &summary))
+        shards::write_result(directory, (self, shard, summary))
     }
 }
 

@@ -40,7 +40,7 @@ const PAUSED_SHARE: f64 = 0.8;
 /// The nodes that were down or paused during an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unavailable {
-    NoNode,
+    None,
     /// Another node, or the operation's own node for too short a time to explain its silence.
     OtherNode,
     /// The node to which the operation was sent.
@@ -88,7 +88,7 @@ impl Outages {
         } else if outages.values().filter_map(|periods| periods.last()).any(|it| overlaps(&it)) {
             Unavailable::OtherNode
         } else {
-            Unavailable::NoNode
+            Unavailable::None
         }
     }
 }
@@ -168,7 +168,7 @@ mod tests {
         let at = |second: u64| origin + Duration::from_secs(second);
         for (node, outage, periods, expected) in [
             (1, Outage::Down, &[(11, Some(12))][..], Unavailable::OwnNode),
-            (1, Outage::Down, &[(1, Some(9))], Unavailable::NoNode),
+            (1, Outage::Down, &[(1, Some(9))], Unavailable::None),
             (2, Outage::Down, &[(11, None)], Unavailable::OtherNode),
             (1, Outage::Paused, &[(1, None)], Unavailable::OwnNode),
             (1, Outage::Paused, &[(1, Some(15)), (16, None)], Unavailable::OwnNode),

@@ -120,7 +120,7 @@ mod tests {
         let mut successes = SuccessCounts::default();
         for (text, error) in operations {
             let outcome = error.map_or(Outcome::Ok(Value::Nil), |it| Outcome::Fail(it.into()));
-            successes.add(protocol, &text.parse().expect(text), &outcome, Unavailable::NoNode);
+            successes.add(protocol, &text.parse().expect(text), &outcome, Unavailable::None);
         }
         successes
     }
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn an_outage_excuses_the_failures_that_it_explains() {
         for (unavailable, broken_rules) in [
-            (Unavailable::NoNode, [true, true, true]),
+            (Unavailable::None, [true, true, true]),
             (Unavailable::OtherNode, [true, true, true]),
             (Unavailable::OwnNode, [false, false, false]),
         ] {

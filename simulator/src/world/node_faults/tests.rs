@@ -61,7 +61,7 @@ fn effect(fault: NodeFault, other: Option<(NodeFault, u64)>) -> Vec<u64> {
             }
             match other {
                 Some((other, start)) if ms == start => {
-                    assert!(world.inject_node_fault(NODE, other))
+                    assert!(world.inject_node_fault(NODE, other));
                 }
                 Some((other, _)) if ms == 800 => {
                     let kept = is_injected.then_some((Node(1), fault)).into_iter().collect();

@@ -113,8 +113,10 @@ mod tests {
         read_all(GzEncoder::new(bytes, Compression::fast())).unwrap()
     }
 
+    type HeaderList = Vec<(&'static str, &'static str)>;
+
     /// Returns `text` in each supported encoding, with the headers that announce it.
-    fn encodings(text: &str) -> Vec<(Vec<(&'static str, &'static str)>, Vec<u8>)> {
+    fn encodings(text: &str) -> Vec<(HeaderList, Vec<u8>)> {
         let (bytes, level) = (text.as_bytes(), Compression::fast());
         let coded = |coding| vec![("content-encoding", coding)];
         vec![
