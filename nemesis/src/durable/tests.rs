@@ -282,7 +282,8 @@ fn a_mapped_file_that_grows_twice_keeps_its_size_after_a_partial_msync() {
 
 #[test]
 fn data_whose_sync_failed_is_durable_only_after_a_rewrite_or_an_exit() {
-    let responses: [(fn(&mut TestDisk), &[u8]); 5] = [
+    type Response = fn(&mut TestDisk);
+    let responses: [(Response, &[u8]); 5] = [
         (|_| {}, b"old"),
         (|disk| disk.copy.on_sync_all(), b"old"),
         (|disk| disk.write("a", 0, b"new"), b"new"),

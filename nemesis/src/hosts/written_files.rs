@@ -265,7 +265,7 @@ mod tests {
                 match event.split_once('=') {
                     None => changes.starts += 1,
                     Some((name, "large")) => {
-                        write(name, &"1".repeat(MAX_HASHED_BYTES as usize + 1))
+                        write(name, &"1".repeat(MAX_HASHED_BYTES as usize + 1));
                     }
                     Some((name, contents)) => write(name, contents),
                 }

@@ -23,7 +23,7 @@ impl TestNode {
     /// Returns a node with an empty data directory, or `None` if `tool` is not installed.
     fn needing(tool: &str) -> Option<Self> {
         if Command::new(tool).arg("--version").output().is_err() {
-            rashomon_prerequisite::missing(&format!("{tool} is not installed"));
+            rashomon_prerequisite::missing(format!("{tool} is not installed"));
             return None;
         }
         // Use an in-memory file system, as a run does, so that syncs are fast.
