@@ -22,7 +22,7 @@ pub(crate) async fn inject(
     }
     let Some(pid) = process.pid() else { return Ok(false) };
     wait_for_exec(pid).await;
-    if process.exited()?.is_some() {
+    if process.exited()?.is_some() || is_shell(pid) {
         return Ok(false);
     }
     let mut clock = ProcessClock::of(pid)?;
@@ -35,8 +35,16 @@ pub(crate) async fn inject(
     Ok(true)
 }
 
+/// Returns whether the process `pid` is a shell, as in a pipeline or a wrapper script without
+/// `exec`. The server is then another process, whose clock the fault would not change.
+#[cfg(target_os = "linux")]
+fn is_shell(pid: u32) -> bool {
+    let program = std::fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
+    ["sh", "ash", "bash", "dash", "zsh"].iter().any(|shell| program.ends_with(shell))
+}
+
 /// Waits until the programs that launch a node have executed its binary, because `exec` would reset
-/// the clock. A shell gets less time, because it may be the node itself.
+/// the clock. A shell gets less time, because it may never do so.
 #[cfg(target_os = "linux")]
 async fn wait_for_exec(pid: u32) {
     let mut shell_polls = 0..250;
@@ -91,6 +99,17 @@ mod tests {
             let clock = crate::clock::ProcessClock::of(process.pid().unwrap()).unwrap();
             assert_eq!(clock.ahead_ns().ok(), jump.jump_ns());
         }
+    }
+
+    #[tokio::test]
+    async fn a_jump_that_would_reach_only_a_shell_has_no_effect() {
+        let directory = tempfile::tempdir().unwrap();
+        let (data, log) = (directory.path().join("data"), directory.path().join("log"));
+        let args = vec!["-c".into(), "cat | cat".into()];
+        let launch = Launch { program: "/bin/sh".into(), args, data, log };
+        let environment = SpawnEnvironment { host: None, supervisor: None };
+        let mut process = NodeProcess::start_in(Node(1), launch, environment).unwrap();
+        assert!(!inject(&mut process, NodeFault::Leap(Duration::from_secs(1))).await.unwrap());
     }
 
     #[tokio::test]

@@ -171,6 +171,7 @@ fn resolve_arguments(
         candidates.push(Candidate { profile: store.profile.clone(), nodes: store.nodes, expect });
         capabilities.push(store);
     }
+    Capabilities::check_together(&capabilities)?;
     let check = |workload| candidates.iter().try_for_each(|it| it.profile.check_workload(workload));
     let common = || WorkloadName::all().find(|workload| check(*workload).is_ok());
     let workload = arguments.workload.or_else(common).unwrap_or_default();

@@ -149,8 +149,8 @@ impl Capabilities {
             _ if is_listed && !matches!(fault, Fault::Node(NodeFault::Squeeze, _)) => return None,
             (_, Hosting::Embedded) => "does not support this fault",
             (_, Hosting::External) => {
-                "has no command for this fault in `[faults]`; nodes that are already running can \
-                 have `kill`, `stop`, `pause`, `cut` and custom faults"
+                "has no command for this fault; nodes that are already running can have only \
+                 custom faults, and `kill`, `stop`, `pause` and `cut` in `[faults]`"
             }
         };
         Some(format!("{} {why}", self.name))
@@ -209,6 +209,21 @@ impl Capabilities {
             }
         }
         Ok(())
+    }
+
+    /// Checks that one command can test all of `stores`.
+    ///
+    /// # Errors
+    /// Fails if one store needs the sandbox, from which the nodes of another cannot be reached.
+    pub fn check_together(stores: &[Self]) -> Result<(), Unsuitable> {
+        let find = |hosting| stores.iter().find(|store| store.hosting == hosting);
+        find(Hosting::External).zip(find(Hosting::Sandbox)).map_or(Ok(()), |(external, started)| {
+            Err(Unsuitable(format!(
+                "the nodes of {} cannot be reached from the sandbox in which {} runs; test these \
+                 stores with separate commands",
+                external.name, started.name
+            )))
+        })
     }
 
     /// Returns the number of concurrent runs to which the store is limited, if any, and a note that

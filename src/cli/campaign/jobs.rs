@@ -61,7 +61,7 @@ pub(super) fn fit_to_stores(
     jobs: &[Job],
     concurrent: &mut Option<NonZeroU16>,
 ) -> Result<Vec<String>, Failure> {
-    let (mut notes, requested) = (BTreeSet::new(), *concurrent);
+    let (mut notes, mut stores, requested) = (BTreeSet::new(), Vec::new(), *concurrent);
     for job in jobs {
         let JobKind::Live(store, request) = &job.work else { continue };
         let plan = build_live_run_plan(store, request, 0)?;
@@ -71,7 +71,9 @@ pub(super) fn fit_to_stores(
             notes.insert(note);
         }
         notes.extend(request.notes(&plan));
+        stores.push(capabilities);
     }
+    Capabilities::check_together(&stores)?;
     Ok(notes.iter().map(|note| format!("note: {note}")).collect())
 }
 

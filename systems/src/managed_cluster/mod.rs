@@ -300,7 +300,13 @@ impl<D: Database> ManagedCluster<D> {
             if is_set_up && started.elapsed() > START_TIMEOUT {
                 let (seconds, logs) =
                     (START_TIMEOUT.as_secs(), self.directory.path().join("nodes"));
-                return Err(SystemError::NotServing { seconds, logs });
+                let error = SystemError::NotServing { seconds, logs };
+                let (nodes, none) = (self.faults.injector.nodes(), BTreeSet::new());
+                let unsettled = self.handle.settled(&nodes, &none).await.err();
+                return Err(match unsettled {
+                    Some(unsettled) => SystemError::Missing(format!("{}: {error}", unsettled.why)),
+                    None => error,
+                });
             }
             tokio::select! {
                 done = &mut set_up, if !is_set_up => {

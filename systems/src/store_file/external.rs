@@ -139,7 +139,10 @@ impl<A: DatabaseApi> ExternalCluster<A> {
         let observed = match effect {
             _ if description.is_empty() => description,
             Some(effect) => format!("{description}; {effect}"),
-            None => format!("{description}; no effect was observed"),
+            None => format!(
+                "{description}; no effect was observed: check the command, or use a longer fault \
+                 or more clients"
+            ),
         };
         Some(Ended { fault: id, took_effect, observed })
     }

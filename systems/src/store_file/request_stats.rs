@@ -66,6 +66,14 @@ struct RequestCounts {
 }
 
 impl RequestCounts {
+    fn total(counts: &BTreeMap<Node, RequestCounts>) -> Self {
+        RequestCounts {
+            requests: counts.values().map(|it| it.requests).sum(),
+            failed_or_stalled: counts.values().map(|it| it.failed_or_stalled).sum(),
+            ..RequestCounts::default()
+        }
+    }
+
     fn count_request(&mut self, sent: Instant, is_disturbed: bool) {
         if is_disturbed {
             self.is_persistent |= self.first_disturbance.is_some_and(|first| first <= sent);
@@ -135,12 +143,17 @@ impl RequestStats {
             }
         }
         let baseline = |node: &Node| state.baseline.get(node).copied().unwrap_or_default();
+        // A stopped leader also disturbs the requests to other nodes, which count towards the
+        // minimum.
+        let is_widespread = !window.stopped.is_empty()
+            && RequestCounts::total(&counts)
+                .exceeds_baseline(RequestCounts::total(&state.baseline));
         let is_evidence = |(node, counts): &(&Node, &RequestCounts)| {
             let is_silent =
                 window.stopped.contains(node) && 2 * counts.failed_or_stalled >= counts.requests;
             (is_silent || window.stopped.is_empty())
                 && counts.is_persistent
-                && counts.exceeds_baseline(baseline(node))
+                && (is_widespread || counts.exceeds_baseline(baseline(node)))
         };
         let (node, counts) = counts.iter().find(is_evidence)?;
         let RequestCounts { requests, failed_or_stalled, .. } = counts;
@@ -266,6 +279,15 @@ mod tests {
         assert_eq!(traffic.describe_fault_effect(1, false), None);
         requests.into_iter().for_each(|request| traffic.on_request_completed(request, false));
         assert_eq!(traffic.describe_fault_effect(1, true), None);
+    }
+
+    #[test]
+    fn stalls_at_other_nodes_confirm_the_silence_of_a_paused_node() {
+        let traffic = RequestStats::default();
+        Node::first(3).for_each(|node| _ = traffic.on_request_sent(node));
+        traffic.on_nodes_stopped(1, [Node(2)].into());
+        std::thread::sleep(STALL_THRESHOLD);
+        assert!(traffic.describe_fault_effect(1, true).is_some_and(|it| it.contains("to n2")));
     }
 
     #[test]
