@@ -120,7 +120,7 @@ impl Capabilities {
         let why = match (fault, self.hosting) {
             _ if !fault.is_injection() => return None,
             (Fault::Transfer(_), _) if profile.hands_over => return None,
-            (Fault::Transfer(_), _) => "does not support leadership transfers",
+            // A random schedule of membership changes may contain transfers, which the run skips.
             _ if fault.is_reconfiguration() => match profile.changes_members {
                 true => return None,
                 false => "does not support membership changes",

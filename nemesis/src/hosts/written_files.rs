@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
@@ -177,10 +177,19 @@ fn resolve_file(process: i32, path: &Path) -> Option<(PathBuf, u64)> {
     // If the file was replaced, its successor has the same name.
     let path = path.to_str().map_or(path, |it| Path::new(it.trim_end_matches(" (deleted)")));
     let path = Path::new(&format!("/proc/{process}/root")).join(path.strip_prefix("/").ok()?);
+    let path = linked_temporary_file(&path).unwrap_or(path);
     let file = rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok()?;
     let link = format!("/proc/self/fd/{}", file.as_raw_fd());
     let size = fs::metadata(&link).ok().filter(Metadata::is_file)?.len();
     Some((fs::read_link(link).ok()?, size))
+}
+
+/// Returns the name that a file created with `O_TMPFILE` has been given, if `path` is such a file.
+/// The kernel keeps reporting it as `#INODE`.
+fn linked_temporary_file(path: &Path) -> Option<PathBuf> {
+    let inode: u64 = path.file_name()?.to_str()?.strip_prefix('#')?.parse().ok()?;
+    let mut entries = fs::read_dir(path.parent()?).ok()?.flatten();
+    entries.find(|entry| entry.ino() == inode).map(|entry| entry.path())
 }
 
 /// Returns `false` for files that hold none of a store's data: process ids, locks, the caches of

@@ -74,8 +74,14 @@ pub(super) fn required_combinations() -> Vec<String> {
     ];
     for user in ["root", "ordinary"] {
         let visible = format!("{power_loss} user={user} workload=set|append|list-append|log");
-        combinations.push(format!("{visible} bug=missing-fsync"));
-        combinations.push(format!("fault=power-loss data=working-directory user={user}"));
+        // A power loss may keep unsynced data, so this bug needs several chances to show.
+        let prompt = "command=test start=fast reply=prompt bug=missing-fsync";
+        combinations.extend(
+            ["set", "append", "list-append"]
+                .map(|workload| format!("{power_loss} user={user} workload={workload} {prompt}")),
+        );
+        let elsewhere = format!("fault=power-loss data=working-directory user={user}");
+        combinations.extend([format!("{elsewhere} durability=o-tmpfile"), elsewhere]);
         let methods = DURABILITY.split_whitespace();
         combinations.extend(methods.map(|method| format!("{visible} durability={method}")));
     }
@@ -123,7 +129,7 @@ pub(super) fn obstacles() -> Vec<Obstacle> {
         ("fault=stall|fsync-failure|clock-strobe".into(), Refuse, "VERB"),
         ("fault=random-disk command=!compare".into(), Refuse, "VERB"),
         // A comparison keeps the power losses among its random disk faults.
-        ("fault=random-disk".into(), Admit, "VERB"),
+        ("fault=random-disk".into(), Admit, "VERB|not tested"),
         ("fault=full-disk user=ordinary".into(), Refuse, "root"),
         (format!("{external} fault=!{by_command}"), Refuse, "VERB|member|save"),
         (format!("{external} fault=inject-data"), Refuse, "{data}"),

@@ -130,6 +130,13 @@ impl Judge<'_> {
         let mut remarks = output.stdout.lines().chain(output.stderr.lines()).filter(is_remark);
         let is_named = remarks.any(|line| words.iter().any(|it| line.contains(it)));
         let needs_words = match output.code() {
+            // The random disk faults of one run may all be supported.
+            Some(0)
+                if self.cell.is("fault=random-disk")
+                    && runs.iter().all(has_only_effective_faults) =>
+            {
+                false
+            }
             Some(0) => obstacles.iter().any(|it| it.response != Response::Discount),
             code => code == Some(2) && !obstacles.is_empty(),
         };
@@ -210,6 +217,14 @@ impl Judge<'_> {
 /// schedule may still have made the run VALID.
 fn has_effective_fault(cell: &Cell, results: &Value) -> bool {
     own_faults(cell, results).iter().all(|it| it["took_effect"] == true)
+}
+
+/// Returns whether `run` injected faults, all of which took effect.
+fn has_only_effective_faults(run: &Run) -> bool {
+    let results = fs::read(run.directory.join("results.json")).unwrap_or_default();
+    let results: Value = serde_json::from_slice(&results).unwrap_or_default();
+    let faults = results["coverage"]["faults"].as_array();
+    faults.is_some_and(|all| !all.is_empty() && all.iter().all(|it| it["took_effect"] == true))
 }
 
 /// Returns the recorded faults of the cell's kind.

@@ -172,7 +172,11 @@ logs = "cat n{{number}}.log"
 
 fn store_file(cell: &Cell, nodes: &str) -> String {
     let has_program = cell.is("access=program|external-program");
-    let client = if has_program { "client = 'PYTHON client.py {address}'" } else { "" };
+    let client = match (has_program, cell.is("cas=missing")) {
+        (true, true) => "client = 'CAS=missing PYTHON client.py {address}'",
+        (true, false) => "client = 'PYTHON client.py {address}'",
+        (false, _) => "",
+    };
     let mut text = format!(
         r#"ready = "GET /status"
 operation_timeout_ms = 500
