@@ -120,7 +120,7 @@ impl FileFault {
             FileFault::Truncate => choice.corrupt_one_file(truncate_randomly, directory, rng),
             FileFault::Save if directory.is_dir() => {
                 let files = copy_directory(directory, &saved)?;
-                Ok((files > 0).then(|| format!("{} saved", count_with_noun(files, "file"))))
+                Ok(Some(format!("{} saved", count_with_noun(files, "file"))))
             }
             FileFault::Rollback if saved.is_dir() => {
                 let had_files = has_data_files(directory);

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use rashomon_checker::history::{History, Outcome};
-use rashomon_nemesis::FaultPlan;
+use rashomon_nemesis::{FaultPlan, FileFault};
 
 use crate::figures::{count, span};
 use crate::results::Results;
@@ -63,6 +63,8 @@ pub(super) fn ineffective_faults(results: &Results) -> Option<String> {
         verbs.extend(scheduled.filter(|fault| fault.is_injection()).map(|fault| fault.verb()));
     }
     injected.filter(|(_, fault)| fault.took_effect).for_each(|(verb, _)| _ = verbs.remove(verb));
+    // Saving a copy only prepares a rollback.
+    verbs.remove(FileFault::Save.name());
     let verbs: Vec<&str> = verbs.into_iter().collect();
     let names = verbs.join(", ");
     (!verbs.is_empty())

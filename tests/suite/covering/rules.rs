@@ -20,8 +20,10 @@ const SAME_REPORT: &str = "a history gets the same report however it is read";
 /// The findings that a short run on a busy machine can have by chance.
 const CHANCE_FINDINGS: [&str; 5] =
     ["no-effective-fault", "not-exercised", "undecided", "no-reads", "no-writes"];
-/// The faults during which a node may exit, or an external node's crash cannot be told apart.
-const EXCUSES_FOR_A_CRASH: [&str; 2] = [
+/// The faults during which a node may exit, or an external node's crash cannot be told apart. A
+/// crash that coincides with a graceful stop looks like that stop.
+const EXCUSES_FOR_A_CRASH: [&str; 3] = [
+    "fault=@restart",
     "fault=@membership|@file|full-disk|squeeze",
     "access=external|external-program fault=!none|admin|inject",
 ];
@@ -200,6 +202,9 @@ impl Judge<'_> {
         if is_ineffective && !results["figures"].to_string().contains("never took effect") {
             self.fail(NO_EMPTY_PASS, "no warning names the fault that had no effect");
         }
+        if self.cell.is("fault=save") && results["figures"].to_string().contains("never took") {
+            self.fail(NO_FALSE_ALARM, "a warning calls `save` a fault without effect");
+        }
         if let Some((text, usual)) = self.cell.fault().trace
             && has_effective_fault(self.cell, results)
             && logged(run, text) <= 3 * usual
@@ -233,7 +238,8 @@ fn own_faults<'a>(cell: &Cell, results: &'a Value) -> Vec<&'a Value> {
     let fault = cell.fault();
     let is_own =
         |it: &&Value| it["kind"] == verbs::original(fault.verb) || it["kind"] == fault.name;
-    faults.filter(is_own).collect()
+    // Saving a copy only prepares a rollback, so it never takes effect.
+    faults.filter(is_own).filter(|it| it["kind"] != "save").collect()
 }
 
 /// Counts the lines with which the run's nodes reported `event`.
