@@ -194,6 +194,13 @@ impl HistoryBuilder {
                 self.timestamps.record_invocation_at_completion_time(id, since, row.time);
                 self.on_invocation(row, id, event, tables)
             }
+            // Elle's histories may abandon a transaction, which is then indeterminate.
+            (EventType::Invoke, ProcessState::Pending(pending))
+                if &**tables.names.get(row.f) == "txn"
+                    && self.functions.find_id(row.f) == Some(pending.function) =>
+            {
+                self.on_invocation(row, id, event, tables)
+            }
             (EventType::Invoke, ProcessState::Pending(PendingInvocation { event: since, .. })) => {
                 Err(HistoryError::StillPending {
                     place: self.history.event_location(event),

@@ -179,6 +179,12 @@ impl HistoryBuilder {
     pub(super) fn record_invocation(&mut self, process: u64, time: Option<u64>, line: u32) {
         let id = self.session_id(process);
         let call = self.allocate_event_number(time);
+        if self.sessions[id as usize].is_pending {
+            // An abandoned transaction may commit after the process's later ones, so it gets a
+            // session of its own.
+            let abandoned = std::mem::take(&mut self.sessions[id as usize]);
+            self.sessions.push(abandoned);
+        }
         let session = &mut self.sessions[id as usize];
         (session.is_pending, session.call, session.line) = (true, call, line);
         session.invoked.clear();

@@ -241,11 +241,12 @@ fn both_readers_give_the_same_report_or_error() {
     assert!(errors > cases(50_000) / 10, "only {errors} histories were malformed");
 }
 
+fn txn(process: u8, kind: &str, step: &str) -> String {
+    format!("{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"txn\",\"value\":[{step}]}}\n")
+}
+
 #[test]
-fn a_recorded_crash_decides_the_verdict_and_two_pending_operations_are_an_error() {
-    let txn = |process: u8, kind: &str, step: &str| {
-        format!("{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"txn\",\"value\":[{step}]}}\n")
-    };
+fn a_recorded_crash_decides_the_verdict() {
     let append = txn(0, "invoke", r#"["append",1,1]"#);
     let rest = txn(0, "ok", r#"["append",1,1]"#)
         + &txn(1, "invoke", r#"["r",1,null]"#)
@@ -259,8 +260,27 @@ fn a_recorded_crash_decides_the_verdict_and_two_pending_operations_are_an_error(
     assert_eq!(check(format!("{append}{rest}"))["verdict"], "valid");
     let crashed = check(format!("{append}{rest}{crash}"));
     assert_eq!([&crashed["verdict"], &crashed["why"]], ["violation", "n1 exited"]);
-    let error = check(txn(0, "invoke", r#"["append",1,2]"#) + &append + &rest)["error"].to_string();
-    assert!(error.contains("line 2: process 0 invokes `txn` while"), "{error}");
+}
+
+#[test]
+fn an_abandoned_transaction_may_commit_at_any_later_time_or_never() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let lists = ["[]", "[1]"];
+    for level in ["strict-serializable", "session-serializable"] {
+        let spec = Spec::new().levels([level.parse().unwrap()]);
+        for (first, second) in lists.into_iter().flat_map(|first| lists.map(|it| (first, it))) {
+            let mut text = txn(0, "invoke", r#"["append",1,1]"#);
+            for list in [first, second] {
+                text += &txn(0, "invoke", r#"["r",1,null]"#);
+                text += &txn(0, "ok", &format!(r#"["r",1,{list}]"#));
+            }
+            fs::write(&file, &text).unwrap();
+            let verdict = if (first, second) == ("[1]", "[]") { "violation" } else { "valid" };
+            for report in [spec.check_file(&file), spec.check_reader(text.as_bytes(), "-")] {
+                assert_eq!(comparable(report)["verdict"], verdict, "{level}:\n{text}");
+            }
+        }
+    }
 }
 
 #[test]
