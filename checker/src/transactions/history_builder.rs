@@ -180,10 +180,7 @@ impl HistoryBuilder {
         let id = self.session_id(process);
         let call = self.allocate_event_number(time);
         if self.sessions[id as usize].is_pending {
-            // An abandoned transaction may commit after the process's later ones, so it gets a
-            // session of its own.
-            let abandoned = std::mem::take(&mut self.sessions[id as usize]);
-            self.sessions.push(abandoned);
+            self.mark_pending_indeterminate(id);
         }
         let session = &mut self.sessions[id as usize];
         (session.is_pending, session.call, session.line) = (true, call, line);

@@ -265,17 +265,20 @@ fn a_recorded_crash_decides_the_verdict() {
 #[test]
 fn an_abandoned_transaction_may_commit_at_any_later_time_or_never() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let lists = ["[]", "[1]"];
+    let lists = ["[1]", "[1,2]", "[2,1]"];
     for level in ["strict-serializable", "session-serializable"] {
         let spec = Spec::new().levels([level.parse().unwrap()]);
         for (first, second) in lists.into_iter().flat_map(|first| lists.map(|it| (first, it))) {
-            let mut text = txn(0, "invoke", r#"["append",1,1]"#);
+            let mut text = txn(0, "invoke", r#"["append",1,1]"#)
+                + &txn(0, "ok", r#"["append",1,1]"#)
+                + &txn(0, "invoke", r#"["append",1,2]"#);
             for list in [first, second] {
                 text += &txn(0, "invoke", r#"["r",1,null]"#);
                 text += &txn(0, "ok", &format!(r#"["r",1,{list}]"#));
             }
             fs::write(&file, &text).unwrap();
-            let verdict = if (first, second) == ("[1]", "[]") { "violation" } else { "valid" };
+            let is_valid = matches!((first, second), ("[1]", "[1]") | ("[1]" | "[1,2]", "[1,2]"));
+            let verdict = if is_valid { "valid" } else { "violation" };
             for report in [spec.check_file(&file), spec.check_reader(text.as_bytes(), "-")] {
                 assert_eq!(comparable(report)["verdict"], verdict, "{level}:\n{text}");
             }
