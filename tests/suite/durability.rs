@@ -35,7 +35,9 @@ fn run(storage: &str, bug: &str, schedule: &str) -> Option<CommandOutput> {
     }
     dir.write("durable.py", include_str!("nodes/durable.py"));
     let store = STORE.replace("STORAGE", storage).replace("BUG", bug).replace("PYTHON", &python);
-    dir.write("store.toml", store);
+    // Without a status request, a node that accepts connections counts as serving.
+    let leader = if bug == "hangs" { "[leader]\nrequest = 'GET /status'\nis = '200'" } else { "" };
+    dir.write("store.toml", store + leader);
     let mut command = Command::new("unshare");
     command.args(unshare).arg(env!("CARGO_BIN_EXE_rashomon"));
     command.args(["test", "--store", "store.toml", "--nodes", "1", "--workload", "set"]);
@@ -90,6 +92,9 @@ fn a_kill_in_the_first_start_exposes_half_created_data() {
     let Some(buggy) = run("log", "half-created", schedule) else { return };
     assert_eq!(buggy.code(), Some(1), "{}", buggy.full_output());
     assert!(buggy.full_output().contains("the data is incomplete"), "{}", buggy.full_output());
+    let Some(hung) = run("log", "hangs", schedule) else { return };
+    assert_eq!(hung.code(), Some(1), "{}", hung.full_output());
+    assert!(hung.full_output().contains("during its first start"), "{}", hung.full_output());
     assert_correct_store_passes("log", schedule);
 }
 

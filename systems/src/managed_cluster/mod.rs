@@ -236,7 +236,15 @@ impl<D: Database> ManagedCluster<D> {
         let served = cluster.start_in_stages(&stages).await;
         cluster.startup_duration = served.as_ref().map_or(Duration::ZERO, |()| started.elapsed());
         let hosts = cluster.faults.injector.hosts();
-        cluster.supervision.on_first_start_finished(hosts, served)?;
+        if let Err(error) = cluster.supervision.on_first_start_finished(hosts, served) {
+            let nodes = cluster.faults.injector.nodes();
+            if matches!(error, SystemError::NotServing { .. })
+                && let Err(unsettled) = cluster.handle.settled(&nodes, &BTreeSet::new()).await
+            {
+                return Err(SystemError::Missing(format!("{}: {error}", unsettled.why)));
+            }
+            return Err(error);
+        }
         // Sync all disks, so that a power loss can only lose writes made after startup.
         hosts.sync_disks().map_err(InjectError::from)?;
         Node::first(plan.nodes).for_each(|node| cluster.supervision.begin_work(hosts, node));
@@ -300,13 +308,7 @@ impl<D: Database> ManagedCluster<D> {
             if is_set_up && started.elapsed() > START_TIMEOUT {
                 let (seconds, logs) =
                     (START_TIMEOUT.as_secs(), self.directory.path().join("nodes"));
-                let error = SystemError::NotServing { seconds, logs };
-                let (nodes, none) = (self.faults.injector.nodes(), BTreeSet::new());
-                let unsettled = self.handle.settled(&nodes, &none).await.err();
-                return Err(match unsettled {
-                    Some(unsettled) => SystemError::Missing(format!("{}: {error}", unsettled.why)),
-                    None => error,
-                });
+                return Err(SystemError::NotServing { seconds, logs });
             }
             tokio::select! {
                 done = &mut set_up, if !is_set_up => {

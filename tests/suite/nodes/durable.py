@@ -11,6 +11,7 @@ log       early-ack        acknowledges before it appends
 snapshot  none             writes and syncs a new file, renames it, then syncs the directory
 snapshot  unsynced-rename  does not sync the directory
 any       half-created     does not start after a crash before it has created its file
+any       hangs            listens but never answers after such a crash
 any       empty-file       does not start if its file `pid` is empty
 
 It imports little, so that it restarts quickly on a busy machine.
@@ -25,6 +26,7 @@ path = os.path.join(data, storage)
 marker = os.path.join(data, "created")
 if bug == "half-created" and os.path.exists(marker) and not os.path.exists(path):
     sys.exit("the data is incomplete")
+hangs = bug == "hangs" and os.path.exists(marker) and not os.path.exists(path)
 os.makedirs(marker, exist_ok=True)
 pid = os.path.join(data, "pid")
 if bug == "empty-file" and os.path.exists(pid) and not os.path.getsize(pid):
@@ -77,6 +79,8 @@ def serve(connection):
                 length = int(header.split(b":")[1])
         body = stream.read(length)
         if len(request) != 3 or len(body) != length:
+            return
+        if hangs:
             return
         prefix = request[1] + b" "
         with lock:
