@@ -57,14 +57,20 @@ impl Rules<'_> {
         leader: Option<Node>,
     ) -> Result<Attempt, ClientProblem> {
         let Rules { file, workload, request } = *self;
+        // A server that fails after sending its headers leaves an empty body, even if it survives.
+        // Such a body is no evidence that a field is absent.
+        let is_blank = !response.has_length && response.body.as_str() == Some("");
+        let cut =
+            is_blank.then(|| Response { doubt: Some(BodyDoubt::MayBeCut), ..response.clone() });
+        let doubt = |it: &Condition| {
+            it.doubt(cut.as_ref().filter(|_| it.holds(response, name)).unwrap_or(response))
+        };
         let matches_any = |lists: &[&[Condition]]| {
             let conditions = || lists.iter().copied().flatten();
-            if conditions().any(|it| it.doubt(response).is_none() && it.holds(response, name)) {
+            if conditions().any(|it| doubt(it).is_none() && it.holds(response, name)) {
                 return Ok(true);
             }
-            conditions()
-                .find_map(|it| it.doubt(response))
-                .map_or(Ok(false), |it| Err(problem_of(it)))
+            conditions().find_map(doubt).map_or(Ok(false), |it| Err(problem_of(it)))
         };
         if matches_any(&[&request.info, &file.info])? {
             return Ok(Attempt::Unsure(response.summary()));
@@ -135,7 +141,6 @@ impl Rules<'_> {
             value.take_if(|it| pointer.is_whole_body() && it.as_text() == Some(""));
         }
         match outcome_of_success(workload, operation, value).map_err(invalid)? {
-            // A server that fails after sending its headers leaves an empty body, even if it survives.
             Attempt::Done(value) if !response.has_length && value.as_text() == Some("") => {
                 Err(missing_length())
             }
@@ -272,6 +277,24 @@ value = "/steps"
             }
             assert_eq!(classify("read x", &response(404)), Ok(Attempt::Done(Value::Nil)));
         }
+    }
+
+    #[test]
+    fn an_empty_body_without_a_length_satisfies_no_condition_on_the_body() {
+        let response = Response { has_length: false, ..Response::new(200, "") };
+        for (operation, list) in [("read x", "nil"), ("cas x 5 6", "fail"), ("write x 5", "ok")] {
+            let operation: Operation = operation.parse().unwrap();
+            let table = format!("[{}]\n", operation.f);
+            let (before, after) = STORE.split_once(&table).unwrap();
+            let (request, after) = after.split_once('\n').unwrap();
+            let after = &after[after.find("\n[").unwrap()..];
+            let file = file(&format!("{before}{table}{request}\n{list} = ['200 no /a']{after}"));
+            let request = file.request(&operation).unwrap();
+            let rules = Rules { file: &file, workload: WorkloadName::default(), request };
+            let outcome = rules.classify(&operation, (&response, &|_| String::new()), None);
+            assert_eq!(outcome, Err(problem_of(BodyDoubt::MayBeCut)), "{list}");
+        }
+        assert_eq!(classify("write x 5", &response), Ok(Attempt::Done(Value::Int(5))));
     }
 
     #[test]
