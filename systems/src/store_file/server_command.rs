@@ -9,21 +9,29 @@ const TRAILING_COMMANDS: [&str; 10] =
     [":", "cd", "echo", "exit", "false", "kill", "printf", "rm", "sleep", "true"];
 
 /// Returns `script` as one shell command, with `exec` before its last command that can be
-/// the server. A script that uses `exec` or `wait` manages its processes itself, and is not changed.
-/// Returns `None` if the script ends in a
-/// compound command without `exec`, because any of its branches could be the server.
+/// the server. A script that runs a command with `exec`, or ends in `wait`, manages its processes
+/// itself, and is not changed. Returns `None` if the script ends in a compound command without
+/// `exec`, because any of its branches could be the server.
 pub(super) fn exec_server(script: &str) -> Option<String> {
     let word_at = |offset: usize| {
         let is_end = |it: char| it.is_whitespace() || ";&|<>".contains(it);
         script[offset..].split(is_end).next().unwrap_or_default()
     };
     let starts = command_starts(script);
-    if starts.iter().any(|start| ["exec", "wait"].contains(&word_at(*start))) {
-        return Some(format!("{{ {script}\n}}"));
-    }
     let server =
         starts.iter().copied().rfind(|start| !TRAILING_COMMANDS.contains(&word_at(*start)));
     let server = server.unwrap_or(0);
+    // With only redirections, as in `exec 2>&1`, `exec` does not replace the shell.
+    let replaces_shell = |start: &usize| {
+        let is_skipped = |it: char| it == ' ' || it.is_ascii_digit();
+        word_at(*start) == "exec"
+            && !script[start + "exec".len()..]
+                .trim_start_matches(is_skipped)
+                .starts_with(['<', '>'])
+    };
+    if word_at(server) == "wait" || starts.iter().any(replaces_shell) {
+        return Some(format!("{{ {script}\n}}"));
+    }
     let is_compound = RESERVED_WORDS.contains(&word_at(server)) || word_at(server).starts_with('(');
     let has_exec =
         || script.split(|it: char| it.is_whitespace() || it == '(').any(|it| it == "exec");
@@ -100,6 +108,8 @@ mod tests {
             "",
             "A=1",
             "true &",
+            "true & wait;",
+            "exec 2>&1;",
             "/bin/echo 1 &&",
             "echo 1;",
             "echo 1 # it's\n",
@@ -118,7 +128,7 @@ mod tests {
                 let output = std::process::Command::new("/bin/sh").args(["-c", &script]).output();
                 let output = String::from_utf8(output.unwrap().stdout).unwrap();
                 let (pid, rest) = output.split_once('\n').expect(&script);
-                let printed = if index >= 3 { "1\n" } else { "" };
+                let printed = if index >= 5 { "1\n" } else { "" };
                 assert_eq!(rest, format!("{printed}{pid}\n"), "{script}");
             }
         }
