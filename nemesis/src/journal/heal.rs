@@ -53,6 +53,9 @@ pub enum HealError {
 
 /// Timeout for killed processes to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time for a process that the harness had just forked to execute its program. Only then does its
+/// environment identify it.
+const EXEC_DELAY: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Cleans up the resources recorded in the journal at `path`, then removes the journal. Returns one
@@ -166,6 +169,7 @@ fn clean_up(
     }
     // Kill every process that has the run's environment variable. Repeat until none is left,
     // because they may spawn others in the meantime.
+    thread::sleep(EXEC_DELAY);
     let began = Instant::now();
     loop {
         let marked = processes_of_run(mark);
