@@ -34,7 +34,9 @@ pub use minimise::{Attempts, Minimised, Phase, minimise};
 pub use outcome::{Outcome, Weakness};
 pub use search_space::{Choices, Space};
 pub use state::{Entry, Hunt, Note, Reproduction};
-pub use summary::{Covered, Finding, PointCounts, Summary, WeaknessSeen};
+pub use summary::{
+    Covered, FatalLine, Finding, PointCounts, Severity, Summary, WaivedFinding, WeaknessSeen,
+};
 pub use trial::{Setup, Timeline, Trial};
 
 use crate::campaign::{Cell, Part, Plan, Shard};

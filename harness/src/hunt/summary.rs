@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::outcome::Weakness;
 use super::search_space::{Choices, stored_fault_name};
@@ -11,7 +11,7 @@ use super::trial::Setup;
 use crate::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature};
 
 /// The result of a hunt.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Summary {
     /// Version of the file format.
@@ -21,27 +21,108 @@ pub struct Summary {
     /// Number of runs with each outcome, excluding the runs used for minimising.
     #[serde(flatten)]
     pub counts: Counts,
-    /// The distinct violations that were found.
+    /// The distinct violations that were found, the most severe first.
     pub findings: Vec<Finding>,
     /// The anomalies that were seen but are documented or permitted by the store.
     pub weaknesses: Vec<WeaknessSeen>,
+    /// The violations that do not affect the verdict: known issues, and those that a fault excuses.
+    pub waived: Vec<WaivedFinding>,
+    /// Log lines that look fatal, from runs without a violation. The rarest come first.
+    pub fatal_lines: Vec<FatalLine>,
+    /// The names of the known issues that matched nothing.
+    pub unmatched_known_issues: Vec<String>,
+    /// The hunt's elapsed time, in seconds.
+    pub seconds: f64,
     /// Groups of inconclusive runs.
     pub doubts: Vec<InconclusiveRuns>,
     /// The tested and untested parts of the search space.
     pub coverage: Covered,
     /// Shards that have not finished.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Shard>,
 }
 
-/// A group of violations of the same kind, at the same crash point if any.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+/// How much harm a violation does. The greatest value is the most severe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Severity {
+    /// The store did not recover.
+    Outage,
+    /// A node crashed, or logged a failed assertion.
+    Crash,
+    /// A client got a wrong result, or replicas differ.
+    WrongResult,
+    /// Acknowledged data is gone.
+    DataLoss,
+}
+
+impl Severity {
+    /// Returns the label shown in reports.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Severity::Outage => "outage",
+            Severity::Crash => "crash",
+            Severity::WrongResult => "wrong result",
+            Severity::DataLoss => "data loss",
+        }
+    }
+}
+
+/// Violations that are reported without affecting the verdict, for one reason.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WaivedFinding {
+    /// The name of the known issue, or else the symptom.
+    pub name: String,
+    /// Why the violations do not count, with a link if there is one.
+    pub reason: String,
+    /// One sentence that describes the first violation.
+    pub why: String,
+    /// Number of runs with such a violation.
+    pub seen: usize,
+    /// The command of the first run.
+    pub command: String,
+    /// The directory of the first run, relative to the output directory.
+    pub run: Option<String>,
+}
+
+/// A log line that looks fatal, from runs without a violation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FatalLine {
+    /// The line as the first run logged it.
+    pub line: String,
+    /// Number of runs with such a line.
+    pub seen: usize,
+    /// The directory of the first run, relative to the output directory.
+    pub run: Option<String>,
+}
+
+/// A group of violations that the evidence attributes to one bug.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Finding {
+    /// One line that names the symptom, its evidence and the faults that it was shown to need.
+    pub title: String,
+    /// The harm done by the worst symptom.
+    pub severity: Severity,
+    /// The log lines that identify the bug, such as a panic message and its top frames.
+    pub evidence: Vec<String>,
+    /// Text diagram of the counterexample, if there is one.
+    pub proof: String,
+    /// Every symptom of the bug, each with its number of runs. The worst comes first.
+    pub symptoms: Vec<(Signature, usize)>,
+    /// Whether `schedule` has been minimised.
+    pub is_minimised: bool,
+    /// Mean duration of one run of `command`, in seconds.
+    pub seconds_per_run: f64,
+    /// An entry for a file of known issues that matches this finding, as TOML.
+    pub known_issue: String,
     /// The violated guarantee and the anomaly.
     #[serde(flatten)]
     pub signature: Signature,
-    /// The crash point at which a fault caused the violation, if there is one.
+    /// The crash point that minimisation showed to be needed, if there is one.
     pub point: Option<String>,
     /// One sentence that describes the violation.
     pub why: String,
@@ -66,7 +147,7 @@ pub struct Finding {
 }
 
 /// An anomaly that the store documents or permits, and the runs that showed it.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct WeaknessSeen {
     /// The anomaly as observed in the first run that showed it.
@@ -85,7 +166,7 @@ pub struct WeaknessSeen {
 }
 
 /// The test coverage of a hunt. Only runs that ended VALID or VIOLATION count.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Covered {
     /// The settings, workloads and faults that were tested. Faults and admin actions count only if
@@ -104,7 +185,7 @@ pub struct Covered {
 }
 
 /// Numbers of distinct crash points.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PointCounts {
     /// Number of crash points that a node reached.
@@ -122,6 +203,14 @@ impl Finding {
         let entry = group.entries[0];
         let (record, reproduction) = (&entry.record, entry.note.reproduction.as_ref());
         Finding {
+            title: group.signature.to_string(),
+            severity: Severity::WrongResult,
+            evidence: Vec::new(),
+            proof: record.proof.clone(),
+            symptoms: Vec::new(),
+            is_minimised: reproduction.is_some(),
+            seconds_per_run: record.seconds,
+            known_issue: String::new(),
             signature: group.signature.clone(),
             point: group.crash_point().map(ToString::to_string),
             why: record.why.clone(),
@@ -168,6 +257,10 @@ impl Hunt {
             counts: campaign.counts,
             findings,
             weaknesses: weaknesses.into_values().collect(),
+            waived: Vec::new(),
+            fatal_lines: Vec::new(),
+            unmatched_known_issues: Vec::new(),
+            seconds: self.age(),
             doubts: campaign.doubts.clone(),
             coverage: self.coverage(),
             missing: campaign.missing.clone(),
