@@ -27,6 +27,8 @@ pub mod cause;
 pub mod comparison;
 #[doc(hidden)]
 pub mod deprecated;
+#[doc(hidden)]
+pub mod fatal;
 pub mod figures;
 pub mod format1;
 pub mod hunt;

@@ -1,0 +1,203 @@
+//! Classifies single log lines: the markers of fatal errors, runtime errors and log levels.
+
+use std::sync::LazyLock;
+
+use regex::bytes::{Regex, RegexBuilder};
+
+/// The kind of report that a log line marks. A notice can only be explained by an earlier shape in
+/// this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Shape {
+    /// A Rust panic, whose message is on the next line.
+    RustPanic,
+    /// An uncaught C++ exception, whose message is on the next line.
+    Terminate,
+    /// A Python traceback, whose message follows its frames.
+    Traceback,
+    /// An exception followed by its stack. The program may have survived it.
+    Exception,
+    /// An error that is fatal only if the process exits soon afterwards.
+    Suspect,
+    /// A fatal error together with its reason.
+    Message,
+    /// A program's own notice that it is dying, which gives no reason.
+    Notice,
+    /// A parent process's notice that its child has died.
+    ParentNotice,
+}
+
+/// The patterns of each shape. The first shape that matches a line applies.
+const SHAPES: [(Shape, &[&str]); 8] = [
+    (Shape::RustPanic, &[r"\bthread '.*' (\(\d+\) )?panicked at "]),
+    (Shape::Terminate, &["^terminate called ", r"^libc\+\+abi: terminating"]),
+    (Shape::Traceback, &[r"^Traceback \(most recent call last\):"]),
+    (
+        Shape::ParentNotice,
+        &[
+            // Shells.
+            r"(^|: +\d+ )(Segmentation fault|Bus error|Illegal instruction|Floating point exception|Aborted)($|  | \(core)",
+            // PostgreSQL. Signals 9 and 15 come from outside the process.
+            r"\(PID \d+\) was terminated by signal ([4-8]|11)\b",
+            "aborting startup due to startup process failure",
+        ],
+    ),
+    (
+        Shape::Notice,
+        &[
+            // MariaDB, MySQL and Galera.
+            r"\b(mysqld|mariadbd) got signal \d+|\[ERROR\] \S+ got signal \d+",
+            r"\[ERROR\].* Aborting$|WSREP: \S+: Terminated\.$",
+            // Redis and Valkey.
+            r"crashed by signal: \d+",
+            // glog, Abseil and MongoDB.
+            r"^\*\*\* SIG(SEGV|ABRT|BUS|ILL|FPE)\b|\bGot signal: \d+",
+            // Go, when C code fails.
+            r"^SIG(SEGV|ABRT|BUS|ILL|FPE): ",
+            r"Exiting JVM with code [1-9]",
+            "^Fatal Python error: Aborted",
+        ],
+    ),
+    (
+        Shape::Message,
+        &[
+            // Go and Rust.
+            r"^(\S.*\s)?(panic|fatal error|fatal runtime error): ",
+            r"^thread '.*' (\(\d+\) )?has overflowed its stack|^memory allocation of \d+ bytes failed",
+            // Log levels: zap, logrus, MongoDB, NATS, glog, log4j and others.
+            r#""(level|severity|lvl|L)": ?"(?i:fatal|panic|dpanic)"|"s":"F"|\blevel=(fatal|panic)\b"#,
+            r"\[(FTL|(?i:fatal))\]|^F\d{4} \d\d:\d\d:|^FATA\[|^PANI\[|\t(?i:fatal|panic)\t| FTL | [CF] \| ",
+            r"(^|[\s\[|])FATAL($|[\s\]|]|: \S)|^(?i:fatal)( error)?: \S",
+            // C and C++.
+            r"\bAssertion .*failed|\bAssertion failure|\bassertion failed|\bCheck failed: ",
+            r"(ERROR|WARNING): \w+Sanitizer|:\d+:\d+: runtime error: ",
+            r"^(free|malloc|realloc|munmap_chunk)\(\): |^double free or corruption|^corrupted (size|double)",
+            r"^\*\*\* (stack smashing|buffer overflow) detected",
+            // PostgreSQL.
+            r"\bPANIC:  |^TRAP: ",
+            // Redis and Valkey.
+            r"# (==> .* is not true|Guru Meditation|Fatal |Bad file format|.*(Exiting\.|[Aa]borting))",
+            // The JVM, Python and Erlang.
+            r"^#  (SIG[A-Z]+ \(0x|Internal Error \()|^# There is insufficient memory",
+            "^Fatal Python error: ",
+            r#"^Kernel pid terminated|^\{"?(Kernel pid terminated|init terminating)|\bBOOT FAILED"#,
+            r"^(init terminating in do_boot|Runtime terminating during boot|\w+_alloc: Cannot )",
+            r"^escript: exception ",
+        ],
+    ),
+    (
+        Shape::Exception,
+        &[
+            r#"^(Exception in thread ".*" |Caused by: |Uncaught )?([\w$]+\.)*[\w$]*(Exception|Error)( \[\w+\])?(: |:?$)"#,
+            r#"^(Exception in thread ".*"|Caused by:) ([\w$]+\.)+[\w$]+(: |$)"#,
+        ],
+    ),
+    (
+        Shape::Suspect,
+        &[
+            // PostgreSQL also logs FATAL for every connection that it rejects or closes.
+            r"\bFATAL:  (could not (write|open|create|read|locate|fsync|access|map)|lock file|database files|configuration file)",
+            r"\bhttp: panic serving ",
+            r"\bexception (error|exit): ",
+        ],
+    ),
+];
+
+/// Errors that no program raises on purpose. A failed assertion is not among them, because many
+/// programs assert that a system call succeeded.
+const RUNTIME_ERRORS: &[&str] = &[
+    r"\bSIG(SEGV|BUS|ILL|FPE)\b|Segmentation fault|Bus error|Illegal instruction|Floating.point exception",
+    r"\b(got|Got|by) signal:? (4|7|8|11)\b",
+    // Go.
+    r"(^|[\s\x22])runtime error: |(close of|send on) (closed|nil) channel|assignment to entry in nil map",
+    r"interface conversion: |sync: (negative WaitGroup|WaitGroup (is reused|misuse)|\w+ of unlocked)",
+    r"fatal error: (concurrent map|all goroutines are asleep|stack overflow|fault|unexpected signal)",
+    // Rust.
+    r"index out of bounds|out of range for slice|slice index starts at|is not a char boundary",
+    r"attempt to .* with overflow|attempt to divide by zero|with a divisor of zero",
+    r"Option::unwrap\(\)` on a `None`|already (mutably )?borrowed|entered unreachable code",
+    "has overflowed its stack|fatal runtime error: stack overflow",
+    // Java, Python and JavaScript.
+    r"(NullPointer|IndexOutOfBounds|ClassCast|\bArithmetic|ConcurrentModification|NegativeArraySize)Exception\b",
+    r"\bStackOverflowError\b",
+    r"^(Uncaught )?(Type|Attribute|Index|Key|Name|UnboundLocal|ZeroDivision|Recursion|Reference)Error\b",
+    "Maximum call stack size exceeded",
+    // C and C++.
+    r"\w+Sanitizer: [^ao]|\w+Sanitizer: attempting|std::(out_of_range|bad_function_call|bad_optional_access)",
+    r"^(free|malloc|realloc|munmap_chunk)\(\): |^double free or corruption|^corrupted (size|double)",
+    r"(stack smashing|buffer overflow) detected",
+    // Erlang. A failed match is the usual way to stop after an error.
+    r"\{(badarith|badarg|badfun|badarity|undef),|evaluating an arithmetic expression|error: bad argument",
+];
+
+/// Panics that an earlier panic causes.
+const SECONDARY: &[&str] = &[
+    r"PoisonError|JoinError::Panic|`Err` value: Any \{|a scoped thread panicked",
+    "panic in a (function that cannot unwind|destructor during cleanup)",
+];
+
+const ERROR_LEVELS: &[&str] =
+    &[r#"\[(?i:error|err|crit|critical)\]|(^|\s)(ERROR|CRITICAL)\b|"level": ?"error"|^E\d{4} "#];
+const LOWER_LEVELS: &[&str] =
+    &[r#"(^|[\[\s"=])(?i:trace|debug|dbg|info|inf|note|notice|warn|warning|wrn)[\]\s"]"#];
+
+/// Compiles alternative patterns. They are ASCII, which compiles and matches faster.
+pub(super) fn any_of(patterns: &[&str]) -> Regex {
+    RegexBuilder::new(&patterns.join("|")).unicode(false).build().expect("the patterns are valid")
+}
+
+impl Shape {
+    /// Returns the shape of the report that `line` marks, if it marks one.
+    pub(super) fn of(line: &str) -> Option<Shape> {
+        static ANY: LazyLock<Regex> = LazyLock::new(|| any_of(&SHAPES.map(|it| it.1).concat()));
+        static EACH: LazyLock<[(Shape, Regex); 8]> =
+            LazyLock::new(|| SHAPES.map(|(shape, patterns)| (shape, any_of(patterns))));
+        if !ANY.is_match(line.as_bytes()) {
+            return None;
+        }
+        let (shape, found) =
+            EACH.iter().find_map(|it| Some((it.0, it.1.find(line.as_bytes())?)))?;
+        // Galera announces its abort in a note.
+        (shape == Shape::Notice || !has_lower_level(line, found.end())).then_some(shape)
+    }
+
+    /// Whether a process never continues after a line of this shape, or logs it only for a bug.
+    pub(super) fn is_always_fatal(self) -> bool {
+        !matches!(self, Shape::Traceback | Shape::Exception | Shape::Suspect)
+    }
+
+    pub(super) fn is_notice(self) -> bool {
+        matches!(self, Shape::Notice | Shape::ParentNotice)
+    }
+}
+
+/// Returns whether `line` has a level below error before the offset `end`. Such a line merely
+/// mentions a failure.
+fn has_lower_level(line: &str, end: usize) -> bool {
+    static LOWER: LazyLock<Regex> = LazyLock::new(|| any_of(LOWER_LEVELS));
+    LOWER.is_match(&line.as_bytes()[..end])
+}
+
+/// Returns whether the Java exception at the end of `lines` belongs to a warning, which means that
+/// the program has handled it.
+pub(super) fn is_handled_exception(lines: &[&str]) -> bool {
+    let is_part = |line: &str| super::is_indented(line) || line.starts_with("Caused by: ");
+    let Some(start) = lines.iter().rposition(|line| !is_part(line)) else { return false };
+    let is_java = lines[start].split([' ', ':']).next().is_some_and(|class| class.contains('.'));
+    is_java && lines[..start].last().is_some_and(|entry| entry.contains("WARN"))
+}
+
+pub(super) fn is_runtime_error(line: &str) -> bool {
+    static RUNTIME: LazyLock<Regex> = LazyLock::new(|| any_of(RUNTIME_ERRORS));
+    RUNTIME.is_match(line.as_bytes())
+}
+
+pub(super) fn is_secondary(line: &str) -> bool {
+    static CAUSED: LazyLock<Regex> = LazyLock::new(|| any_of(SECONDARY));
+    CAUSED.is_match(line.as_bytes())
+}
+
+/// Returns whether `line` has the log level of an error.
+pub(super) fn is_error(line: &str) -> bool {
+    static ERROR: LazyLock<Regex> = LazyLock::new(|| any_of(ERROR_LEVELS));
+    ERROR.find(line.as_bytes()).is_some_and(|level| !has_lower_level(line, level.end()))
+}
