@@ -27,6 +27,9 @@ use crate::run::orders::{Member, Reply, Task};
 use crate::run::run_dir::RunDir;
 use crate::workload::{self, Generator, Workload, WorkloadName};
 
+#[doc(hidden)]
+pub use crate::run_files::transcript;
+
 /// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 

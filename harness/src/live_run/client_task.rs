@@ -13,6 +13,7 @@ use super::driver::{FindingLog, TaskResult};
 use super::live::{Tally, wait_until_set};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::run::{Input, NodeNames, Worker};
+use crate::run_files::transcript::{Purpose, Transcript};
 use crate::system::Client;
 use crate::workload::WorkloadName;
 
@@ -36,20 +37,22 @@ pub(super) struct ClientTask {
 
 impl ClientTask {
     /// Performs `operations` until `is_over` turns true, and then closes the client.
-    pub(super) async fn run(
+    pub(super) fn run(
         mut self,
         index: usize,
         operations: mpsc::UnboundedReceiver<Operation>,
         inputs: mpsc::UnboundedSender<TaskResult>,
         mut is_over: watch::Receiver<bool>,
-    ) {
-        tokio::select! {
-            biased;
-            () = wait_until_set(&mut is_over) => {}
-            () = self.perform_operations(index, operations, &inputs) => {}
-        }
-        let _ = timeout(CLOSE_TIMEOUT, self.client.close()).await;
-        self.problems.add(&self.worker, self.client.take_problems(), false);
+    ) -> impl Future<Output = ()> {
+        Transcript::current().enter(async move {
+            tokio::select! {
+                biased;
+                () = wait_until_set(&mut is_over) => {}
+                () = self.perform_operations(index, operations, &inputs) => {}
+            }
+            let _ = timeout(CLOSE_TIMEOUT, self.client.close()).await;
+            self.problems.add(&self.worker, self.client.take_problems(), false);
+        })
     }
 
     async fn perform_operations(
@@ -58,14 +61,15 @@ impl ClientTask {
         mut operations: mpsc::UnboundedReceiver<Operation>,
         inputs: &mpsc::UnboundedSender<TaskResult>,
     ) {
-        let knows_home = self.client.knows_node();
+        let (knows_home, transcript) = (self.client.knows_node(), Transcript::current());
         while let Some(operation) = operations.recv().await {
             self.worker.enter_session(self.client.next_session());
             let home = Arc::from(self.names.name_of(self.client.home()));
             let mut entry = self.worker.begins(&operation, home);
             entry.node.take_if(|_| !knows_home);
-            self.journal.recorder.record(entry);
-            let mut answer = self.perform_with_timeout(&operation).await;
+            let purpose = Purpose::Time(self.journal.recorder.record(entry));
+            let performing = self.perform_with_timeout(&operation);
+            let mut answer = transcript.record(purpose, &operation, performing).await;
             let process = self.worker.process();
             match &answer.outcome {
                 // The run continues with the damaged result, so that it does not retry a final read.

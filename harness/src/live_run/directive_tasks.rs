@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::driver::SharedCluster;
 use crate::run::{DirectiveReport, DirectiveRequest};
+use crate::run_files::transcript::{Purpose, Transcript};
 
 /// Runs the tasks for crash points, admin actions and custom faults. Also owns the node threads
 /// that are suspended at crash points; dropping this value resumes them.
@@ -42,6 +43,7 @@ impl DirectiveTasks {
     /// faults can be injected in the meantime.
     pub(super) fn execute_request(&mut self, request: DirectiveRequest, tasks: &mut JoinSet<()>) {
         let (cluster, sender, limit) = (self.cluster.clone(), self.sender.clone(), self.limit);
+        let transcript = Transcript::current();
         match request {
             DirectiveRequest::Arm { step, nodes, point } => {
                 let task = tasks.spawn(async move {
@@ -67,9 +69,11 @@ impl DirectiveTasks {
             }
             DirectiveRequest::Admin { fault, action, node } => {
                 tasks.spawn(async move {
-                    let action = cluster.read().await.admin(&action, node);
+                    let admin = cluster.read().await.admin(&action, node);
                     let timed_out = |_| Err(format!("no answer within {} s", limit.as_secs_f64()));
-                    let result = timeout(limit, action).await.unwrap_or_else(timed_out);
+                    let admin =
+                        transcript.record(Purpose::Fault(fault), &action, timeout(limit, admin));
+                    let result = admin.await.unwrap_or_else(timed_out);
                     let _ = sender.send((DirectiveReport::Administered { fault, result }, None));
                 });
             }
@@ -77,7 +81,9 @@ impl DirectiveTasks {
                 tasks.spawn(async move {
                     let change = cluster.read().await.custom_fault(&name, node, is_active);
                     let timed_out = |_| Err(format!("no answer within {} s", limit.as_secs_f64()));
-                    let result = timeout(limit, change).await.unwrap_or_else(timed_out);
+                    let change =
+                        transcript.record(Purpose::Fault(fault), &name, timeout(limit, change));
+                    let result = change.await.unwrap_or_else(timed_out);
                     let _ = sender.send((DirectiveReport::Custom { fault, result }, None));
                 });
             }

@@ -19,6 +19,7 @@ use crate::plan::{Plan, PlanFile};
 use crate::run::Recovery;
 use crate::run_files::inputs;
 use crate::run_files::run_dir::RunDir;
+use crate::run_files::transcript::Transcript;
 use crate::system::System;
 
 /// After a stop request, the time allowed for the check in progress to finish. If it does not, a
@@ -152,9 +153,12 @@ impl<'a> Runner<'a> {
             _ = violation_sender.send(Some(found));
         });
         let stop = control.stop.clone();
-        let ending = live::run_and_record(control, system, plan, directory, watcher, tally).await?;
+        let transcript = Transcript::default();
+        let running = live::run_and_record(control, system, plan, directory, watcher, tally);
+        let ending = transcript.enter(Box::pin(running)).await;
+        let mut transcript_saved = transcript.save_server(directory);
         let RecordedRun { recovery, failure, findings, is_stopped_by_violation, data, notes } =
-            ending.ok_or(RunnerError::Stopped)?;
+            ending?.ok_or(RunnerError::Stopped)?;
         // The check during the run has seen any outcomes that were discarded later.
         let is_corrected = findings.iter().any(|it| it.name.as_deref() == Some(DISCARDED_OUTCOMES));
         let checker_thread = (!is_corrected).then_some(checker_thread);
@@ -175,6 +179,14 @@ impl<'a> Runner<'a> {
         }
         if results.verdict != VerdictKind::Violation {
             notes.iter().for_each(|note| results.add_warning(note));
+        }
+        if results.findings().iter().any(|it| it.kind.verdict() == VerdictKind::Violation) {
+            transcript_saved = transcript_saved.and(transcript.save_requests(directory));
+        }
+        if let Err(error) = transcript_saved {
+            results
+                .figures
+                .push(format!("the server's details or requests were not saved: {error}"));
         }
         results.stopped_by = is_stopped_by_violation.then(|| STOPPED_BY_VIOLATION.to_owned());
         if let Some(timeout) = file.recovery_timeout() {

@@ -198,6 +198,24 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
     Ok(restored)
 }
 
+/// A binary that a run needs and does not contain.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NeededBinary {
+    /// The binary's path during the original run.
+    pub path: PathBuf,
+    /// The SHA-256 checksum, in hexadecimal.
+    pub sha256: String,
+}
+
+/// Returns the binaries that are needed to repeat `run`, or nothing if its inputs cannot be read.
+#[doc(hidden)]
+pub fn needed_binaries(run: &RunDir) -> Vec<NeededBinary> {
+    let saved = SavedInputs::open(run.path()).ok().flatten();
+    let programs = saved.into_iter().flat_map(|it| it.manifest.programs);
+    programs.map(|Program { path, sha256, .. }| NeededBinary { path, sha256 }).collect()
+}
+
 /// If `file` is a copy made by [`save`], returns the directory of its original. Relative paths in the copy refer
 /// to that directory.
 pub fn original_directory(file: &Path) -> Option<PathBuf> {

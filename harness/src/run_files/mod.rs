@@ -6,6 +6,7 @@
 //! | `recorder`, `compressed`, `retraction` | the history |
 //! | `inputs` | copies and checksums of the system's input files |
 //! | `logs`, `messages`, `node_data` | the nodes' logs, network messages and data |
+//! | `transcript` | the server's version and commands, and the requests that were sent |
 
 mod compressed;
 pub mod inputs;
@@ -15,3 +16,4 @@ pub mod node_data;
 pub mod recorder;
 pub(crate) mod retraction;
 pub mod run_dir;
+pub mod transcript;
