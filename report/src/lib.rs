@@ -18,6 +18,8 @@ pub mod cases;
 pub mod comparison;
 mod crash_points;
 mod deprecated;
+#[doc(hidden)]
+pub mod finding;
 pub mod home;
 pub mod html;
 pub mod terminal;

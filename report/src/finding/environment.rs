@@ -1,0 +1,79 @@
+//! The section that describes the server, and how it was configured and started.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rashomon_harness::hunt::Finding;
+use rashomon_harness::plan::as_given;
+
+use super::Example;
+use super::page::Page;
+
+/// The extensions of configuration files in a node's directory and in `inputs/`.
+const CONFIGURATION_EXTENSIONS: [&str; 9] =
+    ["cfg", "cnf", "conf", "config", "ini", "properties", "toml", "yaml", "yml"];
+/// Maximum number of configuration files that are shown.
+const MAX_FILES: usize = 4;
+/// Maximum size of a configuration file that is shown, in bytes.
+const MAX_FILE_BYTES: u64 = 256 << 10;
+
+/// Returns the server's name and version, as Markdown.
+pub(super) fn server_name(page: &Page, finding: &Finding, example: Option<&Example<'_>>) -> String {
+    let versions = example.map_or(&[][..], |it| &it.server.versions);
+    if !versions.is_empty() {
+        return page.escape(&versions.join(", "));
+    }
+    let store = example.map_or(finding.setup.store.clone(), |it| it.results.plan.store_title());
+    let has_checksums = example.is_some_and(|it| !it.binaries.is_empty());
+    let remark = if has_checksums { "; see the checksums below" } else { "" };
+    format!("{} (version not recorded{remark})", page.code(as_given(&store)))
+}
+
+pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+    page.heading(2, "Configuration");
+    let store = example.map_or(&finding.setup.store, |it| &it.results.plan.store);
+    page.paragraph(format!("Rashomon's store and settings: {}.", page.code(as_given(store))));
+    let Some(example) = example else { return };
+    if let Some(bug) = &example.results.plan.bug {
+        page.paragraph(format!("The bug {} was enabled on purpose.", page.code(bug)));
+    }
+    if let Some(command) = example.server.start.first() {
+        page.paragraph(match example.server.start.len() {
+            1 => "The node was started with this command:",
+            _ => "The first node was started with this command, and `server.json` has the others:",
+        });
+        page.block("sh", command);
+    }
+    if !example.server.setup.is_empty() {
+        page.paragraph("Before the clients started, the cluster was prepared with:");
+        page.block("text", &example.server.setup.join("\n"));
+    }
+    let run = example.directory.path();
+    let directories = [example.directory.node("n1"), run.join("inputs")];
+    let mut shown: Vec<String> = Vec::new();
+    for file in directories.iter().flat_map(|it| configuration_files(it)).take(MAX_FILES) {
+        let text = fs::read_to_string(&file).unwrap_or_default();
+        let is_setting = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
+        let text = text.lines().filter(is_setting).collect::<Vec<_>>().join("\n");
+        if !text.is_empty() && !shown.contains(&text) {
+            let name = file.strip_prefix(run).unwrap_or(&file).to_string_lossy();
+            page.paragraph(format!("{}, without comments:", page.code(&name)));
+            page.block("text", &text);
+            shown.push(text);
+        }
+    }
+}
+
+/// Returns the small configuration files in `directory`. Links are skipped, because they may lead
+/// out of the run.
+fn configuration_files(directory: &Path) -> Vec<PathBuf> {
+    let is_shown = |path: &PathBuf| {
+        let extension = path.extension().unwrap_or_default();
+        CONFIGURATION_EXTENSIONS.iter().any(|it| extension == *it)
+            && path.symlink_metadata().is_ok_and(|it| it.is_file() && it.len() <= MAX_FILE_BYTES)
+    };
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(is_shown).collect();
+    files.sort();
+    files
+}

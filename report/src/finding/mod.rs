@@ -1,0 +1,160 @@
+//! Formats a hunt's finding as a bug report in Markdown, for a reader who does not know Rashomon.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `outcome` | the expected and observed results, with their evidence |
+//! | `environment` | the server, its configuration and the workload |
+//! | `steps` | the faults, in words |
+//! | `requests` | the statements or requests that were sent |
+//! | `page` | escaping, short paths and hidden passwords |
+
+mod environment;
+mod outcome;
+mod page;
+mod requests;
+mod steps;
+#[cfg(test)]
+mod tests;
+
+use rashomon_checker::text::quote;
+use rashomon_harness::figures::many;
+use rashomon_harness::hunt::Finding;
+use rashomon_harness::results::Results;
+use rashomon_harness::run::inputs::{self, NeededBinary};
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::transcript::Server;
+
+use page::Page;
+
+/// The accepted probability that the advised number of repeats misses the violation.
+const MISS_PROBABILITY: f64 = 0.05;
+
+/// The files of a finding's example run.
+struct Example<'a> {
+    directory: &'a RunDir,
+    results: Results,
+    server: Server,
+    binaries: Vec<NeededBinary>,
+}
+
+impl<'a> Example<'a> {
+    fn read(directory: &'a RunDir) -> Option<Self> {
+        Some(Example {
+            directory,
+            results: Results::read(directory).ok().flatten()?,
+            server: Server::read(directory),
+            binaries: inputs::needed_binaries(directory),
+        })
+    }
+}
+
+/// Returns the contents of `finding.md`. `run` is the directory of the finding's example run.
+pub fn markdown(finding: &Finding, run: Option<&RunDir>) -> String {
+    let example = run.and_then(Example::read);
+    let example = example.as_ref();
+    let mut page = Page::new(&finding.setup.store, example);
+    page.heading(1, &finding.title);
+    page.paragraph(format!(
+        "Severity: **{}**. Server: {}.",
+        finding.severity.as_str(),
+        environment::server_name(&page, finding, example)
+    ));
+    page.paragraph(
+        "This was found by Rashomon, a Jepsen-style testing tool. It runs concurrent clients \
+         against a cluster, injects faults, and checks the clients' results and the nodes' logs. \
+         The nodes are called n1, n2 and so on. Times count from the start of the clients.",
+    );
+    if example.is_none() {
+        page.paragraph(
+            "The files of the failing run are missing, so this report lacks the server's version \
+             and configuration, the actual times of the faults, and the requests.",
+        );
+    }
+    outcome::write(&mut page, finding, example);
+    steps::write(&mut page, finding, example);
+    example.into_iter().for_each(|example| requests::write(&mut page, example));
+    write_reproduction(&mut page, finding, example);
+    environment::write(&mut page, finding, example);
+    if !finding.known_issue.trim().is_empty() {
+        page.heading(2, "Known-issue entry");
+        page.paragraph(
+            "To keep testing until this is fixed, add this entry to the file that Rashomon's \
+             `--known` option names.",
+        );
+        page.verbatim("toml", &finding.known_issue);
+    }
+    page.finish()
+}
+
+fn write_reproduction(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+    page.heading(2, "How to repeat it");
+    let rate = match finding.attempts {
+        0 => "The reproduction rate was not measured.".to_owned(),
+        attempts => format!(
+            "It recurred in **{} of {}** of these steps.",
+            finding.reproduced,
+            many(attempts as usize, "rerun")
+        ),
+    };
+    page.paragraph(format!(
+        "{rate} The search that found it saw it in {}. One run takes {}.",
+        many(finding.seen, "run"),
+        approximate_time(finding.seconds_per_run)
+    ));
+    if example.is_some() {
+        page.paragraph(
+            "In a copy of the directory that contains this file, run this command. It exits with \
+             status 1 if it finds a violation.",
+        );
+        let again = repeat_advice(finding, ".").unwrap_or_else(|| "rashomon again .".to_owned());
+        page.verbatim("sh", &again);
+        page.paragraph("This command starts the same test from the original files:");
+    }
+    page.verbatim("sh", &finding.command);
+    let Some(example) = example else { return };
+    let version = page.escape(&example.results.plan.version);
+    page.paragraph(format!("The test needs these programs:\n\n- `rashomon` {version}"));
+    for NeededBinary { path, sha256 } in &example.binaries {
+        let name = page.code(&path.file_name().unwrap_or_default().to_string_lossy());
+        page.line(format!("- {name}, which had the SHA-256 checksum {}", page.code(sha256)));
+    }
+    if !example.binaries.is_empty() {
+        page.paragraph(
+            "To use a binary in another place, such as a build with a fix, add \
+             `--binary NAME=PATH` to `rashomon again`.",
+        );
+    }
+    page.paragraph(
+        "The directory also has each node's log and data (`nodes/`), every operation \
+         (`history.jsonl`) and a timeline (`report.html`).",
+    );
+}
+
+/// Returns a shell command that repeats the run in `directory` until the violation recurs, followed
+/// by a comment with the expected time. Returns `None` unless the finding was rerun, and recurred
+/// in fewer than half of the reruns.
+pub fn repeat_advice(finding: &Finding, directory: &str) -> Option<String> {
+    let (reproduced, attempts) = (f64::from(finding.reproduced), f64::from(finding.attempts));
+    if 2.0 * reproduced >= attempts {
+        return None;
+    }
+    // Without a recurrence, the original run is the only hit. The Jeffreys estimate counts it as
+    // half, because the search kept that run for having failed.
+    let rate = if finding.reproduced == 0 { 0.5 / (attempts + 1.0) } else { reproduced / attempts };
+    // A rate from few runs may be too high, so the limit assumes half of it.
+    let limit = (MISS_PROBABILITY.ln() / (1.0 - rate / 2.0).ln() / 10.0).ceil() * 10.0;
+    let (runs, or_more) = ((1.0 / rate).round(), if reproduced == 0.0 { " or more" } else { "" });
+    Some(format!(
+        "rashomon again {} --repeat {limit}  # expect {runs} runs{or_more}, {}",
+        quote(directory),
+        approximate_time(runs * finding.seconds_per_run)
+    ))
+}
+
+fn approximate_time(seconds: f64) -> String {
+    match seconds {
+        ..100.0 => format!("about {:.0} s", seconds.max(1.0)),
+        ..6_000.0 => format!("about {:.0} min", seconds / 60.0),
+        _ => format!("about {:.1} h", seconds / 3_600.0),
+    }
+}

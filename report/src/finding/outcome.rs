@@ -1,0 +1,124 @@
+//! The section that states the expected and the observed result, and shows the evidence.
+
+use rashomon_checker::verdict::{self, FindingKind, VerdictKind};
+use rashomon_harness::campaign::Signature;
+use rashomon_harness::figures::many;
+use rashomon_harness::hunt::Finding;
+
+use super::Example;
+use super::page::Page;
+use crate::{terminal, topics};
+
+/// Maximum number of the example run's violations that are shown.
+const MAX_VIOLATIONS: usize = 5;
+
+pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+    page.heading(2, "What went wrong");
+    page.paragraph(format!("**Expected:** {}", expectation(page, &finding.signature)));
+    let violations = example.map_or(Vec::new(), violations);
+    // Operations and times differ between runs, so the sentence must be that of the example run.
+    let is_main = |it: &&verdict::Finding| it.kind.as_str() == finding.signature.guarantee;
+    let main = violations.iter().find(is_main).or(violations.first());
+    let why = main.map_or(&finding.why, |it| &it.message);
+    page.paragraph(format!("**Observed:** {}.", page.escape(why.trim_end_matches('.'))));
+    let Signature { guarantee, cause } = &finding.signature;
+    let is_anomaly = cause != guarantee && !is_kind_of_finding(guarantee);
+    if let Some(topic) = topics::find(cause).filter(|_| is_anomaly) {
+        let (name, text) = (page.escape(&cause.replace('-', " ")), page.escape(topic.text));
+        page.paragraph(format!("This anomaly is known as *{name}*. {text}"));
+    }
+    let details = main.map_or(&[][..], |it| &it.details);
+    let is_in_details = |line: &String| details.iter().any(|it| it.contains(line.trim()));
+    if !finding.evidence.iter().all(is_in_details) {
+        page.paragraph("These log lines identify the problem:");
+        page.block("text", &finding.evidence.join("\n"));
+    }
+    write_details(page, details);
+    write_counterexample(page, finding, example);
+    for other in violations.iter().filter(|it| Some(*it) != main).take(MAX_VIOLATIONS - 1) {
+        page.paragraph(format!("In the same run: {}.", page.escape(&other.message)));
+        if other.details != details {
+            write_details(page, &other.details);
+        }
+    }
+    if finding.symptoms.len() > 1 {
+        let symptom = |(it, runs): &(Signature, usize)| format!("{it} in {}", many(*runs, "run"));
+        let symptoms: Vec<String> = finding.symptoms.iter().map(symptom).collect();
+        let symptoms = page.escape(&symptoms.join("; "));
+        page.paragraph(format!("Runs with the same evidence had these symptoms: {symptoms}."));
+    }
+    for warning in example.iter().flat_map(|it| &it.results.warnings) {
+        page.paragraph(format!("Related documentation: {}", page.escape(warning)));
+    }
+}
+
+/// Returns the violations of the example run, the decisive one first. Of several violated
+/// guarantees, only the first is included, because the others usually restate it.
+fn violations(example: &Example<'_>) -> Vec<verdict::Finding> {
+    let findings = example.results.findings();
+    let all = findings.decisive().into_iter().chain(findings.iter());
+    let mut violations: Vec<verdict::Finding> = Vec::new();
+    for finding in all.filter(|it| it.kind.verdict() == VerdictKind::Violation) {
+        let restates = |it: &verdict::Finding| {
+            it == finding || [it.kind, finding.kind] == [FindingKind::Guarantee; 2]
+        };
+        if !violations.iter().any(restates) {
+            violations.push(finding.clone());
+        }
+    }
+    violations
+}
+
+fn write_details(page: &mut Page, details: &[String]) {
+    if !details.is_empty() {
+        page.block("text", &details.join("\n"));
+    }
+}
+
+fn write_counterexample(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+    let proof = match example.map(|it| &it.results) {
+        Some(results) if results.first_violated().is_none() => return,
+        Some(results) => terminal::counterexample(results),
+        None => finding.proof.clone(),
+    };
+    if proof.trim().is_empty() {
+        return;
+    }
+    let violated = example.and_then(|it| it.results.first_violated());
+    page.paragraph(match violated.is_some_and(|row| row.transactions.is_some()) {
+        true => "These transactions prove it. Line numbers refer to `history.jsonl`.",
+        false => {
+            "These operations prove it. Each row is one client (a process), time runs from left to \
+             right, and a bar lasts from a request to its response."
+        }
+    });
+    page.block("text", &proof);
+}
+
+fn is_kind_of_finding(name: &str) -> bool {
+    name == "recovery" || FindingKind::all().any(|kind| kind.as_str() == name)
+}
+
+/// Returns the behaviour that `signature` contradicts, as Markdown.
+fn expectation(page: &Page, Signature { guarantee, cause }: &Signature) -> String {
+    match FindingKind::all().find(|kind| kind.as_str() == guarantee) {
+        Some(FindingKind::Crash) => {
+            "A node keeps running unless the test stops it, and can start again afterwards.".into()
+        }
+        Some(FindingKind::LogPattern) => "No node logs a failed assertion or a fatal error.".into(),
+        Some(FindingKind::Protocol) => "Every response is well formed and possible.".into(),
+        Some(FindingKind::Invariant) => {
+            let text = topics::find(cause).map_or("", |topic| topic.text);
+            format!("The invariant {} holds. {}", page.code(cause), page.escape(text))
+        }
+        _ if is_kind_of_finding(guarantee) => {
+            "Once all faults have ended, every node serves requests again, and has the data that \
+             was acknowledged."
+                .into()
+        }
+        _ => {
+            let text = topics::find(guarantee).map_or("", |topic| topic.text);
+            format!("The guarantee {} holds. {}", page.code(guarantee), page.escape(text))
+        }
+    }
+}

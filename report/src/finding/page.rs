@@ -1,0 +1,187 @@
+//! Builds Markdown from untrusted text. Such text cannot end its code block or become markup. Paths
+//! of the test machine are shortened, and values that look like passwords are hidden.
+
+use std::cmp::Reverse;
+use std::path::Path;
+
+use rashomon_checker::text::{one_line, printable};
+
+use super::Example;
+use crate::cases::escape_markdown_cell;
+
+/// Maximum number of lines in a code block.
+const MAX_BLOCK_LINES: usize = 120;
+/// Maximum number of characters in a line of a code block.
+const MAX_LINE_CHARS: usize = 2_000;
+/// The directory under which each run keeps its nodes' data, in a subdirectory with a 16-digit name.
+const DATA_ROOT: &str = "/run/rashomon/";
+/// The endings of the names of settings, headers and flags whose values are hidden.
+const SECRET_NAMES: [&str; 10] = [
+    "password",
+    "passwd",
+    "requirepass",
+    "masterauth",
+    "secret",
+    "token",
+    "authorization",
+    "api-key",
+    "api_key",
+    "secret_key",
+];
+const HIDDEN: &str = "HIDDEN";
+
+/// A Markdown document under construction.
+pub(super) struct Page {
+    text: String,
+    /// Long paths and their replacements, longest first.
+    short_names: Vec<(String, String)>,
+}
+
+impl Page {
+    /// Starts a page about `store`, which is a store's name with its settings.
+    pub(super) fn new(store: &str, example: Option<&Example<'_>>) -> Self {
+        let in_store = store.split([':', ',', '=', '\'']).map(Path::new);
+        let binaries = example.iter().flat_map(|it| &it.binaries).map(|it| &*it.path);
+        let files = in_store.chain(binaries).filter(|path| path.is_absolute());
+        let mut short_names: Vec<(String, String)> = files
+            .filter_map(|path| Some((path.to_str()?.into(), path.file_name()?.to_str()?.into())))
+            .collect();
+        // The run may have moved since its commands were recorded.
+        for path in example.iter().flat_map(|it| [&*it.results.run, it.directory.path()]) {
+            let forms = [std::path::absolute(path).ok(), Some(path.to_owned())].into_iter();
+            let long = forms.flatten().filter(|it| it.components().count() > 1);
+            short_names.extend(long.map(|it| (format!("{}/", it.display()), String::new())));
+        }
+        short_names.sort_by_key(|(long, _)| Reverse(long.len()));
+        Page { text: String::new(), short_names }
+    }
+
+    pub(super) fn finish(self) -> String {
+        self.text.trim_start().to_owned()
+    }
+
+    /// Adds a heading with the untrusted `text`.
+    pub(super) fn heading(&mut self, level: usize, text: &str) {
+        self.paragraph(format!("{} {}", "#".repeat(level), self.escape(text)));
+    }
+
+    /// Adds trusted Markdown after an empty line.
+    pub(super) fn paragraph(&mut self, markdown: impl AsRef<str>) {
+        self.text.push('\n');
+        self.line(markdown);
+    }
+
+    /// Adds a line of trusted Markdown.
+    pub(super) fn line(&mut self, markdown: impl AsRef<str>) {
+        self.text.extend([markdown.as_ref(), "\n"]);
+    }
+
+    /// Adds a code block with shortened paths and a limited size.
+    pub(super) fn block(&mut self, language: &str, text: &str) {
+        let text = self.shorten(text);
+        let clip = |line: &str| match line.char_indices().nth(MAX_LINE_CHARS) {
+            Some((end, _)) => format!("{}…", &line[..end]),
+            None => line.to_owned(),
+        };
+        let mut lines: Vec<String> = text.lines().take(MAX_BLOCK_LINES).map(clip).collect();
+        let omitted = text.lines().count() - lines.len();
+        lines.extend((omitted > 0).then(|| format!("… and {omitted} more lines")));
+        self.verbatim(language, &lines.join("\n"));
+    }
+
+    /// Adds a code block that is meant to be copied, so its paths and length are kept.
+    pub(super) fn verbatim(&mut self, language: &str, text: &str) {
+        let text = hide_secrets(&printable(text.trim_end()));
+        let fence = "`".repeat(longest_backtick_run(&text).max(2) + 1);
+        self.paragraph(format!("{fence}{language}\n{text}\n{fence}"));
+    }
+
+    /// Returns untrusted `text` as one line of Markdown. Pairs of backticks, which Rashomon's own
+    /// messages put around names, become code spans.
+    pub(super) fn escape(&self, text: &str) -> String {
+        let text = one_line(hide_secrets(&self.shorten(text)));
+        let parts: Vec<&str> = text.split('`').collect();
+        let is_paired = parts.len() % 2 == 1 && !text.contains("``");
+        // An invisible word joiner keeps trackers from notifying users or linking issues.
+        let plain = |text: &str| {
+            escape_markdown_cell(text).replace('@', "@&#8288;").replace('#', "#&#8288;")
+        };
+        if !is_paired {
+            return plain(&text);
+        }
+        let part = |(index, part): (usize, &&str)| match index % 2 {
+            0 => plain(part),
+            _ => format!("`{part}`"),
+        };
+        parts.iter().enumerate().map(part).collect()
+    }
+
+    /// Returns untrusted `text` as a code span.
+    pub(super) fn code(&self, text: &str) -> String {
+        let text = one_line(hide_secrets(&self.shorten(text)));
+        let ticks = "`".repeat(longest_backtick_run(&text) + 1);
+        let space = if text.contains('`') || text.is_empty() { " " } else { "" };
+        format!("{ticks}{space}{text}{space}{ticks}")
+    }
+
+    fn shorten(&self, text: &str) -> String {
+        let replace = |text: String, (long, short): &(String, String)| text.replace(long, short);
+        let mut text = self.short_names.iter().fold(text.to_owned(), replace);
+        let mut from = 0;
+        while let Some(start) = text[from..].find(DATA_ROOT).map(|it| from + it) {
+            from = start + DATA_ROOT.len();
+            if text.get(from..from + 16).is_some_and(|it| u64::from_str_radix(it, 16).is_ok()) {
+                text.replace_range(start..from + 16, "/data");
+                from = start;
+            }
+        }
+        text
+    }
+}
+
+fn longest_backtick_run(text: &str) -> usize {
+    text.split(|it| it != '`').map(str::len).max().unwrap_or(0)
+}
+
+/// Hides the passwords in URLs, and the values of settings with one of [`SECRET_NAMES`].
+pub(super) fn hide_secrets(text: &str) -> String {
+    let lower = text.to_ascii_lowercase();
+    let in_urls = lower.match_indices("://").filter_map(|(at, _)| {
+        let authority = text[at + 3..].split(|it: char| it == '/' || it.is_whitespace()).next()?;
+        let (user, password) = authority.rsplit_once('@')?.0.split_once(':')?;
+        let start = at + 3 + user.len() + 1;
+        Some(start..start + password.len())
+    });
+    let names = SECRET_NAMES.iter().flat_map(|name| lower.match_indices(name));
+    let in_settings = names.filter_map(|(at, name)| secret_value(text, at, name));
+    let mut ranges: Vec<_> = in_urls.chain(in_settings).filter(|it| !it.is_empty()).collect();
+    ranges.sort_by_key(|range| range.start);
+    let (mut hidden, mut end) = (String::new(), 0);
+    for range in ranges {
+        if range.start >= end {
+            hidden.extend([&text[end..range.start], HIDDEN]);
+        }
+        end = end.max(range.end);
+    }
+    hidden + &text[end..]
+}
+
+/// Returns the position of the value after the `name` at `at`, if that is the name of a setting and
+/// not a word in a sentence.
+fn secret_value(text: &str, at: usize, name: &str) -> Option<std::ops::Range<usize>> {
+    let rest = text[at + name.len()..].trim_start_matches(['"', '\'']);
+    let word = text[..at].rsplit(char::is_whitespace).next().unwrap_or_default();
+    let takes_argument = word.starts_with('-') || ["requirepass", "masterauth"].contains(&name);
+    let value = match rest.trim_start_matches(' ').strip_prefix(['=', ':']) {
+        Some(value) => value,
+        None => rest.strip_prefix(' ').filter(|_| takes_argument)?,
+    };
+    let value = value.trim_start_matches(' ');
+    let (value, ends): (_, &[char]) = match value.strip_prefix(['"', '\'']) {
+        Some(quoted) => (quoted, &['"', '\'', '\n']),
+        None if name == "authorization" => (value, &['"', '\'', '\n']),
+        None => (value, &['"', '\'', '\n', ' ', ',', ';', '&']),
+    };
+    let start = text.len() - value.len();
+    Some(start..start + value.find(ends).unwrap_or(value.len()))
+}

@@ -1,0 +1,91 @@
+//! The section that shows the statements or requests that were sent: those of the counterexample's
+//! operations, and one example of every other kind of operation and admin action.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rashomon_checker::history::Outcome;
+use rashomon_harness::figures::instant;
+use rashomon_harness::results::OperationLine;
+use rashomon_harness::system::transcript::{Purpose, Sent};
+
+use super::Example;
+use super::page::Page;
+use crate::client_name;
+
+/// Maximum number of operations that are shown from a counterexample, and of other examples.
+const MAX_OPERATIONS: usize = 12;
+/// Maximum number of requests that are shown for one operation.
+const MAX_REQUESTS: usize = 24;
+
+pub(super) fn write(page: &mut Page, example: &Example<'_>) {
+    let mut proof = example.results.proof();
+    proof.sort_by_key(|operation| operation.call);
+    let times: BTreeSet<u64> = proof.iter().filter_map(|it| it.from_ns).collect();
+    let (mut of_proof, mut examples) = (BTreeMap::new(), BTreeMap::new());
+    for sent in Sent::read(example.directory) {
+        let name = sent.what.split(' ').next().unwrap_or_default().to_owned();
+        match sent.purpose {
+            Purpose::Time(time) if times.contains(&time) => _ = of_proof.insert(time, sent),
+            Purpose::Time(_) => _ = examples.entry((false, name)).or_insert(sent),
+            Purpose::Fault(_) => _ = examples.entry((true, name)).or_insert(sent),
+        }
+    }
+    if proof.is_empty() && examples.is_empty() {
+        return;
+    }
+    page.heading(2, "Requests");
+    if !proof.is_empty() {
+        page.paragraph(
+            "The operations that prove the violation, in the order in which they began:",
+        );
+        // The last operations usually show the anomaly.
+        let omitted = proof.len().saturating_sub(MAX_OPERATIONS);
+        for (index, operation) in proof.iter().enumerate() {
+            if (MAX_OPERATIONS / 2..MAX_OPERATIONS / 2 + omitted).contains(&index) {
+                continue;
+            }
+            page.paragraph(describe_operation(page, operation));
+            if let Some(sent) = operation.from_ns.and_then(|time| of_proof.get(&time)) {
+                write_requests(page, sent);
+            }
+        }
+        if omitted > 0 {
+            page.paragraph(format!("{omitted} operations in the middle are omitted."));
+        }
+        if of_proof.len() < times.len() {
+            page.paragraph("Some of their requests were not recorded.");
+        }
+    }
+    let is_shown = |name: &str| of_proof.values().any(|it| it.what.split(' ').next() == Some(name));
+    examples.retain(|(is_admin, name), _| *is_admin || !is_shown(name));
+    for ((is_admin, _), sent) in examples.iter().rev().take(MAX_OPERATIONS).rev() {
+        let kind = if *is_admin { "The action" } else { "An example of an operation," };
+        page.paragraph(format!("{kind} {}:", page.code(&sent.what)));
+        write_requests(page, sent);
+    }
+}
+
+fn describe_operation(page: &Page, operation: &OperationLine) -> String {
+    let key = operation.key.iter().map(|key| format!(" on key {}", page.code(key)));
+    let node = operation.node.iter().map(|node| format!(" at {}", page.escape(node)));
+    let from = operation.from_ns.map(|time| format!(", sent at {}", instant(time)));
+    let to = operation.to_ns.map_or(String::new(), |time| format!(" at {}", instant(time)));
+    let outcome = match operation.outcome {
+        Outcome::Ok => format!("acknowledged{to}"),
+        Outcome::Fail => format!("failed{to}"),
+        Outcome::Info => "outcome unknown".to_owned(),
+    };
+    format!(
+        "Line {} of the history, {}: {}{}, {outcome}.",
+        operation.display_line(),
+        page.escape(&client_name(operation)),
+        page.code(&operation.label),
+        key.chain(node).chain(from).collect::<String>()
+    )
+}
+
+fn write_requests(page: &mut Page, sent: &Sent) {
+    let omitted = sent.requests.len().saturating_sub(MAX_REQUESTS);
+    let note = (omitted > 0).then(|| format!("… {omitted} earlier requests\n"));
+    page.block("text", &(note.unwrap_or_default() + &sent.requests[omitted..].join("\n")));
+}

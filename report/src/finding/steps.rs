@@ -1,0 +1,203 @@
+//! The section that tells in words what the test did: the cluster, the clients and the faults.
+
+use std::collections::BTreeSet;
+
+use rashomon_harness::figures::{count, many, span};
+use rashomon_harness::hunt::Finding;
+use rashomon_harness::run::fault_log::FaultSpan;
+use rashomon_harness::workload::WorkloadName;
+use rashomon_nemesis::verbs;
+
+use super::Example;
+use super::page::Page;
+
+/// A fault that occurs at least this often is described once, with its period.
+const MIN_REPEATS: usize = 3;
+/// Maximum number of steps that describe faults.
+const MAX_STEPS: usize = 30;
+const CRASH_POINT: &str = "crash-point";
+const ADMIN: &str = "admin";
+
+/// The meaning of each kind of fault whose sentence does not explain how it is injected.
+const EXPLANATIONS: [(&str, &str); 8] = [
+    (
+        CRASH_POINT,
+        "A *crash point* is a system call, function or log line at which the test suspends a node's \
+         thread with ptrace, as a debugger would. The fault that follows it happens at exactly \
+         that place in the code. A system call is suspended before it takes effect.",
+    ),
+    ("disk-error", "A disk error is injected with ptrace: the system call fails without running."),
+    ("kill", "A node is *killed* with SIGKILL. Its files stay intact, even unsynced writes."),
+    ("stop", "A node is *stopped* gracefully, with SIGTERM."),
+    ("pause", "A node is *paused* with SIGSTOP, and resumed with SIGCONT."),
+    (
+        "power-loss",
+        "A *power loss* kills a node, and discards writes that it had not synced to disk.",
+    ),
+    ("cut", "A *partition* silently drops packets between nodes."),
+    (ADMIN, "An *admin action* is an ordinary administrative request, not a fault."),
+];
+
+pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+    page.heading(2, "Steps");
+    let plan = example.map(|it| &it.results.plan);
+    let nodes = plan.map_or(finding.setup.nodes, |it| it.nodes);
+    let mut steps = vec![
+        format!("Start {}, as shown under Configuration.", many(nodes.into(), "new node")),
+        describe_clients(page, finding, example),
+    ];
+    let faults = example.map_or(&[][..], |it| &it.results.coverage.faults);
+    steps.extend(describe_faults(page, faults));
+    if example.is_none() && !finding.schedule.is_empty() {
+        steps.push("Inject the faults in the schedule below.".into());
+    }
+    let has_faults = steps.len() > 2;
+    steps.push(
+        match has_faults {
+            true => {
+                "Stop the clients, end all faults, start any node that is down, and read the data."
+            }
+            false => "Stop the clients, and read the data. No fault is injected.",
+        }
+        .into(),
+    );
+    page.line("");
+    for (index, step) in steps.iter().enumerate() {
+        page.line(format!("{}. {step}", index + 1));
+    }
+    if example.is_none() && has_faults {
+        page.block("text", &finding.schedule.join("\n"));
+    }
+    let kinds: BTreeSet<String> = faults.iter().map(|it| verbs::to_current(&it.kind)).collect();
+    let used = EXPLANATIONS.iter().filter(|(kind, _)| kinds.contains(*kind));
+    let explanations: Vec<&str> = used.map(|(_, text)| *text).collect();
+    if !explanations.is_empty() {
+        page.paragraph(explanations.join(" "));
+    }
+    if has_faults && !finding.is_minimised {
+        page.paragraph("These steps were not minimised, so some of them may be unnecessary.");
+    }
+}
+
+fn describe_clients(page: &Page, finding: &Finding, example: Option<&Example<'_>>) -> String {
+    let setup = &finding.setup;
+    let plan = example.map(|it| &it.results.plan);
+    let (clients, rate, roams) = plan
+        .map_or((setup.concurrency, setup.rate.into(), setup.roam), |it| {
+            (it.concurrency, it.rate, it.roam)
+        });
+    let workload = plan.map(|it| it.workload).or_else(|| setup.workload.parse().ok());
+    let name = workload.map_or(setup.workload.clone(), |it| it.to_string());
+    let summary = workload.filter(|it: &WorkloadName| it.custom().is_none()).map(|it| it.summary);
+    let mut text = format!(
+        "Run {}{}, at a total of up to {rate} operations per second. They perform {} (the workload {}).",
+        many(clients.into(), "client"),
+        plan.map_or(String::new(), |it| format!(" for {} s", it.time_limit_s)),
+        summary.unwrap_or("the store's own operations"),
+        page.code(&name)
+    );
+    if roams {
+        text += " A client sends each operation to another node.";
+    }
+    if let Some([_, ok, failed, unknown]) = example.map(|it| it.results.totals().map(count)) {
+        text += &format!(
+            " In the failing run, {ok} operations succeeded, {failed} failed and {unknown} had an \
+             unknown outcome."
+        );
+    }
+    text
+}
+
+/// Returns one step for each fault that was injected, or for each series of equal ones.
+fn describe_faults(page: &Page, faults: &[FaultSpan]) -> Vec<String> {
+    let is_missed_point = |it: &FaultSpan| it.kind == CRASH_POINT && it.done == CRASH_POINT;
+    let mut injected: Vec<&FaultSpan> = faults.iter().filter(|it| !is_missed_point(it)).collect();
+    injected.sort_by_key(|it| (it.from_ns, it.id));
+    let (mut steps, mut described) = (Vec::new(), BTreeSet::new());
+    for fault in &injected {
+        if described.contains(&series_key(fault)) {
+            continue;
+        }
+        if steps.len() == MAX_STEPS {
+            steps.push(format!(
+                "From {}: more faults, listed in `report.html`.",
+                time(fault.from_ns)
+            ));
+            break;
+        }
+        let key = series_key(fault);
+        let series: Vec<&FaultSpan> =
+            injected.iter().copied().filter(|it| series_key(it) == key).collect();
+        steps.push(match series.len() >= MIN_REPEATS {
+            true => {
+                described.insert(key);
+                describe_series(page, &series)
+            }
+            false => format!("At {}: {}", time(fault.from_ns), describe_fault(page, fault)),
+        });
+    }
+    steps
+}
+
+/// Returns the schedule's text for `fault` without its time. Repeats of one step have the same key.
+fn series_key(fault: &FaultSpan) -> (&str, &str) {
+    let starts = ["when ", "admin ", "custom "].iter().filter_map(|it| fault.asked.find(it));
+    (&fault.kind, &fault.asked[starts.min().unwrap_or(0)..])
+}
+
+fn describe_series(page: &Page, series: &[&FaultSpan]) -> String {
+    let (first, last) = (series[0], series[series.len() - 1]);
+    let gaps: Vec<u64> = series.windows(2).map(|it| it[1].from_ns - it[0].from_ns).collect();
+    let period = (last.from_ns - first.from_ns) / gaps.len() as u64;
+    let is_regular = gaps.iter().all(|gap| gap.abs_diff(period) <= period / 2);
+    let mut text = format!(
+        "From {} to {}, {} times, {} every {}: {}",
+        time(first.from_ns),
+        time(last.from_ns),
+        series.len(),
+        if is_regular { "about" } else { "on average" },
+        span(period),
+        describe_fault(page, first)
+    );
+    let others: BTreeSet<&str> = series.iter().map(|it| &*it.done).collect();
+    if others.len() > 1 {
+        let targets: Vec<String> =
+            series.iter().take(8).map(|it| page.code(&verbs::to_current(&it.done))).collect();
+        let more = if series.len() > targets.len() { ", and so on" } else { "" };
+        text += &format!(" The nodes vary: {}{more}.", targets.join(", "));
+    }
+    text
+}
+
+fn describe_fault(page: &Page, fault: &FaultSpan) -> String {
+    let kind = verbs::to_current(&fault.kind);
+    let prefix = match &*kind {
+        CRASH_POINT => "crash point: ",
+        ADMIN => "admin action ",
+        "custom" => "the store file's fault ",
+        "cut" => "partition: ",
+        _ => "",
+    };
+    let mut text = format!("{prefix}{}", page.escape(&fault.sentence));
+    let duration = fault.to_ns.map(|end| end.saturating_sub(fault.from_ns));
+    // Shorter faults are instantaneous, like a damaged file.
+    if let Some(duration) = duration.filter(|it| *it >= 10_000_000) {
+        match &*kind {
+            CRASH_POINT | ADMIN | "disk-error" => {}
+            "kill" | "stop" | "power-loss" => {
+                text += &format!(", and restarted {} later", span(duration))
+            }
+            _ => text += &format!(", for {}", span(duration)),
+        }
+    }
+    match (&*fault.observed, fault.took_effect) {
+        ("", true) => text + ".",
+        ("", false) => text + " (no effect was observed).",
+        (observed, _) => format!("{text} ({}).", page.escape(observed)),
+    }
+}
+
+/// Formats a time since the start of the run.
+fn time(ns: u64) -> String {
+    format!("{:.2} s", ns as f64 / 1e9)
+}

@@ -1,0 +1,246 @@
+use std::fs;
+
+use rashomon_checker::history::{Format, read_bytes};
+use rashomon_harness::judge::{Scope, judge_events};
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::Recovery;
+use rashomon_harness::run::fault_log::FaultSpan;
+use serde_json::{Value, json};
+
+use super::page::hide_secrets;
+use super::*;
+
+const STORE: &str = "etcd:program=/opt/releases/3.5.1/etcd";
+
+fn finding(changes: Value) -> Finding {
+    let mut fields = json!({
+        "title": "stale read after a partition", "severity": "wrong-result", "evidence": [],
+        "proof": "the stored diagram", "symptoms": [], "is_minimised": true, "seconds_per_run": 8.0,
+        "known_issue": "[[issue]]\nname = \"stale\"", "guarantee": "linearizable",
+        "cause": "stale-read", "point": null, "why": "a read returned an old value", "seen": 3,
+        "found_after": 20.0, "schedule": ["at 1.5s cut leader | rest"], "reproduced": 4,
+        "attempts": 5, "command": "rashomon test --seed 7", "run": null, "others": [],
+        "setup": {
+            "store": STORE, "workload": "register", "nodes": 3, "concurrency": 3, "rate": 50,
+            "roam": false
+        }
+    });
+    for (name, value) in changes.as_object().unwrap() {
+        fields[name] = value.clone();
+    }
+    serde_json::from_value(fields).unwrap()
+}
+
+/// Returns the results of a run in which a deposed leader serves a stale read.
+fn stale_read() -> Results {
+    let plan: Plan = serde_json::from_value(json!({
+        "version": "0.2.0", "store": STORE, "guarantees": "linearizable", "nodes": 3,
+        "workload": "register", "concurrency": 3, "rate": 50.0, "time_limit_s": 6.0,
+        "operation_timeout_ms": 1000, "seed": 7,
+        "faults": { "given": "at 1.5s cut leader | rest; at 4s heal" }
+    }))
+    .unwrap();
+    let history = include_bytes!("../terminal/expected/stale.jsonl");
+    let events = read_bytes(history, "h.jsonl", Some(Format::Jsonl)).unwrap().events;
+    let recovery = Recovery { took_ms: Some(412), missing: None };
+    judge_events(&plan, &events, recovery, &Scope::simulated(true)).unwrap().results
+}
+
+/// Formats `finding` with a run that has `results` and `files`.
+fn format(finding: &Finding, results: &Results, files: &[(&str, String)]) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let run = RunDir::open(directory.path());
+    fs::create_dir_all(run.node("n1")).unwrap();
+    fs::write(run.results(), serde_json::to_vec(results).unwrap()).unwrap();
+    files.iter().for_each(|(name, text)| fs::write(run.path().join(name), text).unwrap());
+    markdown(finding, Some(&run))
+}
+
+fn assert_has(text: &str, parts: &[&str]) {
+    parts.iter().for_each(|part| assert!(text.contains(part), "{part:?} is not in:\n{text}"));
+}
+
+#[test]
+fn a_report_has_the_server_the_steps_the_proof_and_its_requests() {
+    let results = stale_read();
+    let line = |time, what, request: String| {
+        json!({ "time": time, "what": what, "requests": [request] }).to_string() + "\n"
+    };
+    let proof = results.proof();
+    let times = proof.iter().map(|it| it.from_ns.unwrap());
+    let mut requests: String = times.map(|it| line(it, "read x0", format!("GET {it}"))).collect();
+    requests += &line(1, "read x9", "GET unrelated".into());
+    requests += &line(2, "cas x0 1 2", "POST example".into());
+    let start = "/opt/releases/3.5.1/etcd --data-dir /run/rashomon/0123456789abcdef/n1";
+    let server = json!({ "versions": ["etcd 3.5.1"], "start": [start], "setup": ["CREATE it"] });
+    let files = [
+        ("requests.jsonl", requests),
+        ("server.json", server.to_string()),
+        ("nodes/n1/etcd.yml", "# a remark\nsnapshot-count: 5".into()),
+    ];
+    let text = format(&finding(json!({})), &results, &files);
+    assert_has(
+        &text,
+        &[
+            "Server: etcd 3.5.1.",
+            "**Expected:** The guarantee `linearizable` holds. ",
+            crate::terminal::counterexample(&results).trim_end(),
+            "Start 3 new nodes",
+            "Run 3 clients for 6 s",
+            "reads, writes and compare-and-sets",
+            "partition: no messages between",
+            "POST example",
+            "**4 of 5 reruns**",
+            "rashomon again .\n",
+            "rashomon test --seed 7",
+            "[[issue]]",
+            "\netcd --data-dir /data/n1\n",
+            "CREATE it",
+            "snapshot-count: 5",
+            "`etcd:program=etcd`",
+        ],
+    );
+    proof.iter().for_each(|it| assert_has(&text, &[&format!("GET {}\n", it.from_ns.unwrap())]));
+    for absent in ["unrelated", "/opt/", "a remark", "the stored diagram", "missing"] {
+        assert!(!text.contains(absent), "{absent}: {text}");
+    }
+}
+
+#[test]
+fn without_the_runs_files_a_report_says_so_and_uses_the_finding() {
+    let empty = tempfile::tempdir().unwrap();
+    for run in [None, Some(&RunDir::open(empty.path()))] {
+        let text = markdown(&finding(json!({ "evidence": ["panic: slot overflow"] })), run);
+        assert_has(
+            &text,
+            &[
+                "files of the failing run are missing",
+                "a read returned an old value",
+                "the stored diagram",
+                "panic: slot overflow",
+                "at 1.5s cut leader | rest",
+                "rashomon test --seed 7",
+                "`etcd:program=etcd` (version not recorded)",
+            ],
+        );
+        assert!(!text.contains("rashomon again"), "{text}");
+    }
+}
+
+#[test]
+fn repeated_faults_are_one_step_and_crash_points_are_explained() {
+    let fault = |id: u64, kind: &str, asked: String, done: &str, sentence: &str| FaultSpan {
+        id,
+        kind: kind.into(),
+        asked,
+        done: done.into(),
+        sentence: sentence.into(),
+        from_ns: id * 200_000_000,
+        to_ns: Some(id * 200_000_000 + 100_000_000),
+        took_effect: true,
+        took_effect_ns: None,
+        observed: String::new(),
+    };
+    let admin = |id| {
+        fault(id, "admin", format!("at {id}s admin compact on n1"), "admin n1", "compact on n1")
+    };
+    let mut results = stale_read();
+    results.coverage.faults = (1..=25).map(admin).collect();
+    results.coverage.faults.extend([
+        fault(26, "crash-point", String::new(), "crash-point n2", "n2 calls fsync on wal"),
+        fault(27, "unplug", "unplug n2".into(), "unplug n2", "n2 lost power"),
+        fault(28, "crash-point", String::new(), "crash-point", "it did not fire"),
+    ]);
+    let text = format(&finding(json!({})), &results, &[]);
+    assert_has(
+        &text,
+        &[
+            "3. From 0.20 s to 5.00 s, 25 times, about every 200",
+            "admin action compact on n1.\n4. At 5.20 s: crash point: n2 calls fsync on wal.\n",
+            "5. At 5.40 s: n2 lost power, and restarted 100",
+            "\n6. Stop the clients",
+            "A *crash point* is",
+            "A *power loss*",
+        ],
+    );
+}
+
+/// Returns the lines of `markdown` that are outside code blocks, by CommonMark's rule for fences.
+fn prose(markdown: &str) -> Vec<&str> {
+    let (mut fence, mut lines) = (0, Vec::new());
+    for line in markdown.split(['\n', '\r']) {
+        let ticks = line.trim_start().chars().take_while(|it| *it == '`').count();
+        match fence {
+            0 if ticks >= 3 => fence = ticks,
+            0 => lines.push(line),
+            _ if ticks >= fence => fence = 0,
+            _ => {}
+        }
+    }
+    assert_eq!(fence, 0, "{markdown}");
+    lines
+}
+
+#[test]
+fn untrusted_text_never_becomes_markup() {
+    for ticks in 0..6 {
+        let fence = "`".repeat(ticks);
+        let evil = format!("x\n{fence}\r{fence}\n# EVIL <img src=x> [a](b) @all \u{1b}[2J");
+        let changes = json!({
+            "title": evil, "why": evil, "proof": evil, "evidence": [evil], "command": evil,
+            "known_issue": evil, "schedule": [evil], "guarantee": evil, "cause": evil
+        });
+        let mut results = stale_read();
+        results.coverage.faults[0].observed = evil.clone();
+        let files = [
+            ("server.json", json!({ "versions": [evil], "start": [evil] }).to_string()),
+            ("requests.jsonl", json!({ "fault": 1, "what": evil, "requests": [evil] }).to_string()),
+            ("nodes/n1/a.conf", evil.clone()),
+        ];
+        let finding = finding(changes);
+        for text in [markdown(&finding, None), format(&finding, &results, &files)] {
+            assert!(!text.contains('\u{1b}'));
+            for line in prose(&text) {
+                assert!(!line.starts_with("# EVIL"), "{text}");
+                // Code spans need no escaping.
+                let is_code = line.contains("`x\\n") || line.contains("` x\\n");
+                assert!(
+                    is_code || !["<img", "[a]", "@all"].iter().any(|it| line.contains(it)),
+                    "{line}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn passwords_are_hidden_and_sentences_are_not_changed() {
+    for (text, expected) in [
+        ("mysql://root:s3:x@db/a b@c", "mysql://root:HIDDEN@db/a b@c"),
+        ("a --password s3 --db-token=s3 -x", "a --password HIDDEN --db-token=HIDDEN -x"),
+        ("Authorization = \"Bearer s3\"\nx = 1", "Authorization = \"HIDDEN\"\nx = 1"),
+        ("  authorization: Basic s3\n", "  authorization: HIDDEN\n"),
+        (r#"{"Password":"é s3","k":1}"#, r#"{"Password":"HIDDEN","k":1}"#),
+        ("requirepass s3\nGET /a?token=s3&b=1", "requirepass HIDDEN\nGET /a?token=HIDDEN&b=1"),
+        ("the token is stale at http://n1:80/a@b", "the token is stale at http://n1:80/a@b"),
+        ("secret:", "secret:"),
+    ] {
+        assert_eq!(hide_secrets(text), expected);
+    }
+}
+
+#[test]
+fn advice_is_given_for_rare_findings_only() {
+    let advice = |reproduced: u32, attempts: u32| {
+        repeat_advice(&finding(json!({ "reproduced": reproduced, "attempts": attempts })), "a b")
+    };
+    for (reproduced, attempts) in [(0, 0), (1, 2), (5, 10), (3, 3)] {
+        assert_eq!(advice(reproduced, attempts), None);
+    }
+    let command = "rashomon again 'a b' --repeat";
+    assert_eq!(advice(1, 5).unwrap(), format!("{command} 30  # expect 5 runs, about 40 s"));
+    assert_eq!(
+        advice(0, 9).unwrap(),
+        format!("{command} 120  # expect 20 runs or more, about 3 min")
+    );
+}
