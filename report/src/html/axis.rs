@@ -17,23 +17,29 @@ pub(super) fn x_of_time(time: u64, end: u64) -> f64 {
 pub(super) fn draw_time_axis(svg: &mut String, end: u64, bottom: f64) {
     let _ =
         write!(svg, r#"<path class="axis" d="M{LEFT_MARGIN} {bottom}H{}"/>"#, WIDTH - RIGHT_MARGIN);
-    let seconds = end as f64 / 1e9;
+    for (seconds, label) in time_ticks(end as f64 / 1e9, 10.0) {
+        let x = x_of_time((seconds * 1e9) as u64, end);
+        let _ = write!(
+            svg,
+            r#"<path class="axis" d="M{x:.1} {bottom}v4"/><text class="tick middle" x="{x:.1}" y="{:.1}">{label}</text>"#,
+            bottom + 17.0,
+        );
+    }
+}
+
+/// Returns the time in seconds and the label of each tick on an axis that ends at `seconds`.
+pub(super) fn time_ticks(seconds: f64, max_intervals: f64) -> impl Iterator<Item = (f64, String)> {
     let (unit, name) = match seconds {
         0.0..600.0 => (1.0, "s"),
         600.0..36_000.0 => (60.0, "min"),
         _ => (3_600.0, "h"),
     };
-    let step = round_tick_interval(seconds / unit / 10.0);
-    for tick in 0..=(seconds / unit / step) as u32 {
+    let step = round_tick_interval(seconds / unit / max_intervals);
+    let digits = if step < 1.0 { (-step.log10()).ceil() as usize } else { 0 };
+    (0..=(seconds / unit / step) as u32).map(move |tick| {
         let at = f64::from(tick) * step;
-        let x = x_of_time((at * unit * 1e9) as u64, end);
-        let digits = if step < 1.0 { (-step.log10()).ceil() as usize } else { 0 };
-        let _ = write!(
-            svg,
-            r#"<path class="axis" d="M{x:.1} {bottom}v4"/><text class="tick middle" x="{x:.1}" y="{:.1}">{at:.digits$} {name}</text>"#,
-            bottom + 17.0,
-        );
-    }
+        (at * unit, format!("{at:.digits$} {name}"))
+    })
 }
 
 /// Returns the smallest number of the form 1, 2 or 5 times a power of ten that is at least `minimum`.
