@@ -14,7 +14,7 @@ def perform(f: str, key: str, value: Any) -> dict[str, Any]:
     if f == "status":
         status = mongo.admin.command("replSetGetStatus")
         return {"type": "ok", "value": {"myState": status["myState"], "term": status["term"]}}
-    if not (hello := mongo.admin.command("hello"))["isWritablePrimary"]:
+    if not (hello := mongo.admin.command("isMaster"))["ismaster"]:
         return {"type": "elsewhere", "error": "not primary", "leader": hello.get("primary")}
     if f == "read":
         return {"type": "ok", "value": (mongo.test.docs.find_one({"_id": key}) or {}).get("v")}
