@@ -385,6 +385,18 @@ pub struct Unsettled {
     pub state: u64,
 }
 
+/// The nodes that still serve in a cluster that has not recovered.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Survivors {
+    /// The nodes that serve requests.
+    pub serving: BTreeSet<Node>,
+    /// Whether the store's design requires these nodes to have every acknowledged write.
+    pub have_all_writes: bool,
+    /// Whether waiting, for example for an election, may make `have_all_writes` true.
+    pub may_catch_up: bool,
+}
+
 /// A membership change, reported to clusters that maintain a node list for their clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Membership {
@@ -526,6 +538,12 @@ pub trait Cluster: Send + Sync {
 
     /// Checks that all of `nodes` serve requests and have converged.
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>>;
+
+    /// Returns which of `nodes` still serve, or `None` if the cluster cannot tell.
+    #[doc(hidden)]
+    fn survivors<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Option<Survivors>> {
+        Box::pin(async { None })
+    }
 
     /// Returns the membership view of each node that responds.
     fn members(&self) -> BoxFuture<'_, Vec<Member>> {
