@@ -22,6 +22,8 @@ mod deprecated;
 pub mod finding;
 pub mod home;
 pub mod html;
+#[doc(hidden)]
+pub mod hunt;
 pub mod terminal;
 pub mod topics;
 mod unclaimed;

@@ -20,6 +20,8 @@ mod displayed_operations;
 mod encode;
 mod fault_bands;
 pub mod home;
+#[doc(hidden)]
+pub mod hunt;
 mod logs;
 mod markup;
 mod memory;
