@@ -198,7 +198,7 @@ impl FaultPlan {
                 if let Some(arguments) = schedule.random_arguments() {
                     return arguments;
                 }
-                let steps = schedule.lines().into_iter().map(|line| format!("; {line}"));
+                let steps = schedule.compact_lines().into_iter().map(|line| format!("; {line}"));
                 let steps = steps.collect::<String>().replace('\'', r"'\''");
                 format!("--schedule 'seed {}{steps}'", schedule.seed())
             }

@@ -28,6 +28,7 @@
 //!
 //! A `;` ends a step like a newline, and `#` starts a comment. Steps may appear in any order.
 
+mod compact;
 mod interval;
 
 use std::collections::{BTreeMap, BTreeSet};
