@@ -15,7 +15,7 @@ use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Step, field};
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::SessionId;
+use rashomon_harness::system::{SessionId, transcript};
 use rashomon_harness::workload::bank::ACCOUNTS;
 
 use crate::api::{NO_CONNECTION, SessionKind, TIMEOUT};
@@ -56,6 +56,16 @@ impl StatementStyle {
             dialect: dialects[rng.random_range(0..dialects.len())],
             preparation: preparations[rng.random_range(0..preparations.len())],
         }
+    }
+
+    /// Records that `statement` is sent in this style, with the parameters `texts`.
+    pub(crate) fn note(self, statement: &str, texts: &[&str]) {
+        let preparation = match self.preparation {
+            StatementPreparation::Unprepared => "not prepared",
+            StatementPreparation::Cached => "prepared once per connection",
+            StatementPreparation::Fresh => "prepared for this execution",
+        };
+        transcript::note(format_args!("{statement};  -- '{}'; {preparation}", texts.join("', '")));
     }
 }
 
@@ -269,6 +279,7 @@ impl<S: Session> SqlClient<S> {
         if self.varies_statements {
             session.randomise_statement_style(&mut self.rng);
         }
+        transcript::note(format_args!("-- at {address}"));
         self.stage = TransactionStage::Open;
         let transaction =
             transact(&mut session, operation, &mut self.stage, self.abort_rule.as_ref());

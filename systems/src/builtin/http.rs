@@ -9,7 +9,7 @@ use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Answer, Operation};
 use rashomon_harness::retry::{Attempt, Next, RETRY_DELAY, RetryState};
-use rashomon_harness::system::{BoxFuture, Client};
+use rashomon_harness::system::{BoxFuture, Client, transcript};
 use rashomon_nemesis::Node;
 use rashomon_stores::kv::Context;
 use rashomon_stores::kv::{Command, Op, Transaction};
@@ -226,6 +226,10 @@ impl HttpClient {
             }
             _ => (Method::GET, key, None),
         };
+        match &body {
+            Some(body) => transcript::note(format_args!("{method} {path} {body}")),
+            None => transcript::note(format_args!("{method} {path}")),
+        }
         let mut builder = self
             .addresses
             .request(&self.http, method, node, &path)

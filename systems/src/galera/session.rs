@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Opts, OptsBuilder, Params, Value};
 use rand_chacha::ChaCha8Rng;
+use rashomon_harness::system::transcript;
 
 use crate::api::unknown_action;
 use crate::sql::{self, ServerError, SqlDialect, StatementPreparation, StatementStyle};
@@ -81,6 +82,7 @@ pub(super) async fn perform_admin_action(
         "optimize" => "OPTIMIZE TABLE rashomon.store",
         _ => return Err(unknown_action(action)),
     };
+    transcript::note(format_args!("{statement};"));
     let rows = async {
         <Session as sql::Session>::open(address, "").await?.connection.query(statement).await
     };
@@ -123,10 +125,10 @@ pub(crate) struct Session {
 impl Session {
     /// Creates the key-value table. Galera replicates it to the other nodes.
     pub(super) async fn create_table(&mut self, is_indexed: bool) -> Result<(), Error> {
-        self.connection.query_drop("CREATE DATABASE IF NOT EXISTS rashomon").await?;
-        self.connection.query_drop(CREATE_TABLE).await?;
-        if is_indexed {
-            self.connection.query_drop(CREATE_INDEX).await?;
+        let table = ["CREATE DATABASE IF NOT EXISTS rashomon", CREATE_TABLE];
+        for statement in table.into_iter().chain(is_indexed.then_some(CREATE_INDEX)) {
+            transcript::note_setup(format_args!("{statement};"));
+            self.connection.query_drop(statement).await?;
         }
         Ok(())
     }
@@ -139,9 +141,12 @@ impl Session {
         texts: &[&str],
     ) -> Result<(Option<String>, u64), Error> {
         if self.style.preparation == StatementPreparation::Unprepared {
-            let found = self.connection.query_first(inline_parameters(statement, texts)).await?;
+            let statement = inline_parameters(statement, texts);
+            transcript::note(format_args!("{statement};"));
+            let found = self.connection.query_first(statement).await?;
             return Ok((found.map(stored_text), self.connection.affected_rows()));
         }
+        self.style.note(statement, texts);
         let prepared = self.connection.prep(statement).await?;
         let values = Params::Positional(texts.iter().map(|text| Value::from(*text)).collect());
         let found = self.connection.exec_first(prepared.clone(), values).await?;
@@ -190,8 +195,11 @@ impl sql::Session for Session {
     /// configured. Otherwise it holds an isolation level and a URL, from [`sql::pack_level_and_url`].
     async fn open(address: SocketAddr, settings: &str) -> Result<Self, Error> {
         let options = match sql::unpack_level_and_url(settings) {
-            Some((level, url)) => OptsBuilder::from_opts(Opts::from_url(url)?)
-                .init(vec![format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")]),
+            Some((level, url)) => {
+                let statement = format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}");
+                transcript::note_setup(format_args!("{statement};  -- on each connection"));
+                OptsBuilder::from_opts(Opts::from_url(url)?).init(vec![statement])
+            }
             None => OptsBuilder::default()
                 .ip_or_hostname(address.ip().to_string())
                 .tcp_port(address.port())
@@ -220,6 +228,7 @@ impl sql::Session for Session {
     }
 
     async fn command(&mut self, text: &str) -> Result<(), Error> {
+        transcript::note(format_args!("{text};"));
         let result = self.connection.query_drop(text).await;
         self.track_closed(result)
     }

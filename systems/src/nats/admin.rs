@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_nats::Client;
 use futures_util::StreamExt;
+use rashomon_harness::system::transcript;
 use serde_json::{Value as Json, json};
 
 use super::client::{self, connect, encode};
@@ -168,6 +169,7 @@ pub(super) async fn request(client: &Client, subject: String, body: Json) -> Res
 }
 
 async fn send(client: &Client, subject: String, payload: Vec<u8>) -> Result<Json, String> {
+    transcript::note(format_args!("request {subject} {}", String::from_utf8_lossy(&payload)));
     let reply = client.request(subject, payload.into()).await;
     let reply = reply.map_err(|error| error.to_string())?;
     let response: Json =

@@ -20,7 +20,7 @@ use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::BoxFuture;
+use rashomon_harness::system::{BoxFuture, transcript};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
@@ -225,6 +225,7 @@ impl NatsConnection {
             return Ok(self.fetch_message(STREAM, last).await?.unwrap_or(missing));
         }
         let subject = format!("$JS.API.DIRECT.GET.{STREAM}.{SUBJECT_PREFIX}.{key}");
+        transcript::note(format_args!("request {subject}"));
         let reply = self.send_request(subject, Request::new()).await?;
         let revision =
             reply.headers.as_ref().and_then(|it| it.get("Nats-Sequence")?.as_str().parse().ok());
@@ -241,10 +242,10 @@ impl NatsConnection {
         stream: &str,
         selector: Json,
     ) -> Result<Option<StoredMessage>, RequestFailure> {
+        let subject = format!("$JS.API.STREAM.MSG.GET.{stream}");
+        transcript::note(format_args!("request {subject} {selector}"));
         let request = Request::new().payload(encode(&selector).into());
-        let response = parse_reply(
-            &self.send_request(format!("$JS.API.STREAM.MSG.GET.{stream}"), request).await?,
-        )?;
+        let response = parse_reply(&self.send_request(subject, request).await?)?;
         let (message, error) = (&response["message"], &response["error"]);
         if error["err_code"] == NO_MESSAGE_CODE {
             return Ok(None);
@@ -264,6 +265,9 @@ impl NatsConnection {
         json: &[u8],
     ) -> Result<Json, RequestFailure> {
         self.is_writing = true;
+        let values = headers.iter().flat_map(|(name, all)| all.iter().map(move |it| (name, it)));
+        let text: String = values.map(|(name, value)| format!(" [{name}: {value}]")).collect();
+        transcript::note(format_args!("request {subject}{text} {}", String::from_utf8_lossy(json)));
         let payload = stress::pad_with_spaces(json, self.value_size);
         let request = Request::new().headers(headers).payload(payload.into());
         parse_reply(&self.send_request(subject, request).await?)
@@ -352,6 +356,7 @@ pub(super) fn bucket_config() -> Json {
 /// Creates a stream. Fails if the cluster is not ready yet.
 pub(super) async fn create_stream(address: SocketAddr, stream: &Json) -> Result<(), String> {
     let subject = format!("$JS.API.STREAM.CREATE.{}", stream["name"].as_str().unwrap_or_default());
+    transcript::note_setup(format_args!("request {subject} {stream}"));
     let reply = connect(address).await?.request(subject, encode(stream).into()).await;
     let reply = reply.map_err(|error| error.to_string())?;
     let response: Json = serde_json::from_slice(&reply.payload).unwrap_or_default();

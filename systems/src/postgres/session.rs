@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::run::live::with_causes;
+use rashomon_harness::system::transcript;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::types::{ToSql, Type};
@@ -74,6 +75,7 @@ pub(crate) async fn perform_admin_action(
         "reindex" => "REINDEX TABLE store",
         _ => return Err(unknown_action(action)),
     };
+    transcript::note(format_args!("{statement};"));
     session.client.batch_execute(statement).await.map_err(why)?;
     Ok(format!("ran {statement}"))
 }
@@ -183,9 +185,11 @@ impl sql::Session for Session {
                 "SET search_path = rashomon; SET default_transaction_isolation = '{}'",
                 level.to_lowercase()
             );
+            transcript::note_setup(format_args!("{settings};  -- on each connection"));
             return session.client.batch_execute(&settings).await.map(|()| session);
         }
         let options = format!("-c default_transaction_isolation={}", level.replace('-', "\\ "));
+        transcript::note_setup(format_args!("-- each connection has options='{options}'"));
         Session::connect(address, &options, TargetSessionAttrs::ReadWrite).await
     }
 
@@ -203,6 +207,7 @@ impl sql::Session for Session {
     }
 
     async fn command(&mut self, text: &str) -> Result<(), Error> {
+        transcript::note(format_args!("{text};"));
         self.client.batch_execute(text).await
     }
 
@@ -211,6 +216,7 @@ impl sql::Session for Session {
         statement: &'static str,
         key: &str,
     ) -> Result<Option<String>, Error> {
+        self.style.note(statement, &[key]);
         let rows = match self.prepare(statement, 1).await? {
             Some(prepared) => self.client.query(&prepared, &[&key]).await?,
             None => self.client.query_typed(statement, &[(&key, Type::TEXT)]).await?,
@@ -225,6 +231,7 @@ impl sql::Session for Session {
         statement: &'static str,
         texts: &[&str],
     ) -> Result<u64, Error> {
+        self.style.note(statement, texts);
         let texts: Vec<(&(dyn ToSql + Sync), Type)> =
             texts.iter().map(|text| (text as &(dyn ToSql + Sync), Type::TEXT)).collect();
         if let Some(prepared) = self.prepare(statement, texts.len()).await? {

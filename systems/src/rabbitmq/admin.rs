@@ -4,6 +4,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use rashomon_harness::system::transcript;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -26,12 +27,20 @@ pub(super) async fn perform_admin_action(
     if !ADMIN_ACTIONS.contains(&action) {
         return Err(unknown_action(action));
     }
+    transcript::note(format_args!("%% Erlang, evaluated in the server:\n{}", erlang_code(action)));
     let response = request(action, address).await.map_err(|error| error.to_string())?;
     match &*response {
         "ok" => Ok(format!("performed {action}")),
         "undef" => Err(format!("this release of RabbitMQ cannot perform {action}")),
         _ => Err(format!("the server returned {response:?}")),
     }
+}
+
+/// Returns the clause of [`SCRIPT`] that performs `action`.
+fn erlang_code(action: &str) -> String {
+    let head = format!("(\"{action}\\n\") ->");
+    let lines = SCRIPT.lines().skip_while(|line| !line.ends_with(&head)).skip(1);
+    lines.map_while(|line| line.strip_prefix("        ")).collect::<Vec<_>>().join("\n")
 }
 
 async fn request(action: &str, address: SocketAddr) -> io::Result<String> {
@@ -63,6 +72,7 @@ mod tests {
                 stream.write_all(response.as_bytes()).await.unwrap();
             };
             let (result, ()) = tokio::join!(perform_admin_action(action, address), server);
+            assert!(erlang_code(action).contains(":") && !erlang_code(action).contains("->"));
             assert_eq!(result.is_ok(), response == "ok", "{result:?}");
         }
     }

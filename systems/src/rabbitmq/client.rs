@@ -23,7 +23,7 @@ use async_trait::async_trait;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::BoxFuture;
+use rashomon_harness::system::{BoxFuture, transcript};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::{QUEUE, status};
@@ -172,17 +172,20 @@ impl Session {
         let body = serde_json::to_vec(message).expect("a value has a JSON form");
         let properties = BasicProperties::default().with_persistence(true).finish();
         let to = BasicPublishArguments::new("", QUEUE).mandatory(true).finish();
+        transcript::note(format_args!("basic.publish {message} to {QUEUE}, persistent, mandatory"));
         self.channel.basic_publish(properties, body, to).await
     }
 
     /// Dequeues and acknowledges the next message, if there is one.
     async fn get(&self) -> Result<Option<Value>, Error> {
+        transcript::note(format_args!("basic.get {QUEUE}"));
         let channel = self.channel.clone();
         let response =
             run_uncancellable(
                 async move { channel.basic_get(BasicGetArguments::new(QUEUE)).await },
             );
         let Some((delivery, _, body)) = response.await? else { return Ok(None) };
+        transcript::note(format_args!("basic.ack {}", delivery.delivery_tag()));
         // The server does not respond to an acknowledgement. If this one is lost, the message is
         // delivered again.
         let _ =
@@ -282,6 +285,7 @@ pub(super) async fn version(address: SocketAddr) -> Result<String, Error> {
 /// Creates the queue. Fails if the cluster is not ready yet.
 pub(super) async fn declare_queue(address: SocketAddr, arguments: FieldTable) -> Result<(), Error> {
     let session = Session::open(address).await?;
+    transcript::note_setup(format_args!("queue.declare {QUEUE}, durable, {arguments}"));
     let queue = QueueDeclareArguments::durable_client_named(QUEUE).arguments(arguments).finish();
     run_uncancellable(async move { session.channel.queue_declare(queue).await }).await.map(|_| ())
 }

@@ -20,7 +20,9 @@ use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::FINAL_READERS;
-use rashomon_harness::system::{BoxFuture, ClientProblem, ProblemEffect, SessionId, SystemError};
+use rashomon_harness::system::{
+    BoxFuture, ClientProblem, ProblemEffect, SessionId, SystemError, transcript,
+};
 use rashomon_harness::workload::{Custom, WorkloadName};
 use rashomon_nemesis::Node;
 use serde_json::Value as Json;
@@ -235,6 +237,7 @@ impl ClientProcesses {
             protocol::parse_response(self.workload, request, line, |it| self.resolve_node(it))
         };
         let request = (self.request_id, self.request(operation));
+        transcript::note(format_args!("to the client program: {}", request.1));
         let response = process.exchange(request, timeout, parse).await;
         if !response.as_ref().is_err_and(|it| it.effect == ProblemEffect::Harmless) {
             self.unverified_ends -= unverified;

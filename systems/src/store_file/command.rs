@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rashomon_harness::system::transcript;
 use tokio::process::Command;
 
 use super::server_command::exec_server;
@@ -49,6 +50,7 @@ pub(super) async fn run(
     pid: Option<u32>,
     limit: Duration,
 ) -> Result<Vec<u8>, String> {
+    transcript::note(format_args!("$ {script}"));
     let mut command = Command::new(SHELL);
     command.args(["-c", script]).current_dir(directory);
     command.envs(pid.map(|pid| ("NODE_PID", pid.to_string())));

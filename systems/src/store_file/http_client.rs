@@ -16,7 +16,7 @@ use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::{BoxFuture, ClientProblem};
+use rashomon_harness::system::{BoxFuture, ClientProblem, transcript};
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::Node;
 use reqwest::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
@@ -85,6 +85,10 @@ impl Http {
             true => format!("http://{}{target}", endpoint.address),
             false => target,
         };
+        let values = headers.iter().map(|(name, value)| (name, value.to_str().unwrap_or_default()));
+        let own: String = values.map(|(name, value)| format!("\n  {name}: {value}")).collect();
+        let (separator, text) = body.as_deref().map_or(("", ""), |text| ("\n  ", text));
+        transcript::note(format_args!("{method} {url}{own}{separator}{text}"));
         let mut request = self.client.request(method.clone(), url).timeout(timeout);
         if let Some(body) = body {
             request = request.header(CONTENT_TYPE, "application/json").body(body);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::{BoxFuture, SessionId};
+use rashomon_harness::system::{BoxFuture, SessionId, transcript};
 use rashomon_nemesis::Node;
 
 use super::file::File;
@@ -60,6 +60,7 @@ pub(super) async fn query(
     endpoint: Endpoint,
     statement: &str,
 ) -> Result<String, String> {
+    transcript::note(format_args!("{statement};  -- at {}", endpoint.address));
     (protocol(url)?.query)(&url_of(url, endpoint), statement).await
 }
 

@@ -2,6 +2,7 @@
 
 use rand::RngExt;
 use rashomon_harness::plan::Plan;
+use rashomon_harness::system::transcript;
 use rashomon_nemesis::{Directive, FaultPlan};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, EnsembleUpdate, Error, Permission};
 
@@ -39,6 +40,7 @@ async fn reconfigure(at: Endpoint) -> Result<String, Error> {
     let line = format!("{};{}", server_line(at), at.address);
     let client = client::open(at.address).await?;
     let (joinings, leavings) = (vec![line.as_str()].into_iter(), Vec::new().into_iter());
+    transcript::note(format_args!("reconfig -add {line}"));
     client.update_ensemble(EnsembleUpdate::Incremental { joinings, leavings }, None).await?;
     Ok(format!("added {} to the ensemble again", at.node))
 }
@@ -52,6 +54,10 @@ async fn create_and_delete_tree(at: Endpoint) -> Result<String, Error> {
     // Give each tree a different ACL, to exercise the table of distinct ACLs that servers keep.
     let owner = AuthId::new("digest", &format!("user{name:x}:digest"));
     let acl = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, owner)];
+    transcript::note(format_args!(
+        "create {root} with its own ACL; create an ephemeral sequential child; setACL on the \
+         child; delete both"
+    ));
     client.create(&root, b"", &CreateMode::Persistent.with_acls(Acls::new(&acl))).await?;
     let (prefix, options) =
         (format!("{root}/child-"), CreateMode::EphemeralSequential.with_acls(Acls::anyone_all()));

@@ -16,7 +16,7 @@ use std::time::Duration;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::BoxFuture;
+use rashomon_harness::system::{BoxFuture, transcript};
 use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
 
 use crate::api::{Connection, Endpoint, TIMEOUT, cas_mismatch, outcome_without_response};
@@ -144,9 +144,13 @@ impl ZooKeeperConnection {
         let client = self.client()?;
         let mut multi = client.new_multi_writer();
         for (key, version) in versions {
-            match changed.contains(&key) {
-                true => multi.add_set_data(&path(&key), &encode(&state[&key]), Some(version))?,
-                false => multi.add_check_version(&path(&key), version)?,
+            let (path, value) = (path(&key), &state[&key]);
+            if changed.contains(&key) {
+                transcript::note(format_args!("multi: setData {path} {value}, version {version}"));
+                multi.add_set_data(&path, &encode(value), Some(version))?;
+            } else {
+                transcript::note(format_args!("multi: check {path}, version {version}"));
+                multi.add_check_version(&path, version)?;
             }
         }
         match self.await_write(multi.commit()).await? {
@@ -179,8 +183,10 @@ impl ZooKeeperConnection {
     async fn read(&self, key: &str) -> Result<Option<VersionedValue>, Error> {
         let (client, path) = (self.client()?, path(key));
         if self.sync {
+            transcript::note(format_args!("sync {path}"));
             client.sync(&path).await?;
         }
+        transcript::note(format_args!("getData {path}"));
         match client.get_data(&path).await {
             Ok((json, stat)) => {
                 Ok(Some(VersionedValue { value: decode(&json), version: stat.version }))
@@ -199,13 +205,17 @@ impl ZooKeeperConnection {
 
     /// Writes a key. Returns `false` if the key is missing or has a different version.
     async fn set(&mut self, key: &str, value: &Value, version: Option<i32>) -> Result<bool, Error> {
-        self.await_write(self.client()?.set_data(&path(key), &encode(value), version)).await
+        let path = path(key);
+        transcript::note(format_args!("setData {path} {value}, version {}", version.unwrap_or(-1)));
+        self.await_write(self.client()?.set_data(&path, &encode(value), version)).await
     }
 
     /// Creates a key. Returns `false` if it already exists.
     async fn create(&mut self, key: &str, value: &Value) -> Result<bool, Error> {
         let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
-        self.await_write(self.client()?.create(&path(key), &encode(value), &options)).await
+        let path = path(key);
+        transcript::note(format_args!("create {path} {value}"));
+        self.await_write(self.client()?.create(&path, &encode(value), &options)).await
     }
 }
 
