@@ -1,17 +1,19 @@
 //! `rashomon again`: repeats a run from its directory.
 
+mod repeat;
+
 use std::error::Error;
 use std::path::{self, Path, PathBuf};
 use std::{env, fs};
 
 use clap::Args;
-use rashomon_harness::plan::{Capabilities, PlanFile};
+use rashomon_harness::plan::{Capabilities, PlanFile, PlanFileError};
 use rashomon_harness::results::Results;
-use rashomon_harness::run::inputs;
+use rashomon_harness::run::inputs::{self, RestoreOptions};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::replay::Stored;
-use rashomon_systems::UnknownSystem;
 
+use self::repeat::repeat_until_violation;
 use super::live_run::{LiveRunOptions, execute_plan};
 use super::system::SelectedStore;
 use super::{one_line, print_error, printable, sim};
@@ -29,8 +31,26 @@ pub(super) struct AgainArguments {
     /// real processes
     #[arg(value_name = "RUN")]
     run: PathBuf,
+    /// Repeat a live run up to N times, and stop at the first violation. Valid runs are deleted,
+    /// except the last
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    repeat: Option<u32>,
+    /// Use the file at PATH in place of the run's binary with this file name, as in
+    /// etcd=/opt/fixed/etcd. May be given several times
+    #[arg(long = "binary", value_name = "NAME=PATH", value_parser = parse_binary)]
+    binaries: Vec<(String, PathBuf)>,
+    /// Use the scripts that were saved with the run, even if their project still exists
+    #[arg(long)]
+    saved_scripts: bool,
     #[command(flatten)]
     output: LiveRunOptions,
+}
+
+/// Parses `NAME=PATH`, or a path whose file name is the name.
+fn parse_binary(text: &str) -> Result<(String, PathBuf), String> {
+    let named = text.split_once('=').filter(|(name, _)| !name.contains('/'));
+    let (name, path) = named.unwrap_or((text.rsplit('/').next().unwrap_or(text), text));
+    Ok((name.to_owned(), path::absolute(path).map_err(|error| error.to_string())?))
 }
 
 pub(super) fn run(arguments: &AgainArguments) -> Exit {
@@ -45,6 +65,21 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     };
     let is_compared = directory.path().join("..").join(COMPARISON_FILE).is_file();
     let scenario = run.join(SCENARIO_FILE);
+    let saved = (run.is_dir() || directory.history().exists()).then_some(&directory);
+    let changes_inputs = arguments.saved_scripts || !arguments.binaries.is_empty();
+    let misuse = match (scenario.is_file(), saved) {
+        (true, _) if changes_inputs || arguments.repeat.is_some() => Some(
+            "--repeat, --binary and --saved-scripts need a live run; a simulated one repeats exactly",
+        ),
+        (false, None) if changes_inputs => Some(
+            "--binary and --saved-scripts need the directory of a run; edit `store` in the plan instead",
+        ),
+        _ => None,
+    };
+    if let Some(message) = misuse {
+        print_error(&*Box::<dyn Error>::from(message), None);
+        return Exit::Usage;
+    }
     if scenario.is_file() {
         let LiveRunOptions { out, json, .. } = arguments.output.clone();
         return match Stored::of_run(&directory) {
@@ -63,12 +98,14 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         };
     }
     let mut output = arguments.output.clone();
-    let saved = (run.is_dir() || directory.history().exists()).then_some(&directory);
-    let (store, stored, warnings) = match read_plan(&file, saved, &mut output.out) {
+    let mut options = RestoreOptions::default();
+    options.binaries.clone_from(&arguments.binaries);
+    options.prefers_saved_scripts = arguments.saved_scripts;
+    let (store, stored, warnings) = match read_plan_with(&file, saved, &mut output.out, options) {
         Ok(read) => read,
         Err(error) => {
             let hint = "name the directory of a run, such as runs/latest";
-            print_error(&*error, (!error.is::<UnknownSystem>()).then_some(hint));
+            print_error(&*error, error.is::<PlanFileError>().then_some(hint));
             return Exit::Usage;
         }
     };
@@ -87,7 +124,8 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
         let capabilities = Capabilities::of(&*store.0, Some(plan.nodes)).ok();
         let waiver = capabilities.filter(|_| is_compared).and_then(|it| it.comparison_waiver(plan));
-        execute_plan(&*store.0, plan, &output, |runner| runner.waive(waiver))
+        let execute = || execute_plan(&*store.0, plan, &output, |runner| runner.waive(waiver));
+        arguments.repeat.map_or_else(execute, |limit| repeat_until_violation(limit, &output.out, execute))
     })
 }
 
@@ -128,17 +166,33 @@ fn reject_comparison_directory(directory: &Path) -> Option<Box<dyn Error>> {
 /// warnings.
 ///
 /// If the store needs the original working directory, this makes `out` absolute and changes to that
-/// directory.
+/// directory. Saved scripts are unpacked in `out`.
 pub(super) fn read_plan(
     file: &Path,
     run: Option<&RunDir>,
     out: &mut PathBuf,
 ) -> Result<(SelectedStore, PlanFile, Vec<String>), Box<dyn Error>> {
+    read_plan_with(file, run, out, RestoreOptions::default())
+}
+
+fn read_plan_with(
+    file: &Path,
+    run: Option<&RunDir>,
+    out: &mut PathBuf,
+    mut options: RestoreOptions,
+) -> Result<(SelectedStore, PlanFile, Vec<String>), Box<dyn Error>> {
     let mut stored = PlanFile::read(file)?;
     let ignored = |key| format!("{}: the unknown key `{key}` is ignored", file.display());
     let mut warnings: Vec<String> = stored.unknown_keys().map(ignored).collect();
     if let Some(run) = run {
-        let restored = inputs::restore(run, &stored.plan.store)?;
+        options.unpack_in = Some(out.clone());
+        let restored = inputs::restore_with(run, &stored.plan.store, &options)?;
+        if !restored.missing_binaries.is_empty() {
+            let missing = restored.missing_binaries.join("\n  ");
+            return Err(
+                format!("the run needs a binary that it does not contain: {missing}").into()
+            );
+        }
         stored.plan.store = restored.store;
         warnings.extend(restored.warnings);
         let is_elsewhere =

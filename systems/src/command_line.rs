@@ -1,5 +1,5 @@
-//! Finds the binaries and scripts that a shell command refers to, so that their checksums can be
-//! recorded with the test results.
+//! Finds the binaries and scripts that a shell command refers to, so that a run can save
+//! them or their checksums.
 //!
 //! This splits words roughly as a shell does. It does not expand variables or patterns.
 
@@ -29,11 +29,7 @@ pub(crate) fn existing_input_files(words: &[String], directory: &Path) -> Vec<Pa
     for (index, word) in words.iter().enumerate() {
         let file = directory.join(word.rsplit('=').next().unwrap_or(word));
         let is_redirected = index > 0 && words[index - 1] == ">";
-        if is_redirected
-            || file
-                .extension()
-                .is_some_and(|it| OUTPUT_EXTENSIONS.iter().any(|output| it == *output))
-        {
+        if is_redirected || is_output_file(&file) {
             continue;
         }
         if file.is_file() {
@@ -44,6 +40,11 @@ pub(crate) fn existing_input_files(words: &[String], directory: &Path) -> Vec<Pa
         }
     }
     files
+}
+
+/// Returns whether `file` has the name of a log or another output.
+pub(crate) fn is_output_file(file: &Path) -> bool {
+    file.extension().is_some_and(|it| OUTPUT_EXTENSIONS.iter().any(|output| it == *output))
 }
 
 /// Splits a command into words, and those at operators unless they name a file in `directory`. Of

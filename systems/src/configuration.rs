@@ -91,6 +91,11 @@ impl Configuration {
         &self.text
     }
 
+    /// Returns the files that the configuration includes.
+    pub(crate) fn included_files(&self) -> impl Iterator<Item = PathBuf> {
+        self.sources.iter().skip(1).filter(|it| it.is_file()).cloned()
+    }
+
     fn append_file(&mut self, file: &Path, depth: usize) -> io::Result<()> {
         let text = String::from_utf8_lossy(&fs::read(file)?).into_owned();
         self.sources.push(file.to_owned());

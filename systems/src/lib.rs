@@ -60,6 +60,7 @@ mod store_file;
 mod stress;
 #[cfg(target_os = "linux")]
 mod supervision;
+mod supporting_files;
 mod tool;
 #[cfg(target_os = "linux")]
 mod upgrade;

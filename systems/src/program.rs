@@ -145,11 +145,15 @@ impl CommonSettings {
         find_numeric_setting(self.configuration().ok()??.text(), name)
     }
 
-    /// Returns the files on which a test of this database depends: its configuration file,
-    /// `program` if that was found, and the upgrade binary.
+    /// Returns the files on which a test of this database depends: its configuration file and
+    /// includes, `program` if that was found, and the upgrade binary.
     pub(crate) fn inputs(&self, program: Result<Option<PathBuf>, SystemError>) -> Inputs {
         let mut inputs = Inputs::default();
         inputs.files.extend(self.config.clone());
+        let configuration = self.configuration().ok().flatten();
+        inputs
+            .supporting_files
+            .extend(configuration.iter().flat_map(Configuration::included_files));
         inputs.programs.extend(program.into_iter().flatten().chain(self.upgrade.clone()));
         inputs
     }

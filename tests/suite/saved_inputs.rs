@@ -1,11 +1,15 @@
-//! Tests that a run directory stores a copy of the store file and checksums of the programs it
-//! uses.
+//! Tests that a run directory stores copies of the store file and its scripts, and checksums of its
+//! binaries.
 
 use std::fs;
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::SystemTime;
 
-use rashomon_harness::run::inputs::{restore, save};
+use rashomon_harness::run::inputs::{
+    RestoreOptions, Restored, needed_binaries, restore, restore_with, save,
+};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_systems::find;
 
@@ -28,7 +32,7 @@ fn save_inputs(store: &str, runs: &Path) -> RunDir {
 }
 
 /// Returns the directory in which the commands of a store run.
-fn project_directory(store: &str) -> std::path::PathBuf {
+fn project_directory(store: &str) -> PathBuf {
     find(store).unwrap().inputs().project.unwrap()
 }
 
@@ -55,7 +59,9 @@ fn a_repeated_run_uses_the_saved_store_file_and_warns_of_changed_programs() {
     fs::remove_file(home.join("client")).unwrap();
     let restored = restore(&second, &restored.store).unwrap();
     assert_eq!(project_directory(&restored.store), home);
-    let warnings = ["client is missing", "node.sh has changed since the original run"];
+    let changed_script = "node.sh has changed since the original run; the current version is used, \
+                          unless you give --saved-scripts";
+    let warnings = ["client is missing", changed_script];
     assert_eq!(restored.warnings[0], changed);
     assert_eq!(restored.warnings[1..], warnings.map(|it| format!("{}/{it}", home.display())));
 
@@ -101,7 +107,8 @@ fn configurations_are_copied_and_binaries_are_checked() {
         ("old", &changed[..])
     );
     let restored = restore(&maelstrom_run, &maelstrom).unwrap();
-    assert_eq!((restored.store, &*restored.warnings), (maelstrom, &changed[..]));
+    assert_eq!(restored.store, maelstrom);
+    assert!(matches!(&*restored.warnings, [only] if only.starts_with(&changed[0])), "{restored:?}");
     assert_eq!(restored.working_directory, std::env::current_dir().ok());
 }
 
@@ -115,4 +122,175 @@ fn a_run_without_copies_keeps_its_store() {
         let restored = restore(&run, store).unwrap();
         assert_eq!((&*restored.store, restored.warnings.len()), (store, warnings));
     }
+}
+
+fn write_script(path: &Path, text: &str) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, text).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+/// Moves `run` to `to` as an upload service would, without the files' modes.
+fn hand_over(run: &RunDir, to: &Path) -> RunDir {
+    fs::create_dir_all(to.parent().unwrap()).unwrap();
+    fs::rename(run.path(), to).unwrap();
+    let mut chmod = Command::new("find");
+    assert!(
+        chmod.arg(to).args("-type f -exec chmod 444 {} +".split(' ')).status().unwrap().success()
+    );
+    RunDir::open(to)
+}
+
+fn unpack(run: &RunDir, store: &str, adjust: impl FnOnce(&mut RestoreOptions)) -> Restored {
+    let mut options = RestoreOptions::default();
+    options.unpack_in = Some(run.path().with_file_name("out"));
+    adjust(&mut options);
+    restore_with(run, store, &options).unwrap()
+}
+
+/// Runs the command of `store` that has the word `probe`, as a run would, and returns its output.
+fn probe(store: &str) -> String {
+    let inputs = find(store).unwrap().inputs();
+    let command = inputs.commands.iter().find(|it| it.contains("probe")).unwrap();
+    let mut shell = Command::new("sh");
+    let output = shell.args(["-c", command]).current_dir(inputs.project.unwrap()).output().unwrap();
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn a_script_is_found_wherever_it_is_named_and_whatever_became_of_it() {
+    let workload = "start = 'true'\nclient = 'true'\noperations.read = {}\n[workloads.w]";
+    let places = [
+        "start = 'SCRIPT'".to_owned(),
+        "start = 'true'\ninit = 'SCRIPT'".into(),
+        "start = 'true'\nclient = 'SCRIPT'".into(),
+        "start = 'true'\nversion = 'SCRIPT'".into(),
+        "roles = [{ name = 'a', count = 1, start = 'SCRIPT' }]".into(),
+        "start = 'true'\nsetup = [{ run = 'SCRIPT' }]".into(),
+        "start = 'true'\nadmin.compact = [{ run = 'SCRIPT' }]".into(),
+        "start = 'true'\ncustom_faults.f = { inject = 'true', heal = 'SCRIPT' }".into(),
+        "start = 'true'\nleader = { run = 'SCRIPT', is = '/a = 1' }".into(),
+        "nodes = ['127.0.0.1:1']\nfaults = { kill = 'SCRIPT', start = 'true' }".into(),
+        format!("{workload}\nprogram = 'true'\nmodel_program = 'SCRIPT'"),
+        format!("{workload}\nprogram = 'SCRIPT'\nmodel = 'register'"),
+    ];
+    // The script's path, and the command that names it.
+    let spellings = [
+        ("project/probe.sh", "./probe.sh"),
+        ("project/bin/probe.sh", "bin/probe.sh"),
+        ("shared/probe.sh", "../shared/probe.sh"),
+        ("project/probe.sh", "ROOT/project/probe.sh"),
+        ("shared/probe.sh", "sh ROOT/shared/probe.sh"),
+    ];
+    // The change, whether `--saved-scripts` is given, and the expected output and warning.
+    let fates = [
+        ("true", false, "old", None),
+        ("echo 'echo new' > LIB", false, "new", Some("the current version is used")),
+        ("echo 'echo new' > LIB", true, "old", Some("--saved-scripts was given")),
+        ("rm SCRIPT", false, "old", Some("probe.sh is missing, so the files saved")),
+        ("rm -r project shared", false, "old", Some("was not found, so the files saved")),
+    ];
+    let dir = TestDir::new();
+    let combinations = places.iter().flat_map(|place| spellings.map(|it| (place, it)));
+    let combinations = combinations.flat_map(|it| fates.map(|fate| (it, fate)));
+    for (index, combination) in combinations.enumerate() {
+        let ((place, (script, command)), (change, is_saved, output, warning)) = combination;
+        let root = dir.path().canonicalize().unwrap().join(index.to_string());
+        let library = script.replace("probe", "lib");
+        ["project", "shared"].iter().for_each(|it| fs::create_dir_all(root.join(it)).unwrap());
+        write_script(&root.join(script), "#!/bin/sh\n. \"$(dirname \"$0\")/lib.sh\"\n");
+        fs::write(root.join(&library), "echo old").unwrap();
+        let command = command.replace("ROOT", root.to_str().unwrap());
+        let store = root.join("project/store.toml").display().to_string();
+        fs::write(&store, place.replace("SCRIPT", &command)).unwrap();
+        // The parent of the copy is where the project would be if it had moved with the run.
+        let run =
+            hand_over(&save_inputs(&store, &root.join("project/runs")), &root.join("a/b/copy"));
+        fs::write(root.join("a/store.toml"), "start = 'unrelated'").unwrap();
+        write_script(&root.join("a/probe.sh"), "echo unrelated");
+        let change = change.replace("LIB", &library).replace("SCRIPT", script);
+        assert!(
+            Command::new("sh").args(["-c", &change]).current_dir(&root).status().unwrap().success()
+        );
+
+        let restored = unpack(&run, &store, |options| options.prefers_saved_scripts = is_saved);
+        assert_eq!(probe(&restored.store).trim(), output, "{combination:?} {restored:?}");
+        let warnings = restored.warnings.join("\n");
+        assert!(
+            warning.map_or(warnings.is_empty(), |it| warnings.contains(it)),
+            "{combination:?} {warnings}"
+        );
+    }
+}
+
+#[test]
+fn binaries_large_files_and_secrets_are_not_copied_but_can_be_supplied() {
+    let dir = TestDir::new();
+    let root = dir.path().canonicalize().unwrap();
+    let project = root.join("project");
+    write_script(&project.join("bin/probe"), "\x7fELF");
+    write_script(&project.join("token.sh"), "cat extra/a/b");
+    write_script(&project.join("extra/a/b"), "listed");
+    let pem = "-----BEGIN EC PRIVATE KEY-----".to_owned();
+    for (name, text) in [("large", "x".repeat(2 << 20)), ("tls.pem", pem), (".env", "A=1".into())] {
+        fs::write(project.join(name), text).unwrap();
+    }
+    let store = project.join("store.toml").display().to_string();
+    fs::write(&store, "start = 'bin/probe token.sh large tls.pem .env'\nfiles = ['extra']")
+        .unwrap();
+    let run = hand_over(&save_inputs(&store, &project.join("runs")), &root.join("copy"));
+    let needed = needed_binaries(&run).into_iter();
+    let needed: Vec<_> = needed.map(|it| (it.path, it.sha256.is_some())).collect();
+    let expected = [(".env", false), ("bin/probe", true), ("large", true), ("tls.pem", false)];
+    assert_eq!(needed, expected.map(|(name, has_checksum)| (project.join(name), has_checksum)));
+    let saved = fs::read_dir(run.path().join("inputs/files")).unwrap();
+    let mut saved: Vec<_> = saved.map(|it| it.unwrap().file_name()).collect();
+    saved.sort();
+    assert_eq!(saved, ["extra", "token.sh"]);
+
+    fs::remove_dir_all(&project).unwrap();
+    let Restored { missing_binaries, warnings, .. } = unpack(&run, &store, |_| ());
+    assert!(matches!(&*missing_binaries, [only] if only.ends_with("--binary probe=PATH`")));
+    assert!(warnings.iter().any(|it| it.contains(".env is missing, and was not saved because")));
+    let other = root.join("other");
+    write_script(&other, "#!/bin/sh\n. ./$1");
+    let restored = unpack(&run, &store, |it| it.binaries.push(("probe".into(), other.clone())));
+    assert_eq!((probe(&restored.store), restored.missing_binaries), ("listed".into(), vec![]));
+    let mut options = RestoreOptions::default();
+    options.binaries.push(("typo".into(), other));
+    let error = restore_with(&run, &store, &options).unwrap_err().to_string();
+    assert_eq!(error, "the run needs no binary `typo`; it needs .env, probe, large, tls.pem");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_databases_includes_are_saved_and_its_binary_can_be_replaced() {
+    let dir = TestDir::new();
+    let root = dir.path().canonicalize().unwrap();
+    let [config, program, other] = ["old/a.conf", "old/redis", "other"].map(|it| root.join(it));
+    write_script(&config, &format!("include b.conf\ninclude {}/old/d/*.conf\n", root.display()));
+    for file in [&root.join("old/b.conf"), &root.join("old/d/c.conf"), &program, &other] {
+        write_script(file, "");
+    }
+    let store = format!("redis:program={},config={}", program.display(), config.display());
+    let run = hand_over(&save_inputs(&store, &root.join("runs")), &root.join("copy"));
+    fs::remove_dir_all(root.join("old")).unwrap();
+    assert_eq!(unpack(&run, &store, |_| ()).missing_binaries.len(), 1);
+    let restored = unpack(&run, &store, |it| it.binaries.push(("redis".into(), other.clone())));
+    let inputs = find(&restored.store).unwrap().inputs();
+    assert_eq!((inputs.programs, inputs.supporting_files.len()), (vec![other], 2));
+}
+
+#[test]
+fn a_manifest_cannot_make_files_appear_outside_the_workspace() {
+    let dir = TestDir::new();
+    let home = dir.path().canonicalize().unwrap().join("project");
+    let store = create_project(&home);
+    let run = save_inputs(&store, &dir.path().join("runs"));
+    let manifest = run.path().join("inputs/manifest.json");
+    let text = fs::read_to_string(&manifest).unwrap();
+    fs::write(&manifest, text.replace("/node.sh", "/../store.toml")).unwrap();
+    let mut options = RestoreOptions::default();
+    (options.unpack_in, options.prefers_saved_scripts) = (Some(dir.path().join("out")), true);
+    assert!(restore_with(&run, &store, &options).unwrap_err().to_string().contains("is damaged"));
 }

@@ -116,7 +116,12 @@ fn write_reproduction(page: &mut Page, finding: &Finding, example: Option<&Examp
     page.paragraph(format!("The test needs these programs:\n\n- `rashomon` {version}"));
     for NeededBinary { path, sha256 } in &example.binaries {
         let name = page.code(&path.file_name().unwrap_or_default().to_string_lossy());
-        page.line(format!("- {name}, which had the SHA-256 checksum {}", page.code(sha256)));
+        page.line(match sha256 {
+            Some(sha256) => {
+                format!("- {name}, which had the SHA-256 checksum {}", page.code(sha256))
+            }
+            None => format!("- {name}, which was not saved because it looks like a secret"),
+        });
     }
     if !example.binaries.is_empty() {
         page.paragraph(

@@ -81,7 +81,7 @@ pub use topology::Topology;
 use crate::faults::FaultTracker;
 use crate::monitor::Monitor;
 use crate::store_file::settings;
-use crate::{SystemEntry, command_line};
+use crate::{SystemEntry, command_line, supporting_files};
 use acknowledged_writes::AcknowledgedWrites;
 use client::{NoResponse, NodeClient, RpcClient};
 use exchange::Session;
@@ -194,6 +194,7 @@ impl System for Maelstrom {
         inputs
             .programs
             .extend(command_line::existing_input_files(&self.setup.arguments(), Path::new(".")));
+        inputs.supporting_files = supporting_files::find(&[], &inputs.programs, Path::new("."));
         inputs.needs_working_directory = true;
         inputs
     }

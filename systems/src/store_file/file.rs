@@ -53,6 +53,13 @@ pub(super) struct File {
     /// A command that prepares a node's data before its first start. It runs before each start
     /// until it has succeeded once.
     pub(super) init: Option<Template<NodeScope>>,
+    /// A command that prints the server's version, for bug reports. It runs once, for the first
+    /// node, when the nodes are ready. The first line of its output is used.
+    pub(super) version: Option<Template<NodeScope>>,
+    /// Further files and directories that the commands need, relative to the store file. Each run
+    /// saves them, along with the scripts that the commands name or import.
+    #[serde(default)]
+    pub(super) files: Vec<PathBuf>,
     /// Groups of nodes with their own commands, in start order. They may have 32 nodes in total.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Role>"))]
@@ -414,14 +421,14 @@ impl File {
         [write, delete, cas, append, add, increment, txn].into_iter().flatten().chain(custom)
     }
 
-    /// Returns the templates of the shell commands that start nodes and clients, run steps, and
-    /// inject or heal custom faults.
+    /// Returns the templates of the shell commands that start nodes and clients, run steps, inject
+    /// or heal custom faults, and print the version.
     pub(super) fn commands(&self) -> impl Iterator<Item = &Template<NodeScope>> {
         let from_roles =
             self.numbered_roles().flat_map(|(role, _)| role.init.iter().chain([&role.start]));
         let faults = self.custom_faults.values().flat_map(|it| [&it.inject, &it.heal]);
         let top_level = self.init.iter().chain(&self.start).chain(from_roles).chain(&self.client);
-        top_level.chain(self.steps().flat_map(|step| &step.run)).chain(faults)
+        top_level.chain(self.steps().flat_map(|step| &step.run)).chain(faults).chain(&self.version)
     }
 
     /// Returns the text of every command in [`Self::commands`], and of the commands for workload

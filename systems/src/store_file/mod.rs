@@ -62,7 +62,7 @@ use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
 use crate::api::{ClusterHandle, DatabaseApi, Endpoint, Endpoints};
-use crate::command_line;
+use crate::{command_line, supporting_files};
 use cluster::StoreFileCluster;
 use external::ExternalCluster;
 use faults::CommandFaultInjector;
@@ -261,7 +261,17 @@ impl System for StoreFileDefinition {
         inputs.files.push(split_path_and_settings(&self.name).0.into());
         inputs.programs.extend(self.file.command_texts().into_iter().flat_map(programs));
         inputs.commands.extend(self.file.command_texts());
-        inputs.commands.extend(self.file.faults.command_texts());
+        for command in self.file.faults.command_texts() {
+            // The program of a fault command may exist only on the node's machine.
+            inputs
+                .programs
+                .extend(programs(command.clone()).into_iter().filter(|it| it.is_absolute()));
+            inputs.commands.push(command);
+        }
+        let listed = self.file.files.iter().map(|path| self.directory.join(path));
+        let mut named: Vec<_> = listed.flat_map(|it| supporting_files::files_below(&it)).collect();
+        named.splice(..0, inputs.programs.clone());
+        inputs.supporting_files = supporting_files::find(&inputs.commands, &named, &self.directory);
         inputs.project = Some(self.directory.to_path_buf());
         inputs
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 #[cfg(target_os = "linux")]
 use rashomon_harness::run::orders::{Reply, Task};
-use rashomon_harness::system::{BoxFuture, SystemError};
+use rashomon_harness::system::{BoxFuture, SystemError, transcript};
 #[cfg(target_os = "linux")]
 use rashomon_nemesis::Node;
 use tokio::net::TcpStream;
@@ -19,6 +19,8 @@ use crate::api::{Endpoint, Endpoints, unknown_action};
 /// Timeout for a node to become ready, or for a step to succeed. It is long, so that a busy machine
 /// does not cause a spurious failure.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout of the `version` command.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout of one readiness or status probe.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -46,11 +48,28 @@ pub(super) async fn set_up(
             Err(errors.join("; "))
         };
         retry_until_ok("the table rashomon.store could not be created at the `sql` URL", || {
-            Box::pin(create())
+            Box::pin(transcript::as_setup(create()))
         })
         .await?;
     }
+    note_version(store, endpoints).await;
     Ok(())
+}
+
+/// Runs the file's `version` command, if it has one. A failure is recorded in place of the version,
+/// because the test does not depend on it.
+async fn note_version(store: &StoreFileCluster, endpoints: &Endpoints) {
+    let Some(command) = &store.file.version else { return };
+    let output =
+        store.run(&store.fill(command, endpoints[0], endpoints), None, VERSION_TIMEOUT).await;
+    let text = match output {
+        Ok(text) if text.trim().is_empty() => {
+            "unknown: the `version` command printed nothing".into()
+        }
+        Ok(text) => text,
+        Err(error) => format!("unknown: the `version` command failed: {error}"),
+    };
+    transcript::note_version(text.trim().lines().next().unwrap_or_default());
 }
 
 /// Waits until the newly started `nodes` are ready. If all nodes of their role have now started,
@@ -129,7 +148,7 @@ async fn run_steps(
             let context = format!("a step of `setup` fails for {}", endpoint.node);
             let at = if step.at_first { group[0] } else { *endpoint };
             retry_until_ok(&context, || {
-                Box::pin(run_step(store, step, (at, *endpoint), endpoints))
+                Box::pin(transcript::as_setup(run_step(store, step, (at, *endpoint), endpoints)))
             })
             .await?;
         }

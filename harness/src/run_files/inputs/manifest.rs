@@ -1,0 +1,146 @@
+//! The record of a run's inputs, and the search for their project after either has moved.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use super::{INPUTS_DIR, MANIFEST, canonical_directory, path_error, sha256, split_path};
+
+/// The record of a run's inputs. All paths except [`SavedFile::name`] are absolute.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    pub(super) working_directory: PathBuf,
+    pub(super) needs_working_directory: bool,
+    /// The original locations of the run directory and the project directory. They are used to find
+    /// the project again if both were moved.
+    pub(super) run_directory: PathBuf,
+    pub(super) project: PathBuf,
+    /// Whether the system's commands run in the project directory.
+    #[serde(default)]
+    pub(super) runs_in_project: bool,
+    /// The directory that `inputs/files/` mirrors. Runs of earlier releases have none.
+    #[serde(default)]
+    pub(super) root: Option<PathBuf>,
+    pub(super) files: Vec<SavedFile>,
+    pub(super) programs: Vec<Program>,
+}
+
+/// A file that the system's name or settings refer to.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct SavedFile {
+    /// The original file's path, as it appears in the system's name and settings.
+    pub(super) name: String,
+    /// The file name of the copy.
+    pub(super) copy: String,
+    /// The directory of the original file.
+    pub(super) directory: PathBuf,
+}
+
+impl SavedFile {
+    pub(super) fn original(&self) -> PathBuf {
+        self.directory.join(split_path(self.name.as_ref()).1)
+    }
+}
+
+/// A binary, script or other file that the system uses.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Program {
+    pub(super) path: PathBuf,
+    /// The path as the system gave it, if that is another absolute path of the same file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) alias: Option<PathBuf>,
+    /// Whether the binary was found in `PATH`, where a later run may find a different one.
+    pub(super) is_in_path: bool,
+    /// Empty for a secret, whose checksum would allow guessing it.
+    pub(super) sha256: String,
+    /// Whether `inputs/files/` has a copy.
+    pub(super) is_copied: bool,
+    /// Recorded because archives and upload services often drop a file's mode.
+    pub(super) is_executable: bool,
+    pub(super) is_secret: bool,
+    /// Whether this is one of the [supporting files](super::Inputs::supporting_files).
+    pub(super) is_supporting: bool,
+}
+
+impl Program {
+    pub(super) fn name(&self) -> String {
+        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    }
+}
+
+/// The input files saved with a run: their manifest, and the current locations of the copies and of
+/// the project directory.
+pub(super) struct SavedInputs {
+    pub(super) manifest: Manifest,
+    pub(super) inputs_dir: PathBuf,
+    /// `None` if the project was not found.
+    pub(super) project: Option<PathBuf>,
+}
+
+impl SavedInputs {
+    pub(super) fn open(run: &Path) -> io::Result<Option<Self>> {
+        // `run` may be the symlink `latest`. Resolve it now, because starting the next run will
+        // point it elsewhere.
+        let run = canonical_directory(run);
+        let (inputs_dir, file) = (run.join(INPUTS_DIR), run.join(INPUTS_DIR).join(MANIFEST));
+        let manifest: Manifest = match fs::read(&file) {
+            Ok(json) => serde_json::from_slice(&json)
+                .map_err(|error| path_error("read", &file, &error.into()))?,
+            Err(_) if !inputs_dir.is_dir() => return Ok(None),
+            Err(error) => return Err(path_error("read", &file, &error)),
+        };
+        let project = manifest.find_project(&run, &inputs_dir);
+        Ok(Some(SavedInputs { manifest, inputs_dir, project }))
+    }
+}
+
+impl Manifest {
+    /// Returns the project directory of the run that is now at `run`. If the run or the project has
+    /// moved, there are three candidates: the old project directory, the same location relative to
+    /// the run, and the working directory. The last two must have the run's store file or all of
+    /// its programs, unchanged. The first candidate with the most unchanged programs is chosen.
+    fn find_project(&self, run: &Path, inputs_dir: &Path) -> Option<PathBuf> {
+        if run == self.run_directory && self.project.is_dir() {
+            return Some(self.project.clone());
+        }
+        let relative_to_run =
+            self.run_directory.ancestors().zip(run.ancestors()).find_map(|(then, now)| {
+                Some(canonical_directory(&now.join(self.project.strip_prefix(then).ok()?)))
+            });
+        let is_own = |it: &&Program| it.path.starts_with(&self.project) && !it.is_supporting;
+        let own: Vec<&Program> = self.programs.iter().filter(is_own).collect();
+        let score = |project: &PathBuf| {
+            let found = own.iter().filter_map(|it| {
+                Some(sha256(&self.relocated_path(&it.path, project)).ok()? == it.sha256)
+            });
+            found
+                .fold((0, 0), |(same, present), is_same| (same + usize::from(is_same), present + 1))
+        };
+        let has_file = |project: &Path, file: &SavedFile| {
+            let now = sha256(&self.relocated_path(&file.original(), project)).ok();
+            file.directory.starts_with(&self.project)
+                && now.is_some()
+                && now == sha256(&inputs_dir.join(&file.copy)).ok()
+        };
+        let is_same_project = |project: &PathBuf| {
+            // The run's own copies would pass the test.
+            !project.starts_with(inputs_dir)
+                && (self.files.iter().any(|file| has_file(project, file))
+                    || !own.is_empty() && score(project).0 == own.len())
+        };
+        let moved = [relative_to_run, std::env::current_dir().ok()].into_iter().flatten();
+        let original = Some(self.project.clone()).filter(|it| it.is_dir());
+        // Reversed because `max_by_key` returns the last of equal elements.
+        original.into_iter().chain(moved.filter(is_same_project)).rev().max_by_key(score)
+    }
+
+    /// Returns the new location of `path` after the project has moved to `project`.
+    pub(super) fn relocated_path(&self, path: &Path, project: &Path) -> PathBuf {
+        match path.strip_prefix(&self.project) {
+            Ok(inside) => project.components().chain(inside.components()).collect(),
+            Err(_) => path.to_owned(),
+        }
+    }
+}

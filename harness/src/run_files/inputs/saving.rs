@@ -1,0 +1,221 @@
+//! Chooses the input files that a run keeps, and copies them.
+
+use std::path::{Component, Path, PathBuf};
+use std::{fs, io};
+
+use super::manifest::{Manifest, Program, SavedFile};
+use super::{
+    FILES_DIR, INPUTS_DIR, Inputs, MANIFEST, RunDir, canonical_directory, find_in_path,
+    original_directory, path_error, sha256, split_path,
+};
+use crate::system::System;
+
+/// Maximum size of a copied script or other named file, in bytes.
+const MAX_FILE_BYTES: u64 = 1 << 20;
+/// Maximum total size of those files, in bytes.
+const MAX_TOTAL_BYTES: usize = 8 << 20;
+/// Maximum number of those files.
+pub const MAX_FILES: usize = 256;
+
+/// The directories of installed software and of the machine's own settings.
+const SYSTEM_DIRECTORIES: [&str; 11] =
+    ["/bin", "/dev", "/etc", "/lib", "/lib64", "/nix", "/proc", "/sbin", "/snap", "/sys", "/usr"];
+/// The first bytes of ELF and Mach-O binaries.
+const BINARY_MAGIC: [&[u8]; 3] = [b"\x7fELF", b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe"];
+/// Words in the name of a file that holds a secret, unless the file is a script.
+const SECRET_WORDS: [&str; 22] = [
+    "credential",
+    "credentials",
+    "creds",
+    "ecdsa",
+    "ed25519",
+    "env",
+    "htpasswd",
+    "jks",
+    "key",
+    "keys",
+    "keystore",
+    "kubeconfig",
+    "netrc",
+    "p12",
+    "passwd",
+    "password",
+    "pfx",
+    "pgpass",
+    "rsa",
+    "secret",
+    "secrets",
+    "token",
+];
+const SCRIPT_EXTENSIONS: [&str; 10] =
+    ["bash", "go", "java", "js", "lua", "mjs", "pl", "py", "rb", "sh"];
+
+/// Copies the store file and configuration of `system` into `directory`, with the small files that
+/// they name. Records the working directory and the checksums of the binaries. Writes nothing for a
+/// system without inputs, such as a built-in store.
+///
+/// # Errors
+/// Fails if a file cannot be copied. An unreadable binary or script is skipped, because the run
+/// gives a better error for it.
+pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
+    let inputs = system.inputs();
+    if inputs == Inputs::default() {
+        return Ok(());
+    }
+    let (inputs_dir, working_directory) =
+        (directory.path().join(INPUTS_DIR), std::env::current_dir()?);
+    fs::create_dir_all(&inputs_dir)?;
+    let project = canonical_directory(inputs.project.as_deref().unwrap_or(&working_directory));
+    let mut files: Vec<SavedFile> = Vec::new();
+    for file in &inputs.files {
+        let mut copy = RunDir::file_name(&file.file_name().unwrap_or_default().to_string_lossy());
+        while [MANIFEST, FILES_DIR].contains(&&*copy)
+            || files.iter().any(|other| other.copy == copy)
+        {
+            copy.insert(0, '_');
+        }
+        fs::copy(file, inputs_dir.join(&copy)).map_err(|error| path_error("copy", file, &error))?;
+        let directory = original_directory(file).unwrap_or_else(|| split_path(file).0);
+        files.push(SavedFile { name: file.display().to_string(), copy, directory });
+    }
+    let runs_in_project = inputs.project.is_some() || inputs.needs_working_directory;
+    let (programs, contents) = read_programs(&inputs, &project, runs_in_project);
+    // Relative paths such as `../lib/node.sh` must lead to the same files in the mirror.
+    let mirrored =
+        programs.iter().filter(|it| it.is_copied || !it.is_in_path && !is_installed(&it.path));
+    let directories = mirrored.filter_map(|it| it.path.parent());
+    let directories = directories.chain(files.iter().map(|it| &*it.directory));
+    let root = common_ancestor(directories.chain(runs_in_project.then_some(&*project)));
+    for (program, bytes) in programs.iter().filter(|it| it.is_copied).zip(contents) {
+        let inside = program.path.strip_prefix(&root).map_err(io::Error::other)?;
+        let copy = inputs_dir.join(FILES_DIR).join(inside);
+        let write = || {
+            fs::create_dir_all(copy.parent().unwrap_or(&inputs_dir))?;
+            fs::write(&copy, bytes)?;
+            fs::set_permissions(&copy, fs::metadata(&program.path)?.permissions())
+        };
+        write().map_err(|error| path_error("copy", &program.path, &error))?;
+    }
+    let manifest = Manifest {
+        needs_working_directory: inputs.needs_working_directory,
+        run_directory: fs::canonicalize(directory.path())?,
+        root: Some(root),
+        runs_in_project,
+        working_directory,
+        project,
+        files,
+        programs,
+    };
+    fs::write(
+        inputs_dir.join(MANIFEST),
+        serde_json::to_vec_pretty(&crate::version::Versioned::new(manifest))?,
+    )
+}
+
+/// Describes the programs and supporting files of `inputs`. Also returns the contents of those that
+/// are to be copied, in the same order.
+fn read_programs(
+    inputs: &Inputs,
+    project: &Path,
+    runs_in_project: bool,
+) -> (Vec<Program>, Vec<Vec<u8>>) {
+    let locate = |files: &[PathBuf], is_supporting| {
+        let locate = |given: &PathBuf| Some((locate(given, inputs, project)?, given.clone()));
+        let mut located: Vec<_> = files.iter().filter_map(locate).collect();
+        located.sort();
+        located.into_iter().map(move |(path, given)| (path, given, is_supporting))
+    };
+    let (mut programs, mut contents) = (Vec::<Program>::new(), Vec::<Vec<u8>>::new());
+    for (path, given, is_supporting) in
+        locate(&inputs.programs, false).chain(locate(&inputs.supporting_files, true))
+    {
+        if programs.iter().any(|it| it.path == path) {
+            continue;
+        }
+        let Ok(checksum) = sha256(&path) else { continue };
+        let is_own = path.starts_with(project) && project.parent().is_some();
+        let is_in_path = !is_own && path.file_name().and_then(find_in_path).as_ref() == Some(&path);
+        // A database's own start script works only inside its installation.
+        let is_portable = (runs_in_project || is_supporting)
+            && (is_own || !is_in_path && (!is_installed(&path) || !runs_in_project));
+        let small = read_small(&path).filter(|_| is_portable);
+        let is_secret = small.as_ref().is_some_and(|bytes| looks_secret(&path, bytes));
+        let total: usize = contents.iter().map(Vec::len).sum();
+        let bytes = small.filter(|bytes| {
+            !is_secret && contents.len() < MAX_FILES && total + bytes.len() <= MAX_TOTAL_BYTES
+        });
+        programs.push(Program {
+            alias: Some(given).filter(|it| it.is_absolute() && *it != path),
+            sha256: if is_secret { String::new() } else { checksum },
+            is_copied: bytes.is_some(),
+            is_executable: is_executable(&path),
+            is_in_path,
+            is_secret,
+            is_supporting,
+            path,
+        });
+        contents.extend(bytes);
+    }
+    (programs, contents)
+}
+
+/// Returns the absolute path of a program. Symbolic links below the project directory are kept,
+/// because commands name the link.
+fn locate(program: &Path, inputs: &Inputs, project: &Path) -> Option<PathBuf> {
+    if program.components().count() == 1 {
+        return find_in_path(program.as_os_str());
+    }
+    let (directory, name) = split_path(program);
+    let resolved = directory.join(name);
+    let inside = inputs.project.as_ref().and_then(|given| program.strip_prefix(given).ok());
+    let mut path = project.to_owned();
+    for component in inside.unwrap_or(program).components() {
+        match component {
+            Component::ParentDir => _ = path.pop(),
+            Component::CurDir => {}
+            other => path.push(other),
+        }
+    }
+    let is_linked = (inside.is_some() || program.is_relative()) && split_path(&path).0 == directory;
+    Some(if is_linked { path } else { resolved })
+}
+
+/// Returns whether `path` belongs to installed software or to the machine's settings.
+pub fn is_installed(path: &Path) -> bool {
+    SYSTEM_DIRECTORIES.iter().any(|directory| path.starts_with(directory))
+}
+
+/// Returns the contents of `path`, unless it is a binary, is too large to copy, or looks secret.
+pub fn read_copyable(path: &Path) -> Option<Vec<u8>> {
+    read_small(path).filter(|bytes| !looks_secret(path, bytes))
+}
+
+fn read_small(path: &Path) -> Option<Vec<u8>> {
+    fs::metadata(path).ok().filter(|it| it.is_file() && it.len() <= MAX_FILE_BYTES)?;
+    fs::read(path).ok().filter(|bytes| !BINARY_MAGIC.iter().any(|magic| bytes.starts_with(magic)))
+}
+
+fn looks_secret(path: &Path, bytes: &[u8]) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+    let extension = path.extension().unwrap_or_default();
+    let is_script = bytes.starts_with(b"#!") || SCRIPT_EXTENSIONS.iter().any(|it| extension == *it);
+    let mut words = name.split(|it: char| !it.is_ascii_alphanumeric());
+    !is_script && words.any(|word| SECRET_WORDS.contains(&word))
+        || path.iter().any(|part| [".ssh", ".aws", ".gnupg", ".kube"].iter().any(|it| part == *it))
+        || String::from_utf8_lossy(bytes).contains("PRIVATE KEY-----")
+}
+
+fn is_executable(path: &Path) -> bool {
+    #[cfg(unix)]
+    return fs::metadata(path)
+        .is_ok_and(|it| std::os::unix::fs::MetadataExt::mode(&it) & 0o111 != 0);
+    #[cfg(not(unix))]
+    path.extension().is_some_and(|it| it == "exe")
+}
+
+fn common_ancestor<'a>(directories: impl Iterator<Item = &'a Path>) -> PathBuf {
+    let common = directories.reduce(|common, other| {
+        common.ancestors().find(|it| other.starts_with(it)).unwrap_or(Path::new(""))
+    });
+    common.unwrap_or(Path::new("/")).to_owned()
+}
