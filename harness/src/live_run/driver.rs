@@ -3,12 +3,12 @@
 //! Each client is a task that records its own invocations and completions, so latencies include no
 //! other work. A separate task applies actions to the cluster one at a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind, Findings};
-use rashomon_nemesis::KeptFaults;
+use rashomon_nemesis::{KeptFaults, Node};
 use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
@@ -27,13 +27,15 @@ use crate::run::orders::Reply;
 use crate::run::{Alarm, Effect, Input, NodeNames, Query, Recovery, Run, fault_log, nanoseconds};
 use crate::run_files::recorder::Recorder;
 use crate::run_files::retraction::Retraction;
-use crate::system::{Applied, Cluster, SystemError, Unsettled};
+use crate::system::{Applied, Cluster, Survivors, SystemError, Unsettled};
 use crate::workload::WorkloadName;
 
 /// Time allowed for healing and the final reads after a stop request.
 const STOP_GRACE: Duration = Duration::from_secs(3);
 /// Time allowed for recovery once a violation is certain.
 const VIOLATION_GRACE: Duration = Duration::from_secs(3);
+/// Time that the reads of the surviving nodes may go without progress after that.
+const SURVIVOR_GRACE: Duration = Duration::from_secs(15);
 /// Delay before the first progress message while waiting for recovery.
 const FIRST_REPORT_DELAY: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -227,8 +229,12 @@ impl LiveDriver {
         let began = recorder.began();
         let now = || nanoseconds(began.elapsed());
         let tick = nanoseconds(crate::run::WATCH_INTERVAL);
+        let (survivors, mut survivor_reports) = mpsc::unbounded_channel();
         run.step(0, Input::Begin);
         loop {
+            if let Some(nodes) = run.take_survivor_query() {
+                self.spawn_survivor_query(nodes, survivors.clone());
+            }
             while let Some(request) = run.next_request() {
                 self.armed.execute_request(request, &mut self.tasks);
             }
@@ -259,6 +265,13 @@ impl LiveDriver {
                     continue;
                 }
             }
+            let is_late = |it: RecoveryBlocker| now() >= it.since + nanoseconds(VIOLATION_GRACE);
+            if self.has_seen_violation
+                && run.recovery_blocker().is_some_and(is_late)
+                && run.stop_waiting_for_recovery(now())
+            {
+                continue;
+            }
             if let Some(why) = self.check_recovery_progress(&run, now(), watcher) {
                 self.journal.record_finding(Finding::new(FindingKind::Interrupted, why));
                 return Ok(Recovery { took_ms: None, missing: None });
@@ -276,6 +289,10 @@ impl LiveDriver {
                 Some(result) = self.inbox.recv() => result?,
                 Some(report) = self.armed.next_report() => {
                     run.on_directive_report(now(), report);
+                    continue;
+                }
+                Some(report) = survivor_reports.recv() => {
+                    run.on_survivors(now(), report);
                     continue;
                 }
                 () = sleep_until(to_instant(began, next.min(now() + tick))) => continue,
@@ -321,12 +338,15 @@ impl LiveDriver {
             return Some(format!("the final reads could not be completed, because {problem}"));
         }
         let RecoveryBlocker { obstacle, since, limit } = waiting?;
-        if self.has_seen_violation && has_passed(VIOLATION_GRACE, since) {
+        if self.has_seen_violation && has_passed(SURVIVOR_GRACE, since) {
             return Some(format!(
                 "the run did not wait for recovery after the violation: {obstacle}"
             ));
         }
-        if has_passed(FIRST_REPORT_DELAY, since) && now >= self.next_report {
+        if !self.has_seen_violation
+            && has_passed(FIRST_REPORT_DELAY, since)
+            && now >= self.next_report
+        {
             self.next_report = now + nanoseconds(REPORT_INTERVAL);
             let left = Duration::from_nanos(limit.saturating_sub(now)).as_secs_f64();
             let report =
@@ -446,6 +466,19 @@ impl LiveDriver {
                 });
             }
         }
+    }
+
+    /// Asks the cluster which of `nodes` still serve. If it does not respond in time, none does.
+    fn spawn_survivor_query(
+        &mut self,
+        nodes: BTreeSet<Node>,
+        reports: mpsc::UnboundedSender<Option<Survivors>>,
+    ) {
+        let (cluster, limit) = (self.cluster.clone(), self.limits.query);
+        self.tasks.spawn(async move {
+            let report = timeout(limit, cluster.read().await.survivors(&nodes)).await;
+            let _ = reports.send(report.unwrap_or(Some(Survivors::default())));
+        });
     }
 
     /// Asks the cluster for its leader, and which `unobserved_faults` on links have taken

@@ -120,8 +120,19 @@ impl Recovery {
     pub fn finding(&self) -> Option<Finding> {
         let missing = self.missing.as_ref()?;
         let message = format!("after every fault was healed the store did not recover: {missing}");
-        Some(Finding::new(FindingKind::NotRecovered, message))
+        let finding = Finding::new(FindingKind::NotRecovered, message);
+        Some(if reports_missing_data(missing) { finding.named("data-missing") } else { finding })
     }
+}
+
+/// The words after a node's name that say that the node answers, but has lost the test's data.
+#[doc(hidden)]
+pub const NO_LONGER_HAS: &str = "no longer has";
+
+/// Returns whether `why`, the reason for a failed recovery, is that a node has lost the test's data.
+#[doc(hidden)]
+pub fn reports_missing_data(why: &str) -> bool {
+    why.split_once(' ').is_some_and(|(_node, reason)| reason.starts_with(NO_LONGER_HAS))
 }
 
 /// Identifies a timer. A run sets it with [`Effect::Wake`], and receives it back as

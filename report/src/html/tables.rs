@@ -66,7 +66,7 @@ pub(super) fn render_statistics(page: &Page<'_>) -> String {
 fn recovery_statistic(results: &Results) -> (String, String) {
     match (results.recovery.took_ms, &results.recovery.missing) {
         (Some(ms), _) => ("recovered".to_owned(), format!("in {:.1} s", ms as f64 / 1e3)),
-        (None, Some(missing)) => ("not recovered".to_owned(), missing.clone()),
+        (None, Some(missing)) => ("not recovered".to_owned(), missing.lines().take(1).collect()),
         (None, None) => {
             ("recovery unknown".to_owned(), "the run ended before recovery was checked".to_owned())
         }

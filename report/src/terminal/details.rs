@@ -46,7 +46,9 @@ fn write_details(out: &mut String, results: &Results) -> fmt::Result {
             "all nodes were serving and in agreement {:.1} s after the workload ended",
             ms as f64 / 1e3
         ),
-        (None, Some(missing)) => format!("did not recover: {missing}"),
+        (None, Some(missing)) => {
+            format!("did not recover: {}", missing.lines().next().unwrap_or_default())
+        }
         (None, None) => "unknown: the run ended before recovery was checked".to_owned(),
     };
     write_field(out, "recovery", &recovery)?;

@@ -15,7 +15,7 @@ use crate::retry::{Attempt, Next, RetryState};
 use crate::run::orders::{Member, Reply, Task};
 use crate::run::recorder::Entry;
 use crate::run::{Alarm, Effect, Input, Query, Recovery, Run, Verbosity, Worker};
-use crate::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
+use crate::system::{Applied, Ended, Leader, Membership, Profile, Survivors, Unsettled};
 
 /// Virtual time after which a run is considered stuck.
 const MAX_RUN_TIME: u64 = 3_600_000 * MS;
@@ -59,6 +59,16 @@ pub(super) trait ClusterBehaviour {
 
     fn settled(&mut self, _now: u64) -> Result<(), Unsettled> {
         Ok(())
+    }
+
+    /// Returns the nodes that serve after a failed recovery. Only a live cluster reports them.
+    fn survivors(&mut self, _now: u64) -> Option<Survivors> {
+        None
+    }
+
+    /// Returns the time from which the run does not wait for recovery, because of a violation.
+    fn gives_up_at(&self) -> u64 {
+        u64::MAX
     }
 
     /// Returns whether `node` is permanently unable to restart.
@@ -143,6 +153,7 @@ pub(super) fn drive_until(
 ) -> RecordedTestRun {
     let mut run = Run::new(plan, profile);
     run.set_verbosity(Verbosity::Everything);
+    run.faults.is_live = behaviour.survivors(0).is_some();
     if behaviour.rejects_repeated_orders() {
         run.expect_repeated_orders_to_fail();
         // Shorter than the time for which a request is retried.
@@ -208,6 +219,12 @@ impl TestDriver<'_> {
             self.is_acting = false;
         }
         self.run.step(self.now, input);
+        if self.now >= self.behaviour.gives_up_at() {
+            self.run.stop_waiting_for_recovery(self.now);
+        }
+        if self.run.take_survivor_query().is_some() {
+            self.run.on_survivors(self.now, self.behaviour.survivors(self.now));
+        }
         while let Some(effect) = self.run.next_effect() {
             assert!(!self.is_over, "{effect:?} after the end");
             self.execute_effect(effect);

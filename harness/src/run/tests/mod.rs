@@ -13,6 +13,7 @@ mod membership_requests;
 mod properties;
 mod recovery;
 mod schedule_steps;
+mod survivors;
 
 use rashomon_checker::history::{Event, EventType, Process};
 use rashomon_nemesis::{FaultKinds, FaultPlan};

@@ -6,6 +6,8 @@
 //! Progress means that the nodes reach a state not seen before, a membership change completes, or a
 //! key is read for the first time. Reading the same results again is not progress.
 
+mod survivors;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -13,6 +15,7 @@ use super::final_reads::FinalReads;
 use super::{Effect, Query, Recovery, Run, fault_log, nanoseconds};
 use crate::operation::Outcome;
 use crate::system::{Ending, Unsettled};
+use survivors::PartialRecovery;
 
 /// Default time that a healed system may go without progress. It is generous, so that a slow
 /// machine does not cause a false violation.
@@ -90,6 +93,7 @@ pub(super) struct RecoveryState {
     readers: Vec<(usize, rashomon_nemesis::Node)>,
     reads: FinalReads,
     stage: RecoveryStage,
+    partial: PartialRecovery,
 }
 
 /// The current stage of the recovery.
@@ -109,6 +113,12 @@ enum RecoveryStage {
     NextRound,
     /// Waiting for the nodes to agree on a consistent snapshot.
     Converging { asked: bool },
+    /// Waiting for the last read of `reader`, after the run has stopped waiting for recovery.
+    AwaitingRead { reader: usize },
+    /// Asking which nodes still serve, before the final reads continue at the index `reader`.
+    Surveying { reader: usize },
+    /// Asking the cluster why a final read has failed.
+    Explaining,
 }
 
 impl RecoveryState {
@@ -138,7 +148,8 @@ impl Run {
             (RecoveryStage::AwaitingLateRequests | RecoveryStage::Restoring, _) => {
                 "the cluster's membership is being restored"
             }
-            (_, Some(obstacle)) => obstacle,
+            // Later lines quote a log.
+            (_, Some(obstacle)) => obstacle.lines().next().unwrap_or_default(),
             (RecoveryStage::Leading(_), None) => {
                 "leadership is being transferred for the final reads"
             }
@@ -222,6 +233,7 @@ impl Run {
             readers: Vec::new(),
             reads: FinalReads::new(self.clients.final_reads(), reads_once),
             stage: RecoveryStage::AwaitingLateRequests,
+            partial: PartialRecovery::default(),
         }));
         if restores {
             self.pause_for(LATE_REQUEST_GRACE);
@@ -278,7 +290,7 @@ impl Run {
                     if after {
                         self.on_converged_after_reads(missing);
                     } else {
-                        self.begin_final_reads(missing);
+                        self.on_converged_before_reads(missing);
                     }
                 }
             }
@@ -302,6 +314,13 @@ impl Run {
                 if let Some(missing) = self.on_convergence_result(settled) {
                     self.finish_recovery(missing);
                 }
+            }
+            (RecoveryStage::AwaitingRead { reader }, PhaseEvent::Ended(_))
+            | (RecoveryStage::Surveying { reader }, PhaseEvent::PauseOver) => {
+                self.query_survivors(reader);
+            }
+            (RecoveryStage::Explaining, PhaseEvent::Settled(settled)) => {
+                self.on_reason_for_failed_read(settled);
             }
             _ => {}
         }
@@ -351,13 +370,16 @@ impl Run {
             // replicas do.
             self.query_convergence(false);
         } else {
-            self.begin_final_reads(None);
+            self.begin_final_reads();
         }
     }
 
     /// Returns whether to ask the cluster if its nodes have converged.
     fn should_check_convergence(&mut self) -> bool {
-        self.recovery_state().missing.is_none() && matches!(self.ending, Ending::ReadUntilAgreed(_))
+        let recovering = self.recovery_state();
+        recovering.missing.is_none()
+            && recovering.partial.given_up.is_none()
+            && matches!(self.ending, Ending::ReadUntilAgreed(_))
     }
 
     fn query_convergence(&mut self, after: bool) {
@@ -382,16 +404,24 @@ impl Run {
         None
     }
 
-    fn begin_final_reads(&mut self, missing: Option<String>) {
+    fn on_converged_before_reads(&mut self, missing: Option<String>) {
+        let has_failed = missing.is_some();
+        self.recovery_state().missing = missing;
+        if has_failed && self.faults.is_live {
+            self.query_survivors(0);
+        } else {
+            self.begin_final_reads();
+        }
+    }
+
+    fn begin_final_reads(&mut self) {
         let nodes = &self.faults.living_members() - &self.internal;
         let readers = nodes
             .into_iter()
             .map(|node| (self.clients.add_final_read_client(node, &mut self.out), node));
         let readers = readers.collect();
         self.out.record(fault_log::final_reads());
-        let recovering = self.recovery_state();
-        recovering.readers = readers;
-        recovering.missing = recovering.missing.take().or(missing);
+        self.recovery_state().readers = readers;
         self.start_final_reader(0);
     }
 
@@ -400,6 +430,9 @@ impl Run {
     /// replicas look identical while one leader serves all reads. A system that rejects repeated
     /// requests is not asked, because its failures would use up the time for recovery.
     fn start_final_reader(&mut self, reader: usize) {
+        if self.recovery_state().partial.given_up.is_some() {
+            return self.start_surviving_reader(reader);
+        }
         let Some((_, node)) = self.recovery_state().readers.get(reader).copied() else {
             return self.finish_final_read_round();
         };
@@ -420,8 +453,9 @@ impl Run {
 
     fn start_read(&mut self, reader: usize, index: usize) {
         let recovering = self.recovery_state();
-        let client = recovering.readers[reader].0;
+        let (client, node) = recovering.readers[reader];
         let Some(read) = recovering.reads.get(index).cloned() else {
+            recovering.partial.fully_read.insert(node);
             return self.start_final_reader(reader + 1);
         };
         self.enter_stage(RecoveryStage::Reading { reader, index, is_waiting: false });
@@ -451,7 +485,10 @@ impl Run {
         recovering.obstacle =
             recovering.reads.get(index).map(|read| format!("{read} fails at {node}: {why}"));
         if now >= recovering.limit {
-            recovering.missing = recovering.missing.take().or(recovering.obstacle.clone());
+            recovering.partial.has_failed_reader = true;
+            if recovering.partial.given_up.is_none() {
+                recovering.missing = recovering.missing.take().or(recovering.obstacle.clone());
+            }
             return self.start_final_reader(reader + 1);
         }
         self.recovery_state().stage = RecoveryStage::Reading { reader, index, is_waiting: true };
@@ -463,6 +500,10 @@ impl Run {
         let recovering = self.recovery_state();
         (recovering.is_first_round, recovering.obstacle) = (false, None);
         if let Some(Unsettled { why, state }) = recovering.reads.end_round(&names) {
+            if recovering.partial.given_up.is_some() {
+                recovering.partial.reads_differ = true;
+                return self.finish_recovery(None);
+            }
             let has_recovery_timed_out = self.has_recovery_timed_out(Some(state));
             let recovering = self.recovery_state();
             recovering.obstacle = Some(why.clone());
@@ -499,8 +540,15 @@ impl Run {
     fn finish_recovery(&mut self, missing: Option<String>) {
         let now = self.out.now;
         let recovering = self.recovery_state();
-        let missing = recovering.missing.take().or(missing);
-        let took_ms = missing.is_none().then(|| (now - recovering.healed) / 1_000_000);
+        recovering.missing = recovering.missing.take().or(missing);
+        if self.query_reason_for_failed_read() {
+            return;
+        }
+        self.record_partial_recovery();
+        let recovering = self.recovery_state();
+        let missing = recovering.missing.take();
+        let has_recovered = missing.is_none() && recovering.partial.given_up.is_none();
+        let took_ms = has_recovered.then(|| (now - recovering.healed) / 1_000_000);
         self.phase = RunPhase::Over;
         self.pause = u64::MAX;
         self.out.push(Effect::Done(Recovery { took_ms, missing }));

@@ -1,0 +1,89 @@
+//! Tests the final reads of a live cluster in which n1 has crashed.
+
+use super::*;
+use crate::system::{Survivors, Unsettled};
+use FindingKind::{Interrupted, Undecided};
+use rashomon_nemesis::Node;
+
+const WORKLOAD_END: u64 = 2_000 * MS;
+const GIVE_UP: u64 = WORKLOAD_END + 3_000 * MS;
+const NEVER: u64 = u64::MAX;
+
+struct Crashed {
+    /// The time from which n2 and n3 must have every write.
+    caught_up_at: u64,
+    gives_up_at: u64,
+    reason: &'static str,
+}
+
+impl ClusterBehaviour for Crashed {
+    fn serves(&self, node: Node) -> bool {
+        node != Node(1)
+    }
+
+    fn settled(&mut self, _: u64) -> Result<(), Unsettled> {
+        Err(Unsettled { why: self.reason.into(), state: 0 })
+    }
+
+    fn survivors(&mut self, now: u64) -> Option<Survivors> {
+        let (serving, have_all_writes) = ([Node(2), Node(3)].into(), now >= self.caught_up_at);
+        Some(Survivors { serving, have_all_writes, may_catch_up: true })
+    }
+
+    fn gives_up_at(&self) -> u64 {
+        self.gives_up_at
+    }
+}
+
+#[test]
+fn survivors_are_read_but_show_the_final_state_only_if_they_must_have_every_write() {
+    let (linearizable, eventual) = (Guarantees::linearizable, Guarantees::eventual);
+    for (guarantees, caught_up_at, gives_up_at, expected) in [
+        (linearizable(), NEVER, GIVE_UP, Some(Undecided)),
+        (eventual(), 0, GIVE_UP, Some(Undecided)),
+        (eventual(), GIVE_UP + 2_000 * MS, GIVE_UP, Some(Undecided)),
+        (eventual(), NEVER, GIVE_UP, Some(Interrupted)),
+        (linearizable(), NEVER, NEVER, None),
+        (eventual(), 0, NEVER, None),
+        (eventual(), NEVER, NEVER, Some(Interrupted)),
+    ] {
+        let case = format!("{guarantees:?}, {caught_up_at}, {gives_up_at}");
+        let mut cluster = Crashed { caught_up_at, gives_up_at, reason: "n1 does not answer" };
+        let run = drive(&Plan { guarantees, ..plan("") }, &profile(), &mut cluster);
+        let is_read = |it: &&Event| it.time >= Some(run.final_reads()) && it.kind == EventType::Ok;
+        let read: BTreeSet<_> =
+            run.events.iter().filter(is_read).filter_map(|it| it.node.as_deref()).collect();
+        assert_eq!(read, BTreeSet::from(["n2", "n3"]), "{case}");
+        let kinds: Vec<_> =
+            run.events.iter().filter_map(Finding::of_event).map(|it| it.kind).collect();
+        assert_eq!(kinds, expected.as_slice(), "{case}");
+        assert_eq!(run.recovery.took_ms, None, "{case}");
+        assert_eq!(run.recovery.missing.is_some(), gives_up_at == NEVER, "{case}");
+        assert!(run.over < gives_up_at.saturating_add(6_000 * MS), "{case}");
+    }
+}
+
+#[test]
+fn a_run_can_stop_waiting_at_any_moment() {
+    for guarantees in [Guarantees::linearizable(), Guarantees::eventual()] {
+        let plan = Plan { guarantees, ..plan("at 1s add") };
+        for gives_up_at in (0..40).map(|step| WORKLOAD_END + step * 37 * MS) {
+            let mut cluster = Crashed { caught_up_at: 0, gives_up_at, reason: "n1 is down" };
+            let run = drive(&plan, &profile(), &mut cluster);
+            assert!(run.final_reads() > 0 && run.over < gives_up_at + 2_000 * MS, "{gives_up_at}");
+        }
+    }
+}
+
+#[test]
+fn a_failed_final_read_is_explained_by_missing_data_or_a_fatal_error() {
+    for (reason, expected) in [
+        ("n1 no longer has the table", "n1 no longer has the table"),
+        ("n1 exited: panic: x\npanic: x", "n1 exited: panic: x\npanic: x"),
+        ("n1 does not answer", "read x0 fails at n1: refused"),
+    ] {
+        let mut cluster = Crashed { caught_up_at: 0, gives_up_at: NEVER, reason };
+        let run = drive(&plan(""), &profile(), &mut cluster);
+        assert_eq!(run.recovery.missing.as_deref(), Some(expected));
+    }
+}
