@@ -4,6 +4,7 @@
 
 mod client;
 mod connection;
+mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -16,13 +17,16 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::FINAL_READERS;
-use rashomon_harness::system::{BoxFuture, Client, Leader, SystemError, Unsettled};
+use rashomon_harness::system::{BoxFuture, Client, Leader, Survivors, SystemError, Unsettled};
 use rashomon_harness::workload::{Generator, WorkloadName};
 use rashomon_nemesis::Node;
 
 use crate::leader_claims::LeaderClaims;
 use client::{RetryingClient, SessionUse};
 pub(crate) use connection::{Connection, SessionKind};
+#[cfg(all(target_os = "linux", any(feature = "galera", feature = "postgres")))]
+pub(crate) use status::check_table;
+pub(crate) use status::{NotServing, StatusResult, answer_within};
 
 /// The error text of an operation that timed out.
 pub(crate) const TIMEOUT: &str = "timeout";
@@ -167,12 +171,13 @@ pub(crate) struct NodeStatus {
 
 /// The database-specific part of querying nodes and connecting clients.
 pub(crate) trait DatabaseApi: Clone + Send + Sync + 'static {
-    /// Queries a node's status. Returns `None` if the node does not respond promptly.
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>>;
+    /// Queries a node's status. Fails with the reason if the node does not serve, or does not
+    /// respond promptly.
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult>;
 
     /// Like [`Self::status`], but called after the workload has ended, so it may use slower
     /// requests to get an exact status.
-    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         self.status(endpoint)
     }
 
@@ -239,6 +244,12 @@ pub(crate) trait DatabaseApi: Clone + Send + Sync + 'static {
     /// Whether the database has a leader.
     fn has_leader(&self) -> bool {
         true
+    }
+
+    /// Whether a node reports a status only while it has every write that the cluster has
+    /// acknowledged, as in a synchronous multi-primary cluster.
+    fn serves_only_when_current(&self) -> bool {
+        false
     }
 
     /// Whether a retried write takes effect at most once.
@@ -325,24 +336,28 @@ impl<A: DatabaseApi> ClusterHandle<A> {
     /// Queries the status of all nodes concurrently. Nodes in `unresponsive` are not queried, and
     /// map to `None`.
     pub(crate) async fn statuses(&self, unresponsive: &BTreeSet<Node>) -> NodeStatuses {
-        self.query_statuses(A::status, unresponsive).await
+        without_reasons(&self.query_statuses(A::status, unresponsive).await)
     }
 
     async fn query_statuses(
         &self,
-        query: fn(&A, Endpoint) -> BoxFuture<'_, Option<NodeStatus>>,
+        query: fn(&A, Endpoint) -> BoxFuture<'_, StatusResult>,
         unresponsive: &BTreeSet<Node>,
-    ) -> NodeStatuses {
+    ) -> BTreeMap<Node, StatusResult> {
         let endpoints = self.members.current();
         let queries = endpoints.iter().copied().map(|endpoint| {
             let (api, is_unresponsive) = (self.api.clone(), unresponsive.contains(&endpoint.node));
-            let task =
-                async move { if is_unresponsive { None } else { query(&api, endpoint).await } };
+            let task = async move {
+                match is_unresponsive {
+                    true => Err(NotServing::silent("it is down or paused")),
+                    false => query(&api, endpoint).await,
+                }
+            };
             (endpoint.node, tokio::spawn(task))
         });
-        let mut statuses = NodeStatuses::new();
+        let mut statuses = BTreeMap::new();
         for (node, answer) in queries.collect::<Vec<_>>() {
-            statuses.insert(node, answer.await.ok().flatten());
+            statuses.insert(node, answer.await.unwrap_or_else(|error| Err(error.into())));
         }
         statuses
     }
@@ -387,14 +402,53 @@ impl<A: DatabaseApi> ClusterHandle<A> {
         nodes: &BTreeSet<Node>,
         unresponsive: &BTreeSet<Node>,
     ) -> Result<(), Unsettled> {
-        let mut statuses = self.query_statuses(A::final_status, unresponsive).await;
+        self.check_agreement(nodes, &self.query_statuses(A::final_status, unresponsive).await)
+    }
+
+    /// Returns which of `nodes` serve, and whether they must have every acknowledged write. They
+    /// must if they agree and are a majority with a leader, because the leader's log then replaces
+    /// that of any node that returns. `unresponsive` nodes are not expected to return.
+    pub(crate) async fn survivors(
+        &self,
+        nodes: &BTreeSet<Node>,
+        unresponsive: &BTreeSet<Node>,
+    ) -> Survivors {
+        let results = self.query_statuses(A::final_status, unresponsive).await;
+        let serves = |node: &Node| results.get(node).is_some_and(Result::is_ok);
+        let serving: BTreeSet<Node> = nodes.iter().copied().filter(serves).collect();
+        let (replicas, others): (BTreeSet<Node>, BTreeSet<Node>) =
+            results.keys().partition(|node| self.api.is_replica(**node));
+        let is_enough = |nodes: &BTreeSet<Node>| match self.api.serves_only_when_current() {
+            true => !nodes.is_empty(),
+            // A node outside the replicated log may hold data of its own.
+            false => {
+                self.api.has_leader()
+                    && 2 * (&replicas & nodes).len() > replicas.len()
+                    && others.is_subset(nodes)
+            }
+        };
+        Survivors {
+            have_all_writes: is_enough(&serving)
+                && self.check_agreement(&serving, &results).is_ok(),
+            may_catch_up: is_enough(&(nodes - unresponsive)),
+            serving,
+        }
+    }
+
+    fn check_agreement(
+        &self,
+        nodes: &BTreeSet<Node>,
+        results: &BTreeMap<Node, StatusResult>,
+    ) -> Result<(), Unsettled> {
+        let mut statuses = without_reasons(results);
         // The leader may be a node whose membership is in doubt, and which is not among `nodes`.
         let lacks_leader = self.lacks_leader(&statuses);
         statuses.retain(|node, _| nodes.contains(node));
         let state = recovery_fingerprint(&statuses);
         let unsettled = |why: String| Err(Unsettled { why, state });
-        if let Some((node, _)) = statuses.iter().find(|(_, status)| status.is_none()) {
-            return unsettled(format!("{node} does not answer"));
+        let failures = nodes.iter().filter_map(|it| Some((it, results.get(it)?.as_ref().err()?)));
+        if let Some((node, why)) = failures.min_by_key(|(_, why)| !why.is_data_missing()) {
+            return unsettled(format!("{node} {why}"));
         }
         statuses.retain(|node, _| self.api.is_replica(*node));
         let mut replicas =
@@ -440,9 +494,13 @@ impl<A: DatabaseApi> ClusterHandle<A> {
     }
 }
 
+fn without_reasons(results: &BTreeMap<Node, StatusResult>) -> NodeStatuses {
+    results.iter().map(|(node, result)| (*node, result.as_ref().ok().copied())).collect()
+}
+
 /// Returns the last non-empty line of a log, which usually explains why the process exited.
 pub(crate) fn last_line(log: &Path) -> Option<String> {
-    let bytes = crate::monitor::log::tail(log, 0);
+    let bytes = crate::monitor::log::tail(log);
     let text = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(4_096)..]);
     text.lines().map(str::trim).rfind(|line| !line.is_empty()).map(str::to_owned)
 }

@@ -39,7 +39,8 @@ use rashomon_nemesis::{
 use tokio::runtime::{Builder, Runtime};
 
 use crate::api::{
-    ClusterHandle, Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT,
+    ClusterHandle, Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing,
+    StatusResult, TIMEOUT,
 };
 use crate::faults::has_affected_traffic;
 
@@ -218,7 +219,7 @@ impl<E> RunningNodes<E> {
 }
 
 impl<E: Embedded> DatabaseApi for RunningNodes<E> {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         let term = self
             .lock_nodes()
             .get(&endpoint.node)
@@ -229,7 +230,7 @@ impl<E: Embedded> DatabaseApi for RunningNodes<E> {
             term: term.unwrap_or(0),
             index: 0,
         });
-        Box::pin(async move { status })
+        Box::pin(async move { status.ok_or_else(|| NotServing::silent("it is down or paused")) })
     }
 
     fn connect(

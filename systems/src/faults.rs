@@ -52,6 +52,13 @@ impl<W: Network> FaultTracker<W> {
         self.monitor.before_action(action);
         let outcome = self.injector.apply_keeping(action, kept).await?;
         self.monitor.after_action(&outcome);
+        if matches!(action, Action::Shutdown(Shutdown::Stop, _)) {
+            for node in &outcome.ended {
+                if let Some(status) = self.injector.exit_status(*node) {
+                    self.monitor.check_stop(*node, status);
+                }
+            }
+        }
         // The monitor assumes that a heal action ends a kind of fault on all nodes. The faults in
         // `kept` stay active, so register them with the monitor again.
         for (node, fault) in kept.iter() {

@@ -80,7 +80,7 @@ fn a_crash_is_not_hidden_by_a_later_kill() {
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
     for text in [&run.stdout, &run.stderr] {
         assert!(
-            text.contains(" s, n2 exited unexpectedly with status 134"),
+            text.contains(" s, n2 exited unexpectedly with status 134: panic: commit > last_index"),
             "{}",
             run.full_output()
         );
@@ -132,14 +132,87 @@ fn a_store_file_declares_log_patterns_and_expected_exits() {
     assert_eq!((&found[0]["kind"], &found[0]["name"]), (&"log-pattern".into(), &"^panic".into()));
 }
 
+/// A store whose nodes share one file per set. With the defect `crash`, n1 soon empties all
+/// sets and dies.
+const SET_STORE: &str = r#"
+import http.server, json, os, signal, sys, threading, time
+node, address, defect = sys.argv[1:]
+os.makedirs("data", exist_ok=True)
+if defect == "stop":
+    signal.signal(signal.SIGTERM, lambda *_: os.kill(os.getpid(), signal.SIGSEGV))
+def crash():
+    sets = lambda: ["data/" + name for name in os.listdir("data") if "rehearsal" not in name]
+    while sum(len(open(path).readlines()) for path in sets()) < 4:
+        time.sleep(0.02)
+    for path in sets():
+        os.truncate(path, 0)
+    print("panic: history reversed", flush=True)
+    os._exit(2)
+if (node, defect) == ("n1", "crash"):
+    threading.Thread(target=crash).start()
+class Handler(http.server.BaseHTTPRequestHandler):
+    def answer(self):
+        body = self.rfile.read(int(self.headers["Content-Length"] or 0)).decode()
+        with open("data" + self.path, "a+") as file:
+            file.write(body and body + "\n")
+            file.seek(0)
+            text = json.dumps({"node": node} if self.path == "/role" else [int(it) for it in file])
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(text)))
+        self.end_headers()
+        self.wfile.write(text.encode())
+    do_GET = do_POST = answer
+    log_message = lambda *_: None
+host, port = address.split(":")
+http.server.ThreadingHTTPServer((host, int(port)), Handler).serve_forever()
+"#;
+
+fn test_set_store(defect: &str, tables: &str, arguments: &[&str]) -> CommandOutput {
+    let dir = TestDir::new();
+    dir.write("store.py", SET_STORE);
+    dir.write(
+        "store.toml",
+        format!(
+            "start = 'python3 store.py {{node}} {{address}} {defect}'\nguarantees = 'no-lost-writes'\n\
+             [read]\nrequest = 'GET /{{key}}'\n[add]\nrequest = 'POST /{{key}}'\nbody = '{{value}}'\n{tables}"
+        ),
+    );
+    let load =
+        "test --store store.toml --workload set --rate 20 --time-limit 60s --until-violation";
+    dir.rashomon(&[&load.split(' ').collect::<Vec<_>>(), arguments].concat())
+}
+
 #[test]
-fn exits_of_built_in_nodes_that_faults_cause_are_not_findings() {
+fn writes_that_the_survivors_of_a_crash_lack_are_lost_only_if_they_have_a_leader() {
+    let leader = "[leader]\nrequest = 'GET /role'\nis = '/node = n2'\n";
+    let arguments = ["--nodes", "3", "--concurrency", "1", "--nemesis", "none"];
+    std::thread::scope(|scope| {
+        for (leader, is_lost) in [(leader, true), ("", false)] {
+            scope.spawn(move || {
+                let run = test_set_store("crash", leader, &arguments);
+                let verdict = run.stdout.lines().next().unwrap_or_default();
+                assert_eq!(verdict.contains("no-lost-"), is_lost, "{}", run.full_output());
+                assert!(run.stdout.contains("2: panic: history reversed"), "{}", run.full_output());
+            });
+        }
+    });
+}
+
+#[test]
+fn a_graceful_stop_does_not_excuse_a_segmentation_fault() {
+    let run = test_set_store("stop", "", &["--nodes", "1", "--schedule", "at 1s stop n1 for 0.1s"]);
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(run.stdout.contains("n1 crashed with signal 11"), "{}", run.full_output());
+}
+
+#[test]
+fn exits_of_built_in_nodes_that_faults_cause_are_not_violations() {
     let dir = TestDir::new();
     let schedule = "at 0.2s kill n1; at 0.4s restart; at 0.6s stop n2; at 0.8s restart; at 1s unplug n3; \
                     at 1.2s restart; at 1.4s fill n1; at 1.4s balk n2; at 2.5s clear; at 2.7s kill n3; \
                     at 2.8s flip n3; at 3s restart";
     let run = test(&dir, "raft", "3", schedule);
-    assert_eq!(findings(&dir), [""; 0], "{}", run.full_output());
+    assert!(findings(&dir).iter().all(|it| it["waived"] == true), "{}", run.full_output());
 }
 
 #[test]

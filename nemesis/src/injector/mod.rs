@@ -350,6 +350,12 @@ impl<W: Network> Injector<W> {
         self.processes.values().filter_map(exit).collect()
     }
 
+    /// Returns the exit status of the latest process of `node`, if it has exited.
+    #[doc(hidden)]
+    pub fn exit_status(&mut self, node: Node) -> Option<ExitStatus> {
+        self.processes.get_mut(&node)?.exited().ok()?
+    }
+
     /// Shuts down every process, killing those still running after `grace`, and closes every port.
     /// Returns once all have exited, with the errors that occurred while stopping them.
     pub async fn stop(self, grace: Duration) -> Vec<InjectError> {

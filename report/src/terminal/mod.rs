@@ -157,11 +157,19 @@ fn format_footer(results: &Results, look: &Look) -> String {
 /// all other findings.
 pub fn findings(findings: &Findings, look: &Look) -> String {
     const MAX_LISTED: usize = 5;
-    let details = |finding: &Finding| -> String {
-        finding
-            .details
-            .iter()
-            .map(|line| look.field(Ink::Faint, "", &format!("| {line}")))
+    /// Maximum number of characters shown of a line of a finding's details.
+    const MAX_DETAIL_CHARS: usize = 300;
+    // A crash and a log pattern often quote the same lines, which are shown once.
+    let mut quoted: Vec<Vec<String>> = Vec::new();
+    let mut details = |finding: &Finding| -> String {
+        let is_excused_exit = finding.waived && finding.kind == FindingKind::Crash;
+        if is_excused_exit && look.detail != Detail::Verbose || quoted.contains(&finding.details) {
+            return String::new();
+        }
+        quoted.push(finding.details.clone());
+        let lines = finding.details.iter().map(|line| line.chars().take(MAX_DETAIL_CHARS));
+        lines
+            .map(|line| look.field(Ink::Faint, "", &format!("| {}", String::from_iter(line))))
             .collect()
     };
     let decisive = findings.decisive();
@@ -181,7 +189,7 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
         _ => true,
     };
     let others: Vec<&Finding> = findings.iter().filter(is_listed).collect();
-    let mut text = decisive.map_or(String::new(), details);
+    let mut text = decisive.map_or(String::new(), &mut details);
     for finding in others.iter().take(MAX_LISTED) {
         let label = if finding.waived { "waived" } else { "also" };
         text += &(look.field(Ink::Name, label, &finding.message) + &details(finding));

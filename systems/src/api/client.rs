@@ -239,7 +239,7 @@ mod tests {
     use rashomon_harness::operation::Outcome;
     use rashomon_harness::system::SystemError;
 
-    use super::super::{Endpoints, NodeStatus, SharedMembership};
+    use super::super::{Endpoints, SharedMembership};
     use super::*;
 
     /// A store that is never asked for anything, because the tests supply the connection.
@@ -247,8 +247,8 @@ mod tests {
     struct Store;
 
     impl DatabaseApi for Store {
-        fn status(&self, _: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
-            Box::pin(async { None })
+        fn status(&self, _: Endpoint) -> BoxFuture<'_, crate::api::StatusResult> {
+            Box::pin(async { Err(crate::api::NotServing::silent("unused")) })
         }
 
         fn connect(&self, _: Endpoint, _: &Endpoints) -> Result<Box<dyn Connection>, SystemError> {

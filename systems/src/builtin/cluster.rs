@@ -18,7 +18,7 @@ use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
-    Applied, BoxFuture, Client, Cluster, Leader, Membership, SystemError, Unsettled,
+    Applied, BoxFuture, Client, Cluster, Leader, Membership, Survivors, SystemError, Unsettled,
 };
 use rashomon_nemesis::{
     Action, CleanupJournal, Grudge, InjectError, Injector, KeptFaults, Launch, LinkError, Links,
@@ -35,7 +35,7 @@ use serde_json::{Value as Json, json};
 use super::agree::{agree, member};
 use super::http::{HttpClient, NodeAddresses};
 use crate::faults::FaultTracker;
-use crate::monitor::{ExpectedExit, FaultCondition, Monitor, Rules};
+use crate::monitor::{ExpectedExit, FaultCondition, Monitor, Rules, fatal_report, log};
 
 /// Timeout for a node to start. It is long, so that a busy machine does not cause a spurious
 /// failure.
@@ -183,7 +183,12 @@ impl LocalCluster {
                 // The node exited because it detected the corruption that was injected into its
                 // files.
                 Some(_) if self.faults.injector.is_corrupted(node) => return Ok(false),
-                Some((_, status)) => format!("the process ended with {status}"),
+                Some((_, status)) => {
+                    let fatal = fatal_report(&log::tail(&node_dir.join("log")));
+                    let logged =
+                        fatal.map(|it| format!(": {}\n{}", it.line, it.excerpt.join("\n")));
+                    format!("the process ended with {status}{}", logged.unwrap_or_default())
+                }
                 None if started.elapsed() > START_TIMEOUT => {
                     "the process did not report its listening address in time".into()
                 }
@@ -410,7 +415,24 @@ impl Cluster for LocalCluster {
         Box::pin(async {
             let mut statuses = self.statuses().await;
             statuses.retain(|(node, _)| nodes.contains(node));
-            agree(&statuses)
+            agree(&statuses).map_err(|unsettled| self.faults.monitor.explain(nodes, unsettled))
+        })
+    }
+
+    fn survivors<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Option<Survivors>> {
+        Box::pin(async {
+            let mut statuses = self.statuses().await;
+            statuses.retain(|(node, status)| nodes.contains(node) && status.is_some());
+            let is_peer = |status: &Status| status.role == Role::Peer;
+            let has_quorum = 2 * statuses.len() > nodes.len()
+                && !statuses.iter().any(|(_, status)| status.as_ref().is_some_and(is_peer));
+            Some(Survivors {
+                serving: statuses.iter().map(|(node, _)| *node).collect(),
+                have_all_writes: has_quorum
+                    && leader(&statuses).is_some()
+                    && agree(&statuses).is_ok(),
+                may_catch_up: has_quorum,
+            })
         })
     }
 

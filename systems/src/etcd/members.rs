@@ -155,7 +155,7 @@ impl EtcdGateway {
         }
         let members = self.members(at).await?;
         let file = self.write_join_config(target, &members, directory).ok()?;
-        while self.status(target).await.is_none() {
+        while self.status(target).await.is_err() {
             if started.elapsed() > START_TIMEOUT {
                 // The start script renames the configuration file as soon as it appears. If the
                 // file still exists, the script's process has exited.

@@ -43,7 +43,8 @@ use tokio::sync::Mutex;
 
 use crate::SystemEntry;
 use crate::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, guarantees_for_cluster_size,
+    Connection, DatabaseApi, Endpoint, Endpoints, StatusResult, TIMEOUT,
+    guarantees_for_cluster_size,
 };
 use crate::configuration::Configuration;
 use crate::managed_cluster::{self, Database, ManagedCluster, MembershipResult};
@@ -458,26 +459,12 @@ fn settings(
     ]
 }
 
-/// Parses a member's status. Returns `None` if the member knows of no leader.
-fn parse_status(status: &Json) -> Option<NodeStatus> {
-    let leader = number::<u64>(&status["leader"]).filter(|leader| *leader != 0)?;
-    Some(NodeStatus {
-        leads: Some(leader) == number(&status["header"]["member_id"]),
-        term: number(&status["raftTerm"])?,
-        index: number(&status["raftAppliedIndex"]).or(number(&status["raftIndex"]))?,
-    })
-}
-
 impl DatabaseApi for EtcdGateway {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(async move {
-            parse_status(
-                &self.query(endpoint, "maintenance/status", &json!({}), STATUS_TIMEOUT).await?,
-            )
-        })
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
+        Box::pin(async move { replica::parse_status(&self.query_status(endpoint).await?) })
     }
 
-    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(self.status_with_exact_index(endpoint))
     }
 

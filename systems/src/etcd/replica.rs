@@ -10,8 +10,8 @@ use rashomon_nemesis::Node;
 use serde_json::{Value as Json, json};
 
 use super::watch::ALL_KEYS;
-use super::{EtcdGateway, STATUS_TIMEOUT, number, parse_status};
-use crate::api::{Endpoint, NodeStatus};
+use super::{EtcdGateway, STATUS_TIMEOUT, number};
+use crate::api::{Endpoint, NodeStatus, NotServing, StatusResult};
 use crate::monitor::ReplicaProperties;
 
 /// Timeout for a member to list or hash its keys.
@@ -29,22 +29,33 @@ impl EtcdGateway {
         (status == 200 && response["header"].is_object()).then_some(response)
     }
 
+    /// Returns a member's response to a status request.
+    pub(super) async fn query_status(&self, at: Endpoint) -> Result<Json, NotServing> {
+        let (code, status) =
+            self.post(at, "maintenance/status", &json!({}), STATUS_TIMEOUT).await?;
+        match code == 200 && status["header"].is_object() {
+            true => Ok(status),
+            false => Err(NotServing::answering(&status.to_string())),
+        }
+    }
+
     /// Returns a member's status with an exact applied index, and with the term set to 0.
     ///
     /// After installing a snapshot, a member reports its old index and term until it applies the
     /// next entry. A successful linearizable read proves that the member has applied all committed
     /// entries. The term need not be compared, because the index of a committed entry determines
     /// its term.
-    pub(super) async fn status_with_exact_index(&self, at: Endpoint) -> Option<NodeStatus> {
-        let status = self.query(at, "maintenance/status", &json!({}), STATUS_TIMEOUT).await?;
-        let (mut exact, committed) = (parse_status(&status)?, number(&status["raftIndex"])?);
+    pub(super) async fn status_with_exact_index(&self, at: Endpoint) -> StatusResult {
+        let status = self.query_status(at).await?;
+        let mut exact = parse_status(&status)?;
+        let committed = number(&status["raftIndex"]).unwrap_or(exact.index);
         let read = json!({ "key": ALL_KEYS });
         if exact.index < committed
             && self.query(at, "kv/range", &read, STATUS_TIMEOUT).await.is_some()
         {
             exact.index = committed;
         }
-        Some(NodeStatus { term: 0, ..exact })
+        Ok(NodeStatus { term: 0, ..exact })
     }
 
     /// Returns the revision and hashes of a member's local data.
@@ -60,6 +71,16 @@ impl EtcdGateway {
         };
         replica_properties(&keys, &hash.unwrap_or_default())
     }
+}
+
+/// Parses a member's status. Fails if the member knows of no leader.
+pub(super) fn parse_status(status: &Json) -> StatusResult {
+    let leader = number::<u64>(&status["leader"]).filter(|leader| *leader != 0);
+    let leader = leader.ok_or_else(|| NotServing::because("it knows of no leader"))?;
+    let index = number(&status["raftAppliedIndex"]).or(number(&status["raftIndex"]));
+    let position = number(&status["raftTerm"]).zip(index);
+    let (term, index) = position.ok_or_else(|| NotServing::answering(&status.to_string()))?;
+    Ok(NodeStatus { leads: Some(leader) == number(&status["header"]["member_id"]), term, index })
 }
 
 /// Describes a replica, given the responses to a range request for all keys and to a HashKV

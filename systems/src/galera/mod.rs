@@ -28,7 +28,10 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{Launch, Node};
 
 use crate::SystemEntry;
-use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
+use crate::api::{
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult,
+    answer_within, check_table,
+};
 use crate::configuration::Configuration;
 use crate::managed_cluster::{self, Database, ManagedCluster};
 use crate::monitor::{ExpectedExit, Rules};
@@ -386,7 +389,7 @@ impl Database for Galera {
         let (galera, endpoints, started) = (self.clone(), endpoints.clone(), Instant::now());
         Box::pin(async move {
             for endpoint in endpoints.iter().copied() {
-                while galera.status(endpoint).await.is_none() {
+                while galera.status(endpoint).await.is_err() {
                     if started.elapsed() > START_TIMEOUT {
                         let what =
                             "start all nodes; their logs are in the run directory, under `nodes`";
@@ -409,21 +412,38 @@ impl Database for Galera {
 }
 
 impl DatabaseApi for Galera {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(async move {
             let query = async { Session::open(endpoint.address, "").await?.status().await };
-            let status = tokio::time::timeout(STATUS_TIMEOUT, query).await.ok()?.ok()?;
+            let status = answer_within(STATUS_TIMEOUT, query).await?;
             let variable = |name: &str| status.iter().find(|it| it.0 == name).map(|it| &*it.1);
-            let is_member = variable("wsrep_cluster_status") == Some("Primary")
-                && variable("wsrep_ready") == Some("ON")
-                && variable("wsrep_local_state_comment") == Some("Synced");
-            is_member.then_some(())?;
-            Some(NodeStatus {
-                leads: false,
-                term: variable("wsrep_cluster_conf_id")?.parse().ok()?,
-                index: variable("wsrep_last_committed")?.parse().ok()?,
-            })
+            for (name, serving) in [
+                ("wsrep_cluster_status", "Primary"),
+                ("wsrep_local_state_comment", "Synced"),
+                ("wsrep_ready", "ON"),
+            ] {
+                let value = variable(name).unwrap_or("missing");
+                if value != serving {
+                    return Err(NotServing::because(format!("{name} is {value}")));
+                }
+            }
+            let number = |name| NotServing::number(name, variable(name));
+            let (term, index) = (number("wsrep_cluster_conf_id")?, number("wsrep_last_committed")?);
+            Ok(NodeStatus { leads: false, term, index })
         })
+    }
+
+    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
+        Box::pin(async move {
+            let status = self.status(endpoint).await?;
+            check_table::<Session>(endpoint, "", STATUS_TIMEOUT).await.map(|()| status)
+        })
+    }
+
+    /// Replication is synchronous, and a node is `Synced` only in the primary component, with at
+    /// most a few transactions left to apply.
+    fn serves_only_when_current(&self) -> bool {
+        true
     }
 
     fn has_leader(&self) -> bool {

@@ -25,8 +25,8 @@ use super::network::{Message, Router, SendError, is_client};
 use super::setup::Setup;
 use crate::api::last_line;
 use crate::message_limits::{MAX_MESSAGE_BYTES, MAX_UNDELIVERED_BYTES, MessageBudget};
-use crate::monitor::exit_finding;
-use crate::monitor::log::{LogSizeLimit, tail};
+use crate::monitor::log::{LogSizeLimit, read_end};
+use crate::monitor::{exit_finding, fatal_report};
 use crate::process_group::ProcessGroup;
 
 /// Time that nodes get to exit after their input is closed.
@@ -108,12 +108,9 @@ impl NodeIncidents {
     }
 
     fn record_exit(&self, node: &str, status: ExitStatus, log: &Path) {
-        let end = tail(log, 0);
-        let mut finding = exit_finding(node, status, &end);
-        let panic = panic_line(&String::from_utf8_lossy(&end));
-        if let Some(panic) = &panic {
-            finding.message = format!("{}: {panic}", finding.message);
-        }
+        let end = read_end(log, 0);
+        let finding = exit_finding(node, status, &end);
+        let panic = fatal_report(&end).map(|it| it.line.chars().take(MAX_PANIC_CHARS).collect());
         let detail =
             panic.or_else(|| last_line(log)).map_or(String::new(), |line| format!(": {line}"));
         let mut record = self.lock();
@@ -166,21 +163,6 @@ impl NodeIncidents {
     pub(super) fn take_findings(&self) -> Vec<Finding> {
         std::mem::take(&mut self.lock().unreported)
     }
-}
-
-/// Returns the message of the last Go or Rust panic, or uncaught Java exception, in `log`. The last
-/// line of the log would not do, because these languages print a stack trace after the message.
-fn panic_line(log: &str) -> Option<String> {
-    let lines: Vec<&str> = log.lines().collect();
-    let reason = lines.iter().enumerate().rev().find_map(|(index, line)| {
-        if line.starts_with("thread '") && line.contains(" panicked at ") {
-            let message = lines.get(index + 1).filter(|_| line.ends_with(':'));
-            return Some(format!("{line} {}", message.unwrap_or(&"")));
-        }
-        let starts = ["panic: ", "fatal error: ", "Exception in thread "];
-        starts.iter().any(|start| line.starts_with(start)).then(|| (*line).to_owned())
-    })?;
-    Some(reason.trim_end().chars().take(MAX_PANIC_CHARS).collect())
 }
 
 /// The running nodes. Dropping this kills them.

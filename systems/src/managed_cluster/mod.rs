@@ -23,8 +23,8 @@ use rashomon_harness::run::node_data;
 use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
-    Applied, BoxFuture, Client, Cluster, Leader, Membership, Profile, SystemError, Unsettled,
-    Unsuitable,
+    Applied, BoxFuture, Client, Cluster, Leader, Membership, Profile, Survivors, SystemError,
+    Unsettled, Unsuitable,
 };
 use rashomon_harness::workload::Generator;
 use rashomon_nemesis::hosts::{Confinement, Hosts, HostsError};
@@ -216,8 +216,12 @@ impl<D: Database> ManagedCluster<D> {
         let supervision = NodeSupervisors::new(plan, has_disks);
         let endpoint = |node| endpoint(&hosts, &database, node);
         let endpoints: Endpoints = Node::first(plan.nodes).map(endpoint).collect();
-        let (stages, monitor) =
-            (database.start_groups(plan.nodes), Monitor::new(database.monitoring_rules()));
+        let mut rules = database.monitoring_rules();
+        if database.faults_that_may_lose_data().contains(&DataLossFault::DamagedFiles) {
+            rules = rules.trusting_its_files();
+        }
+        let monitor = Monitor::new(rules);
+        let stages = database.start_groups(plan.nodes);
         let mut cluster = ManagedCluster {
             handle: ClusterHandle::new(database, endpoints, plan),
             faults: FaultTracker::new(
@@ -523,12 +527,19 @@ impl<D: Database> Cluster for ManagedCluster<D> {
                 .faults
                 .monitor
                 .compare_replicas(&replicas, database.faults_that_may_lose_data());
-            settled?;
+            settled.map_err(|unsettled| self.faults.monitor.explain(nodes, unsettled))?;
             compared.map_err(|why| {
                 let mut hasher = DefaultHasher::new();
                 why.hash(&mut hasher);
                 Unsettled { why, state: hasher.finish() }
             })
+        })
+    }
+
+    fn survivors<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Option<Survivors>> {
+        Box::pin(async {
+            let unresponsive = &self.unresponsive() | &self.faults.monitor.exited_nodes();
+            Some(self.handle.survivors(nodes, &unresponsive).await)
         })
     }
 

@@ -30,13 +30,29 @@ pub(crate) enum FaultCondition {
     DamagedFiles,
     /// The node is not a member yet, or its removal was requested.
     Membership,
-    /// The node was asked to stop, or sees I/O errors because of a power loss. Some databases panic
-    /// then.
+    /// The node was asked to stop. Some databases panic then.
     #[serde(skip)]
     Stopping,
+    /// The node has lost power. Whatever it does until it is killed has no meaning.
+    #[serde(skip)]
+    PowerLoss,
     /// An I/O error was injected into a system call of the node's current process.
     #[serde(skip)]
     InjectedIoError,
+}
+
+impl FaultCondition {
+    /// Returns the words that name this condition as the excuse for an exit. Returns `None` if such
+    /// an exit is routine, and not worth recording.
+    pub(crate) fn as_excuse(self) -> Option<&'static str> {
+        match self {
+            FaultCondition::FullDisk => Some(" while its disk was full or failing"),
+            FaultCondition::LowMemory => Some(" while it was low on memory"),
+            FaultCondition::DamagedFiles => Some(" after its files were damaged"),
+            FaultCondition::InjectedIoError => Some(" after an injected I/O error"),
+            _ => None,
+        }
+    }
 }
 
 /// The fault conditions that affect each node. Each value is `None` while the fault is active, and
@@ -61,10 +77,11 @@ impl FaultConditions {
             Action::File(fault, nodes) if *fault != FileFault::Save => {
                 (DamagedFiles, nodes.clone())
             }
-            Action::Shutdown(Shutdown::Stop | Shutdown::Unplug, nodes) => (Stopping, nodes.clone()),
+            Action::Shutdown(Shutdown::Stop, nodes) => (Stopping, nodes.clone()),
+            Action::Shutdown(Shutdown::Unplug, nodes) => (PowerLoss, nodes.clone()),
             Action::Restart(nodes) => {
                 return self.0.retain(|(node, it), _| {
-                    !matches!(it, Stopping | InjectedIoError) || !nodes.contains(node)
+                    !matches!(it, Stopping | PowerLoss | InjectedIoError) || !nodes.contains(node)
                 });
             }
             Action::Heal => return self.mark_healed(|_, it| it == Partition),
@@ -125,7 +142,7 @@ mod tests {
         assert_eq!(after("fill n1; clear", later), []);
         assert_eq!(after("fill n2; kill n1; save n1", soon), []);
         assert_eq!(after("flip n1; restart n1; clear", later), [DamagedFiles]);
-        assert_eq!(after("unplug n1", later), [Stopping]);
+        assert_eq!(after("unplug n1", later), [PowerLoss]);
         assert_eq!(after("unplug n1; restart n1", soon), []);
     }
 }

@@ -9,7 +9,8 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 
 /// Maximum number of bytes that are read from a log at once. Older output is skipped.
 const READ_LIMIT: u64 = 4 << 20;
-/// Number of bytes at the end of a log that are searched for the reason for an exit.
+/// Number of bytes at the end of a log that are searched for the line of an expected exit, and on
+/// each side of a line for its context.
 const TAIL_BYTES: u64 = 32 << 10;
 /// Maximum number of log lines that are quoted in a report, and maximum number of characters per
 /// line.
@@ -76,6 +77,11 @@ impl LogCursor {
         (text, skipped)
     }
 
+    /// Returns the offset of the first byte that was not returned yet.
+    pub(super) fn offset(&self) -> u64 {
+        self.offset
+    }
+
     /// Moves to the end of the log without reading it.
     pub(super) fn skip_to_end(&mut self, log: &Path) {
         self.length = file_length(log);
@@ -87,18 +93,32 @@ pub(super) fn file_length(log: &Path) -> u64 {
     std::fs::metadata(log).map_or(0, |metadata| metadata.len())
 }
 
-/// Returns the end of a log, but nothing before the offset `since`.
-pub(crate) fn tail(log: &Path, since: u64) -> Vec<u8> {
+/// Returns the last [`TAIL_BYTES`] of a log.
+pub(crate) fn tail(log: &Path) -> Vec<u8> {
     let length = file_length(log);
-    let since = if since > length { 0 } else { since };
-    read(log, since.max(length.saturating_sub(TAIL_BYTES)), length)
+    read(log, length.saturating_sub(TAIL_BYTES), length)
 }
 
-/// Returns the last [`READ_LIMIT`] bytes of a log.
-#[cfg(target_os = "linux")]
-pub(super) fn read_end(log: &Path) -> Vec<u8> {
+/// Returns the last [`TAIL_BYTES`] of `text`.
+pub(super) fn tail_of(text: &[u8]) -> &[u8] {
+    &text[text.len().saturating_sub(TAIL_BYTES as usize)..]
+}
+
+/// Returns the last [`READ_LIMIT`] bytes of a log, but nothing before the offset `since`. The limit
+/// is large because a Go program prints the stack of every goroutine after a fatal error.
+pub(crate) fn read_end(log: &Path, since: u64) -> Vec<u8> {
     let length = file_length(log);
-    read(log, length.saturating_sub(READ_LIMIT), length)
+    let since = if since > length { 0 } else { since };
+    read(log, since.max(length.saturating_sub(READ_LIMIT)), length)
+}
+
+/// Returns the text around `offset` in a log, and the position of `offset` in that text. The text
+/// starts no earlier than `since`, unless `offset` does.
+pub(super) fn around(log: &Path, offset: u64, since: u64) -> (Vec<u8>, usize) {
+    let start = offset.saturating_sub(TAIL_BYTES).max(since).min(offset);
+    let text = read(log, start, offset + TAIL_BYTES);
+    let position = text.len().min((offset - start) as usize);
+    (text, position)
 }
 
 /// Returns the bytes of a log file from `start` to `end`, or nothing if the file cannot be read.

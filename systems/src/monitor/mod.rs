@@ -3,6 +3,9 @@
 //!
 //! The monitor only reports. It never restarts a node or ends a run.
 
+mod evidence;
+#[cfg(test)]
+mod excuse_tests;
 mod fault_conditions;
 pub(crate) mod log;
 #[cfg(target_os = "linux")]
@@ -13,21 +16,22 @@ mod rules;
 #[cfg(target_os = "linux")]
 mod startup;
 mod terms;
+mod watched_node;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
-use std::net::{SocketAddr, TcpStream};
-use std::os::unix::process::ExitStatusExt;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::system::Leader;
+use rashomon_checker::verdict::Finding;
+use rashomon_harness::system::{Leader, Unsettled};
 use rashomon_nemesis::{Action, FileFault, Node, Outcome, Shutdown};
-use rustix::process::Signal;
 
+#[cfg(target_os = "linux")]
+pub(crate) use evidence::finding_with_log;
+pub(crate) use evidence::{exit_finding, fatal_report};
 pub(crate) use fault_conditions::{FaultCondition, FaultConditions};
 #[cfg(target_os = "linux")]
 pub(crate) use refusals::describe_refusal;
@@ -38,9 +42,7 @@ pub(crate) use rules::GO_PANIC_PATTERNS;
 pub(crate) use rules::{ExpectedExit, Pattern, Rules};
 #[cfg(target_os = "linux")]
 pub(crate) use startup::startup_failure_lines;
-
-/// Timeout for connecting to a local node. A closed port refuses the connection immediately.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(20);
+use watched_node::WatchedNode;
 
 /// A fault that can destroy data which a node has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,28 +71,6 @@ struct MonitorState {
     findings: Vec<Finding>,
 }
 
-#[derive(Debug, Default)]
-struct WatchedNode {
-    log: PathBuf,
-    address: Option<SocketAddr>,
-    cursor: log::LogCursor,
-    size_limit: log::LogSizeLimit,
-    /// The length of the log when the current process was started.
-    start_offset: u64,
-    /// The indices of the log patterns that have already matched. Each pattern is reported once per
-    /// node.
-    matched: BTreeSet<usize>,
-    has_flooded: bool,
-    /// The exit status of the node's start command, if that command exited but left the server
-    /// running in the background.
-    detached: Option<ExitStatus>,
-    /// Whether the node has exited in an expected way, and should be restarted as an operator would
-    /// restart it.
-    needs_restart: bool,
-    #[cfg(target_os = "linux")]
-    supervisor: Option<rashomon_nemesis::Supervisor>,
-}
-
 impl Monitor {
     pub(crate) fn new(rules: Rules) -> Self {
         Monitor(Arc::new(Mutex::new(MonitorState { rules, ..MonitorState::default() })))
@@ -102,7 +82,7 @@ impl Monitor {
 
     /// Starts watching a node. `address` is where it serves clients, if that is fixed.
     pub(crate) fn watch(&self, node: Node, log: PathBuf, address: Option<SocketAddr>) {
-        self.state().nodes.insert(node, WatchedNode { log, address, ..WatchedNode::default() });
+        self.state().nodes.insert(node, WatchedNode::new(log, address));
     }
 
     /// Records that `supervisor` traces a watched node, and so may be the cause of its failures.
@@ -148,7 +128,7 @@ impl Monitor {
         }
         if let Action::Restart(nodes) = action {
             for (_, watched) in state.nodes.iter_mut().filter(|(node, _)| nodes.contains(node)) {
-                watched.start_offset = log::file_length(&watched.log);
+                watched.before_restart();
             }
         }
     }
@@ -170,6 +150,7 @@ impl Monitor {
         state.fault_conditions.on_action(&applied);
         for node in &outcome.restarted {
             state.terms.on_restart(*node, Instant::now());
+            state.nodes.entry(*node).and_modify(|watched| watched.exit = None);
         }
         if matches!(&applied, Action::File(fault, nodes) if *fault != FileFault::Save && !nodes.is_empty())
         {
@@ -243,15 +224,9 @@ impl Monitor {
         let MonitorState { rules, fault_conditions, nodes, ignored, findings, .. } =
             &mut *self.state();
         for (node, watched) in nodes.iter_mut().filter(|(node, _)| !ignored.contains(node)) {
-            let mut found = Vec::from_iter(watched.size_limit.check(node, &watched.log));
-            let fault_conditions = fault_conditions.of(*node, Instant::now());
-            if rules.log_patterns.is_empty() || rules.expects_any_exit(&fault_conditions) {
-                watched.cursor.skip_to_end(&watched.log);
-            } else {
-                found.extend(watched.search_log(*node, &rules.log_patterns));
-            }
             let exit = exits.iter().find(|(of, _)| of == node).map(|(_, status)| *status);
-            found.extend(watched.check_exit(*node, exit, rules, &fault_conditions));
+            let conditions = fault_conditions.of(*node, Instant::now());
+            let mut found = watched.check(*node, exit, rules, &conditions);
             #[cfg(target_os = "linux")]
             if !found.is_empty()
                 && let Some(call) = watched.supervisor.as_ref().and_then(|it| it.refused_call())
@@ -260,6 +235,36 @@ impl Monitor {
             }
             findings.append(&mut found);
         }
+    }
+
+    /// Checks whether `node`, which was asked to stop and ended with `status`, crashed instead.
+    pub(crate) fn check_stop(&self, node: Node, status: ExitStatus) {
+        let MonitorState { rules, fault_conditions, nodes, findings, .. } = &mut *self.state();
+        let Some(watched) = nodes.get_mut(&node) else { return };
+        let conditions = fault_conditions.of(node, Instant::now());
+        let finding = watched.check_exit(node, status, rules, &conditions);
+        findings.extend(finding.filter(|it| !it.waived));
+        watched.exit = None;
+    }
+
+    /// Replaces the reason in `unsettled` if one of `nodes` has exited, which is more specific. The
+    /// lines after the first quote that node's log.
+    pub(crate) fn explain(&self, nodes: &BTreeSet<Node>, unsettled: Unsettled) -> Unsettled {
+        let state = self.state();
+        let exit = nodes.iter().find_map(|node| state.nodes.get(node)?.exit.as_ref());
+        match exit.filter(|_| !rashomon_harness::run::reports_missing_data(&unsettled.why)) {
+            Some(Finding { message, details, .. }) => {
+                let why = details.iter().fold(message.clone(), |why, line| why + "\n" + line);
+                Unsettled { why, ..unsettled }
+            }
+            None => unsettled,
+        }
+    }
+
+    /// Returns the nodes that have exited by themselves, and were not restarted.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn exited_nodes(&self) -> BTreeSet<Node> {
+        self.state().nodes.iter().filter(|it| it.1.exit.is_some()).map(|it| *it.0).collect()
     }
 
     /// Returns the nodes that made an expected exit since the last call, and need a restart.
@@ -282,90 +287,12 @@ impl Monitor {
     }
 }
 
-impl WatchedNode {
-    fn search_log(&mut self, node: Node, patterns: &[Pattern]) -> Vec<Finding> {
-        let (text, skipped) = self.cursor.read_new(&self.log);
-        let mut findings = Vec::new();
-        if skipped > 0 && !std::mem::replace(&mut self.has_flooded, true) {
-            let message = format!(
-                "{node} logs too fast: parts of its log were not searched for signs of bugs"
-            );
-            let mut finding = Finding::new(FindingKind::Undecided, message).named("log-patterns");
-            finding.waived = true;
-            findings.push(finding);
-        }
-        for (index, pattern) in patterns.iter().enumerate() {
-            if !self.matched.contains(&index)
-                && let Some(offset) = pattern.find_line(&text)
-            {
-                self.matched.insert(index);
-                let name = pattern.as_str();
-                let message = format!("{node} logged a line that matches `{name}`");
-                let finding = Finding::new(FindingKind::LogPattern, message).named(name);
-                findings.push(finding.with_details(log::first_lines(&text[offset..])));
-            }
-        }
-        findings
-    }
-
-    fn check_exit(
-        &mut self,
-        node: Node,
-        exit: Option<ExitStatus>,
-        rules: &Rules,
-        fault_conditions: &[FaultCondition],
-    ) -> Option<Finding> {
-        let status = exit.or(self.detached)?;
-        if let Some(address) = self.address.filter(|_| rules.may_detach) {
-            let connected = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
-            let is_closed = connected.is_err_and(|it| it.kind() == ErrorKind::ConnectionRefused);
-            if !is_closed {
-                self.detached = Some(status);
-                return None;
-            }
-        }
-        self.detached = None;
-        let tail = log::tail(&self.log, self.start_offset);
-        if rules.is_exit_expected(status, fault_conditions, &tail) {
-            // If a fault in `EXIT_CAUSING_CONDITIONS`, such as a full disk, explains the exit, do
-            // not request a restart: either the fault injector restarts the node, or the node is
-            // meant to stay down.
-            self.needs_restart =
-                !fault_conditions.iter().any(|it| rules::EXIT_CAUSING_CONDITIONS.contains(it));
-            return None;
-        }
-        let mut finding = exit_finding(&node.to_string(), status, &tail);
-        if exit.is_none() {
-            finding.message =
-                format!("{node} stopped accepting connections; earlier, {}", finding.message);
-        }
-        Some(finding)
-    }
-}
-
-/// Returns the finding for an exit that no fault caused. `log` is the end of the node's log.
-///
-/// SIGINT, SIGTERM and SIGHUP come from outside the test, as when a job scheduler signals every
-/// process of a job. They invalidate the test run, but prove nothing about the store.
-pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Finding {
-    let external = [Signal::INT, Signal::TERM, Signal::HUP].map(|signal| Some(signal.as_raw()));
-    let (kind, message) = match status.code() {
-        Some(code) => {
-            (FindingKind::Crash, format!("{node} exited unexpectedly with status {code}"))
-        }
-        None if external.contains(&status.signal()) => (
-            FindingKind::RunFailed,
-            format!("{node} was stopped from outside the test by {status}"),
-        ),
-        None => (FindingKind::Crash, format!("{node} crashed with {status}")),
-    };
-    Finding::new(kind, message.replace("signal: ", "signal ")).with_details(log::last_lines(log))
-}
-
 /// Returns whether `rules` report a violation for a node that logs `log`, and then ends with the
 /// wait status `status`, if one is given.
 #[cfg(test)]
 pub(crate) fn is_violation(rules: Rules, log: &str, status: Option<i32>) -> bool {
+    use std::os::unix::process::ExitStatusExt;
+
     let (file, monitor) = (tempfile::NamedTempFile::new().unwrap(), Monitor::new(rules));
     std::fs::write(&file, format!("{log}\n")).unwrap();
     monitor.watch(Node(1), file.path().to_owned(), None);
@@ -377,6 +304,11 @@ pub(crate) fn is_violation(rules: Rules, log: &str, status: Option<i32>) -> bool
 mod tests {
     use std::io::Write;
     use std::net::TcpListener;
+    use std::os::unix::process::ExitStatusExt;
+    use std::time::Duration;
+
+    use rashomon_checker::verdict::FindingKind;
+    use rustix::process::Signal;
 
     use super::*;
 
@@ -399,7 +331,7 @@ mod tests {
         writeln!(log, "do not panic").unwrap();
         assert_eq!(messages(&monitor, &[]), [""; 0]);
         writeln!(log, "panic: one\npanic: two").unwrap();
-        assert_eq!(messages(&monitor, &[]), ["n1 logged a line that matches `^panic`"]);
+        assert_eq!(messages(&monitor, &[]), ["n1 logged a line that matches `^panic`: panic: one"]);
         writeln!(log, "panic: three").unwrap();
         assert_eq!(messages(&monitor, &[]), [""; 0]);
     }

@@ -16,7 +16,7 @@ pub(crate) fn describe_refusal(node: Node, call: RefusedCall) -> String {
 /// Adds the refusal of `call` to a finding about a failure of `node`. If the refusal explains the
 /// failure, the finding fails the run instead of being a violation.
 pub(super) fn attribute_to_refusal(finding: &mut Finding, node: Node, call: RefusedCall) {
-    if !matches!(finding.kind, FindingKind::Crash | FindingKind::LogPattern) {
+    if finding.waived || !matches!(finding.kind, FindingKind::Crash | FindingKind::LogPattern) {
         return;
     }
     if call.explains_failure {

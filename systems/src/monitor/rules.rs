@@ -2,30 +2,51 @@
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::sync::LazyLock;
 
+use rashomon_harness::fatal::Fatal;
 use regex::bytes::{Regex, RegexBuilder};
 use rustix::process::Signal;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use super::FaultCondition;
+use super::{FaultCondition, fatal_report};
 
 /// Patterns that match the first line of a panic or of a fatal runtime error in a Go program.
 #[cfg(target_os = "linux")]
 pub(crate) const GO_PANIC_PATTERNS: &[&str] = &["^panic: ", "^fatal error: "];
 
-/// Fault conditions under which any exit of a node is expected, unless the store has a more
+/// Fault conditions under which a deliberate stop of a node is expected, unless the store has a more
 /// specific rule for that condition.
-pub(super) const EXIT_CAUSING_CONDITIONS: [FaultCondition; 5] = [
+pub(super) const EXIT_CAUSING_CONDITIONS: [FaultCondition; 6] = [
     FaultCondition::FullDisk,
     FaultCondition::LowMemory,
     FaultCondition::DamagedFiles,
     FaultCondition::Membership,
     FaultCondition::Stopping,
+    FaultCondition::PowerLoss,
 ];
 
 /// The signals with which a program dies of its own bug.
 const CRASH_SIGNALS: [Signal; 7] =
     [Signal::ABORT, Signal::BUS, Signal::FPE, Signal::ILL, Signal::SEGV, Signal::SYS, Signal::TRAP];
+
+/// The signals that a program does not raise to stop deliberately.
+const RUNTIME_ERROR_SIGNALS: [Signal; 4] = [Signal::BUS, Signal::FPE, Signal::ILL, Signal::SEGV];
+
+/// Matches a report of a failed allocation. Some runtimes crash while they handle one.
+const OUT_OF_MEMORY_PATTERN: &str = "(?i-u)out ?of ?memory|cannot allocate|failed to allocate|\
+    allocation .*failed|insufficient memory|bad_alloc|MemoryError|ENOMEM|pthread_create failed";
+
+/// The meaning of an exit, or of a log line that matches a pattern.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Judgement {
+    /// A rule or a fault explains it.
+    Expected,
+    /// It is a runtime error after file damage, which the store does not claim to survive.
+    BugAfterDamage,
+    /// It is a violation.
+    Bug,
+}
 
 /// The monitoring rules of one store.
 #[derive(Clone, Debug, Default)]
@@ -51,9 +72,19 @@ impl Rules {
         self
     }
 
-    /// Whether any exit or panic of a node is expected under the fault conditions `fault_conditions`.
-    /// The node's log is then not searched for bug patterns, because many programs stop by
-    /// panicking.
+    /// Declares that the store does not claim to survive damaged files.
+    #[cfg(any(test, target_os = "linux"))]
+    pub(crate) fn trusting_its_files(self) -> Self {
+        let during = Some(FaultCondition::DamagedFiles);
+        self.with_expected_exit(ExpectedExit {
+            during,
+            trusts_its_files: true,
+            ..Default::default()
+        })
+    }
+
+    /// Whether a node may stop deliberately, with any status or by panicking, under
+    /// `fault_conditions`.
     pub(crate) fn expects_any_exit(&self, fault_conditions: &[FaultCondition]) -> bool {
         fault_conditions.iter().any(|condition| {
             let mut rules =
@@ -68,27 +99,76 @@ impl Rules {
         })
     }
 
-    /// Whether an exit is expected. `log` is the end of the node's log.
-    pub(super) fn is_exit_expected(
+    /// Judges an exit. `tail` is the end of the node's log, and `recent` is the part of the log that
+    /// may hold the reason for the exit.
+    pub(super) fn judge_exit(
         &self,
         status: ExitStatus,
         fault_conditions: &[FaultCondition],
-        log: &[u8],
-    ) -> bool {
-        let matches = |rule: &ExpectedExit| {
+        tail: &[u8],
+        recent: &[u8],
+    ) -> Judgement {
+        let mut matching = self.expected_exits.iter().filter(|rule| {
             rule.during.is_none_or(|during| fault_conditions.contains(&during))
                 && rule.status.is_none_or(|code| status.code() == Some(code.into()))
                 && rule.signal.is_none_or(|signal| status.signal() == Some(signal))
                 && !(rule.excludes_crashes && is_crash(status))
-                && rule.log.as_ref().is_none_or(|pattern| pattern.find_line(log).is_some())
-        };
-        self.expects_any_exit(fault_conditions) || self.expected_exits.iter().any(matches)
+                && rule.log.as_ref().is_none_or(|pattern| pattern.find_line(tail).is_some())
+        });
+        if !self.expects_any_exit(fault_conditions) && matching.clone().next().is_none() {
+            return Judgement::Bug;
+        }
+        // A process that ends normally, or by a signal from outside, has survived what it logged.
+        let has_failed = !status.success() && !ends_by(status, &[Signal::TERM, Signal::KILL]);
+        let fatal = fatal_report(recent).filter(|fatal| has_failed && fatal.is_runtime_error);
+        let is_runtime_error = fatal.is_some() || ends_by(status, &RUNTIME_ERROR_SIGNALS);
+        if !is_runtime_error || matching.any(|rule| rule.names_failure(fatal.as_ref())) {
+            return Judgement::Expected;
+        }
+        self.judge_runtime_error(fault_conditions, recent)
     }
+
+    /// Judges a line that matches a log pattern. `context` is the text around the line.
+    pub(super) fn judge_log_line(
+        &self,
+        is_runtime_error: bool,
+        fault_conditions: &[FaultCondition],
+        context: &[u8],
+    ) -> Judgement {
+        match (self.expects_any_exit(fault_conditions), is_runtime_error) {
+            (false, _) => Judgement::Bug,
+            (true, false) => Judgement::Expected,
+            (true, true) => self.judge_runtime_error(fault_conditions, context),
+        }
+    }
+
+    fn judge_runtime_error(&self, fault_conditions: &[FaultCondition], log: &[u8]) -> Judgement {
+        static OUT_OF_MEMORY: LazyLock<Pattern> =
+            LazyLock::new(|| Pattern::built_in(OUT_OF_MEMORY_PATTERN));
+        let has = |condition| fault_conditions.contains(&condition);
+        if has(FaultCondition::PowerLoss)
+            || has(FaultCondition::LowMemory) && OUT_OF_MEMORY.find_line(log).is_some()
+        {
+            Judgement::Expected
+        } else if has(FaultCondition::DamagedFiles)
+            && self.expected_exits.iter().any(|it| it.trusts_its_files)
+        {
+            Judgement::BugAfterDamage
+        } else {
+            Judgement::Bug
+        }
+    }
+}
+
+/// Whether one of `signals` killed a process, or the child of a shell that reports it.
+fn ends_by(status: ExitStatus, signals: &[Signal]) -> bool {
+    let signal = status.signal().or(status.code().map(|code| code - 128));
+    signals.iter().any(|it| signal == Some(it.as_raw()))
 }
 
 /// Whether a process was killed by a signal, or is a shell that reports such a crash of its child.
 fn is_crash(status: ExitStatus) -> bool {
-    status.code().is_none_or(|code| CRASH_SIGNALS.iter().any(|it| code == 128 + it.as_raw()))
+    status.signal().is_some() || ends_by(status, &CRASH_SIGNALS)
 }
 
 /// A rule for exits that are not reported as crashes. All conditions that are present must hold.
@@ -110,6 +190,9 @@ pub(crate) struct ExpectedExit {
     /// The process exited by itself, and was not killed by a signal.
     #[serde(skip)]
     pub(crate) excludes_crashes: bool,
+    /// Even a runtime error is waived after file damage.
+    #[serde(skip)]
+    pub(crate) trusts_its_files: bool,
 }
 
 impl ExpectedExit {
@@ -118,6 +201,16 @@ impl ExpectedExit {
     pub(crate) fn with_log_line(pattern: &str) -> Self {
         let log = Some(Pattern::built_in(pattern));
         ExpectedExit { log, excludes_crashes: true, ..ExpectedExit::default() }
+    }
+
+    /// Whether this rule, which matches an exit, names its status, its signal or its `fatal` line.
+    fn names_failure(&self, fatal: Option<&Fatal>) -> bool {
+        let names_line = |(pattern, fatal): (&Pattern, &Fatal)| {
+            pattern.find_line(fatal.line.as_bytes()).is_some()
+        };
+        self.status.is_some()
+            || self.signal.is_some()
+            || self.log.as_ref().zip(fatal).is_some_and(names_line)
     }
 
     /// Whether the rule refers to the exit status or the log, which are available only for nodes
@@ -192,17 +285,20 @@ impl Pattern {
 
     /// Returns the offset of the first line in `text` that matches.
     pub(super) fn find_line(&self, text: &[u8]) -> Option<usize> {
+        self.find_lines(text).next()
+    }
+
+    /// Returns the offsets of all lines in `text` that match.
+    pub(super) fn find_lines(&self, text: &[u8]) -> impl Iterator<Item = usize> {
         // First search the whole text, which is fast. A match may span several lines, so confirm it
         // line by line.
-        self.0.find(text)?;
-        let mut offset = 0;
-        for line in text.split(|byte| *byte == b'\n') {
-            if self.0.is_match(line) {
-                return Some(offset);
-            }
-            offset += line.len() + 1;
-        }
-        None
+        let text = if self.0.is_match(text) { text } else { &[] };
+        let mut end = 0;
+        text.split(|byte| *byte == b'\n').filter_map(move |line| {
+            let start = end;
+            end += line.len() + 1;
+            self.0.is_match(line).then_some(start)
+        })
     }
 }
 
@@ -237,8 +333,8 @@ mod tests {
             ("during = 'full-disk'\nstatus = 28", code(28), &[], false),
         ] {
             let rules = Rules::default().with_expected_exit(toml::from_str(rule).expect(rule));
-            let found =
-                rules.is_exit_expected(status, fault_conditions, b"starting\nlease lost\nbye\n");
+            let log = b"starting\nlease lost\nbye\n";
+            let found = rules.judge_exit(status, fault_conditions, log, log) == Judgement::Expected;
             assert_eq!(found, is_expected, "{rule}: {status} in {fault_conditions:?}");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{Pattern, log};
+use super::{Pattern, fatal_report, log};
 
 /// Maximum number of error lines to quote, and number of lines to quote from the end of the log.
 const QUOTED_LINES: usize = 3;
@@ -18,9 +18,9 @@ const USAGE_PATTERN: &str = r"(?i)^\s*usage( of \S+)?:";
 const STACK_FRAME_PATTERN: &str =
     r"^\s+(at |\.\.\. \d+ more|/\S+\.go:)|^goroutine \d+ |^[\w./]+\.\S+\(.*\)$";
 
-/// Returns the first errors in `log` and its last lines, without usage texts and stack frames.
+/// Returns the fatal error in `log`, its first errors and its last lines, without usage texts and stack frames.
 pub(crate) fn startup_failure_lines(log: &Path) -> Vec<String> {
-    select_failure_lines(&log::read_end(log))
+    select_failure_lines(&log::read_end(log, 0))
 }
 
 fn select_failure_lines(text: &[u8]) -> Vec<String> {
@@ -33,7 +33,13 @@ fn select_failure_lines(text: &[u8]) -> Vec<String> {
         log::lines(&text[..end.unwrap_or(text.len())]).filter(|line| !is(&frame, line)).collect();
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(QUOTED_LINES));
     let errors = earlier.iter().filter(|line| is(&error, line) && !is(&harmless, line));
-    errors.take(QUOTED_LINES).chain(last).map(|line| line.trim().to_owned()).collect()
+    let mut quoted: Vec<String> =
+        errors.take(QUOTED_LINES).chain(last).map(|line| line.trim().to_owned()).collect();
+    let fatal = fatal_report(text).and_then(|it| log::lines(it.line.as_bytes()).next());
+    if let Some(line) = fatal.filter(|line| !quoted.contains(line)) {
+        quoted.insert(quoted.len() - last.len(), line);
+    }
+    quoted
 }
 
 #[cfg(test)]

@@ -33,7 +33,8 @@ use serde_json::Value as Json;
 
 use crate::SystemEntry;
 use crate::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, guarantees_for_cluster_size,
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult,
+    guarantees_for_cluster_size,
 };
 use crate::configuration::Configuration;
 use crate::managed_cluster::{self, Database, ManagedCluster};
@@ -411,13 +412,17 @@ impl Database for NatsCluster {
 }
 
 impl DatabaseApi for NatsCluster {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(async move {
             let report = self.monitoring_report(endpoint).await?;
+            if report["disabled"] == true {
+                return Err(NotServing::because("JetStream is disabled"));
+            }
             // A clustered server knows of no streams until a metadata leader is elected, so treat
             // it as not ready.
-            if !self.is_standalone {
-                report["meta_cluster"]["leader"].as_str().filter(|leader| !leader.is_empty())?;
+            let meta_leader = report["meta_cluster"]["leader"].as_str().unwrap_or_default();
+            if !self.is_standalone && meta_leader.is_empty() {
+                return Err(NotServing::because("it knows of no metadata leader"));
             }
             self.node_status(endpoint.node, find_stream(&report, self.stream_name()))
         })
@@ -451,10 +456,10 @@ impl NatsCluster {
     }
 
     /// Returns the stream report from a server's monitoring endpoint.
-    async fn monitoring_report(&self, endpoint: Endpoint) -> Option<Json> {
+    async fn monitoring_report(&self, endpoint: Endpoint) -> reqwest::Result<Json> {
         let monitor = SocketAddr::new(endpoint.address.ip(), MONITOR_PORT);
         let url = format!("http://{monitor}/jsz?accounts=true&streams=true");
-        self.http.get(url).send().await.ok()?.json().await.ok()
+        self.http.get(url).send().await?.error_for_status()?.json().await
     }
 
     /// Whether servers may sync every write: `sync_interval=always` is set, or the user's
@@ -468,7 +473,7 @@ impl NatsCluster {
 
     /// Derives a node's status from the `stream` entry of its monitoring report. If the stream has
     /// fewer replicas than there are servers, a server without a replica counts as up to date.
-    fn node_status(&self, node: Node, stream: Option<&Json>) -> Option<NodeStatus> {
+    fn node_status(&self, node: Node, stream: Option<&Json>) -> StatusResult {
         let mut observed = self.observed.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(stream) = stream else {
             let up_to_date = NodeStatus {
@@ -476,14 +481,19 @@ impl NatsCluster {
                 term: observed.leader_changes,
                 index: observed.last_sequence,
             };
-            return (!self.is_fully_replicated).then_some(up_to_date);
+            return match self.is_fully_replicated {
+                true => Err(NotServing::DataMissing("stream")),
+                false => Ok(up_to_date),
+            };
         };
         let leads = self.is_standalone || is_stream_leader(node, &stream["cluster"]);
         if leads && observed.leader != Some(node) {
             (observed.leader, observed.leader_changes) = (Some(node), observed.leader_changes + 1);
         }
-        observed.last_sequence = stream["state"]["last_seq"].as_u64()?;
-        Some(NodeStatus { leads, term: observed.leader_changes, index: observed.last_sequence })
+        observed.last_sequence = stream["state"]["last_seq"]
+            .as_u64()
+            .ok_or_else(|| NotServing::because("the stream has no state"))?;
+        Ok(NodeStatus { leads, term: observed.leader_changes, index: observed.last_sequence })
     }
 }
 

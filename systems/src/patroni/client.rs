@@ -10,7 +10,10 @@ use rashomon_nemesis::Node;
 use serde_json::Value as Json;
 
 use super::{PatroniCluster, REST_PORT};
-use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, SessionKind};
+use crate::api::{
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, SessionKind,
+    StatusResult, check_table,
+};
 use crate::postgres::{self, session, session::Session};
 use crate::sql::{Session as _, SqlClient};
 
@@ -83,16 +86,27 @@ fn leader(members: &[Json], endpoints: &Endpoints) -> Option<Endpoint> {
 }
 
 impl DatabaseApi for PatroniCluster {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(async move {
-            let report = self.get(endpoint, "patroni").await.ok()?;
+            let report = self.get(endpoint, "patroni").await?;
             let xlog = &report["xlog"];
-            Some(NodeStatus {
-                // The name of the primary's role depends on Patroni's version.
-                leads: ["master", "primary"].iter().any(|role| report["role"] == *role),
-                term: report["timeline"].as_u64()?,
-                index: xlog["location"].as_u64().or(xlog["replayed_location"].as_u64())?,
-            })
+            let index = xlog["location"].as_u64().or(xlog["replayed_location"].as_u64());
+            let (term, index) = report["timeline"].as_u64().zip(index).ok_or_else(|| {
+                NotServing::because(format!("PostgreSQL's state is {}", report["state"]))
+            })?;
+            // The name of the primary's role depends on Patroni's version.
+            let leads = ["master", "primary"].iter().any(|role| report["role"] == *role);
+            Ok(NodeStatus { leads, term, index })
+        })
+    }
+
+    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
+        Box::pin(async move {
+            let status = self.status(endpoint).await?;
+            if status.leads {
+                check_table::<Session>(endpoint, self.patroni.level, REST_TIMEOUT).await?;
+            }
+            Ok(status)
         })
     }
 

@@ -24,7 +24,10 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
 
 use crate::SystemEntry;
-use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
+use crate::api::{
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, StatusResult, answer_within,
+    check_table,
+};
 use crate::configuration::Configuration;
 use crate::managed_cluster::{self, Database, ManagedCluster};
 use crate::monitor::Rules;
@@ -305,11 +308,18 @@ impl Database for Server {
 }
 
 impl DatabaseApi for Server {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(async move {
             let session = Session::open(endpoint.address, self.level);
-            tokio::time::timeout(STATUS_TIMEOUT, session).await.ok()?.ok()?;
-            Some(NodeStatus { leads: true, term: 1, index: 0 })
+            answer_within(STATUS_TIMEOUT, session).await?;
+            Ok(NodeStatus { leads: true, term: 1, index: 0 })
+        })
+    }
+
+    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
+        Box::pin(async move {
+            let status = self.status(endpoint).await?;
+            check_table::<Session>(endpoint, self.level, STATUS_TIMEOUT).await.map(|()| status)
         })
     }
 

@@ -30,7 +30,7 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{Launch, Node};
 
 use crate::SystemEntry;
-use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
+use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, StatusResult};
 use crate::configuration::Configuration;
 use crate::managed_cluster::{self, Database, ManagedCluster};
 use crate::monitor::{ExpectedExit, Rules};
@@ -423,15 +423,15 @@ async fn create_queue(
     client::declare_queue(endpoints[0].address, arguments)
         .await
         .map_err(|error| error.to_string())?;
-    match status::query(endpoints[0]).await.and_then(|status| status.queue) {
+    match status::query(endpoints[0]).await.ok().and_then(|status| status.queue) {
         None if is_mirrored => Err("the server has not applied the mirroring policy".into()),
         _ => Ok(()),
     }
 }
 
 impl DatabaseApi for RabbitCluster {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(async move { status::query(endpoint).await?.queue.map(|(node, _)| node) })
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
+        Box::pin(async move { status::query(endpoint).await?.replica() })
     }
 
     fn admin<'a>(

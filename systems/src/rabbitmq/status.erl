@@ -1,5 +1,6 @@
 %% Serves this node's status on port 5673, as one line: the number of running nodes, the term, the last applied log
 %% index, whether this node is the leader, and the number of messages. The server evaluates this file at startup.
+%% If the queue does not exist, `missing` follows the first number.
 %% `rabbitmqctl` reports the same, but takes a second of CPU time per call.
 
 Queue = rabbit_misc:r(<<"/">>, queue, <<"rashomon">>).
@@ -30,7 +31,7 @@ Serve = fun Serve(Listener) ->
     spawn(fun() ->
         Running = length(rabbit_nodes:all_running()),
         %% There may be no queue yet, or no reachable majority.
-        Status = try QueueStatus() catch _:_ -> [] end,
+        Status = try QueueStatus() catch error:{badmatch, {error, not_found}} -> [missing]; _:_ -> [] end,
         gen_tcp:send(Socket, lists:join(" ", [io_lib:format("~p", [It]) || It <- [Running | Status]])),
         gen_tcp:close(Socket)
     end),

@@ -18,8 +18,8 @@ use redis::{Client, Cmd, FromRedisValue, RedisError, cmd};
 
 use super::{Redis, SENTINEL_PORT, SERVER_PORT};
 use crate::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, cas_mismatch,
-    outcome_without_response,
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult, TIMEOUT,
+    answer_within, cas_mismatch, outcome_without_response,
 };
 use crate::optimistic_transaction::{KeyValues, OptimisticTransaction};
 
@@ -64,15 +64,15 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(3_600);
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl DatabaseApi for Redis {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(async move {
             if self.is_standalone {
                 // Use `DBSIZE` as a readiness check, because the server rejects it while loading
                 // its data.
                 let (mut client, mut size) = (RedisConnection::new(self), cmd("DBSIZE"));
                 let size = client.query::<u64>(endpoint.address, &mut size);
-                tokio::time::timeout(STATUS_TIMEOUT, size).await.ok()?.ok()?;
-                return Some(NodeStatus { leads: true, term: 0, index: 0 });
+                answer_within(STATUS_TIMEOUT, size).await?;
+                return Ok(NodeStatus { leads: true, term: 0, index: 0 });
             }
             let queries = async {
                 let mut client = RedisConnection::new(self);
@@ -93,8 +93,7 @@ impl DatabaseApi for Redis {
                     client.query(endpoint.address, cmd("INFO").arg("replication")).await?;
                 Ok::<_, RedisError>((master, replication))
             };
-            let (master, replication) =
-                tokio::time::timeout(STATUS_TIMEOUT, queries).await.ok()?.ok()?;
+            let (master, replication) = answer_within(STATUS_TIMEOUT, queries).await?;
             let master_field =
                 |name: &str| master.chunks(2).find(|pair| pair[0] == name).map(|pair| &*pair[1]);
             let info_field =
@@ -102,15 +101,17 @@ impl DatabaseApi for Redis {
             let leads = info_field("role:") == Some("master");
             // Report the node as not ready if a failover would be impossible: its replication link
             // is down, or its sentinel knows of no replica.
-            let is_replicating = leads || info_field("master_link_status:") == Some("up");
-            if !is_replicating || master_field("num-slaves") == Some("0") {
-                return None;
+            if !leads && info_field("master_link_status:") != Some("up") {
+                return Err(NotServing::because("its link to the master is down"));
+            }
+            if master_field("num-slaves") == Some("0") {
+                return Err(NotServing::because("its sentinel knows of no replica"));
             }
             let offset = if leads { "master_repl_offset:" } else { "slave_repl_offset:" };
-            Some(NodeStatus {
+            Ok(NodeStatus {
                 leads: leads && master_field("ip") == Some(&*endpoint.address.ip().to_string()),
-                term: master_field("config-epoch")?.parse().ok()?,
-                index: info_field(offset)?.parse().ok()?,
+                term: NotServing::number("epoch", master_field("config-epoch"))?,
+                index: NotServing::number("replication offset", info_field(offset))?,
             })
         })
     }

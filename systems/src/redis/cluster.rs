@@ -26,7 +26,10 @@ use redis::{Cmd, RedisError, cmd};
 use super::client::{RedisConnection, STATUS_TIMEOUT};
 use super::{Redis, SERVER_PORT, START_SCRIPT};
 use crate::SystemEntry;
-use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
+use crate::api::{
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult,
+    answer_within,
+};
 use crate::configuration::Configuration;
 use crate::managed_cluster::{Database, ManagedCluster};
 use crate::monitor::Rules;
@@ -214,7 +217,7 @@ async fn retry_command<T: redis::FromRedisValue>(
 }
 
 impl DatabaseApi for RedisCluster {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(async move {
             let queries = async {
                 let mut client = RedisConnection::new(&self.0);
@@ -224,14 +227,17 @@ impl DatabaseApi for RedisCluster {
                     client.query(endpoint.address, cmd("INFO").arg("replication")).await?;
                 Ok::<_, RedisError>(cluster + &replication)
             };
-            let info = tokio::time::timeout(STATUS_TIMEOUT, queries).await.ok()?.ok()?;
+            let info = answer_within(STATUS_TIMEOUT, queries).await?;
             let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name));
-            let is_replicating =
-                field("role:") == Some("master") || field("master_link_status:") == Some("up");
-            let serves = field("cluster_state:") == Some("ok") && is_replicating;
-            let term = field("cluster_current_epoch:")?.parse().ok()?;
+            if field("cluster_state:") != Some("ok") {
+                return Err(NotServing::because("the cluster is down"));
+            }
+            if field("role:") != Some("master") && field("master_link_status:") != Some("up") {
+                return Err(NotServing::because("its link to the master is down"));
+            }
+            let term = NotServing::number("epoch", field("cluster_current_epoch:"))?;
             // Shards hold different keys, so their log positions cannot be compared.
-            serves.then_some(NodeStatus { leads: false, term, index: 0 })
+            Ok(NodeStatus { leads: false, term, index: 0 })
         })
     }
 

@@ -24,7 +24,7 @@ use super::template::{
     ListFormat, MemberScope, NodePlaceholders, NodeScope, PlaceholderScope, Template,
 };
 use super::{custom_faults, generator, steps};
-use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, Target};
+use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, StatusResult, Target};
 
 /// The [`DatabaseApi`] implementation for a store file. Clones share their state.
 #[derive(Clone)]
@@ -186,13 +186,13 @@ impl StoreFileCluster {
 }
 
 impl DatabaseApi for StoreFileCluster {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(async move {
             match self.file.leader.as_ref().filter(|_| self.is_replica(endpoint.node)) {
                 Some(leader) => self.query_leader(endpoint, leader).await,
                 None => {
                     let status = NodeStatus { leads: false, term: 0, index: 0 };
-                    self.is_ready(endpoint).await.then_some(status)
+                    self.check_ready(endpoint).await.map(|()| status)
                 }
             }
         })

@@ -54,6 +54,8 @@ struct DetectorState {
     /// Nodes whose port has not been seen open since their last fault or crash.
     not_seen_open: BTreeSet<Node>,
     refusals: BTreeMap<Node, u32>,
+    /// Nodes for which an excused exit was recorded.
+    excused: BTreeSet<Node>,
     findings: Vec<Finding>,
 }
 
@@ -129,11 +131,17 @@ impl DetectorState {
             return;
         }
         self.not_seen_open.insert(node);
-        if !self.rules.expects_any_exit(&self.fault_conditions.of(node, Instant::now())) {
-            let message = format!(
-                "{node} stopped accepting connections at {address}, although no fault was injected to stop it"
-            );
+        let conditions = self.fault_conditions.of(node, Instant::now());
+        let stopped = format!("{node} stopped accepting connections at {address}");
+        if !self.rules.expects_any_exit(&conditions) {
+            let message = format!("{stopped}, although no fault was injected to stop it");
             self.findings.push(Finding::new(FindingKind::Crash, message));
+        } else if let Some(excuse) = conditions.iter().find_map(|it| it.as_excuse())
+            && self.excused.insert(node)
+        {
+            let mut finding = Finding::new(FindingKind::Crash, stopped + excuse);
+            finding.waived = true;
+            self.findings.push(finding);
         }
     }
 }

@@ -14,7 +14,7 @@ use rashomon_harness::operation::{Operation, TRANSACTION};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{
-    Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled,
+    Applied, BoxFuture, Client, Cluster, Ended, Leader, Survivors, SystemError, Unsettled,
 };
 use rashomon_harness::workload::Generator;
 use rashomon_nemesis::{Action, KeptFaults, Node, NodeFault};
@@ -229,6 +229,10 @@ impl<A: DatabaseApi> Cluster for ExternalCluster<A> {
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         Box::pin(async { self.handle.settled(nodes, &self.faults.unresponsive()).await })
+    }
+
+    fn survivors<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Option<Survivors>> {
+        Box::pin(async { Some(self.handle.survivors(nodes, &self.faults.unresponsive()).await) })
     }
 
     fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {

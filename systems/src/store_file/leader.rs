@@ -1,5 +1,5 @@
-//! Determines whether a node is the leader, using an HTTP request, a command, an SQL query or the
-//! client program.
+//! Determines whether a node is ready, and whether it is the leader, using an HTTP request, a
+//! command, an SQL query or the client program.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,6 +9,7 @@ use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
+use tokio::net::TcpStream;
 
 use super::client_program::ClientProcesses;
 use super::cluster::StoreFileCluster;
@@ -16,7 +17,7 @@ use super::file::RequestLine;
 use super::response::{Condition, Pointer, Response};
 use super::steps::PROBE_TIMEOUT;
 use super::template::{MemberScope, Template, node_placeholder_value};
-use crate::api::{Endpoint, Endpoints, NodeStatus};
+use crate::api::{Endpoint, Endpoints, NodeStatus, NotServing, StatusResult, answer_within};
 
 /// Timeout of a leader query by command or client program.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
@@ -73,7 +74,7 @@ pub(super) struct LeaderCache(Arc<Mutex<BTreeMap<Node, NodeCache>>>);
 #[derive(Default)]
 struct NodeCache {
     /// The expiry time and the cached output of the leader query command.
-    response: Option<(Instant, Option<Response>)>,
+    response: Option<(Instant, Result<Response, NotServing>)>,
     /// The idle client program that is reused for leader queries.
     programs: Option<ClientProcesses>,
 }
@@ -85,42 +86,62 @@ impl LeaderCache {
 }
 
 impl StoreFileCluster {
-    pub(super) async fn query_leader(
-        &self,
-        endpoint: Endpoint,
-        leader: &Leader,
-    ) -> Option<NodeStatus> {
+    /// Checks that a node responds to the `ready` request with a 2xx status or, if there is no such
+    /// request, accepts connections.
+    pub(super) async fn check_ready(&self, endpoint: Endpoint) -> Result<(), NotServing> {
+        let Some(ready) = self.file.node_settings(endpoint.node).ready else {
+            return answer_within(PROBE_TIMEOUT, TcpStream::connect(endpoint.address))
+                .await
+                .map(drop);
+        };
+        let target = ready.target.fill(|name| node_placeholder_value(&endpoint, name));
+        let (Response { status, body, .. }, _) =
+            self.http.exchange(endpoint, (&ready.method, target), None, PROBE_TIMEOUT).await?;
+        match status {
+            200..300 => Ok(()),
+            _ => Err(NotServing::answering(&format!("HTTP {status} {body}"))),
+        }
+    }
+
+    pub(super) async fn query_leader(&self, endpoint: Endpoint, leader: &Leader) -> StatusResult {
         let name = |name: &str| node_placeholder_value(&endpoint, name);
         let response = if let Some(request) = &leader.request {
             let line = (&request.method, request.target.fill(name));
             let body = leader.body.as_ref().map(|body| body.fill(name));
-            self.http.exchange(endpoint, line, body, PROBE_TIMEOUT).await.ok()?.0
+            self.http.exchange(endpoint, line, body, PROBE_TIMEOUT).await?.0
         } else if let Some(command) = &leader.run {
             self.query_by_command(endpoint, &command.fill(name)).await?
         } else if let Some(query) = &leader.sql {
-            let found = tokio::time::timeout(PROBE_TIMEOUT, self.query(endpoint, query)).await;
-            Response::new(200, &found.ok()?.ok()?)
+            let found = tokio::time::timeout(PROBE_TIMEOUT, self.query(endpoint, query)).await?;
+            Response::new(200, &found.map_err(NotServing::because)?)
         } else {
-            self.query_by_client_program(endpoint, leader.operation.as_deref()?).await?
+            let operation = leader.operation.as_deref().unwrap_or_default();
+            let response = self.query_by_client_program(endpoint, operation).await;
+            response
+                .ok_or_else(|| NotServing::silent(format!("the operation `{operation}` failed")))?
         };
         let number = |pointer: &Option<Pointer>| {
             pointer.as_ref().and_then(|it| it.text(&response)?.parse().ok()).unwrap_or(0)
         };
-        Some(NodeStatus {
+        Ok(NodeStatus {
             leads: leader.is.holds(&response, &name),
             term: number(&leader.term),
             index: number(&leader.index),
         })
     }
 
-    async fn query_by_command(&self, endpoint: Endpoint, command: &str) -> Option<Response> {
+    async fn query_by_command(
+        &self,
+        endpoint: Endpoint,
+        command: &str,
+    ) -> Result<Response, NotServing> {
         let started = Instant::now();
         let last = self.leader_cache.with_node(endpoint.node, |it| it.response.clone());
         if let Some((_, response)) = last.filter(|(until, _)| started < *until) {
             return response;
         }
         let output = self.run(command, None, COMMAND_TIMEOUT).await;
-        let response = output.ok().map(|text| Response::new(200, &text));
+        let response = output.map(|text| Response::new(200, &text)).map_err(NotServing::silent);
         let until = Instant::now() + (CACHE_TIME_FACTOR * started.elapsed()).min(MAX_CACHE_TIME);
         self.leader_cache
             .with_node(endpoint.node, |it| it.response = Some((until, response.clone())));

@@ -17,7 +17,7 @@ use rashomon_nemesis::hosts::{Confinement, Hosts, WrittenFiles};
 use rashomon_nemesis::{Action, CrashPoint, Hit, Launch, Node, SeenPoint, Supervisor};
 
 use crate::first_start_crash::FirstStartCrash;
-use crate::monitor::{Monitor, describe_refusal};
+use crate::monitor::{self, Monitor, describe_refusal};
 use power_loss::PowerLossEvidence;
 
 #[derive(Debug)]
@@ -162,8 +162,7 @@ impl NodeSupervisors {
                 Some(node),
                 Err(error @ (SystemError::NotUp { .. } | SystemError::NotServing { .. })),
             ) => {
-                let message = format!("after {node} crashed during its first start, {error}");
-                let finding = Finding::new(FindingKind::NotRecovered, message).named("first-start");
+                let finding = first_start_finding(node, &error).named("first-start");
                 self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).push(finding);
                 Ok(())
             }
@@ -236,4 +235,17 @@ pub(crate) fn arm_crash_point(
             }
         })
     }))
+}
+
+/// Returns the finding for a cluster that failed to start after `crashed` was crashed.
+fn first_start_finding(crashed: Node, error: &SystemError) -> Finding {
+    let cause = format!("after {crashed} crashed during its first start");
+    if let SystemError::NotUp { node, log, .. } = error
+        && let log = monitor::log::read_end(log, 0)
+        && monitor::fatal_report(&log).is_some()
+    {
+        let message = format!("{cause}, node {node} did not come up");
+        return monitor::finding_with_log(FindingKind::NotRecovered, &message, &log);
+    }
+    Finding::new(FindingKind::NotRecovered, format!("{cause}, {error}"))
 }

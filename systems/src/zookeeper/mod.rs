@@ -31,7 +31,8 @@ use tokio::net::TcpStream;
 
 use crate::SystemEntry;
 use crate::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, guarantees_for_cluster_size,
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult,
+    answer_within, guarantees_for_cluster_size,
 };
 use crate::configuration::Configuration;
 use crate::managed_cluster::{self, Database, ManagedCluster};
@@ -348,14 +349,10 @@ impl ZooKeeperEnsemble {
 }
 
 impl DatabaseApi for ZooKeeperEnsemble {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(async move {
-            parse_status(
-                &tokio::time::timeout(STATUS_TIMEOUT, send_srvr_command(endpoint))
-                    .await
-                    .ok()?
-                    .ok()?,
-            )
+            let response = answer_within(STATUS_TIMEOUT, send_srvr_command(endpoint)).await?;
+            parse_status(&response).ok_or_else(|| NotServing::answering(&response))
         })
     }
 

@@ -1,0 +1,150 @@
+//! Tests which exits each fault excuses, and the evidence that findings about exits carry.
+
+use std::io::Write;
+use std::os::unix::process::ExitStatusExt;
+
+use rashomon_checker::verdict::FindingKind;
+use rashomon_harness::fatal::Fatal;
+
+use super::*;
+
+const N1: Node = Node(1);
+const GO_STACK: &str = "\n\ngoroutine 1 [running]:\nmain.apply(0x0)\n\t/src/main.go:5 +0x53";
+const NIL_DEREFERENCE: &str = "panic: runtime error: invalid memory address";
+
+/// Every fault that excuses a deliberate stop, and whether such a stop is recorded.
+const FAULTS: [(FaultCondition, bool); 6] = [
+    (FaultCondition::InjectedIoError, true),
+    (FaultCondition::FullDisk, true),
+    (FaultCondition::LowMemory, true),
+    (FaultCondition::DamagedFiles, true),
+    (FaultCondition::Membership, false),
+    (FaultCondition::Stopping, false),
+];
+
+struct Watched {
+    monitor: Monitor,
+    log: tempfile::NamedTempFile,
+}
+
+impl Watched {
+    fn new(rules: Rules) -> Self {
+        let (monitor, log) = (Monitor::new(rules), tempfile::NamedTempFile::new().unwrap());
+        monitor.watch(N1, log.path().to_owned(), None);
+        Watched { monitor, log }
+    }
+
+    fn under(self, condition: FaultCondition) -> Self {
+        self.monitor.state().fault_conditions.mark_active(N1, condition);
+        self
+    }
+
+    /// Returns the findings after the node logs `text`, and ends with the wait status `status`.
+    fn findings(&mut self, text: &str, status: Option<i32>) -> Vec<Finding> {
+        writeln!(self.log, "{text}").unwrap();
+        self.monitor.check_nodes(status.map(|raw| (N1, ExitStatus::from_raw(raw))).as_slice());
+        self.monitor.take_findings()
+    }
+
+    /// Returns whether each finding is waived.
+    fn waivers(mut self, text: &str, status: i32) -> Vec<bool> {
+        self.findings(text, Some(status)).iter().map(|finding| finding.waived).collect()
+    }
+}
+
+#[test]
+fn a_fault_excuses_a_deliberate_stop_but_no_runtime_error() {
+    let python = "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
+    let java = "Exception in thread \"main\" java.lang.NullPointerException\n\tat a.B.c(B.java:1)";
+    for (fault, is_recorded) in FAULTS {
+        let node = || Watched::new(Rules::default()).under(fault);
+        for (log, status) in [("", 1 << 8), ("panic: cannot write", 2 << 8), ("ERROR write", 6)] {
+            let expected = if is_recorded { &[true][..] } else { &[] };
+            assert_eq!(node().waivers(log, status), expected, "{fault:?}: {log}");
+        }
+        let signals = [4, 7, 8, 11].into_iter().flat_map(|it| [("", it), ("", (128 + it) << 8)]);
+        for (log, status) in signals.chain([(NIL_DEREFERENCE, 2 << 8), (python, 256), (java, 256)])
+        {
+            assert_eq!(node().waivers(log, status), [false], "{fault:?}: {log} {status}");
+        }
+    }
+}
+
+#[test]
+fn a_runtime_error_is_excused_only_by_a_rule_that_names_it() {
+    for (rule, log, status, is_excused) in [
+        ("signal = 'SEGV'", "", 11, true),
+        ("status = 2", NIL_DEREFERENCE, 2 << 8, true),
+        ("log = 'invalid memory'", NIL_DEREFERENCE, 2 << 8, true),
+        ("log = 'lease lost'", "lease lost", 11, false),
+        ("during = 'partition'", "", 11, false),
+        ("during = 'partition'", NIL_DEREFERENCE, 2 << 8, false),
+    ] {
+        let rules = Rules::default().with_expected_exit(toml::from_str(rule).unwrap());
+        let waivers = Watched::new(rules).under(FaultCondition::Partition).waivers(log, status);
+        assert_eq!(waivers.is_empty(), is_excused, "{rule}: {log}");
+    }
+}
+
+#[test]
+fn some_runtime_errors_are_not_the_store_s_fault() {
+    let node = |fault| Watched::new(Rules::default()).under(fault);
+    assert_eq!(node(FaultCondition::LowMemory).waivers("malloc: out of memory", 11), [true]);
+    assert_eq!(node(FaultCondition::FullDisk).waivers("malloc: out of memory", 11), [false]);
+    assert!(node(FaultCondition::PowerLoss).waivers("", 7).is_empty());
+    let trusting = || Watched::new(Rules::default().trusting_its_files());
+    assert_eq!(trusting().under(FaultCondition::DamagedFiles).waivers("", 11), [true]);
+    assert_eq!(trusting().under(FaultCondition::FullDisk).waivers("", 11), [false]);
+}
+
+#[test]
+fn an_exception_that_a_node_survived_does_not_make_its_exit_a_crash() {
+    let exception =
+        "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
+    let mut node = Watched::new(Rules::default());
+    assert_eq!(node.findings(exception, None), []);
+    assert_eq!(node.under(FaultCondition::InjectedIoError).waivers("", 1 << 8), [true]);
+    for status in [0, 15, 143 << 8] {
+        let stopping = Watched::new(Rules::default()).under(FaultCondition::Stopping);
+        assert!(stopping.waivers(exception, status).is_empty(), "{status}");
+    }
+}
+
+#[test]
+fn during_a_fault_only_a_runtime_error_matches_a_log_pattern() {
+    for (fault, _) in FAULTS {
+        let mut node = Watched::new(Rules::with_patterns(&["PANIC:  |by signal"])).under(fault);
+        let stop = "PANIC:  could not write\nLOG:  process (PID 5) was terminated by signal 6";
+        assert_eq!(node.findings(stop, None), [], "{fault:?}");
+        let found = node.findings("LOG:  process (PID 6) was terminated by signal 11", None);
+        assert!(found[0].is_certain_violation() && found[0].message.ends_with("signal 11"));
+    }
+}
+
+#[test]
+fn every_finding_about_a_panic_quotes_it_despite_a_long_stack_dump() {
+    let mut node = Watched::new(Rules::with_patterns(&["^panic: "]));
+    let log = format!("starting\npanic: slot overflow{}", GO_STACK.repeat(2_000));
+    let mut found = node.findings(&log, Some(2 << 8));
+    assert_eq!(found[1].message, "n1 exited unexpectedly with status 2: panic: slot overflow");
+    let unsettled = Unsettled { why: "n1 does not answer".into(), state: 0 };
+    let why = node.monitor.explain(&[N1].into(), unsettled).why;
+    found.push(Finding::new(FindingKind::NotRecovered, why));
+    assert_eq!(found.len(), 3);
+    for finding in found {
+        assert!(finding.message.ends_with(": panic: slot overflow"), "{}", finding.message);
+        let fatal = Fatal::find(&finding.details.join("\n")).unwrap();
+        assert_eq!(
+            (&*fatal.line, fatal.frames),
+            ("panic: slot overflow", vec!["main.apply".into()])
+        );
+    }
+}
+
+#[test]
+fn an_excused_exit_is_recorded_once_per_message() {
+    let mut node = Watched::new(Rules::default()).under(FaultCondition::FullDisk);
+    let counts = ["panic: write 1", "panic: write 2", "panic: sync"]
+        .map(|log| node.findings(log, Some(2 << 8)).len());
+    assert_eq!(counts, [1, 0, 1]);
+}

@@ -1,0 +1,187 @@
+//! Checks the log and the exits of one node.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpStream};
+use std::path::PathBuf;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_nemesis::Node;
+
+use super::evidence::{MatchedLine, describe_exit, exit_finding, finding_with_log};
+use super::rules::{EXIT_CAUSING_CONDITIONS, Judgement};
+use super::{FaultCondition, Rules, log};
+
+/// Timeout for connecting to a local node. A closed port refuses the connection immediately.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(20);
+/// Maximum number of different excused exits that are recorded for a node.
+const MAX_EXCUSED_EXITS: usize = 10;
+/// Maximum number of matches of a log pattern that are examined in one check.
+const MAX_MATCHES_PER_CHECK: usize = 8;
+
+/// The ending of a finding about a runtime error that damaged files excuse.
+const DAMAGE_NOTE: &str = "the store does not claim to survive damaged files";
+
+#[derive(Debug, Default)]
+pub(super) struct WatchedNode {
+    log: PathBuf,
+    address: Option<SocketAddr>,
+    cursor: log::LogCursor,
+    size_limit: log::LogSizeLimit,
+    /// The length of the log when the current process was started.
+    start_offset: u64,
+    /// The length of the log when no fault last excused an exit.
+    fault_offset: u64,
+    /// The indices of the log patterns that have already matched. Each pattern is reported once per
+    /// node.
+    matched: BTreeSet<usize>,
+    /// The messages, without digits, of the excused exits that were recorded.
+    excused_exits: BTreeSet<String>,
+    has_flooded: bool,
+    /// The exit status of the node's start command, if that command exited but left the server
+    /// running in the background.
+    detached: Option<ExitStatus>,
+    /// The description of the current process's exit, if it has exited by itself.
+    pub(super) exit: Option<Finding>,
+    /// Whether the node has exited in an expected way, and should be restarted as an operator would
+    /// restart it.
+    pub(super) needs_restart: bool,
+    #[cfg(target_os = "linux")]
+    pub(super) supervisor: Option<rashomon_nemesis::Supervisor>,
+}
+
+impl WatchedNode {
+    pub(super) fn new(log: PathBuf, address: Option<SocketAddr>) -> Self {
+        WatchedNode { log, address, ..WatchedNode::default() }
+    }
+
+    pub(super) fn before_restart(&mut self) {
+        self.start_offset = log::file_length(&self.log);
+        self.exit = None;
+    }
+
+    /// Checks the new lines of the log, and the process's `exit` if there is one.
+    pub(super) fn check(
+        &mut self,
+        node: Node,
+        exit: Option<ExitStatus>,
+        rules: &Rules,
+        conditions: &[FaultCondition],
+    ) -> Vec<Finding> {
+        let mut found = Vec::from_iter(self.size_limit.check(node, &self.log));
+        if !rules.expects_any_exit(conditions) {
+            self.fault_offset = log::file_length(&self.log);
+        }
+        if rules.log_patterns.is_empty() || conditions.contains(&FaultCondition::PowerLoss) {
+            self.cursor.skip_to_end(&self.log);
+        } else {
+            found.extend(self.search_log(node, rules, conditions));
+        }
+        if let Some(status) = exit.or(self.detached)
+            && !self.has_detached(status, rules)
+            && let Some(mut finding) = self.check_exit(node, status, rules, conditions)
+        {
+            if exit.is_none() {
+                finding.message =
+                    format!("{node} stopped accepting connections; earlier, {}", finding.message);
+            }
+            found.push(finding);
+        }
+        found
+    }
+
+    fn search_log(
+        &mut self,
+        node: Node,
+        rules: &Rules,
+        conditions: &[FaultCondition],
+    ) -> Vec<Finding> {
+        let (text, skipped) = self.cursor.read_new(&self.log);
+        let mut findings = Vec::new();
+        if skipped > 0 && !std::mem::replace(&mut self.has_flooded, true) {
+            let message = format!(
+                "{node} logs too fast: parts of its log were not searched for signs of bugs"
+            );
+            let mut finding = Finding::new(FindingKind::Undecided, message).named("log-patterns");
+            finding.waived = true;
+            findings.push(finding);
+        }
+        let text_offset = self.cursor.offset() - text.len() as u64;
+        for (index, pattern) in rules.log_patterns.iter().enumerate() {
+            if self.matched.contains(&index) {
+                continue;
+            }
+            for offset in pattern.find_lines(&text).take(MAX_MATCHES_PER_CHECK) {
+                let offset = text_offset + offset as u64;
+                let (context, at) = log::around(&self.log, offset, self.start_offset);
+                let line = MatchedLine::at(&context, at, pattern);
+                let judgement = rules.judge_log_line(line.is_runtime_error, conditions, &context);
+                if judgement != Judgement::Expected {
+                    self.matched.insert(index);
+                    findings.push(waive_for_damage(line.into_finding(node, pattern), judgement));
+                    break;
+                }
+            }
+        }
+        findings
+    }
+
+    /// Returns whether the server still runs, although its start command has ended with `status`.
+    fn has_detached(&mut self, status: ExitStatus, rules: &Rules) -> bool {
+        let is_open = self.address.filter(|_| rules.may_detach).is_some_and(|address| {
+            let connected = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
+            !connected.is_err_and(|it| it.kind() == ErrorKind::ConnectionRefused)
+        });
+        self.detached = is_open.then_some(status);
+        is_open
+    }
+
+    /// Returns the finding for an exit. It is waived if a fault excuses the exit.
+    pub(super) fn check_exit(
+        &mut self,
+        node: Node,
+        status: ExitStatus,
+        rules: &Rules,
+        conditions: &[FaultCondition],
+    ) -> Option<Finding> {
+        // An exception that the node survived before the fault is not the reason for this exit.
+        let since_fault = self.fault_offset.max(self.start_offset);
+        let log = log::read_end(&self.log, self.start_offset);
+        let recent = match rules.expects_any_exit(conditions) {
+            true => &log::read_end(&self.log, since_fault),
+            false => &log,
+        };
+        let judgement = rules.judge_exit(status, conditions, log::tail_of(&log), recent);
+        let describe = |cause: &str| {
+            let message = format!("{node} {}{cause}", describe_exit(status));
+            finding_with_log(FindingKind::Crash, &message, recent)
+        };
+        self.exit = Some(describe(""));
+        // If a fault such as a full disk explains the exit, do not request a restart: either the
+        // fault injector restarts the node, or the node is meant to stay down.
+        self.needs_restart = judgement != Judgement::Bug
+            && !conditions.iter().any(|it| EXIT_CAUSING_CONDITIONS.contains(it));
+        let finding = match judgement {
+            Judgement::Bug => return Some(exit_finding(&node.to_string(), status, recent)),
+            Judgement::BugAfterDamage => waive_for_damage(describe(""), judgement),
+            Judgement::Expected => {
+                let mut finding = describe(conditions.iter().find_map(|it| it.as_excuse())?);
+                finding.waived = true;
+                finding
+            }
+        };
+        let message = finding.message.replace(|it: char| it.is_ascii_digit(), "");
+        (self.excused_exits.len() < MAX_EXCUSED_EXITS && self.excused_exits.insert(message))
+            .then_some(finding)
+    }
+}
+
+fn waive_for_damage(mut finding: Finding, judgement: Judgement) -> Finding {
+    if judgement == Judgement::BugAfterDamage {
+        finding.waived = true;
+        finding.message += &format!("; {DAMAGE_NOTE}");
+    }
+    finding
+}
