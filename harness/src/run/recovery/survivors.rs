@@ -118,10 +118,14 @@ impl Run {
         self.start_read(reader, 0);
     }
 
+    fn can_query_live_nodes(&self) -> bool {
+        self.faults.is_live && matches!(self.ending, Ending::ReadUntilAgreed(_))
+    }
+
     /// Asks the cluster for its nodes' status if the recovery has failed only in a final read,
     /// whose error says little. Returns whether the run must wait for the response.
     pub(super) fn query_reason_for_failed_read(&mut self) -> bool {
-        let can_ask = self.faults.is_live && matches!(self.ending, Ending::ReadUntilAgreed(_));
+        let can_ask = self.can_query_live_nodes();
         let recovering = self.recovery_state();
         let partial = &mut recovering.partial;
         let should_ask = can_ask
@@ -153,6 +157,15 @@ impl Run {
         let partial = &recovering.partial;
         let have_all_writes = partial.survivors.as_ref().is_some_and(|it| it.have_all_writes);
         let was_read = !partial.fully_read.is_empty();
+        // Without a leader, a node's status does not show that the others have its writes.
+        let needs_every_read =
+            partial.has_failed_reader && self.can_query_live_nodes() && !self.profile.has_leader;
+        let is_missed = |node: &&Node| {
+            partial.survivors.as_ref().is_some_and(|it| !it.serving.contains(node))
+                || needs_every_read
+                    && !partial.fully_read.contains(node)
+                    && !self.internal.contains(node)
+        };
         let finding = if let Some(obstacle) = &partial.given_up {
             let agree =
                 !(partial.has_earlier_reads || partial.has_failed_reader || partial.reads_differ);
@@ -162,10 +175,9 @@ impl Run {
                 true => Finding::new(FindingKind::Undecided, message).named("recovery"),
                 false => Finding::new(FindingKind::Interrupted, message),
             }
-        } else if let Some(survivors) = &partial.survivors
-            && !is_linearizable
+        } else if !is_linearizable
             && !have_all_writes
-            && let Some(node) = members.difference(&survivors.serving).next()
+            && let Some(node) = members.iter().find(is_missed)
         {
             let node = self.names.name_of(*node);
             let message = format!("{node} could not be read, and may have writes that others lack");

@@ -13,6 +13,7 @@ struct Crashed {
     /// The time from which n2 and n3 must have every write.
     caught_up_at: u64,
     gives_up_at: u64,
+    /// The reason why the nodes have not converged, or nothing if n1's status hides its failure.
     reason: &'static str,
 }
 
@@ -22,7 +23,10 @@ impl ClusterBehaviour for Crashed {
     }
 
     fn settled(&mut self, _: u64) -> Result<(), Unsettled> {
-        Err(Unsettled { why: self.reason.into(), state: 0 })
+        match self.reason {
+            "" => Ok(()),
+            why => Err(Unsettled { why: why.into(), state: 0 }),
+        }
     }
 
     fn survivors(&mut self, now: u64) -> Option<Survivors> {
@@ -60,6 +64,17 @@ fn survivors_are_read_but_show_the_final_state_only_if_they_must_have_every_writ
         assert_eq!(run.recovery.took_ms, None, "{case}");
         assert_eq!(run.recovery.missing.is_some(), gives_up_at == NEVER, "{case}");
         assert!(run.over < gives_up_at.saturating_add(6_000 * MS), "{case}");
+    }
+}
+
+#[test]
+fn a_leaderless_store_loses_no_write_while_one_node_cannot_be_read() {
+    let plan = Plan { guarantees: Guarantees::eventual(), ..plan("") };
+    for has_leader in [false, true] {
+        let mut cluster = Crashed { caught_up_at: NEVER, gives_up_at: NEVER, reason: "" };
+        let run = drive(&plan, &Profile { has_leader, ..profile() }, &mut cluster);
+        let findings = rashomon_checker::verdict::Findings::of_events(&run.events);
+        assert_eq!(findings.is_cut_short(), !has_leader);
     }
 }
 
