@@ -1,0 +1,109 @@
+//! Decides whether a majority of a cluster was ever down at once.
+//!
+//! A restarted node is down until it serves, because a process that has not rejoined its cluster
+//! adds nothing to a quorum.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use rashomon_checker::history::{History, Outcome};
+use rashomon_nemesis::{Action, Node};
+
+use crate::results::{Coverage, Results};
+
+/// Returns whether more than half of the nodes were down at the same time.
+pub(crate) fn majority_was_down(results: &Results, history: &History) -> bool {
+    let down = max_nodes_down(&results.coverage, history, results.plan.concurrency);
+    2 * down > usize::from(results.plan.nodes)
+}
+
+/// Returns the maximum number of nodes that were down at the same time, in a run with `clients`
+/// clients.
+fn max_nodes_down(coverage: &Coverage, history: &History, clients: u16) -> usize {
+    let mut outages: Vec<(RangeInclusive<u64>, Node)> = Vec::new();
+    for fault in &coverage.faults {
+        let Some(Action::Shutdown(_, nodes)) = fault.action() else { continue };
+        for node in nodes {
+            // Clients are assigned to the nodes in order, so this node may have none.
+            let has_client = node.0 <= clients;
+            let end = fault.to_ns.and_then(|restart| match has_client {
+                true => first_service(coverage, history, node, restart),
+                false => Some(restart),
+            });
+            outages.push((fault.from_ns..=end.unwrap_or(u64::MAX), node));
+        }
+    }
+    let down_at = |time: &u64| {
+        let active = outages.iter().filter(|(span, _)| span.contains(time));
+        active.map(|(_, node)| node).collect::<BTreeSet<_>>().len()
+    };
+    outages.iter().map(|(span, _)| down_at(span.start())).max().unwrap_or(0)
+}
+
+/// Returns the first time after `restart` at which `node` completed an operation or became the
+/// leader, if it ever did.
+fn first_service(coverage: &Coverage, history: &History, node: Node, restart: u64) -> Option<u64> {
+    // Only the end of a very long history is kept, and it says nothing about earlier restarts.
+    if history.operations().next().is_none_or(|first| first.call_time() > Some(restart)) {
+        return Some(restart);
+    }
+    let name = node.to_string();
+    let served = history
+        .operations()
+        .filter(|it| it.outcome() == Outcome::Ok && it.call_time() >= Some(restart))
+        .find(|it| it.answered_by() == Some(&name));
+    let led = coverage.leaders.iter().find(|it| it.time_ns >= restart && it.node == name);
+    served.and_then(|it| it.return_time()).into_iter().chain(led.map(|it| it.time_ns)).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_checker::history::{Event, EventType, Process, Value};
+
+    use super::super::coverage::tests::coverage_with_fault;
+    use super::*;
+
+    const MS: u64 = 1_000_000;
+
+    /// Returns a history of reads, each with its time in milliseconds, its node and its outcome.
+    fn history(reads: &[(u64, &str, EventType)]) -> History {
+        let events = reads.iter().flat_map(|&(time, node, outcome)| {
+            [EventType::Invoke, outcome].map(|kind| Event {
+                index: 0,
+                time: Some(time * MS),
+                process: Process::Client(0),
+                kind,
+                f: "read".into(),
+                key: None,
+                value: Value::Nil,
+                node: Some(node.into()),
+                error: None,
+                line: 0,
+            })
+        });
+        History::from_events(&events.collect::<Vec<_>>()).unwrap()
+    }
+
+    #[test]
+    fn a_restarted_node_is_down_until_it_serves() {
+        use EventType::{Fail, Ok};
+        // The first fault lasts from 0 s until the given second, and n1 is killed at 2 s.
+        for (first, end, read, leaders, clients, expected) in [
+            ("kill n2", None, (1_500, "n2", Ok), &[][..], 3, 2),
+            ("pause n2", None, (1_500, "n1", Ok), &[], 3, 1),
+            ("kill n2", Some(1), (1_500, "n2", Ok), &[], 3, 1),
+            ("kill n2", Some(1), (1_500, "n2", Fail), &[], 3, 2),
+            ("kill n2", Some(1), (1_500, "n3", Ok), &[], 3, 2),
+            ("kill n2", Some(1), (2_500, "n2", Ok), &[], 3, 2),
+            ("kill n2", Some(1), (1_500, "n3", Ok), &[(1, "n2")], 3, 1),
+            ("kill n2", Some(1), (1_500, "n1", Ok), &[], 1, 1),
+        ] {
+            let mut coverage = coverage_with_fault("kill n1", leaders);
+            let mut earlier = coverage_with_fault(first, &[]).faults.remove(0);
+            (earlier.from_ns, earlier.to_ns) = (0, end.map(|second: u64| second * 1_000 * MS));
+            coverage.faults.push(earlier);
+            let found = max_nodes_down(&coverage, &history(&[(0, "n2", Ok), read]), clients);
+            assert_eq!(found, expected, "{first} until {end:?}, then {read:?}");
+        }
+    }
+}
