@@ -76,7 +76,7 @@ pub struct Restored {
     pub missing_binaries: Vec<String>,
 }
 
-/// A binary or other file that a run needs and does not contain.
+/// A binary or other file that a run needs.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NeededBinary {
@@ -89,9 +89,19 @@ pub struct NeededBinary {
 /// Returns the files that are needed to repeat `run`, or nothing if its inputs cannot be read.
 #[doc(hidden)]
 pub fn needed_binaries(run: &RunDir) -> Vec<NeededBinary> {
+    programs(run, false)
+}
+
+/// Returns the scripts and other named files of which `run` has copies.
+#[doc(hidden)]
+pub fn saved_scripts(run: &RunDir) -> Vec<NeededBinary> {
+    programs(run, true)
+}
+
+fn programs(run: &RunDir, is_copied: bool) -> Vec<NeededBinary> {
     let saved = SavedInputs::open(run.path()).ok().flatten();
     let programs = saved.into_iter().flat_map(|it| it.manifest.programs);
-    let needed = programs.filter(|it| !it.is_copied).map(|it| NeededBinary {
+    let needed = programs.filter(|it| it.is_copied == is_copied).map(|it| NeededBinary {
         sha256: Some(it.sha256).filter(|_| !it.is_secret),
         path: it.path,
     });

@@ -29,6 +29,9 @@ use page::Page;
 /// The accepted probability that the advised number of repeats misses the violation.
 const MISS_PROBABILITY: f64 = 0.05;
 
+/// Maximum number of saved scripts that are listed.
+const MAX_SCRIPTS: usize = 10;
+
 /// The files of a finding's example run.
 struct Example<'a> {
     directory: &'a RunDir,
@@ -122,6 +125,13 @@ fn write_reproduction(page: &mut Page, finding: &Finding, example: Option<&Examp
             }
             None => format!("- {name}, which was not saved because it looks like a secret"),
         });
+    }
+    for NeededBinary { path, sha256 } in
+        inputs::saved_scripts(example.directory).iter().take(MAX_SCRIPTS)
+    {
+        let name = page.code(&path.file_name().unwrap_or_default().to_string_lossy());
+        let sha256 = page.code(sha256.as_deref().unwrap_or_default());
+        page.line(format!("- {name}, which is saved in `inputs/files/` (SHA-256 {sha256})"));
     }
     if !example.binaries.is_empty() {
         page.paragraph(

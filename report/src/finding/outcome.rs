@@ -4,6 +4,7 @@ use rashomon_checker::verdict::{self, FindingKind, VerdictKind};
 use rashomon_harness::campaign::Signature;
 use rashomon_harness::figures::many;
 use rashomon_harness::hunt::Finding;
+use rashomon_harness::results::Results;
 
 use super::Example;
 use super::page::Page;
@@ -11,17 +12,26 @@ use crate::{terminal, topics};
 
 /// Maximum number of the example run's violations that are shown.
 const MAX_VIOLATIONS: usize = 5;
+/// The guarantee in the signature of a store that did not recover.
+const RECOVERY: &str = "recovery";
 
 pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
     page.heading(2, "What went wrong");
-    page.paragraph(format!("**Expected:** {}", expectation(page, &finding.signature)));
     let violations = example.map_or(Vec::new(), violations);
     // Operations and times differ between runs, so the sentence must be that of the example run.
-    let is_main = |it: &&verdict::Finding| it.kind.as_str() == finding.signature.guarantee;
+    let signature_of = |it: &verdict::Finding| example.map(|run| signature(&run.results, it));
+    let is_main = |it: &&verdict::Finding| {
+        signature_of(it).is_some_and(|it| it.guarantee == finding.signature.guarantee)
+    };
     let main = violations.iter().find(is_main).or(violations.first());
+    let signature = main.and_then(signature_of).unwrap_or_else(|| finding.signature.clone());
+    page.paragraph(format!("**Expected:** {}", expectation(page, &signature)));
+    if example.is_some_and(|it| it.results.plan.expected) {
+        page.paragraph("The tester chose the guarantees to check; the server may not claim them.");
+    }
     let why = main.map_or(&finding.why, |it| &it.message);
     page.paragraph(format!("**Observed:** {}.", page.escape(why.trim_end_matches('.'))));
-    let Signature { guarantee, cause } = &finding.signature;
+    let Signature { guarantee, cause } = &signature;
     let is_anomaly = cause != guarantee && !is_kind_of_finding(guarantee);
     if let Some(topic) = topics::find(cause).filter(|_| is_anomaly) {
         let (name, text) = (page.escape(&cause.replace('-', " ")), page.escape(topic.text));
@@ -69,6 +79,17 @@ fn violations(example: &Example<'_>) -> Vec<verdict::Finding> {
     violations
 }
 
+/// Returns the signature of `violation`, which is one of the findings in `results`.
+fn signature(results: &Results, violation: &verdict::Finding) -> Signature {
+    let kind = violation.kind.as_str();
+    let (guarantee, cause) = match (violation.kind, results.first_violated()) {
+        (FindingKind::Guarantee, Some(row)) => (&*row.guarantee, results.cause_of(row)),
+        (FindingKind::NotRecovered, _) => (RECOVERY, kind.to_owned()),
+        _ => (kind, violation.name.as_deref().unwrap_or(kind).to_owned()),
+    };
+    Signature { guarantee: guarantee.to_owned(), cause }
+}
+
 fn write_details(page: &mut Page, details: &[String]) {
     if !details.is_empty() {
         page.block("text", &details.join("\n"));
@@ -96,7 +117,7 @@ fn write_counterexample(page: &mut Page, finding: &Finding, example: Option<&Exa
 }
 
 fn is_kind_of_finding(name: &str) -> bool {
-    name == "recovery" || FindingKind::all().any(|kind| kind.as_str() == name)
+    name == RECOVERY || FindingKind::all().any(|kind| kind.as_str() == name)
 }
 
 /// Returns the behaviour that `signature` contradicts, as Markdown.

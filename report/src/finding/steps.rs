@@ -15,6 +15,8 @@ use super::page::Page;
 const MIN_REPEATS: usize = 3;
 /// Maximum number of steps that describe faults.
 const MAX_STEPS: usize = 30;
+/// Maximum number of stack frames that are shown for a crash point.
+const MAX_FRAMES: usize = 10;
 const CRASH_POINT: &str = "crash-point";
 const ADMIN: &str = "admin";
 
@@ -190,7 +192,14 @@ fn describe_fault(page: &Page, fault: &FaultSpan) -> String {
             _ => text += &format!(", for {}", span(duration)),
         }
     }
+    if let Some(stack) = fault.stack() {
+        let frames: Vec<String> = stack.iter().take(MAX_FRAMES).map(|it| page.code(it)).collect();
+        let intro = if frames.is_empty() { "" } else { ", with the stack (innermost first) " };
+        return format!("{text}{intro}{}.", frames.join(", "));
+    }
     match (&*fault.observed, fault.took_effect) {
+        // For these faults, the observed effect only repeats the sentence.
+        (_, true) if ["kill", "stop", "pause"].contains(&&*kind) => text + ".",
         ("", true) => text + ".",
         ("", false) => text + " (no effect was observed).",
         (observed, _) => format!("{text} ({}).", page.escape(observed)),
