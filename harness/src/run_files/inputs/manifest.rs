@@ -125,10 +125,14 @@ impl Manifest {
                 && now == sha256(&inputs_dir.join(&file.copy)).ok()
         };
         let is_same_project = |project: &PathBuf| {
+            // A run of an earlier release has no scripts to fall back on, so changed ones will do.
+            let (same, present) = score(project);
+            let found = if self.root.is_none() { present } else { same };
+            let is_any_enough = self.root.is_none() && self.needs_working_directory;
             // The run's own copies would pass the test.
             !project.starts_with(inputs_dir)
                 && (self.files.iter().any(|file| has_file(project, file))
-                    || !own.is_empty() && score(project).0 == own.len())
+                    || found == own.len() && (found > 0 || is_any_enough))
         };
         let moved = [relative_to_run, std::env::current_dir().ok()].into_iter().flatten();
         let original = Some(self.project.clone()).filter(|it| it.is_dir());
