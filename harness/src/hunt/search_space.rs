@@ -1,5 +1,7 @@
 //! The search space of a hunt: the settings, sizes, workloads and faults that a store supports.
 
+mod narrow;
+
 use std::collections::BTreeSet;
 
 use rashomon_nemesis::FaultKind;
@@ -96,6 +98,8 @@ pub(super) struct StoreConfig {
     pub(super) uncapped_election_time: u64,
     /// Whether the nodes can be held at crash points.
     pub(super) can_trace: bool,
+    /// Whether the nodes' files can be damaged.
+    pub(super) has_reachable_files: bool,
     pub(super) has_client_processes: bool,
 }
 
@@ -120,7 +124,7 @@ impl StoreConfig {
 
     /// Returns whether one node's files can be damaged while a majority keeps the data.
     pub(super) fn allows_file_corruption(&self) -> bool {
-        self.supports_crash_points() && self.nodes >= 3
+        self.has_reachable_files && self.supports_fault(FaultKind::Kill) && self.nodes >= 3
     }
 
     /// Returns whether the store discards old log entries so soon that a node lagging by a few
@@ -206,6 +210,7 @@ impl Space {
                     },
                     uncapped_election_time,
                     can_trace,
+                    has_reachable_files: can_trace,
                     has_client_processes: system.has_client_processes(),
                 });
             }

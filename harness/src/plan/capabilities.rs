@@ -11,6 +11,7 @@ use rashomon_nemesis::{Directive, Fault, FaultKind, FaultPlan, NodeFault, Schedu
 use super::{Plan, as_given};
 use crate::operation::Operation;
 use crate::system::{Profile, System, Unsuitable};
+use crate::workload::WorkloadName;
 
 /// Where a store's nodes run and keep their data, which decides the faults that can act on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,19 +29,27 @@ pub enum Hosting {
     External,
 }
 
-/// An operation that a store lacks, although its workloads can run without it.
+/// An operation that a store lacks, although its profile lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MissingOperation {
     /// Compare-and-set, with the evidence that it is missing. Clients write the new value instead.
     Cas(String),
+    /// An operation without which a built-in workload cannot run.
+    Required {
+        /// The name of the workload. Others may use `f` with arguments that the store accepts.
+        workload: &'static str,
+        /// The name of the operation.
+        f: String,
+        /// The error with which the store rejected it.
+        why: String,
+    },
 }
 
 impl MissingOperation {
     /// Replaces `operation` with one that the store has, if necessary.
     pub(crate) fn substitute(&self, operation: &mut Operation) {
-        let MissingOperation::Cas(_) = self;
-        if let Some((_, new)) = operation.expected_and_new() {
+        if let (MissingOperation::Cas(_), Some((_, new))) = (self, operation.expected_and_new()) {
             *operation = Operation { f: "write".into(), value: new.clone(), ..operation.clone() };
         }
     }
@@ -252,20 +261,33 @@ impl Capabilities {
         }
     }
 
-    /// Returns the operations of the plan's workload that the store lacks.
+    /// Returns the reason why the store cannot run `workload`, if a smoke test has found one.
+    pub fn why_unimplemented(&self, workload: WorkloadName) -> Option<String> {
+        self.missing_operations.iter().find_map(|missing| match missing {
+            MissingOperation::Required { workload: name, f, why }
+                if *name == workload.name && workload.custom().is_none() =>
+            {
+                Some(format!("the smoke test's `{f}` failed with {why:?}"))
+            }
+            _ => None,
+        })
+    }
+
+    /// Returns the operations of the plan's workload that the store lacks, and that clients replace.
     pub(crate) fn missing_operations(&self, plan: &Plan) -> Vec<MissingOperation> {
         let uses_cas = plan.workload.custom().is_none() && plan.workload.functions.contains(&"cas");
-        let is_used = |MissingOperation::Cas(_): &&MissingOperation| uses_cas;
+        let is_used = |it: &&MissingOperation| uses_cas && matches!(it, MissingOperation::Cas(_));
         self.missing_operations.iter().filter(is_used).cloned().collect()
     }
 
     /// Returns a sentence for each part of `plan` that cannot be tested on this store.
     pub fn notes(&self, plan: &Plan) -> Vec<String> {
-        let describe = |MissingOperation::Cas(why)| {
-            format!("compare-and-set is not tested, only reads and writes: {why}")
+        let describe = |missing| {
+            let MissingOperation::Cas(why) = missing else { return None };
+            Some(format!("compare-and-set is not tested, only reads and writes: {why}"))
         };
         let mut notes: Vec<String> =
-            self.missing_operations(plan).into_iter().map(describe).collect();
+            self.missing_operations(plan).into_iter().filter_map(describe).collect();
         let FaultPlan::Given(schedule) = &plan.faults else { return notes };
         for fault in schedule.steps().iter().map(|step| &step.fault) {
             let note = |why| format!("`{}` is not tested: {why}", fault.verb());
