@@ -4,6 +4,8 @@
 
 mod client;
 mod connection;
+// Only the built-in databases, which need Linux, give some of the reasons.
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
