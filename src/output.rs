@@ -10,6 +10,9 @@ use rashomon_systems::builtin::trace::shiviz;
 
 /// The first line of a scenario that `shrink` wrote.
 pub(crate) const SHRUNK_SCENARIO_HEADER: &str = "# Written by `rashomon shrink`.\n";
+/// The first line of a `finding.md`. Markdown does not display it.
+pub(crate) const FINDING_HEADER: &str =
+    "<!-- Rashomon may rewrite this file. Remove this line to keep your changes. -->\n";
 
 /// Number of leading bytes read to recognise the kind of a file.
 const HEAD_BYTES: u64 = 256;
@@ -26,6 +29,7 @@ pub(crate) enum OutputKind {
     Scenario,
     Shard,
     Manual,
+    Finding,
 }
 
 impl OutputKind {
@@ -48,6 +52,7 @@ impl OutputKind {
             OutputKind::Scenario => ("a scenario that `shrink` wrote", SHRUNK_SCENARIO_HEADER),
             OutputKind::Shard => ("the result of a shard", "{\"work\":"),
             OutputKind::Manual => ("a generated manual page", ".ie \\n(.g .ds Aq "),
+            OutputKind::Finding => ("a generated bug report", FINDING_HEADER),
         }
     }
 

@@ -45,6 +45,8 @@ pub mod shell;
 pub mod streams;
 pub mod system;
 pub mod text_file;
+#[doc(hidden)]
+pub mod triage;
 pub mod version;
 pub mod workload;
 

@@ -7,13 +7,16 @@ use std::fmt::Write;
 use std::path::Path;
 
 use rashomon_harness::campaign::{
-    Cell, Counts, Ending, InconclusiveRuns, Kind, Past, Record, Row, Shard, Summary, Trend,
+    Cell, Counts, Ending, Identified, InconclusiveRuns, Kind, Past, Record, Row, Shard, Summary,
+    Trend, Triaged,
 };
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::triage::{Evidence, Line};
 
 use crate::cases::{self, Case, Suite, collapsible_code_block, escape_markdown_cell};
 use crate::comparison::format_interval;
+use crate::known::{field, known_clause, leftovers_text};
 
 /// Legend for the symbols in a campaign's table of outcomes.
 pub(crate) const LEGEND: &str =
@@ -94,6 +97,13 @@ pub fn table(cells: &[Row]) -> String {
 
 /// Formats a campaign's summary for the terminal. `place` is the campaign's directory.
 pub fn text(summary: &Summary, place: &str) -> String {
+    triaged_text(&summary.into(), place)
+}
+
+/// Like [`text`], with the evidence of each violation and the known issues.
+#[doc(hidden)]
+pub fn triaged_text(triaged: &Triaged, place: &str) -> String {
+    let summary = &triaged.summary;
     let mut out = format!("\n{}\n{LEGEND}", table(&summary.cells));
     // Writing to a string cannot fail.
     for inconclusive in &summary.doubts {
@@ -102,15 +112,21 @@ pub fn text(summary: &Summary, place: &str) -> String {
     for past in &summary.past {
         let _ = write!(out, "\n{}", self::format_past_violation(past));
     }
-    for kind in &summary.kinds {
+    out += &leftovers_text(&triaged.leftovers, &|run| format!("{place}/{run}/report.html"));
+    for (index, kind) in summary.kinds.iter().enumerate() {
         let _ = write!(out, "\n{}", self::format_violation_kind(kind, place));
+        out.extend(triaged.findings.get(index).map(format_identity));
     }
-    let _ = writeln!(out, "\n{:10} {}", summary.verdict.as_str(), sentence(summary));
+    let _ = writeln!(out, "\n{:10} {}", summary.verdict.as_str(), triaged_sentence(triaged));
     out
 }
 
 /// Summarises the campaign's result in one line.
 pub fn sentence(summary: &Summary) -> String {
+    triaged_sentence(&summary.into())
+}
+
+pub(crate) fn triaged_sentence(Triaged { summary, leftovers, .. }: &Triaged) -> String {
     let runs = many(summary.counts.runs() as usize, "run");
     let mut text = match summary.kinds.len() {
         0 if summary.verdict == Ending::Valid => format!("{runs} without a violation"),
@@ -120,6 +136,7 @@ pub fn sentence(summary: &Summary) -> String {
             format!("{violations} of {} in {runs}", many(kinds, "kind"))
         }
     };
+    text += &known_clause(leftovers);
     if summary.left_out() > 0 {
         let _ = write!(
             text,
@@ -191,6 +208,14 @@ fn format_violation_kind(kind: &Kind, place: &str) -> String {
     out
 }
 
+/// Formats what tells a kind of violation from others with the same symptom.
+pub(crate) fn format_identity(found: &Identified) -> String {
+    let faults = Vec::from_iter(found.faults.iter().map(String::as_str)).join(", ");
+    field("logged", found.evidence.iter().map(|line| short(line)))
+        + &field("after", (!faults.is_empty()).then_some(faults))
+        + &field("--known", found.known_issue.lines())
+}
+
 /// Returns the heading for a group of runs without a verdict.
 pub(crate) fn inconclusive_heading(inconclusive: &InconclusiveRuns) -> String {
     let outcome = match inconclusive.ending {
@@ -235,11 +260,18 @@ pub(crate) fn format_past_violation(past: &Past) -> String {
 
 /// Formats the summary as Markdown, for a CI job.
 pub fn markdown(summary: &Summary) -> String {
+    triaged_markdown(&summary.into())
+}
+
+/// Like [`markdown`], with the evidence of each violation and the known issues.
+#[doc(hidden)]
+pub fn triaged_markdown(triaged: &Triaged) -> String {
+    let summary = &triaged.summary;
     let grid = OutcomeGrid::of(&summary.cells);
     let mut out = format!(
         "**{}**: {}\n\n| |",
         summary.verdict.as_str(),
-        escape_markdown_cell(&sentence(summary))
+        escape_markdown_cell(&triaged_sentence(triaged))
     );
     for workload in &grid.workloads {
         let _ = write!(out, " {} |", escape_markdown_cell(workload));
@@ -249,11 +281,12 @@ pub fn markdown(summary: &Summary) -> String {
         let _ = writeln!(out, "| {} | {} |", escape_markdown_cell(name), cells.join(" | "));
     }
     let _ = write!(out, "\n{LEGEND}");
-    for kind in &summary.kinds {
+    for (index, kind) in summary.kinds.iter().enumerate() {
         let trend = kind.trend.map_or(String::new(), |trend| format!(" {}", trend.as_str()));
         let title = format!("{}: {}, {}", kind.system, kind.signature, format_frequency(kind));
         let first = &kind.first;
-        let details = format!("{}\n\n{}\n{}", first.why, first.proof, first.command);
+        let identity = triaged.findings.get(index).map_or(String::new(), format_identity);
+        let details = format!("{}\n\n{}\n{}\n{identity}", first.why, first.proof, first.command);
         let _ = write!(
             out,
             "\n- **violation{trend}**: {}\n{}",
@@ -271,19 +304,36 @@ pub fn markdown(summary: &Summary) -> String {
     for past in &summary.past {
         let _ = write!(out, "\n- {}", escape_markdown_cell(&self::format_past_violation(past)));
     }
+    let leftovers = leftovers_text(&triaged.leftovers, &|run| format!("{run}/report.html"));
+    if !leftovers.is_empty() {
+        out += &format!(
+            "\n{}",
+            collapsible_code_block("known issues and waived violations", &leftovers)
+        );
+    }
     out + "\n"
 }
 
 /// Formats the runs as JUnit XML, with one suite per store and one case per run.
 pub fn junit(runs: &[&Record]) -> String {
+    let lines = Vec::from_iter(runs.iter().map(|run| Line::from((*run).clone())));
+    junit_of_lines(&Vec::from_iter(&lines))
+}
+
+/// Like [`junit`]. A run whose only violations are known issues is skipped.
+#[doc(hidden)]
+pub fn junit_of_lines(runs: &[&Line]) -> String {
     let mut suites: BTreeMap<String, Vec<Case>> = BTreeMap::new();
-    let valid = runs.iter().filter(|run| run.ending == Ending::Valid);
+    let valid = runs.iter().map(|line| &line.record).filter(|run| run.ending == Ending::Valid);
     let tested: BTreeSet<&Cell> = valid.map(|run| &run.cell).collect();
-    for run in runs {
+    for Line { record: run, evidence } in runs {
         let round = if run.round == 0 { String::new() } else { format!(" ({})", run.round + 1) };
         let case = Case {
             name: format!("{} {} seed {}{round}", run.cell.workload, run.cell.faults, run.seed),
             ending: match run.ending {
+                Ending::Valid if evidence.as_ref().is_some_and(Evidence::has_known_issue) => {
+                    cases::CaseOutcome::Skipped
+                }
                 Ending::Valid => cases::CaseOutcome::Valid,
                 Ending::Violation => cases::CaseOutcome::Violation,
                 Ending::Unknown if run.untested && tested.contains(&run.cell) => {

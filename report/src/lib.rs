@@ -24,6 +24,8 @@ pub mod home;
 pub mod html;
 #[doc(hidden)]
 pub mod hunt;
+#[doc(hidden)]
+pub mod known;
 pub mod terminal;
 pub mod topics;
 mod unclaimed;

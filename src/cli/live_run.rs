@@ -16,8 +16,10 @@ use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
 use rashomon_nemesis::parse_duration;
 use rashomon_report::save;
-use rashomon_report::terminal::{self, Look};
+use rashomon_report::terminal::{self, Detail, Look};
 
+use super::campaign::write_junit;
+use super::known::KnownOption;
 use super::progress::Progress;
 use super::signals::Signals;
 use super::{heal, look, print, print_error, print_results, printable, write_stderr};
@@ -32,6 +34,11 @@ pub(super) struct LiveRunOptions {
     /// Print the results as JSON on standard output
     #[arg(long, help_heading = "Output")]
     pub(super) json: bool,
+    /// Write a JUnit XML report with one test case
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    pub(super) junit: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) known: KnownOption,
     /// Stop the run at the first violation
     #[arg(long)]
     until_violation: bool,
@@ -80,21 +87,44 @@ pub(super) fn execute_plan(
         let runner =
             Runner::new(system, plan).stop_on(stop).until_violation(output.until_violation);
         let runner = adjust(runner.recovery_timeout(output.recovery.timeout));
-        let (finished, exit) = run_and_save(runner, plan, &directory, &signals).await;
-        if let Some(Finished { judged, .. }) = finished {
-            if output.json {
-                let plain = Look { detail: look().detail, ..Look::default() };
-                write_stderr(&terminal::render(&judged.results, &plain));
-                print_results(&judged.results);
-            } else {
-                print(&terminal::render(&judged.results, &look()));
-            }
+        let (finished, mut exit) = run_and_save(runner, plan, &directory, &signals).await;
+        if let Some(finished) = finished {
+            exit = report_run(finished, exit, &directory, output);
         }
         signals.exit().map_or(exit, |signal| signal.worst(exit))
     });
     // A store command that hangs must not delay the exit.
     runtime.shutdown_timeout(Duration::from_millis(500));
     exit
+}
+
+/// Prints the results of a run that would exit with `exit` if no issue were known, and returns its
+/// exit code.
+fn report_run(
+    finished: Finished,
+    mut exit: Exit,
+    directory: &RunDir,
+    output: &LiveRunOptions,
+) -> Exit {
+    let Finished { mut judged, failure, .. } = finished;
+    let checked = output.known.check(&judged.results, directory);
+    if checked.notes().next().is_some() {
+        judged.results.figures.extend(checked.notes());
+        let is_saved = save(&judged, directory).is_ok();
+        if checked.is_known {
+            exit = if is_saved && failure.is_none() { Exit::Valid } else { Exit::Infrastructure };
+        }
+    }
+    let is_shown = output.known.is_given() || look().detail == Detail::Verbose;
+    let known = if is_shown { printable(&checked.text()).into_owned() } else { String::new() };
+    if output.json {
+        let plain = Look { detail: look().detail, ..Look::default() };
+        write_stderr(&(terminal::render(&judged.results, &plain) + &known));
+        print_results(&judged.results);
+    } else {
+        print(&(terminal::render(&judged.results, &look()) + &known));
+    }
+    exit.worst(write_junit(output.junit.as_deref(), &[&checked.line]))
 }
 
 /// Prints the warnings of a run whose own summary is not printed, as in a campaign. Each kind of

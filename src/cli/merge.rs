@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::campaign::{Loaded, LogError, Shard, Summary, runs_of};
-use rashomon_harness::hunt::is_hunt;
+use rashomon_harness::campaign::{Loaded, LogError, Shard};
 use rashomon_report::campaign::link;
 
+use super::campaign::stored::Stored;
 use super::campaign::{SummaryOptions, pages};
 use super::shards::{Mergeable, merge};
 use super::{check, hunt, print_error, sim};
@@ -63,8 +63,7 @@ fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
     match (campaign, seeds, keys) {
         (Some(campaign), ..) => print_campaign(campaign, options),
         _ if !options.is_text_or_json_only() => {
-            let problem =
-                "--against, --markdown and --junit apply only to the results of a campaign";
+            let problem = "--against, --known, --markdown and --junit apply only to the results of a campaign";
             Err(format!("{problem}, and {path} contains none").into())
         }
         (_, Some(seeds), _) => Ok(sim::shards::print_merged(seeds, options.is_json())),
@@ -107,19 +106,18 @@ fn print_campaign(
     options: &SummaryOptions,
 ) -> Result<Exit, Failure> {
     let (baseline, path) = (options.baseline()?, &paths[0]);
-    let mut summary = Summary::merged(&merged);
-    paths.iter().for_each(|path| link(&mut summary, path));
-    let runs = runs_of(&merged.plan, &merged.records);
-    if let Some(output) = options.hunt_output_options().filter(|_| is_hunt(&merged.plan)) {
-        let state = hunt::load_hunt(&merged.plan, &paths)?;
-        return Ok(hunt::print_hunt_summary(&state, &summary, &runs, &paths, output));
+    let (stored, summary) = Stored::read(merged, &paths, options.known.issues())?;
+    if let Some(output) = options.hunt_output_options().filter(|_| stored.hunt.is_some()) {
+        return Ok(hunt::report_hunt(&stored, &summary, &paths, paths.len() == 1, output));
     }
+    let mut summary = stored.triage(summary, Shard::WHOLE);
+    paths.iter().for_each(|path| link(&mut summary.summary, path));
     // The index page has relative links to the runs, so write it only if all runs are in one
     // directory.
-    if paths.len() == 1 {
+    if paths.len() == 1 && stored.hunt.is_none() {
         pages::write_index(path, &summary, baseline.as_ref());
     }
-    Ok(options.print(summary, baseline.as_ref(), &runs, path))
+    Ok(options.print(summary, baseline.as_ref(), &stored.runs(), path))
 }
 
 /// Returns the directories to search for results: `directory` and, unless it holds a campaign, its

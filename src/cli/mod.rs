@@ -32,6 +32,7 @@ mod heal;
 mod help;
 mod hunt;
 mod init;
+mod known;
 mod list;
 mod live_run;
 mod maelstrom;

@@ -31,6 +31,7 @@ mod embedded;
 mod etcd;
 mod explanations;
 mod fault_options;
+mod findings;
 mod first_use;
 mod galera;
 mod heal;

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::plan::{Cell, Plan, Shard};
 use super::record::Record;
 use crate::text_file;
+use crate::triage::Line;
 use crate::version::Versioned;
 
 /// File name of the campaign plan.
@@ -243,6 +244,21 @@ impl Loaded {
                         |source| LogError::Form { file: file.clone(), line: index + 1, source };
                     lines.push(T::deserialize(value).map_err(parse_error)?);
                 }
+            }
+        }
+        Ok(lines)
+    }
+
+    /// Reads every line of the logs in `directory`, with its evidence.
+    ///
+    /// # Errors
+    /// Fails if a log cannot be read or parsed.
+    #[doc(hidden)]
+    pub fn lines(directory: &Path) -> Result<Vec<Line>, LogError> {
+        let mut lines = Vec::new();
+        for name in file_names(directory)? {
+            if shard_from_file_name(&name, "runs", ".jsonl").is_some() {
+                lines.extend(read_json_lines(&directory.join(name))?);
             }
         }
         Ok(lines)

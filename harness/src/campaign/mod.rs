@@ -11,15 +11,11 @@
 //! | `record` | the result of one run |
 //! | `log` | the files of a campaign |
 //! | `summary` | the verdict, and violations grouped by kind |
+//! | `triaged` | the summary with violations grouped by their evidence |
 //! | `trend` | changes since an earlier campaign |
 //!
 //! Violations are grouped by kind because 400 failures are often only three bugs. Each kind's rate
 //! has a confidence interval, which helps to decide whether a rare violation is fixed.
-//!
-//! One bug can still appear as several kinds if it causes different anomalies. Merging kinds that
-//! [`cause`](crate::cause) attributes to the same mechanism does not help. With or without merging,
-//! 7 of 36 planted bugs appeared as several kinds. Merging also grouped more unrelated bugs
-//! together: 113 of 502 pairs, up from 64.
 
 mod log;
 mod missing_shards;
@@ -27,12 +23,15 @@ mod plan;
 mod record;
 mod summary;
 mod trend;
+mod triaged;
 
 pub use log::{Loaded, Log, LogError};
 pub use plan::{Cell, Part, Plan, Shard, ShardError, Slot};
 pub use record::{Ending, Record, Signature};
 pub use summary::{Counts, Example, InconclusiveRuns, Kind, Row, Summary, runs_of, runs_of_shard};
 pub use trend::{Past, Trend};
+#[doc(hidden)]
+pub use triaged::{Identified, Triaged, lines_of_shard};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::campaign::*;

@@ -25,6 +25,13 @@ pub struct Cell {
 }
 
 impl Cell {
+    /// Returns the store, workload and faults of a single run.
+    #[doc(hidden)]
+    pub fn of(plan: &crate::plan::Plan) -> Self {
+        let (workload, faults) = (plan.workload.to_string(), plan.faults.kinds().to_string());
+        Cell { store: plan.store.clone(), bug: plan.bug.clone(), workload, faults }
+    }
+
     /// Value of [`Cell::faults`] that marks a campaign as a hunt.
     pub(crate) const HUNT: &'static str = "hunt";
 

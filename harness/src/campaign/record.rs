@@ -104,6 +104,11 @@ impl Signature {
         }
     }
 
+    /// Returns whether the violation is only that the store did not become available in time.
+    pub(crate) fn is_recovery_timeout(&self) -> bool {
+        self.guarantee == RECOVERY
+    }
+
     /// Returns the signature for a violation of the invariant `name`.
     pub fn invariant(name: &str) -> Self {
         Signature { guarantee: "invariant".into(), cause: name.into() }

@@ -1,5 +1,6 @@
 //! The summary of a campaign, computed purely from its plan and records.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -11,6 +12,7 @@ use super::record::{Ending, Record, Signature};
 use super::trend::{Past, Trend};
 use crate::comparison::hierarchy::Interval;
 use crate::comparison::plan::Mode;
+use crate::triage::{self, Identity, Run};
 
 /// Number of runs with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,6 +210,8 @@ impl Summary {
             _ => record.ending,
         };
         let verdict = runs.iter().map(counted).fold(best_possible, Ending::max);
+        let without_evidence =
+            Vec::from_iter(runs.values().map(|record| Run { record, evidence: None, needs: None }));
         Summary {
             schema: Self::SCHEMA,
             verdict,
@@ -215,7 +219,7 @@ impl Summary {
             seeds: [plan.first, plan.last],
             planned: planned.iter().sum(),
             counts,
-            kinds: group_violations(runs, &cells),
+            kinds: group_violations(&without_evidence, &cells).into_iter().map(|it| it.0).collect(),
             doubts: group_inconclusive_runs(runs),
             cells,
             missing: Vec::new(),
@@ -249,11 +253,11 @@ pub fn runs_of_shard<'a>(plan: &Plan, shard: Shard, records: &'a [Record]) -> Ve
     shard_records_by_slot(plan, shard, records).into_values().collect()
 }
 
-fn shard_records_by_slot<'a>(
+pub(super) fn shard_records_by_slot<'a, T: Borrow<Record>>(
     plan: &Plan,
     shard: Shard,
-    records: &'a [Record],
-) -> BTreeMap<Slot, &'a Record> {
+    records: &'a [T],
+) -> BTreeMap<Slot, &'a T> {
     let mut runs = records_by_slot(plan, records);
     runs.retain(|slot, _| plan.is_slot_in_shard(shard, *slot));
     runs
@@ -261,49 +265,61 @@ fn shard_records_by_slot<'a>(
 
 /// Selects one record per planned run. If a run has several records, prefers a violation, and then
 /// the latest record with a verdict.
-fn records_by_slot<'a>(plan: &Plan, records: &'a [Record]) -> BTreeMap<Slot, &'a Record> {
+fn records_by_slot<'a, T: Borrow<Record>>(plan: &Plan, lines: &'a [T]) -> BTreeMap<Slot, &'a T> {
     let indices: BTreeMap<&Cell, usize> =
         plan.parts.iter().enumerate().map(|(index, part)| (&part.cell, index)).collect();
     let priority =
         |record: &Record| (record.ending == Ending::Violation, record.ending.is_verdict());
-    let mut runs: BTreeMap<Slot, &Record> = BTreeMap::new();
-    for record in records {
+    let mut runs: BTreeMap<Slot, &T> = BTreeMap::new();
+    for line in lines {
+        let record: &Record = line.borrow();
         let Some(part) = indices.get(&record.cell) else { continue };
         let is_planned =
             (plan.first..=plan.last).contains(&record.seed) && record.round < plan.repeat;
         if is_planned {
             let slot = Slot { seed: record.seed, round: record.round, part: *part };
-            let selected = runs.entry(slot).or_insert(record);
-            if priority(record) >= priority(selected) {
-                *selected = record;
+            let selected = runs.entry(slot).or_insert(line);
+            if priority(record) >= priority((**selected).borrow()) {
+                *selected = line;
             }
         }
     }
     runs
 }
 
-fn group_violations(runs: &BTreeMap<Slot, &Record>, cells: &[Row]) -> Vec<Kind> {
-    let mut kinds: BTreeMap<(String, &Signature), Kind> = BTreeMap::new();
-    for record in runs.values() {
-        let Some(signature) = &record.kind else { continue };
-        let system = record.cell.system();
-        let kind = kinds.entry((system.clone(), signature)).or_insert_with(|| Kind {
-            runs: conclusive_runs(cells, &system),
-            system,
-            signature: signature.clone(),
-            violations: 0,
-            rate: None,
-            first: Example::of(record),
-            trend: None,
-        });
-        if kind.first.proof.is_empty() && !record.proof.is_empty() {
-            kind.first = Example::of(record);
+/// Groups the violations of each store, and lists the most frequent kind first.
+pub(super) fn group_violations(runs: &[Run<'_>], cells: &[Row]) -> Vec<(Kind, Identity)> {
+    let mut systems: BTreeMap<String, Vec<Run<'_>>> = BTreeMap::new();
+    runs.iter().for_each(|run| systems.entry(run.record.cell.system()).or_default().push(*run));
+    let mut kinds = Vec::new();
+    for (system, runs) in systems {
+        for group in triage::group(&runs) {
+            let worst = group.worst_runs.iter().map(|index| runs[*index]);
+            let first =
+                worst.min_by_key(|it| it.record.proof.is_empty()).expect("a group has runs");
+            let why = first.evidence.and_then(|it| group.identity.why_in(it));
+            let why = why.filter(|_| first.record.proof.is_empty()).unwrap_or(&first.record.why);
+            // A hunt's reruns are evidence, but are not among its runs.
+            let is_rerun = |it: &Record| it.cell.is_hunt() && it.round > 0;
+            let counted = group.runs.iter().filter(|index| !is_rerun(runs[**index].record));
+            let (violations, runs) =
+                (counted.count().max(1) as u64, conclusive_runs(cells, &system));
+            let signature = first.record.kind.as_ref().unwrap_or(&group.identity.worst().signature);
+            let kind = Kind {
+                system: system.clone(),
+                signature: signature.clone(),
+                violations,
+                runs,
+                rate: Interval::of(violations, runs),
+                first: Example { why: why.to_owned(), ..Example::of(first.record) },
+                trend: None,
+            };
+            kinds.push((kind, group.identity));
         }
-        kind.violations += 1;
-        kind.rate = Interval::of(kind.violations, kind.runs);
     }
-    let mut kinds: Vec<Kind> = kinds.into_values().collect();
-    kinds.sort_by_key(|kind| std::cmp::Reverse(kind.violations));
+    let order =
+        |it: &Kind| (std::cmp::Reverse(it.violations), it.system.clone(), it.signature.clone());
+    kinds.sort_by_cached_key(|(kind, _)| order(kind));
     kinds
 }
 

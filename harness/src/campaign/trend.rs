@@ -61,16 +61,28 @@ impl Summary {
     /// Marks each kind of violation as new, ongoing or gone by comparing this summary with the
     /// earlier summary `before`.
     #[must_use]
-    pub fn against(mut self, before: &Summary) -> Self {
-        let is_same = |one: &Kind, other: &Kind| {
-            (&one.system, &one.signature) == (&other.system, &other.signature)
-        };
-        for kind in &mut self.kinds {
-            let known = before.kinds.iter().any(|old| is_same(kind, old));
-            kind.trend = Some(if known { Trend::Ongoing } else { Trend::New });
+    pub fn against(self, before: &Summary) -> Self {
+        let signatures = Vec::from_iter(self.kinds.iter().map(|kind| kind.signature.clone()));
+        self.against_by(before, |now, old| signatures[now] == before.kinds[old].signature)
+    }
+
+    /// Like [`against`](Self::against). `is_same` compares two kinds of violation of one store,
+    /// given their indices in this summary and in `before`.
+    pub(super) fn against_by(
+        mut self,
+        before: &Summary,
+        is_same: impl Fn(usize, usize) -> bool,
+    ) -> Self {
+        let mut is_found = vec![false; before.kinds.len()];
+        for (now, kind) in self.kinds.iter_mut().enumerate() {
+            kind.trend = Some(Trend::New);
+            for (old, earlier) in before.kinds.iter().enumerate() {
+                if earlier.system == kind.system && is_same(now, old) {
+                    (kind.trend, is_found[old]) = (Some(Trend::Ongoing), true);
+                }
+            }
         }
-        let is_past = |old: &&Kind| !self.kinds.iter().any(|kind| is_same(kind, old));
-        let past = before.kinds.iter().filter(is_past).map(|kind| {
+        let past = before.kinds.iter().zip(is_found).filter(|it| !it.1).map(|(kind, _)| {
             let runs_now = self.comparable_runs(before, kind);
             let rate = kind.violations as f64 / kind.runs.max(1) as f64;
             let missed = (1.0 - rate).powf(runs_now as f64);

@@ -54,7 +54,8 @@ impl Hunt {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(RNG_STREAM_ID);
         let groups = self.violation_groups();
-        let excluded = groups.iter().filter_map(|group| group.crash_point().cloned()).collect();
+        let excluded =
+            groups.iter().filter_map(|group| group.suspected_crash_point().cloned()).collect();
         let mut generator = TrialGenerator { space, hunt: self, excluded, seed, rng };
         // Alternate between runs with faults at fixed times and runs with faults at crash points.
         let kinds = 1 + u64::from(space.targets.iter().any(StoreConfig::supports_crash_points));
@@ -93,7 +94,7 @@ impl Hunt {
             let nearby: usize =
                 groups.iter().map(|group| group.count_runs_similar_to(&trial)).sum();
             let is_avoided = groups.iter().any(|group| group.is_likely_reproduced_by(&trial))
-                || self.repeats_documented_violation(&trial)
+                || self.repeats_known_violation(&trial, &space.targets[0].store)
                 || generator.rng.random_range(0..=nearby * nearby) > 0;
             if !is_avoided || attempt >= attempts {
                 return trial;

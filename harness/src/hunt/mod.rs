@@ -12,8 +12,8 @@
 //! | `generate`, `patterns`, `crash_point_runs` | random runs, with faults at fixed times or at crash points |
 //! | `test_counts`, `point_coverage` | how often each fault and crash point was tested, and which to try next |
 //! | `outcome` | classifies a run's result as a finding or a documented weakness |
-//! | `state` | the log entries, grouped into findings |
-//! | `minimise` | shortens the fault schedule of a finding, and measures how often it reproduces |
+//! | `state`, `violation_group` | the log entries, grouped into findings |
+//! | `minimise`, `shrinker` | simplifies the run of a finding, and measures how often it reproduces |
 //! | `summary` | the result |
 
 mod crash_point_runs;
@@ -23,25 +23,28 @@ mod outcome;
 mod patterns;
 mod point_coverage;
 mod search_space;
+mod shrinker;
 mod state;
 mod summary;
 mod test_counts;
 #[cfg(test)]
 mod tests;
 mod trial;
+mod violation_group;
 
 pub use minimise::{Attempts, Minimised, Phase, minimise};
+#[doc(hidden)]
+pub use minimise::{Simplification, measure};
 pub use outcome::{Outcome, Weakness};
 pub use search_space::{Choices, Space};
 pub use state::{Entry, Hunt, Note, Reproduction};
-pub use summary::{
-    Covered, FatalLine, Finding, PointCounts, Severity, Summary, WaivedFinding, WeaknessSeen,
-};
+pub use summary::{Covered, Finding, PointCounts, Summary, WeaknessSeen};
 pub use trial::{Setup, Timeline, Trial};
 
 use crate::campaign::{Cell, Part, Plan, Shard};
 use crate::comparison::plan::Mode;
 use crate::shell::quote;
+pub use crate::triage::{FatalLine, Severity, WaivedFinding};
 
 /// Number of consecutive run seeds reserved for one hunt, so that hunts with different seeds share
 /// no runs.

@@ -6,19 +6,21 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::verdict::{Finding, FindingKind, Findings};
+use rashomon_checker::verdict::FindingKind;
 use rashomon_nemesis::{Directive, Fault, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 
 use super::patterns::{FLIP, TRUNCATE};
 use super::trial::{Step, Timeline};
-use crate::campaign::{Record, Signature};
+use crate::campaign::{Ending, Record, Signature};
 use crate::guarantees::{Row, Status};
-use crate::judge::Caveat;
+use crate::judge::{Caveat, matching_caveats};
 use crate::results::{Results, VerdictKind};
 use crate::run::fault_log::FaultSpan;
 use crate::run::run_dir::RunDir;
 use crate::system::System;
+use crate::triage::fault_kinds::{self, Kinds};
+use crate::triage::{Evidence, Ordinary, Severity, Violation, Waiver};
 
 /// An anomaly that the store's documentation describes, or that its guarantees allow.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,130 +50,146 @@ pub struct Outcome {
     /// Start time of the last fault in milliseconds, if the run was stopped early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_after: Option<u64>,
-    /// The run's findings. Those that the hunt excuses are waived.
-    #[serde(default, skip_serializing_if = "Findings::is_empty")]
-    pub(super) findings: Findings,
+    /// For a run with a violation, the time in milliseconds at which each of these steps took
+    /// effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) effective_at: Vec<u64>,
+    /// The run's violations and unusual log lines. Early releases stored none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) evidence: Option<Evidence>,
 }
 
 impl Outcome {
-    /// Extracts the outcome from the `results` of a run of `timeline`. If the store's documentation
-    /// describes the violation, its finding is waived. `record` then reports another violation from
-    /// the run if there is one, and is valid otherwise.
+    /// Extracts the outcome from the `results` of a run of `timeline`. A violation that the store's
+    /// documentation describes is waived. `record` then reports another violation from the run if
+    /// there is one, and is valid otherwise.
     pub fn of(
         timeline: &Timeline,
         directory: &RunDir,
         results: &Results,
         record: &mut Record,
     ) -> Self {
-        let faults = &results.coverage.faults;
-        let last = faults.iter().map(|fault| fault.from_ns / 1_000_000).max().unwrap_or(0);
-        let mut outcome = Outcome {
-            effective: effective_step_indices(timeline, &results.plan.faults, faults),
-            stopped_after: results.stopped_by.is_some().then_some(last),
-            findings: results.findings(),
-            ..Outcome::default()
-        };
-        let documented = Caveat::explaining(directory, results);
+        let mut outcome = Outcome::without_excuses(timeline, directory, results);
         if results.verdict == VerdictKind::Valid {
+            let documented = matching_caveats(directory, results, None);
             outcome.weaknesses = permitted_anomalies(results, &documented);
         }
-        let Some(signature) = record.kind.clone() else { return outcome };
-        // After a power loss that the store does not claim to survive, no anomaly counts as a
-        // violation.
-        let power_loss_caveats = Caveat::about_power_loss(directory, results);
-        let excuses_all = !power_loss_caveats.is_empty()
-            || outcome.violation(record).as_ref().is_some_and(is_recovery_timeout);
-        let sources = if power_loss_caveats.is_empty() { documented } else { power_loss_caveats };
-        if sources.is_empty() {
-            return outcome;
-        }
-        // Report data loss rather than its consequences, such as diverged replicas.
-        let loss = results.guarantees.iter().find(|row| is_data_loss(row) && excuses_all);
-        let (anomaly, why) = match loss {
-            Some(row) => (signature_of(row, results), row.why.clone().unwrap_or_default()),
-            None => (signature, results.why.clone()),
+        let evidence = outcome.evidence(record);
+        Caveat::waive(directory, evidence, record);
+        let weakness = |violation: &Violation| {
+            let waiver = violation.waiver.as_ref().filter(|it| it.is_documented)?;
+            let (anomaly, why) = (violation.signature.to_string(), violation.why.clone());
+            Some(Weakness { anomaly, why, sources: vec![waiver.reason.clone()] })
         };
-        outcome.weaknesses = vec![Weakness { anomaly: anomaly.to_string(), why, sources }];
-        outcome.is_excused = true;
-        let is_excused = |finding: &Finding| excuses_all || finding.kind == FindingKind::Guarantee;
-        outcome.excuse(record, is_excused, "a documented weakness");
+        let documented = Vec::from_iter(evidence.violations.iter().filter_map(weakness));
+        outcome.is_excused = !documented.is_empty();
+        outcome.weaknesses.extend(documented);
         outcome
     }
 
-    /// Reclassifies the violation in `record` as a permitted anomaly if it followed file corruption
-    /// that `system` does not claim to survive. After a bit flip, a store with checksums may stop
-    /// the damaged node, but its guarantees must hold and its replicas must stay equal.
-    pub fn excuse_damage(&mut self, timeline: &Timeline, system: &dyn System, record: &mut Record) {
-        let has = |verb: &str| self.effective_steps(timeline).any(|step| step.verb() == verb);
-        let Some(signature) = record.kind.clone().filter(|_| has(FLIP) || has(TRUNCATE)) else {
-            return;
-        };
-        let must_be_correct = system.detects_corruption() && !has(TRUNCATE);
-        let is_excused = |finding: &Finding| {
-            let is_wrong = finding.kind == FindingKind::Guarantee
-                || finding.name.as_deref() == Some("replicas-differ");
-            !(is_wrong && must_be_correct)
-        };
-        let (anomaly, why) = (format!("{signature} after damage to a file"), record.why.clone());
-        let reason = "after file corruption that the store does not claim to survive";
-        if self.excuse(record, is_excused, reason) {
-            self.weaknesses = vec![Weakness { anomaly, why, sources: Vec::new() }];
+    /// Like [`of`](Self::of), but waives nothing.
+    #[doc(hidden)]
+    pub fn without_excuses(timeline: &Timeline, directory: &RunDir, results: &Results) -> Self {
+        let faults = &results.coverage.faults;
+        let last = faults.iter().map(|fault| fault.from_ns / 1_000_000).max().unwrap_or(0);
+        let (effective, times) = effective_steps(timeline, &results.plan.faults, faults);
+        Outcome {
+            effective,
+            effective_at: if results.verdict == VerdictKind::Violation {
+                times
+            } else {
+                Vec::new()
+            },
+            stopped_after: results.stopped_by.is_some().then_some(last),
+            evidence: Some(Evidence::of_run(results, directory)),
+            ..Outcome::default()
         }
+    }
+
+    /// Returns the run's evidence. If none was stored, it is derived from `record`.
+    pub(super) fn evidence(&mut self, record: &Record) -> &mut Evidence {
+        self.evidence.get_or_insert_with(|| Evidence::of_record(record, Kinds::new()))
+    }
+
+    /// Adds the unusual lines in the logs of `run`. See [`Evidence::add_logs`].
+    #[doc(hidden)]
+    pub fn add_logs(&mut self, run: &RunDir, record: &Record, ordinary: &Ordinary) {
+        self.evidence(record).add_logs(run, record, ordinary);
+    }
+
+    /// Waives the violations in `record` if they followed file corruption that `system` does not
+    /// claim to survive. After a bit flip, a store with checksums may stop the damaged node, but
+    /// its guarantees must hold and its replicas must stay equal.
+    pub fn excuse_damage(&mut self, timeline: &Timeline, system: &dyn System, record: &mut Record) {
+        let verbs = self.effective_steps(timeline).map(Step::verb);
+        let blames: Kinds =
+            verbs.filter(|it| [FLIP, TRUNCATE].contains(it)).map(str::to_owned).collect();
+        let must_be_correct = system.detects_corruption() && !blames.contains(TRUNCATE);
+        let reason = "only after file corruption, which the store does not claim to survive";
+        self.evidence(record).waive(record, |violation, _| {
+            let is_wrong = violation.kind == FindingKind::Guarantee
+                || violation.severity == Severity::WrongResult;
+            let is_excused = !(blames.is_empty() || is_wrong && must_be_correct);
+            is_excused.then(|| Waiver { blames: blames.clone(), ..Waiver::because(reason) })
+        });
     }
 
     /// Makes `record` inconclusive if the store only failed to recover in time, on a machine that
     /// was overloaded with a load average of `load` per CPU.
     #[doc(hidden)]
     pub fn excuse_overload(&mut self, load: f64, record: &mut Record) {
-        if self.violation(record).as_ref().is_some_and(is_recovery_timeout) {
-            let why = format!(
-                "the machine was overloaded (load average {load:.0} per CPU): {}",
-                record.why
-            );
-            self.findings.waive_if(is_recovery_timeout);
-            self.findings.add(Finding::new(FindingKind::OverBudget, why));
-            self.update(record);
-        }
+        let reason = format!("the machine was overloaded (load average {load:.0} per CPU)");
+        self.evidence(record).waive(record, |violation, _| {
+            let is_timeout =
+                violation.signature.is_recovery_timeout() && violation.fatal.is_empty();
+            is_timeout.then(|| Waiver { leaves_doubt: true, ..Waiver::because(&reason) })
+        });
     }
 
-    /// Returns the finding behind the violation in `record`, if it has one. Adds that finding if it
-    /// is missing, as it is from the results of early releases.
-    fn violation(&mut self, record: &Record) -> Option<Finding> {
-        let signature = record.kind.as_ref()?;
-        if self.findings.verdict() != VerdictKind::Violation {
-            self.findings.add(signature.to_finding(&record.why));
-        }
-        self.findings.decisive().cloned()
+    /// Returns `timeline` without the faults that the run's waivers blame, or `None` if they blame
+    /// none. A kill takes the place of a power loss. A run of that timeline is the *control*.
+    #[doc(hidden)]
+    pub fn control(&self, timeline: &Timeline) -> Option<Timeline> {
+        let blamed =
+            Kinds::from_iter(self.evidence.as_ref()?.waivers().flat_map(|it| it.blames.clone()));
+        let replace = |step: &Step| match step.kind().filter(|kind| blamed.contains(kind)) {
+            None => Some(step.clone()),
+            Some(kind) => (kind == fault_kinds::POWER_LOSS).then(|| step.as_kill()),
+        };
+        let timeline = self.trimmed(timeline);
+        let steps = timeline.steps.iter().filter_map(replace).collect();
+        (!blamed.is_empty()).then_some(Timeline { steps, ..timeline })
     }
 
-    /// Waives the violations that `is_excused` selects, if they include the one in `record`, and
-    /// returns whether they do. Gaps in the evidence are waived with them, because a run ends early
-    /// or tests little as a result of its violation.
-    fn excuse(
-        &mut self,
-        record: &mut Record,
-        is_excused: impl Fn(&Finding) -> bool,
-        reason: &str,
-    ) -> bool {
-        if !self.violation(record).as_ref().is_some_and(&is_excused) {
-            return false;
+    /// Checks the waivers that blame a fault against the [control](Self::control) run. A waiver is
+    /// revoked if the control has the same problem, and leaves the run UNKNOWN if the control has
+    /// no verdict. Returns whether one was revoked.
+    #[doc(hidden)]
+    pub fn check_excuses(&mut self, record: &mut Record, control: (&Record, &Outcome)) -> bool {
+        let (ending, again) =
+            (control.0, Vec::from_iter(control.1.evidence.iter().flat_map(Evidence::counted)));
+        let is_decided =
+            matches!(ending.ending, Ending::Valid | Ending::Violation) || ending.untested;
+        let (evidence, mut is_revoked) = (self.evidence(record), false);
+        for violation in &mut evidence.violations {
+            let recurs = again.iter().any(|it| it.resembles(violation));
+            match violation.waiver.as_mut().filter(|it| !it.blames.is_empty()) {
+                Some(_) if recurs => (violation.waiver, is_revoked) = (None, true),
+                Some(waiver) if !is_decided => {
+                    let reason =
+                        "a fault may be the cause, but the rerun without it had no verdict";
+                    *waiver = Waiver { leaves_doubt: true, ..Waiver::because(reason) };
+                    record.why = format!("{reason}: {}", violation.why);
+                }
+                _ => {}
+            }
         }
-        self.findings.waive_if(|it| is_excused(it) || it.kind.verdict() == VerdictKind::Unknown);
-        record.why = format!("{reason}: {}", record.why);
-        self.update(record);
-        true
-    }
-
-    /// Derives the outcome in `record` from the findings, after its violation has been waived.
-    fn update(&self, record: &mut Record) {
-        let (verdict, decisive) = (self.findings.verdict(), self.findings.decisive());
-        (record.ending, record.untested) = (verdict.into(), self.findings.is_untested());
-        let violation = decisive.filter(|_| verdict == VerdictKind::Violation);
-        record.kind = violation.map(Signature::of_finding);
-        record.proof.clear();
-        if let Some(finding) = decisive {
-            record.why.clone_from(&finding.message);
+        evidence.update(record);
+        if !evidence.has_known_issue() {
+            self.weaknesses.clear();
+            self.is_excused = false;
         }
+        is_revoked
     }
 
     /// Returns `timeline` without the steps that cannot have mattered: steps after the end of the
@@ -198,15 +216,15 @@ impl Outcome {
 }
 
 /// Returns the indices of the steps that took effect or reached their crash point, in chronological
-/// order.
-fn effective_step_indices(
+/// order, and their times in milliseconds.
+fn effective_steps(
     timeline: &Timeline,
     plan: &FaultPlan,
     faults: &[FaultSpan],
-) -> Vec<usize> {
+) -> (Vec<usize>, Vec<u64>) {
     let request = |step: &Step| Request::of_step(&step.to_string().parse().ok()?, 0);
     let requests: Vec<Option<Request>> = timeline.steps.iter().map(request).collect();
-    let mut indices = Vec::new();
+    let (mut indices, mut times) = (Vec::new(), Vec::new());
     for fault in faults {
         let Some(request) = Request::fulfilled_by(fault, plan) else { continue };
         // A step can be delayed by earlier steps, but never runs early.
@@ -215,9 +233,12 @@ fn effective_step_indices(
                 && fault.from_ns / 1_000_000 + 1 >= timeline.steps[*index].at
                 && !indices.contains(index)
         };
-        indices.extend((0..timeline.steps.len()).find(matches_fault));
+        if let Some(index) = (0..timeline.steps.len()).find(matches_fault) {
+            indices.push(index);
+            times.push(fault.from_ns / 1_000_000);
+        }
     }
-    indices
+    (indices, times)
 }
 
 /// What a step asks for, without its times. A timeline that was read from a plan has rounded and
@@ -257,11 +278,6 @@ impl Request {
         };
         is_fulfilled.then_some(request)
     }
-}
-
-/// Returns whether `finding` says only that the store did not become available in time.
-fn is_recovery_timeout(finding: &Finding) -> bool {
-    finding.kind == FindingKind::NotRecovered && finding.name.is_none()
 }
 
 fn is_data_loss(row: &Row) -> bool {

@@ -1,6 +1,7 @@
 //! The state of a hunt: its log entries, with the violations grouped into distinct findings.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use rashomon_nemesis::{CrashPoint, SeenPoint};
 use serde::{Deserialize, Serialize};
@@ -9,11 +10,14 @@ use super::minimise::Minimised;
 use super::outcome::Outcome;
 use super::point_coverage::CrashPointCoverage;
 use super::search_space::Choices;
-use super::trial::{Timeline, Trial};
+use super::trial::{Setup, Step, Timeline, Trial};
+use super::violation_group::ViolationGroup;
 use crate::campaign::{Ending, Record, Signature};
+use crate::triage::{self, Evidence, Identity, KnownIssues, Line, Run, Severity};
 
 /// One line of a hunt's log, which describes one run. After a run's violation has been minimised,
-/// an updated line for that run is appended.
+/// an updated line for that run is appended. A rerun has the seed of the run that it repeats, and a
+/// later [round](Record::round).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Entry {
@@ -60,12 +64,29 @@ pub struct Reproduction {
     pub run: Option<String>,
     /// Other violations that were seen while minimising, each with the directory of its run.
     pub others: Vec<(Signature, String)>,
+    /// The cluster and client settings of `command`, if they differ from those of the first run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<Setup>,
+    /// Mean duration of a run of `command`, in seconds; 0 if it was not measured.
+    #[serde(default)]
+    pub seconds: f64,
+    /// Whether only the rate was measured, so that the schedule is still to be minimised.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_provisional: bool,
 }
 
 impl Reproduction {
     /// Creates a reproduction that refers to no run directories.
     pub fn new(minimised: Minimised, command: String) -> Self {
-        Reproduction { minimised, command, run: None, others: Vec::new() }
+        Reproduction {
+            minimised,
+            command,
+            run: None,
+            others: Vec::new(),
+            setup: None,
+            seconds: 0.0,
+            is_provisional: false,
+        }
     }
 }
 
@@ -91,107 +112,66 @@ impl Entry {
         minimised.unwrap_or_else(|| outcome.trimmed(&trial.timeline))
     }
 
-    /// Returns the last crash point at which a fault was injected, among those that remain after
-    /// minimisation.
-    fn crash_point(&self) -> Option<&CrashPoint> {
-        let timeline = self.timeline();
-        self.fired_crash_points()
-            .filter(|hit| timeline.targeted_crash_points().any(|kept| kept == *hit))
-            .last()
+    /// Returns whether the run's violation has been minimised.
+    pub(super) fn is_minimised(&self) -> bool {
+        self.note.reproduction.as_ref().is_some_and(|it| !it.is_provisional)
+    }
+
+    /// Returns the harm done by the run's worst violation that counts.
+    #[doc(hidden)]
+    pub fn severity(&self) -> Option<Severity> {
+        Some(self.note.outcome.evidence.as_ref()?.counted().next()?.severity)
+    }
+
+    /// Returns whether the run shows a violation, or what a healthy cluster logs.
+    #[doc(hidden)]
+    pub fn is_informative(&self) -> bool {
+        let evidence = self.note.outcome.evidence.as_ref();
+        self.record.kind.is_some() || evidence.is_some_and(|it| it.is_baseline(&self.record))
+    }
+
+    /// Returns the entry as a line of a campaign's log.
+    #[doc(hidden)]
+    pub fn to_line(&self) -> Line {
+        Line { record: self.record.clone(), evidence: self.note.outcome.evidence.clone() }
+    }
+
+    pub(super) fn as_run(&self) -> Run<'_> {
+        let needs = self.note.reproduction.as_ref().and_then(|it| it.minimised.needs.as_ref());
+        Run { record: &self.record, evidence: self.note.outcome.evidence.as_ref(), needs }
+    }
+
+    fn key(&self) -> (u64, u32) {
+        (self.record.seed, self.record.round)
     }
 }
 
-/// A group of runs whose violations are assumed to be the same bug.
-#[derive(Debug)]
-pub(super) struct ViolationGroup<'a> {
-    pub(super) signature: &'a Signature,
-    /// The log entries of the runs. The first is the example shown in reports.
-    pub(super) entries: Vec<&'a Entry>,
-}
-
-impl ViolationGroup<'_> {
-    pub(super) fn crash_point(&self) -> Option<&CrashPoint> {
-        self.entries[0].crash_point()
-    }
-
-    /// Returns whether `entry`, which has the same kind of violation, belongs to this group.
-    fn includes(&self, entry: &Entry) -> bool {
-        match self.crash_point() {
-            Some(point) if entry.note.reproduction.is_some() => entry.crash_point() == Some(point),
-            Some(point) => entry.fired_crash_points().any(|hit| hit == point),
-            None => entry.crash_point().is_none() && !self.may_be_different_bug(entry),
-        }
-    }
-
-    /// Returns whether the violation in `entry` may have a different cause than this group's. This
-    /// is assumed if the group's violation occurs without faults, while the run in `entry` had
-    /// faults and lacked the store settings of the group's runs.
-    fn may_be_different_bug(&self, entry: &Entry) -> bool {
-        let store = &entry.note.trial.setup.store;
-        !self.entries[0].timeline().has_faults()
-            && entry.timeline().has_faults()
-            && self
-                .entries
-                .iter()
-                .all(|known| !has_settings_of(store, &known.note.trial.setup.store))
-    }
-
-    /// Returns the number of runs in this group if `trial` would inject crash point faults under
-    /// the same conditions as they did, and 0 otherwise. The higher the number, the more `trial` is
-    /// avoided, because it would probably find the same bug at another crash point.
-    pub(super) fn count_runs_similar_to(&self, trial: &Trial) -> usize {
-        let first = self.entries[0];
-        let (own, timeline) = (first.timeline(), &trial.timeline);
-        let is_like = self.crash_point().is_some()
-            && timeline.targeted_crash_points().next().is_some()
-            && (first.note.trial.setup.nodes == 1) == (trial.setup.nodes == 1)
-            && own.crashes_during_first_start() == timeline.crashes_during_first_start()
-            && (!own.has_power_loss() || timeline.has_power_loss())
-            && own.background_actions().is_subset(&timeline.background_actions());
-        if is_like { self.entries.len() } else { 0 }
-    }
-
-    /// Returns whether `trial` would probably reproduce this group's violation. Always `false` for
-    /// a violation at a crash point, which is avoided by excluding that point instead.
-    pub(super) fn is_likely_reproduced_by(&self, trial: &Trial) -> bool {
-        if self.crash_point().is_some() {
-            return false;
-        }
-        let (needed, present) =
-            (self.entries[0].timeline().action_kinds(), trial.timeline.action_kinds());
-        let setups = self.entries.iter().map(|entry| &entry.note.trial.setup);
-        let workloads: BTreeSet<&String> =
-            setups.filter(|it| it.store == trial.setup.store).map(|it| &it.workload).collect();
-        // If the same faults caused the violation under several workloads, assume that they do so
-        // under every workload.
-        let is_general = workloads.len() > 1 && !needed.is_empty();
-        let is_repeat = |entry: &&Entry| {
-            let setup = &entry.note.trial.setup;
-            has_settings_of(&trial.setup.store, &setup.store)
-                && setup.workload == trial.setup.workload
-                && entry.timeline().action_kinds().is_subset(&present)
-        };
-        is_general && needed.is_subset(&present) || self.entries.iter().any(is_repeat)
-    }
-}
-
-/// Returns whether `store` includes every setting of `other`. Both are store names with settings,
-/// such as `eventual:r=2,w=2`.
-fn has_settings_of(store: &str, other: &str) -> bool {
-    other.split([':', ',']).all(|setting| store.split([':', ',']).any(|it| it == setting))
+/// Returns whether `run` has a waived violation or a fatal line that no kept run of `others` has.
+fn shows_more<'a>(run: Run<'_>, others: impl Iterator<Item = &'a Entry>) -> bool {
+    let kept = others.filter(|it| it.record.run.is_some());
+    !kept.fold(run.leftover_keys(), |keys, it| &keys - &it.as_run().leftover_keys()).is_empty()
 }
 
 /// The state of a hunt.
 #[derive(Clone, Debug, Default)]
 pub struct Hunt {
-    /// Log entries by run seed. Their lists of reached crash points are removed and merged into
-    /// `points`.
-    entries: BTreeMap<u64, Entry>,
+    /// Log entries by seed and round. Their lists of reached crash points are removed and merged
+    /// into `points`, and their known issues are waived.
+    entries: BTreeMap<(u64, u32), Entry>,
+    pub(super) known: KnownIssues,
+    /// The directories that hold the directories of the runs.
+    directories: Vec<PathBuf>,
     points: CrashPointCoverage,
     choices: Option<Choices>,
 }
 
 impl Hunt {
+    /// Creates a hunt that waives the issues in `known`. Its runs are in `directories`.
+    #[doc(hidden)]
+    pub fn with_known_issues(known: KnownIssues, directories: &[PathBuf]) -> Self {
+        Hunt { known, directories: directories.to_vec(), ..Hunt::default() }
+    }
+
     /// Builds the log entry for a run that reached the crash points `seen`. `choices` lists the
     /// settings, workloads and faults that the store supports.
     pub fn entry(
@@ -221,40 +201,111 @@ impl Hunt {
     pub fn add(&mut self, mut entry: Entry) {
         self.choices = entry.note.choices.take().or(self.choices.take());
         let seen = std::mem::take(&mut entry.note.points);
-        let known = self.entries.get(&entry.record.seed);
+        self.waive_known_issues(&mut entry);
+        let known = self.entries.get(&entry.key());
         let is_counted = known.is_some_and(|it| it.record.ending.is_verdict());
-        if entry.record.ending.is_verdict() && !is_counted {
+        if entry.record.ending.is_verdict() && !is_counted && entry.record.round == 0 {
             self.points.record_run(&entry.note.trial, &seen, entry.fired_crash_points());
         }
-        let priority = |Entry { record, note }: &Entry| {
+        let priority = |entry: &Entry| {
+            let Entry { record, note } = entry;
             let is_violation = record.ending == Ending::Violation;
-            (is_violation, note.reproduction.is_some(), record.ending.is_verdict())
+            let progress = (entry.is_minimised(), note.reproduction.is_some());
+            (is_violation, progress, record.ending.is_verdict())
         };
         if known.is_none_or(|known| priority(&entry) >= priority(known)) {
-            self.entries.insert(entry.record.seed, entry);
+            self.entries.insert(entry.key(), entry);
         }
     }
 
-    /// Returns the entry of each run.
+    fn waive_known_issues(&self, entry: &mut Entry) {
+        let Entry { record, note: Note { trial, outcome, .. } } = entry;
+        if record.kind.is_none() {
+            return;
+        }
+        if outcome.evidence.is_none() {
+            let faults = outcome.effective_steps(&trial.timeline).filter_map(Step::kind).collect();
+            let mut evidence = Evidence::of_record(record, faults);
+            evidence.store.clone_from(&trial.setup.store);
+            outcome.evidence = Some(evidence);
+        }
+        outcome.is_excused |=
+            self.known.waive_in(outcome.evidence(record), record, &self.directories);
+    }
+
+    /// Returns the round for the next rerun of the run with `seed`.
+    #[doc(hidden)]
+    pub fn next_round(&self, seed: u64) -> u32 {
+        let last = self.entries.range((seed, 0)..=(seed, u32::MAX)).next_back();
+        last.map_or(0, |((_, round), _)| *round) + 1
+    }
+
+    /// Attaches `reproduction` to the logged run `entry`, and returns the line to append to the
+    /// log. That line has no waivers for known issues, which may change before the log is read.
+    #[doc(hidden)]
+    pub fn attach(&mut self, entry: &Entry, reproduction: Reproduction) -> Entry {
+        let mut entry = entry.clone().with_reproduction(reproduction);
+        entry.note.outcome.evidence(&entry.record).revoke_known_issues(&mut entry.record);
+        self.add(entry.clone());
+        entry
+    }
+
+    /// Returns the entry of each run, without the reruns.
     pub fn entries(&self) -> impl Iterator<Item = &Entry> {
-        self.entries.values()
+        self.entries.values().filter(|entry| entry.record.round == 0)
     }
 
     /// Returns one example run for each finding that has not been minimised. The flag is `true` if
     /// no earlier finding has the same kind of violation. Flagged runs are listed first.
     pub fn unminimised(&self) -> Vec<(&Entry, bool)> {
         let mut symptoms = BTreeSet::new();
-        let groups = self.violation_groups().into_iter();
+        let examples = self.violation_groups().into_iter().map(|it| it.example);
         let mut pending: Vec<_> =
-            groups.map(|it| (it.entries[0], symptoms.insert(it.signature))).collect();
-        pending.retain(|(entry, _)| entry.note.reproduction.is_none());
+            examples.map(|it| (it, symptoms.insert(&it.record.kind))).collect();
+        pending.retain(|(entry, _)| !entry.is_minimised());
         pending.sort_by_key(|(_, is_new)| !is_new);
         pending
     }
 
+    /// Returns the identity of the finding that the run `entry` belongs to. Of a run's several
+    /// findings, it prefers one of which that run is the example.
+    #[doc(hidden)]
+    pub fn identity_of(&self, entry: &Entry) -> Option<Identity> {
+        Some(self.group_of(entry)?.identity)
+    }
+
+    /// Returns whether the logged run `rerun` belongs to the same finding as `entry`.
+    #[doc(hidden)]
+    pub fn reproduces(&self, rerun: &Entry, entry: &Entry) -> bool {
+        self.group_of(entry).is_some_and(|it| it.entries.iter().any(|it| it.key() == rerun.key()))
+    }
+
+    /// Returns whether a finding shows the report of the logged run `entry`, or the run is the
+    /// first to show a waived violation.
+    #[doc(hidden)]
+    pub fn is_witness(&self, entry: &Entry) -> bool {
+        let others = self.entries.values().filter(|it| it.key() != entry.key());
+        self.violation_groups().iter().any(|it| it.witness.key() == entry.key())
+            || self.entries.get(&entry.key()).is_some_and(|it| shows_more(it.as_run(), others))
+    }
+
+    fn group_of(&self, entry: &Entry) -> Option<ViolationGroup<'_>> {
+        let mut groups = self.violation_groups();
+        groups.retain(|group| group.entries.iter().any(|it| it.key() == entry.key()));
+        groups.into_iter().min_by_key(|group| group.example.key() != entry.key())
+    }
+
+    /// Returns whether the directory of a run without a violation should be kept, because it is the
+    /// first to show a waived violation or a fatal log line.
+    #[doc(hidden)]
+    pub fn is_first_to_show(&self, record: &Record, outcome: &Outcome) -> bool {
+        let run = Run { record, evidence: outcome.evidence.as_ref(), needs: None };
+        shows_more(run, self.entries.values())
+    }
+
     /// Returns the hunt's elapsed time, in seconds.
     pub fn age(&self) -> f64 {
-        self.entries().map(|entry| entry.note.ended_after).fold(0.0, f64::max)
+        self.entries.values().map(|entry| entry.note.ended_after).fold(0.0, f64::max)
     }
 
     /// Returns the number of distinct findings.
@@ -270,29 +321,45 @@ impl Hunt {
         self.choices.as_ref()
     }
 
-    /// Groups the violations by kind and crash point, with minimised ones first.
+    /// Groups the violations of all runs and reruns into findings, the most severe first.
     pub(super) fn violation_groups(&self) -> Vec<ViolationGroup<'_>> {
-        let mut violations: Vec<(&Signature, &Entry)> =
-            self.entries().filter_map(|it| Some((it.record.kind.as_ref()?, it))).collect();
-        violations.sort_by_key(|(_, entry)| entry.note.reproduction.is_none());
-        let mut groups: Vec<ViolationGroup<'_>> = Vec::new();
-        for (signature, entry) in violations {
-            match groups.iter_mut().find(|it| it.signature == signature && it.includes(entry)) {
-                Some(group) => group.entries.push(entry),
-                None => groups.push(ViolationGroup { signature, entries: vec![entry] }),
-            }
-        }
-        groups
+        let entries = Vec::from_iter(self.entries.values());
+        let runs = Vec::from_iter(entries.iter().map(|entry| entry.as_run()));
+        triage::group(&runs).into_iter().map(|it| ViolationGroup::of(it, &entries)).collect()
     }
 
-    /// Returns whether `trial` would probably repeat a documented violation that was already seen.
-    pub(super) fn repeats_documented_violation(&self, trial: &Trial) -> bool {
+    /// Returns every run and rerun, as findings are computed from them.
+    #[doc(hidden)]
+    pub fn runs(&self) -> Vec<Run<'_>> {
+        self.entries.values().map(Entry::as_run).collect()
+    }
+
+    /// Returns one rerun for each finding that only reruns showed.
+    #[doc(hidden)]
+    pub fn reruns_with_own_finding(&self) -> Vec<Line> {
+        let groups = self.violation_groups().into_iter();
+        groups
+            .filter(|it| it.first_runs().next().is_none())
+            .map(|it| it.example.to_line())
+            .collect()
+    }
+
+    /// Returns whether a known issue can occur in a run of `trial`.
+    #[doc(hidden)]
+    pub fn expects_known_issue(&self, trial: &Trial) -> bool {
+        self.known.can_occur(&trial.setup.store, &trial.timeline.fault_kinds())
+    }
+
+    /// Returns whether `trial` would probably show a known issue, or repeat a documented violation
+    /// that was already seen. `own` is the store with the user's settings.
+    pub(super) fn repeats_known_violation(&self, trial: &Trial, own: &str) -> bool {
         let excused = self.entries().filter(|entry| entry.note.outcome.is_excused);
-        excused.map(|entry| &entry.note.trial).any(|Trial { setup, timeline, .. }| {
-            let is_same = setup.workload == trial.setup.workload
-                && timeline.action_kinds().is_subset(&trial.timeline.action_kinds());
-            let both_lose_power = timeline.has_power_loss() && trial.timeline.has_power_loss();
-            setup.store == trial.setup.store && (is_same || both_lose_power)
-        })
+        self.known.is_triggered_by(&trial.setup.store, &trial.timeline.fault_kinds(), own)
+            || excused.map(|entry| &entry.note.trial).any(|Trial { setup, timeline, .. }| {
+                let is_same = setup.workload == trial.setup.workload
+                    && timeline.action_kinds().is_subset(&trial.timeline.action_kinds());
+                let both_lose_power = timeline.has_power_loss() && trial.timeline.has_power_loss();
+                setup.store == trial.setup.store && (is_same || both_lose_power)
+            })
     }
 }

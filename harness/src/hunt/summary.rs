@@ -1,14 +1,16 @@
 //! The summary of a hunt, computed purely from its log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Weakness;
 use super::search_space::{Choices, stored_fault_name};
-use super::state::{Hunt, ViolationGroup};
+use super::state::Hunt;
 use super::trial::Setup;
+use super::violation_group::ViolationGroup;
 use crate::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature};
+use crate::triage::{FatalLine, Leftovers, Severity, WaivedFinding};
 
 /// The result of a hunt.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -42,63 +44,6 @@ pub struct Summary {
     pub missing: Vec<Shard>,
 }
 
-/// How much harm a violation does. The greatest value is the most severe.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Severity {
-    /// The store did not recover.
-    Outage,
-    /// A node crashed, or logged a failed assertion.
-    Crash,
-    /// A client got a wrong result, or replicas differ.
-    WrongResult,
-    /// Acknowledged data is gone.
-    DataLoss,
-}
-
-impl Severity {
-    /// Returns the label shown in reports.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Severity::Outage => "outage",
-            Severity::Crash => "crash",
-            Severity::WrongResult => "wrong result",
-            Severity::DataLoss => "data loss",
-        }
-    }
-}
-
-/// Violations that are reported without affecting the verdict, for one reason.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct WaivedFinding {
-    /// The name of the known issue, or else the symptom.
-    pub name: String,
-    /// Why the violations do not count, with a link if there is one.
-    pub reason: String,
-    /// One sentence that describes the first violation.
-    pub why: String,
-    /// Number of runs with such a violation.
-    pub seen: usize,
-    /// The command of the first run.
-    pub command: String,
-    /// The directory of the first run, relative to the output directory.
-    pub run: Option<String>,
-}
-
-/// A log line that looks fatal, from runs without a violation.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct FatalLine {
-    /// The line as the first run logged it.
-    pub line: String,
-    /// Number of runs with such a line.
-    pub seen: usize,
-    /// The directory of the first run, relative to the output directory.
-    pub run: Option<String>,
-}
-
 /// A group of violations that the evidence attributes to one bug.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -126,7 +71,7 @@ pub struct Finding {
     pub point: Option<String>,
     /// One sentence that describes the violation.
     pub why: String,
-    /// Number of runs that showed the violation.
+    /// Number of runs that showed the violation, without the reruns of each.
     pub seen: usize,
     /// The hunt's elapsed time when the first run with this violation ended, in seconds.
     pub found_after: f64,
@@ -163,6 +108,9 @@ pub struct WeaknessSeen {
     pub schedule: Vec<String>,
     /// The command of the first run that showed the anomaly.
     pub command: String,
+    /// The directory of a run that showed the anomaly, if one was kept.
+    #[serde(default)]
+    pub run: Option<String>,
 }
 
 /// The test coverage of a hunt. Only runs that ended VALID or VIOLATION count.
@@ -200,32 +148,37 @@ pub struct PointCounts {
 
 impl Finding {
     fn of(group: &ViolationGroup<'_>) -> Self {
-        let entry = group.entries[0];
-        let (record, reproduction) = (&entry.record, entry.note.reproduction.as_ref());
+        let ViolationGroup { identity, entries, example, witness } = group;
+        let reproduction = example.note.reproduction.as_ref();
+        let minimised = reproduction.map(|it| &it.minimised);
+        let point = minimised.and_then(|it| it.point.as_ref()).map(ToString::to_string);
+        let why = witness.note.outcome.evidence.as_ref().and_then(|it| identity.why_in(it));
+        let seconds = reproduction.map(|it| it.seconds).filter(|it| *it > 0.0);
+        let setup = reproduction.and_then(|it| it.setup.as_ref());
+        // Early releases did not log the reruns.
+        let is_logged =
+            |run: &&String| entries.iter().any(|it| it.record.run.as_ref() == Some(run));
+        let rerun = reproduction.and_then(|it| it.run.as_ref()).filter(|run| !is_logged(run));
         Finding {
-            title: group.signature.to_string(),
-            severity: Severity::WrongResult,
-            evidence: Vec::new(),
-            proof: record.proof.clone(),
-            symptoms: Vec::new(),
-            is_minimised: reproduction.is_some(),
-            seconds_per_run: record.seconds,
-            known_issue: String::new(),
-            signature: group.signature.clone(),
-            point: group.crash_point().map(ToString::to_string),
-            why: record.why.clone(),
-            seen: group.entries.len(),
-            found_after: group
-                .entries
-                .iter()
-                .map(|it| it.note.ended_after)
-                .fold(f64::MAX, f64::min),
-            setup: entry.note.trial.setup.clone(),
-            schedule: entry.timeline().lines(),
-            command: reproduction.map_or(&record.command, |it| &it.command).clone(),
-            reproduced: reproduction.map_or(0, |it| it.minimised.reproduced),
-            attempts: reproduction.map_or(0, |it| it.minimised.runs),
-            run: reproduction.and_then(|it| it.run.clone()).or_else(|| record.run.clone()),
+            title: identity.title(point.as_deref()),
+            severity: identity.severity(),
+            evidence: identity.lines().to_vec(),
+            proof: witness.record.proof.clone(),
+            symptoms: identity.symptoms(),
+            is_minimised: example.is_minimised(),
+            seconds_per_run: seconds.unwrap_or(example.record.seconds),
+            known_issue: identity.known_issue(),
+            signature: identity.worst().signature.clone(),
+            point,
+            why: why.unwrap_or(&witness.record.why).to_owned(),
+            seen: BTreeSet::from_iter(entries.iter().map(|it| it.record.seed)).len(),
+            found_after: entries.iter().map(|it| it.note.ended_after).fold(f64::MAX, f64::min),
+            setup: setup.unwrap_or(&example.note.trial.setup).clone(),
+            schedule: example.timeline().lines(),
+            command: reproduction.map_or(&example.record.command, |it| &it.command).clone(),
+            reproduced: minimised.map_or(0, |it| it.reproduced),
+            attempts: minimised.map_or(0, |it| it.runs),
+            run: rerun.or(witness.record.run.as_ref()).cloned(),
             others: reproduction.map_or(Vec::new(), |it| it.others.clone()),
         }
     }
@@ -244,22 +197,27 @@ impl Hunt {
                     setup: entry.note.trial.setup.clone(),
                     schedule: entry.timeline().lines(),
                     command: entry.record.command.clone(),
+                    run: None,
                 };
                 // Runs stored by earlier releases call a violated guarantee "broken".
                 let key = (weakness.anomaly.replace(" broken", " violated"), &weakness.sources);
-                weaknesses.entry(key).or_insert_with(first).seen += 1;
+                let listed = weaknesses.entry(key).or_insert_with(first);
+                listed.seen += 1;
+                listed.run = listed.run.take().or_else(|| entry.record.run.clone());
             }
         }
         let findings: Vec<Finding> = self.violation_groups().iter().map(Finding::of).collect();
+        let Leftovers { waived, fatal_lines, unmatched_known_issues } =
+            Leftovers::of(&self.runs(), &self.known);
         Summary {
             schema: 1,
             verdict: if findings.is_empty() { campaign.verdict } else { Ending::Violation },
             counts: campaign.counts,
             findings,
             weaknesses: weaknesses.into_values().collect(),
-            waived: Vec::new(),
-            fatal_lines: Vec::new(),
-            unmatched_known_issues: Vec::new(),
+            waived,
+            fatal_lines,
+            unmatched_known_issues,
             seconds: self.age(),
             doubts: campaign.doubts.clone(),
             coverage: self.coverage(),

@@ -12,15 +12,21 @@ use crate::campaign::{self, Ending, Record, Signature};
 use crate::guarantees::Guarantees;
 use crate::run::run_dir::RunDir;
 use crate::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use crate::triage::KnownIssues;
+use crate::triage::tests::violation;
 
 /// A fake store that supports planning but cannot be started.
-struct FakeStore {
+pub(super) struct FakeStore {
     has_hosts: bool,
     guarantees: Guarantees,
 }
 
 fn store(has_hosts: bool) -> FakeStore {
     FakeStore { has_hosts, guarantees: Guarantees::linearizable() }
+}
+
+pub(super) fn store_without_checksums() -> FakeStore {
+    FakeStore { has_hosts: true, guarantees: "convergence".parse().unwrap() }
 }
 
 impl System for FakeStore {
@@ -195,21 +201,39 @@ fn early_trials_cover_the_main_fault_patterns_and_crash_point_kinds() {
 
 #[test]
 fn violation_without_faults_is_not_grouped_with_one_under_other_store_settings() {
-    let template = hunt(&store(true), 1, |_| true).1.remove(0);
-    for (store, action, findings) in [
-        ("store:a=1", "kill n1", 2),
-        ("store:a=1", "admin compact on n1", 1),
-        ("store:b=2,a=1,c=3", "kill n1", 1),
-    ] {
+    let mut template = hunt(&store(true), 1, |_| true).1.remove(0);
+    template.record.kind = Some(violation("stale").signature);
+    template.note.trial.timeline.steps.clear();
+    for (store, steps, findings) in
+        [("store:a=1", 1, 2), ("store:a=1", 0, 1), ("store:b=2,a=1,c=3", 1, 1)]
+    {
         let (mut first, mut second, mut hunt) =
             (template.clone(), template.clone(), Hunt::default());
         first.note.trial.setup.store = "store:a=1,b=2".into();
         (second.record.seed, second.note.trial.setup.store) = (1, store.into());
-        second.note.trial.timeline.steps = vec![Step::new(1_000, action, None)];
+        second.note.trial.timeline.steps = vec![Step::new(1_000, "kill n1", None); steps];
+        second.note.outcome.effective = vec![0];
         hunt.add(first);
         hunt.add(second);
-        assert_eq!(hunt.findings(), findings, "{store}, {action}");
+        assert_eq!(hunt.findings(), findings, "{store}, {steps}");
     }
+}
+
+#[test]
+fn faults_of_a_known_issue_are_avoided_and_its_runs_are_not_findings() {
+    let known = "[[issue]]\nname = 'n'\nsymptom = 'x'\nfaults = 'partition'";
+    let fails = |trial: &Trial| trial.timeline.fault_kinds().contains("partition");
+    let space = Space::of(&[&store(false)]).unwrap();
+    let mut informed = Hunt::with_known_issues(KnownIssues::parse(known).unwrap(), &[]);
+    let count = |hunt: &Hunt| (0..200).filter(|seed| fails(&hunt.trial(&space, *seed))).count();
+    let (usual, avoided) = (count(&Hunt::default()), count(&informed));
+    assert!(3 * avoided < usual, "{avoided} of {usual}");
+    hunt(&store(false), 30, fails).1.into_iter().for_each(|entry| informed.add(entry));
+    let summary = summary(&informed);
+    assert_eq!(
+        (summary.verdict, informed.unminimised().len(), summary.waived.len()),
+        (Ending::Valid, 0, 1)
+    );
 }
 
 #[test]
@@ -318,24 +342,66 @@ impl<F: FnMut(&Timeline, Phase) -> Option<bool>> Attempts for F {
     }
 }
 
+/// Minimises `timeline` against a bug that occurs if `shows`. Also returns the schedules tried.
+fn minimise_against(
+    (timeline, outcome): &(Timeline, Outcome),
+    shows: impl Fn(&Timeline) -> bool,
+) -> (Minimised, Vec<Timeline>) {
+    let mut tried = Vec::new();
+    let found = minimise(timeline, outcome, &mut |timeline: &Timeline, _: Phase| {
+        tried.push(timeline.clone());
+        Some(shows(timeline))
+    });
+    (found, tried)
+}
+
 #[test]
-fn minimising_keeps_and_repeats_the_step_that_causes_the_violation() {
-    let (timeline, outcome) = timeline_with_six_crashes();
-    for culprit in 0..6 {
-        let mut shows = |timeline: &Timeline, _: Phase| {
-            let has_point =
-                timeline.targeted_crash_points().any(|point| *point == disk_call_point(culprit));
-            Some(has_point && timeline.background_actions().contains("admin defrag"))
+fn minimising_keeps_exactly_the_kinds_of_fault_that_are_needed() {
+    let actions = ["cut n1 | rest", "pause n2", "power-loss n3", "admin compact on n1"];
+    for (bits, has_points) in (0..16).flat_map(|bits| [(bits, false), (bits, true)]) {
+        let step = |(index, action): (usize, &str)| {
+            let step = Step::new(1_000 + 2_000 * index as u64, action, (index < 3).then_some(500));
+            let aim =
+                crash_point_step(0, disk_call_point(index)).aim.filter(|_| has_points && index < 3);
+            Step { until: aim.as_ref().map(|_| step.at + 1_000), aim, ..step }
         };
-        let Minimised { timeline, reproduced, runs } = minimise(&timeline, &outcome, &mut shows);
-        let lines = timeline.lines();
-        let first = format!(
-            "at 1s until 2.2s when n2 {} hold 30ms then kill n2 for 200ms",
-            disk_call_point(culprit)
+        let steps = Vec::from_iter(actions.into_iter().enumerate().map(step));
+        let needs = BTreeSet::from_iter(
+            (0..4).filter(|at| bits >> at & 1 == 1).filter_map(|at| steps[at].kind()),
         );
-        assert_eq!((lines.len(), &lines[0]), (5, &first), "{lines:?}");
-        assert_eq!(lines[4], "every 500ms from 500ms until 11.22s admin defrag on n2");
-        assert_eq!((reproduced, runs), (8, 8));
+        let run = (
+            Timeline::new(1, steps),
+            Outcome { effective: (0..4).collect(), ..Outcome::default() },
+        );
+        let (found, tried) = minimise_against(&run, |it| needs.is_subset(&it.fault_kinds()));
+        assert_eq!((found.needs.as_ref(), &found.point), (Some(&needs), &None));
+        assert_eq!(found.timeline.targeted_crash_points().count(), 0, "{found:?}");
+        assert!(tried[0].steps.is_empty(), "a run without faults comes first");
+        assert!(tried[1].targeted_crash_points().next().is_none(), "plain faults come second");
+    }
+}
+
+#[test]
+fn minimising_prefers_a_kill_to_other_shutdowns() {
+    for verb in ["stop", "power-loss"] {
+        let steps = vec![Step::new(1_000, format!("{verb} n1"), Some(100))];
+        let run = (Timeline::new(1, steps), Outcome { effective: vec![0], ..Outcome::default() });
+        let found = minimise_against(&run, |it| !it.steps.is_empty()).0;
+        assert_eq!(found.timeline.lines(), ["at 1s kill n1 for 100ms"]);
+    }
+}
+
+#[test]
+fn minimising_names_the_crash_point_that_causes_the_violation() {
+    for culprit in (0..6).map(disk_call_point) {
+        let (found, _) = minimise_against(&timeline_with_six_crashes(), |timeline| {
+            timeline.targeted_crash_points().any(|point| *point == culprit)
+                && timeline.background_actions().contains("admin defrag")
+        });
+        let step = format!("at 1s until 2.2s when n2 {culprit} hold 30ms then kill n2 for 200ms");
+        let expected = [&step, "every 500ms from 500ms until 5.61s admin defrag on n2"];
+        assert_eq!(found.timeline.lines(), expected);
+        assert_eq!((found.point, found.reproduced, found.runs), (Some(culprit), 8, 8));
     }
 }
 
@@ -350,7 +416,8 @@ fn minimising_a_crash_point_schedule_leaves_one_repeated_step() {
         let mut shows = |timeline: &Timeline, _: Phase| {
             let has_point =
                 timeline.targeted_crash_points().any(|point| *point == disk_call_point(culprit));
-            Some(has_point && timeline.background_actions().contains("admin defrag"))
+            let is_long = timeline.length >= 14_000;
+            Some(has_point && is_long && timeline.background_actions().contains("admin defrag"))
         };
         let short = minimise(&timeline, &outcome, &mut shows).timeline;
         let step = format!("when n2 {} hold 30ms then kill n2 for 200ms", disk_call_point(culprit));
@@ -370,7 +437,7 @@ fn minimising_a_crash_point_schedule_leaves_one_repeated_step() {
 
 #[test]
 fn violation_after_file_corruption_counts_only_if_the_store_detects_corruption() {
-    let lax = FakeStore { has_hosts: true, guarantees: "convergence".parse().unwrap() };
+    let lax = store_without_checksums();
     let cell = &plan("store", None, 0, Shard::WHOLE).parts[0].cell;
     for (store, action, guarantee, expected) in [
         (&store(true), "flip n1", "linearizable", Ending::Violation),
@@ -392,7 +459,7 @@ fn violation_after_file_corruption_counts_only_if_the_store_detects_corruption()
         let timeline = Timeline::new(1, vec![Step::new(1_000, action, None)]);
         outcome.excuse_damage(&timeline, store, &mut record);
         assert_eq!(record.ending, expected, "{action}, {guarantee}");
-        assert_eq!(outcome.weaknesses.len(), usize::from(expected == Ending::Valid));
+        assert_eq!(outcome.control(&timeline).is_some(), expected == Ending::Valid);
     }
 }
 
@@ -439,30 +506,17 @@ fn schedule_is_lengthened_until_it_reproduces_the_violation_reliably() {
 }
 
 #[test]
-fn findings_are_grouped_by_the_crash_point_left_after_minimising() {
-    let store = store(true);
-    let template = hunt(&store, 1, |_| true).1.remove(0);
-    let violation = |seed: u64, points: &[usize]| {
-        let mut entry = template.clone();
-        entry.record.seed = seed;
-        entry.note.trial.timeline.steps =
-            points.iter().map(|it| crash_point_step(1_000, disk_call_point(*it))).collect();
-        entry.note.outcome.effective = (0..points.len()).collect();
-        entry
-    };
-    let mut hunt = Hunt::default();
-    for entry in [violation(1, &[1, 2]), violation(2, &[1, 3]), violation(3, &[4])] {
-        hunt.add(entry);
-    }
-    assert_eq!(hunt.findings(), 3);
-    let timeline = violation(1, &[1]).note.trial.timeline;
-    let short = Reproduction::new(Minimised { timeline, reproduced: 7, runs: 8 }, "again".into());
-    hunt.add(violation(1, &[1, 2]).with_reproduction(short));
-    let found =
-        summary(&hunt).findings.into_iter().map(|it| (it.point.unwrap(), it.seen, it.attempts));
-    assert_eq!(
-        Vec::from_iter(found),
-        [(disk_call_point(1).to_string(), 2, 8), (disk_call_point(4).to_string(), 1, 0)]
-    );
-    assert_eq!(hunt.unminimised().len(), 1);
+fn a_title_names_a_crash_point_only_after_minimising_showed_the_need() {
+    let mut entry = hunt(&store(true), 1, |_| true).1.remove(0);
+    entry.record.kind = Some(violation("stale").signature);
+    (entry.note.trial.timeline, entry.note.outcome) = timeline_with_six_crashes();
+    let (mut hunt, point) = (Hunt::default(), disk_call_point(1));
+    hunt.add(entry.clone());
+    let title = |hunt: &Hunt| summary(hunt).findings.remove(0).title;
+    assert_eq!((&*title(&hunt), hunt.unminimised().len()), ("stale read (linearizable)", 1));
+    let shows = |it: &Timeline| it.targeted_crash_points().any(|it| *it == point);
+    let found = minimise_against(&timeline_with_six_crashes(), shows).0;
+    hunt.add(entry.with_reproduction(Reproduction::new(found, "again".into())));
+    let expected = format!("stale read (linearizable) after kill when a node {point}");
+    assert_eq!((title(&hunt), hunt.unminimised().len()), (expected, 0));
 }

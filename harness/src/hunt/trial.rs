@@ -12,6 +12,7 @@ use super::point_coverage::Kind;
 use crate::plan::{Nemesis, Plan, Request};
 use crate::shell::quote;
 use crate::system::{System, Unsuitable};
+use crate::triage::fault_kinds::{self, Kinds};
 
 /// Schedule verb for a power loss.
 pub(super) const POWER_LOSS: &str = "power-loss";
@@ -19,6 +20,8 @@ pub(super) const POWER_LOSS: &str = "power-loss";
 pub(super) const WARM_UP: u64 = 1_000;
 /// Time that clients run after the last fault has ended, in milliseconds.
 pub(super) const COOL_DOWN: u64 = 1_500;
+/// The lowest rate to which a finding is minimised, in operations per second.
+const LOW_RATE: u32 = 50;
 /// The length of a run without faults, in milliseconds.
 pub(super) const FAULT_FREE_LENGTH: u64 = 6_000;
 
@@ -38,6 +41,15 @@ pub struct Setup {
     pub rate: u32,
     /// Whether clients switch to another node for each operation.
     pub roam: bool,
+}
+
+impl Setup {
+    /// Returns the setup with a fifth of the load, unless its load is already low.
+    #[doc(hidden)]
+    pub fn with_lower_load(&self) -> Option<Self> {
+        let (rate, concurrency) = ((self.rate / 5).max(LOW_RATE), self.concurrency.min(10));
+        (rate < self.rate).then(|| Setup { rate, concurrency, ..self.clone() })
+    }
 }
 
 /// One line of a schedule. Times are in milliseconds.
@@ -161,6 +173,27 @@ impl Step {
 
     pub(super) fn verb(&self) -> &str {
         self.action.split(' ').next().unwrap_or_default()
+    }
+
+    /// Returns the kind of fault that the step injects, if it injects one.
+    pub(super) fn kind(&self) -> Option<String> {
+        fault_kinds::of_step(&self.action)
+    }
+
+    /// Returns the step with a kill in place of its verb.
+    pub(super) fn as_kill(&self) -> Self {
+        Step { action: self.action.replacen(self.verb(), fault_kinds::KILL, 1), ..self.clone() }
+    }
+
+    /// Returns a step that injects the same fault at the time `at`, without waiting for a crash
+    /// point. Returns `None` if the step has no crash point, or its fault needs one.
+    pub(super) fn without_crash_point(&self, at: u64) -> Option<Self> {
+        let aim = self.aim.as_ref().filter(|_| !self.is_first_start)?;
+        match self.verb() {
+            "fail" => None,
+            "continue" => Some(Step::new(at, format!("pause {}", aim.node), Some(aim.hold.max(1)))),
+            _ => Some(Step::new(at, &self.action, self.lasts)),
+        }
     }
 
     /// Returns the kind of action without times or node names: `kill`, `kill everyone`, `admin
@@ -328,6 +361,11 @@ impl Timeline {
         Timeline { length, ..self }
     }
 
+    /// Returns the kinds of fault in the timeline, as findings and known issues name them.
+    pub(super) fn fault_kinds(&self) -> Kinds {
+        self.steps.iter().filter_map(Step::kind).collect()
+    }
+
     /// Returns the kinds of action in the timeline.
     pub(super) fn action_kinds(&self) -> BTreeSet<String> {
         self.steps.iter().map(Step::action_kind).collect()
@@ -343,10 +381,6 @@ impl Timeline {
 
     pub(super) fn targeted_crash_points(&self) -> impl Iterator<Item = &CrashPoint> {
         self.steps.iter().filter_map(|step| Some(&step.aim.as_ref()?.point))
-    }
-
-    pub(super) fn has_faults(&self) -> bool {
-        self.steps.iter().any(|step| step.admin_action().is_none())
     }
 
     pub(super) fn crashes_during_first_start(&self) -> bool {
@@ -371,6 +405,20 @@ pub struct Trial {
 }
 
 impl Trial {
+    /// Describes the run of `plan` as a trial.
+    #[doc(hidden)]
+    pub fn of(plan: &Plan) -> Self {
+        let setup = Setup {
+            store: plan.store.clone(),
+            workload: plan.workload.to_string(),
+            nodes: plan.nodes,
+            concurrency: plan.concurrency,
+            rate: plan.rate as u32,
+            roam: plan.roam,
+        };
+        Trial { setup, pattern: String::new(), timeline: Timeline::of(plan) }
+    }
+
     /// Returns the plan for this trial. `system` must be the store named in its setup.
     ///
     /// # Errors

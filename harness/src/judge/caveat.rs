@@ -1,23 +1,14 @@
-//! Matches a run's violation against anomalies that the system's documentation describes.
+//! The anomalies that a system's documentation describes. They are matched as known issues.
 
-use std::collections::BTreeSet;
 use std::{fs, io};
 
-use rashomon_checker::explain::Cause;
-use rashomon_checker::transactions::Anomaly;
-use rashomon_checker::verdict::FindingKind;
-use rashomon_checker::verdict::guarantees::{LINEARIZABLE, Row, Status};
-use rashomon_nemesis::{Action, Shutdown};
+use rashomon_checker::history::History;
 use serde::{Deserialize, Serialize};
 
-use crate::results::{Coverage, Results};
-use crate::run::fault_log::FaultSpan;
+use crate::campaign::Record;
+use crate::results::{Results, VerdictKind};
 use crate::run::run_dir::RunDir;
-
-/// The guarantees that a lost write violates.
-const DURABILITY_GUARANTEES: [&str; 3] = ["no-lost-writes", "no-lost-elements", "no-lost-messages"];
-/// The guarantees, other than linearizability, that any stale read violates.
-const RECENCY_GUARANTEES: [&str; 3] = ["no-stale-reads", "regular", "safe"];
+use crate::triage::{Evidence, KnownIssue, Violation, Waiver, fault_kinds, symptoms};
 
 /// An anomaly that the system's documentation describes. It is shown to the user only if a run has
 /// a violation of the same kind.
@@ -81,19 +72,41 @@ impl Caveat {
         fs::write(directory.caveats(), serde_json::to_vec(caveats)?)
     }
 
-    /// Returns the descriptions of the documented anomalies that match the violation in `results`.
-    pub(crate) fn explaining(directory: &RunDir, results: &Results) -> Vec<String> {
-        matching_caveats(directory, results)
+    /// Returns the known issue that this caveat describes.
+    fn to_known_issue(&self) -> KnownIssue {
+        let (symptom, outage) = match self.symptom {
+            Symptom::StaleRead => (symptoms::STALE_READ, None),
+            Symptom::LostWrite => (symptoms::LOST_WRITE, None),
+            Symptom::NoRecovery => (symptoms::NOT_RECOVERED, Some(fault_kinds::MAJORITY_DOWN)),
+        };
+        let trigger = self.trigger.map(|trigger| match trigger {
+            Trigger::Partition => fault_kinds::LINK,
+            Trigger::Failover => fault_kinds::FAILOVER,
+            Trigger::PowerLoss => fault_kinds::POWER_LOSS,
+        });
+        let faults = trigger.into_iter().chain(outage).map(str::to_owned).collect();
+        KnownIssue { symptoms: vec![symptom.to_owned()], faults, ..KnownIssue::default() }
     }
 
-    /// Returns the descriptions of the anomalies that the system documents for power loss, if a
-    /// node lost power in the run.
-    pub(crate) fn about_power_loss(directory: &RunDir, results: &Results) -> Vec<String> {
-        let applies = |caveat: &Caveat| {
-            caveat.trigger == Some(Trigger::PowerLoss)
-                && trigger_occurred(Trigger::PowerLoss, &results.coverage)
-        };
-        load_caveats(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
+    /// Waives the violations in `evidence` that the caveats saved in `directory` describe. A store
+    /// that can lose writes in a power loss can lose anything else too, so such a caveat covers
+    /// every symptom. Its waiver blames the power loss.
+    pub(crate) fn waive(directory: &RunDir, evidence: &mut Evidence, record: &mut Record) {
+        let caveats = load_caveats(directory);
+        evidence.waive(record, |violation, evidence| {
+            let waiver = |caveat: &Caveat| {
+                let (mut issue, mut waiver) =
+                    (caveat.to_known_issue(), Waiver::because(&caveat.text));
+                if caveat.trigger == Some(Trigger::PowerLoss) {
+                    issue.symptoms = vec![symptoms::ANY.to_owned()];
+                    waiver.blames.insert(fault_kinds::POWER_LOSS.to_owned());
+                }
+                issue
+                    .matches(violation, evidence, None)
+                    .then_some(Waiver { is_documented: true, ..waiver })
+            };
+            caveats.iter().filter_map(waiver).min_by_key(|it| it.blames.len())
+        });
     }
 }
 
@@ -105,139 +118,34 @@ fn load_caveats(directory: &RunDir) -> Vec<Caveat> {
 }
 
 /// Returns the descriptions of the documented anomalies, saved in `directory`, that match the
-/// violation in `results`.
-pub(super) fn matching_caveats(directory: &RunDir, results: &Results) -> Vec<String> {
-    let cause = results.finding.as_ref().map(|finding| finding.explanation.cause);
-    let symptom =
-        results.explained().and_then(|row| classify_violation(row, cause, &results.guarantees));
-    let is_stuck = results.recovery.missing.is_some()
-        && results.findings().decisive().is_some_and(|it| it.kind == FindingKind::NotRecovered)
-        && 2 * max_nodes_down(&results.coverage) > usize::from(results.plan.nodes);
-    let symptom = if is_stuck { Some(Symptom::NoRecovery) } else { symptom };
+/// violations in `results`. For a valid run, they match the anomaly that its report explains.
+pub(crate) fn matching_caveats(
+    directory: &RunDir,
+    results: &Results,
+    history: Option<&History>,
+) -> Vec<String> {
+    let mut evidence = Evidence::of(results, history);
+    if let Some(row) = results.explained().filter(|_| results.verdict == VerdictKind::Valid) {
+        evidence.violations = Violation::of_unclaimed(row, results);
+    }
     let applies = |caveat: &Caveat| {
-        Some(caveat.symptom) == symptom
-            && caveat.trigger.is_none_or(|trigger| trigger_occurred(trigger, &results.coverage))
+        let issue = caveat.to_known_issue();
+        evidence.counted().any(|violation| issue.matches(violation, &evidence, None))
     };
     load_caveats(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
 }
 
-/// Classifies the violation in `row`. `cause` comes from the linearizability counterexample.
-fn classify_violation(row: &Row, cause: Option<Cause>, rows: &[Row]) -> Option<Symptom> {
-    if row.verdict != Status::Violated {
-        return None;
-    }
-    let violated = || rows.iter().filter(|row| row.verdict == Status::Violated);
-    let is_recency =
-        |row: &Row| row.guarantee == LINEARIZABLE || RECENCY_GUARANTEES.contains(&&*row.guarantee);
-    let is_loss = |row: &Row| {
-        DURABILITY_GUARANTEES.contains(&&*row.guarantee)
-            || row.transactions.as_ref().is_some_and(|it| it.anomaly == Anomaly::LostAppend)
-    };
-    // A read that misses a lost write also looks like a stale read, so check for lost writes first.
-    if is_loss(row) || is_recency(row) && violated().any(is_loss) {
-        return Some(Symptom::LostWrite);
-    }
-    let is_stale = match cause {
-        _ if row.guarantee != LINEARIZABLE => is_recency(row),
-        Some(Cause::LostUpdate) => {
-            let is_durable = |row: &Row| {
-                DURABILITY_GUARANTEES.contains(&&*row.guarantee) && row.verdict == Status::Held
-            };
-            return (!rows.iter().any(is_durable)).then_some(Symptom::LostWrite);
-        }
-        cause => cause == Some(Cause::StaleRead),
-    };
-    (is_stale && violated().all(|row| !row.given || is_recency(row))).then_some(Symptom::StaleRead)
-}
-
-/// Returns the maximum number of nodes that were down at the same time.
-fn max_nodes_down(coverage: &Coverage) -> usize {
+/// Returns whether most nodes were down at the same time.
+pub(crate) fn majority_was_down(results: &Results, _history: &History) -> bool {
     let mut outages = Vec::new();
-    for fault in &coverage.faults {
-        if let Some(Action::Shutdown(_, nodes)) = fault.action() {
+    for fault in &results.coverage.faults {
+        if let Some(rashomon_nemesis::Action::Shutdown(_, nodes)) = fault.action() {
             outages.push((fault.from_ns..=fault.to_ns.unwrap_or(u64::MAX), nodes));
         }
     }
     let down_at = |time: &u64| {
         let active = outages.iter().filter(|(span, _)| span.contains(time));
-        active.flat_map(|(_, nodes)| nodes).collect::<BTreeSet<_>>().len()
+        active.flat_map(|(_, nodes)| nodes).collect::<std::collections::BTreeSet<_>>().len()
     };
-    outages.iter().map(|(span, _)| down_at(span.start())).max().unwrap_or(0)
-}
-
-fn trigger_occurred(trigger: Trigger, coverage: &Coverage) -> bool {
-    let faults = coverage.faults.iter().filter(|fault| fault.took_effect);
-    let mut actions = faults.filter_map(FaultSpan::action);
-    match trigger {
-        Trigger::Partition => actions.any(|action| matches!(action, Action::Link(..))),
-        Trigger::Failover => coverage.leaders.len() > 1,
-        Trigger::PowerLoss => {
-            actions.any(|action| matches!(action, Action::Shutdown(Shutdown::Unplug, _)))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::coverage::tests::coverage_with_fault;
-    use super::Symptom::*;
-    use super::*;
-
-    #[test]
-    fn a_violation_is_classified_by_all_violated_guarantees() {
-        let row = |name: &str| {
-            let verdict = if name.starts_with('+') { "held" } else { "violated" };
-            let name = name.trim_start_matches('+');
-            let row = serde_json::json!({ "guarantee": name, "given": true, "verdict": verdict });
-            serde_json::from_value::<Row>(row).unwrap()
-        };
-        // Each case lists violated guarantees, starting with the one that is reported. `+` marks a
-        // guarantee that held.
-        for (rows, cause, expected) in [
-            ("linearizable +no-lost-writes", Cause::StaleRead, Some(StaleRead)),
-            ("linearizable no-lost-writes", Cause::StaleRead, Some(LostWrite)),
-            ("linearizable monotonic-reads", Cause::StaleRead, None),
-            ("linearizable", Cause::LostUpdate, Some(LostWrite)),
-            ("linearizable +no-lost-writes", Cause::LostUpdate, None),
-            ("linearizable", Cause::ReadOfFailedWrite, None),
-            ("no-lost-writes linearizable", Cause::StaleRead, Some(LostWrite)),
-            ("no-lost-messages", Cause::NoOrder, Some(LostWrite)),
-            ("no-stale-reads", Cause::NoOrder, Some(StaleRead)),
-            ("convergence linearizable", Cause::StaleRead, None),
-            ("+no-lost-writes", Cause::StaleRead, None),
-        ] {
-            let all: Vec<Row> = rows.split(' ').map(row).collect();
-            assert_eq!(classify_violation(&all[0], Some(cause), &all), expected, "{rows}: {cause}");
-        }
-    }
-
-    #[test]
-    fn only_overlapping_outages_count_as_nodes_down_together() {
-        for (second, end, expected) in
-            [("kill n2", None, 2), ("kill n2", Some(1), 1), ("pause n2", None, 1)]
-        {
-            let mut coverage = coverage_with_fault("kill n1", &[]);
-            let mut earlier = coverage_with_fault(second, &[]).faults.remove(0);
-            (earlier.from_ns, earlier.to_ns) = (0, end);
-            coverage.faults.push(earlier);
-            assert_eq!(max_nodes_down(&coverage), expected, "{second} until {end:?}");
-        }
-    }
-
-    #[test]
-    fn each_trigger_matches_only_its_kind_of_event() {
-        let all = [Trigger::Partition, Trigger::Failover, Trigger::PowerLoss];
-        for (fault, leaders, expected) in [
-            ("kill n1", &[(0, "n1")][..], [false, false, false]),
-            ("cut n1 | n2, n3", &[(0, "n1"), (5, "n2")], [true, true, false]),
-            ("unplug n1, n2", &[], [false, false, true]),
-        ] {
-            let coverage = coverage_with_fault(fault, leaders);
-            assert_eq!(
-                all.map(|trigger| trigger_occurred(trigger, &coverage)),
-                expected,
-                "{fault}"
-            );
-        }
-    }
+    outages.iter().any(|(span, _)| 2 * down_at(span.start()) > usize::from(results.plan.nodes))
 }

@@ -28,6 +28,8 @@ use crate::results::{Coverage, FunctionSummary, Remarks, Results, VerdictKind};
 use crate::run::run_dir::RunDir;
 use crate::run::{NodeNames, Recovery};
 
+pub(crate) use caveat::majority_was_down;
+pub(crate) use caveat::matching_caveats;
 pub use caveat::{Caveat, Trigger};
 pub use coverage::{coverage, functions};
 pub use long_runs::Digest;
@@ -152,7 +154,7 @@ pub fn complete(
     if let Some(why) = broken {
         results.add_finding(Finding::new(FindingKind::Protocol, why));
     }
-    let documented = caveat::matching_caveats(directory, results);
+    let documented = matching_caveats(directory, results, Some(&judged.history));
     results.warnings.extend(documented);
     if results.verdict == VerdictKind::Valid {
         let unavailable = warnings::mostly_unavailable(results, &judged.history);

@@ -12,16 +12,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::campaign::{
-    Cell, Ending, Log, LogError, Plan, Record, Shard, Signature, Slot, runs_of_shard,
+    Cell, Ending, Log, LogError, Plan, Record, Shard, Signature, Slot, lines_of_shard,
 };
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::{Entry, is_hunt};
+use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan as RunPlan;
 use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
+use rashomon_harness::triage::{Evidence, KnownIssues, Line, Ordinary};
 use rashomon_report::{save, terminal};
 use rashomon_simulator::verdict::run_seed;
 use rashomon_simulator::{RecordOptions, Settings, pool};
@@ -34,6 +36,9 @@ use super::{CampaignArguments, Failure};
 use crate::cli::live_run::print_new_warnings;
 use crate::cli::signals::Signals;
 use crate::exit::Exit;
+
+/// Interval at which a run is checked for a reason to stop it.
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Concurrency, stop conditions and retry policy of a campaign.
 #[derive(Clone, Copy, Debug)]
@@ -48,8 +53,6 @@ pub(in crate::cli) struct CampaignLimits {
     pub(in crate::cli) tries: u32,
     /// Whether to keep the directories of valid runs.
     pub(in crate::cli) keep_valid: bool,
-    /// Whether a run on real processes is stopped as soon as it has a violation.
-    pub(in crate::cli) ends_runs_early: bool,
     pub(in crate::cli) recovery_timeout: Option<Duration>,
 }
 
@@ -67,13 +70,11 @@ impl CampaignLimits {
             until_violation: arguments.until_violation,
             tries: arguments.retries.map_or(3, |retries| u32::from(retries) + 1),
             keep_valid: arguments.keep_valid,
-            ends_runs_early: false,
             recovery_timeout: arguments.recovery.timeout,
         }
     }
 
-    /// Returns the limits for `rashomon hunt`. Each run stops at its first violation, so that the
-    /// fault that caused the violation is among the last ones injected.
+    /// Returns the limits for `rashomon hunt`.
     pub(in crate::cli) fn for_hunt(
         jobs: usize,
         budget: Duration,
@@ -85,10 +86,19 @@ impl CampaignLimits {
             until_violation: false,
             tries: 2,
             keep_valid: false,
-            ends_runs_early: true,
             recovery_timeout,
         }
     }
+}
+
+/// The reasons for which a run on real processes ends before its time limit.
+#[derive(Clone, Copy, Default)]
+pub(in crate::cli) struct EarlyEnd<'a> {
+    /// Whether the workload stops at the first violation. The fault that caused the violation is
+    /// then among the last ones injected.
+    pub(in crate::cli) at_violation: bool,
+    /// Returns whether the run in a directory has shown enough, and should stop at once.
+    pub(in crate::cli) is_done: Option<&'a dyn Fn(&RunDir) -> bool>,
 }
 
 /// Worker pool that executes the runs of a campaign.
@@ -99,7 +109,9 @@ pub(in crate::cli) struct CampaignExecutor<'a> {
     runtime: Runtime,
     signals: Signals,
     stop: watch::Receiver<bool>,
-    /// Whether any run has found a violation.
+    known: KnownIssues,
+    pub(in crate::cli) ordinary: Ordinary,
+    /// Whether any run has found a violation that is not a known issue.
     has_violation: AtomicBool,
 }
 
@@ -108,6 +120,7 @@ impl<'a> CampaignExecutor<'a> {
         directory: &'a Path,
         jobs: &'a [Job],
         limits: CampaignLimits,
+        known: KnownIssues,
     ) -> Result<Self, Failure> {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let (signals, stop) = runtime.block_on(async { Signals::listen() });
@@ -118,59 +131,68 @@ impl<'a> CampaignExecutor<'a> {
             runtime,
             signals,
             stop,
+            known,
+            ordinary: Ordinary::default(),
             has_violation: AtomicBool::new(false),
         })
     }
 
-    /// Executes the runs of `shard`, skipping those that already have a verdict in `known`, the
-    /// records of an earlier session. Returns all records, and the result of writing the log. After
-    /// a write error no new run starts, but the records of finished runs are still returned.
+    /// Executes the runs of `shard`, skipping those that already have a verdict in `earlier`, the
+    /// lines of the log so far. Returns all lines with their known issues waived, and the result of
+    /// writing the log. After a write error no new run starts, but the lines of finished runs are
+    /// still returned.
     pub(in crate::cli) fn run_shard(
         &self,
         plan: &Plan,
         shard: Shard,
         log: Log,
-        known: Vec<Record>,
-    ) -> (Vec<Record>, Result<(), LogError>) {
+        mut earlier: Vec<Line>,
+    ) -> (Vec<Line>, Result<(), LogError>) {
+        let directories = [self.directory.to_owned()];
+        earlier.iter_mut().for_each(|line| self.known.waive(line, &directories));
         // `rashomon hunt` prints its own progress, so it needs no progress display here.
         let progress = (!is_hunt(plan)).then(|| Progress::begin(plan, shard, self.directory));
         let key = |slot: &Slot| (&plan.parts[slot.part].cell, slot.seed, slot.round);
         // The directory may also hold the records of other shards.
-        let done: BTreeMap<(&Cell, u64, u32), &Record> = runs_of_shard(plan, shard, &known)
+        let done: BTreeMap<(&Cell, u64, u32), &Record> = lines_of_shard(plan, shard, &earlier)
             .into_iter()
+            .map(|line| &line.record)
             .filter(|record| record.ending.is_verdict())
             .map(|record| ((&record.cell, record.seed, record.round), record))
             .collect();
         progress.iter().for_each(|progress| {
             done.values().for_each(|record| progress.count_run_from_before_resume(record));
         });
-        let is_violated = known.iter().any(|record| record.ending == Ending::Violation);
-        self.has_violation.store(is_violated, Ordering::Relaxed);
+        // A hunt decides for itself when it has found enough.
+        let is_violation = |line: &Line| line.record.ending == Ending::Violation && !is_hunt(plan);
+        self.has_violation.store(earlier.iter().any(is_violation), Ordering::Relaxed);
         let slots = plan.slots(shard).filter(|slot| !done.contains_key(&key(slot)));
         let output = Mutex::new((log, Vec::new(), Ok(())));
         let lock_output = || output.lock().unwrap_or_else(PoisonError::into_inner);
-        let save = |record: &Record, entry: Option<&Entry>| {
-            let (log, records, written) = &mut *lock_output();
-            progress.iter().for_each(|progress| progress.count_finished_run(record));
-            self.has_violation.fetch_or(record.ending == Ending::Violation, Ordering::Relaxed);
+        let save = |mut line: Line, entry: Option<&Entry>| {
+            let (log, lines, written) = &mut *lock_output();
             // A failed write may have left a partial line, so nothing more may be appended.
             if written.is_ok() {
                 *written = match entry {
                     Some(entry) => log.append_line(entry),
-                    None => log.append(record),
+                    None => log.append_line(&line),
                 };
             }
-            records.push(record.clone());
+            self.known.waive(&mut line, &directories);
+            progress.iter().for_each(|progress| progress.count_finished_run(&line.record));
+            self.has_violation.fetch_or(is_violation(&line), Ordering::Relaxed);
+            lines.push(line);
         };
-        let run = |slot| self.execute_run(slot, &|entry| save(&entry.record, Some(entry)));
-        let keep = |record: Option<Record>| {
-            record.iter().for_each(|record| save(record, None));
+        let run =
+            |slot| self.execute_run(slot, &|entry| save(entry.record.clone().into(), Some(entry)));
+        let keep = |line: Option<Line>| {
+            line.into_iter().for_each(|line| save(line, None));
             if lock_output().2.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
         pool::unordered(self.limits.jobs, slots, || self.should_stop(), run, keep);
         progress.iter().for_each(Progress::end);
-        let (_, records, written) = output.into_inner().unwrap_or_else(PoisonError::into_inner);
-        (known.into_iter().chain(records).collect(), written)
+        let (_, lines, written) = output.into_inner().unwrap_or_else(PoisonError::into_inner);
+        (earlier.into_iter().chain(lines).collect(), written)
     }
 
     /// Returns the exit code of the signal that stopped the campaign, if any.
@@ -196,71 +218,78 @@ impl<'a> CampaignExecutor<'a> {
     pub(in crate::cli) fn should_stop(&self) -> bool {
         let is_past_deadline =
             self.limits.deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        let awaits_first_minimisation =
-            |job: &Job| matches!(&job.work, JobKind::Hunt(it) if it.awaits_first_minimisation());
-        let stops_at_violation = self.limits.until_violation
-            && self.has_violation.load(Ordering::Relaxed)
-            && !self.jobs.iter().any(awaits_first_minimisation);
-        let is_store_untestable =
-            |job: &Job| matches!(&job.work, JobKind::Hunt(it) if it.is_store_untestable());
+        let is_finished_hunt =
+            |job: &Job| matches!(&job.work, JobKind::Hunt(it) if it.is_finished());
         is_past_deadline
-            || stops_at_violation
+            || self.limits.until_violation && self.has_violation.load(Ordering::Relaxed)
             || self.is_stopped()
-            || self.jobs.iter().any(is_store_untestable)
+            || self.jobs.iter().any(is_finished_hunt)
     }
 
     /// Executes one run and returns its record. Returns `None` if the run was interrupted without a
     /// result. Also returns `None` for a run of `rashomon hunt`, whose record is passed to `log`
     /// instead.
-    fn execute_run(&self, slot: Slot, log: &dyn Fn(&Entry)) -> Option<Record> {
+    fn execute_run(&self, slot: Slot, log: &dyn Fn(&Entry)) -> Option<Line> {
         let Job { part, work } = &self.jobs[slot.part];
         let started = Instant::now();
         // A panic in one run must not abort the others.
         let run = catch_unwind(AssertUnwindSafe(|| match work {
             JobKind::Sim(settings) => Some(simulate_seed(&part.cell, settings, slot.seed)),
             JobKind::Live(store, request) => match build_live_run_plan(store, request, slot.seed) {
-                Ok(plan) => self.run_live(&part.cell, &*store.0, &plan, &mut |_, _, _| {}),
-                Err(error) => Some(record_with_error(
-                    &part.cell,
-                    slot.seed,
-                    Ending::Bug,
-                    &*error,
-                    &part.command,
-                )),
+                Ok(plan) => self.run_with_evidence(&part.cell, &*store.0, &plan),
+                Err(error) => Some(
+                    record_with_error(&part.cell, slot.seed, Ending::Bug, &*error, &part.command)
+                        .into(),
+                ),
             },
             JobKind::Hunt(hunter) => {
                 hunter.run_and_minimise(self, &part.cell, slot.seed, log);
                 None
             }
         }));
-        let record = run.unwrap_or_else(|_| {
+        let mut line = run.unwrap_or_else(|_| {
             let why = "the run panicked; see standard error for the message".into();
-            Some(Record::new(&part.cell, slot.seed, Ending::Bug, why, part.command.clone()))
+            Some(Record::new(&part.cell, slot.seed, Ending::Bug, why, part.command.clone()).into())
         })?;
-        Some(Record { round: slot.round, seconds: seconds(started.elapsed()), ..record })
+        (line.record.round, line.record.seconds) = (slot.round, seconds(started.elapsed()));
+        Some(line)
+    }
+
+    /// Executes a campaign's run on real processes.
+    fn run_with_evidence(&self, cell: &Cell, system: &dyn System, plan: &RunPlan) -> Option<Line> {
+        let mut evidence = None;
+        let mut review = |run: &RunDir, results: &Results, record: &mut Record| {
+            evidence.insert(Evidence::of_run(results, run)).add_logs(run, record, &self.ordinary);
+            self.limits.keep_valid
+        };
+        let record = self.run_live(cell, (system, plan), EarlyEnd::default(), &mut review)?;
+        Some(Line { record, evidence })
     }
 
     /// Executes a run on real processes, and retries it after infrastructure failures. A violation
-    /// is never retried. `review` can inspect the run's files before they are removed, and may
-    /// modify the record.
+    /// is never retried. `review` can inspect the run's files and modify the record, and returns
+    /// whether to keep the files even if the run is valid.
     pub(in crate::cli) fn run_live(
         &self,
         cell: &Cell,
-        system: &dyn System,
-        plan: &RunPlan,
-        review: &mut dyn FnMut(&RunDir, &Results, &mut Record),
+        (system, plan): (&dyn System, &RunPlan),
+        early_end: EarlyEnd<'_>,
+        review: &mut dyn FnMut(&RunDir, &Results, &mut Record) -> bool,
     ) -> Option<Record> {
         let mut tries = 1;
         loop {
             let directory = RunDir::create_for(plan, self.directory);
             let ended = match &directory {
-                Ok(directory) => self.run_live_once(system, plan, directory),
+                Ok(directory) => self.run_live_once(system, plan, early_end, directory),
                 Err(error) => Err((Ending::Infrastructure, error.to_string().into())),
             };
             let name = || directory.as_ref().map_or(String::new(), RunDir::name);
             let remove = || directory.as_ref().map(|it| fs::remove_dir_all(it.path()));
             match ended {
-                Ok(None) => return None,
+                Ok(None) => {
+                    let _ = (!self.is_stopped()).then(remove);
+                    return None;
+                }
                 // Discard an interrupted run, unless it found a violation. Resuming the campaign
                 // repeats it.
                 Ok(Some(results))
@@ -272,8 +301,8 @@ impl<'a> CampaignExecutor<'a> {
                 Ok(Some(results)) => {
                     print_new_warnings(&results);
                     let mut record = Record { tries, ..record_with_verdict(cell, &results) };
-                    directory.iter().for_each(|it| review(it, &results, &mut record));
-                    if record.ending == Ending::Valid && !self.limits.keep_valid {
+                    let keeps = directory.iter().any(|it| review(it, &results, &mut record));
+                    if record.ending == Ending::Valid && !keeps {
                         let _ = remove();
                     } else {
                         record.run = Some(name());
@@ -301,11 +330,26 @@ impl<'a> CampaignExecutor<'a> {
         &self,
         system: &dyn System,
         plan: &RunPlan,
+        early_end: EarlyEnd<'_>,
         directory: &RunDir,
     ) -> Result<Option<Results>, (Ending, Failure)> {
-        let runner = Runner::new(system, plan).stop_on(self.stop.clone());
-        let runner = runner.until_violation(self.limits.ends_runs_early);
+        let (sender, stop) = watch::channel(false);
+        let stop_when_done = async {
+            while !self.is_stopped() && !early_end.is_done.is_some_and(|it| it(directory)) {
+                tokio::time::sleep(STOP_POLL_INTERVAL).await;
+            }
+            sender.send_replace(true);
+            std::future::pending().await
+        };
+        let runner =
+            Runner::new(system, plan).stop_on(stop).until_violation(early_end.at_violation);
         let run = runner.recovery_timeout(self.limits.recovery_timeout).run(directory);
+        let run = async {
+            tokio::select! {
+                finished = run => finished,
+                never = stop_when_done => never,
+            }
+        };
         let Finished { judged, failure, .. } = match self.runtime.block_on(run) {
             Ok(finished) => finished,
             Err(RunnerError::Stopped) => return Ok(None),
@@ -322,23 +366,28 @@ impl<'a> CampaignExecutor<'a> {
     }
 }
 
-fn simulate_seed(cell: &Cell, settings: &Settings, seed: u64) -> Record {
-    match run_seed(settings, seed, RecordOptions::NOTHING) {
-        Ok(run) => {
-            let mut record = record_with_verdict(cell, &run.judged.results);
-            // One bug can cause many client-visible anomalies, so group runs by their first
-            // invariant violation, which is closer to the cause.
-            if let Some(invariant_violation) = &run.recorded.breach {
-                record.kind = Some(Signature::invariant(invariant_violation.invariant));
-            }
-            record
+fn simulate_seed(cell: &Cell, settings: &Settings, seed: u64) -> Line {
+    let run = match run_seed(settings, seed, RecordOptions::NOTHING) {
+        Ok(run) => run,
+        Err(error) => {
+            return record_with_error(cell, seed, Ending::Bug, &error, &settings.command(seed))
+                .into();
         }
-        Err(error) => record_with_error(cell, seed, Ending::Bug, &error, &settings.command(seed)),
+    };
+    let Judged { results, history } = &run.judged;
+    let mut record = record_with_verdict(cell, results);
+    let mut evidence = record.kind.is_some().then(|| Evidence::of(results, Some(history)));
+    // One bug can cause many client-visible anomalies, so group runs by their first invariant
+    // violation, which is closer to the cause.
+    if let Some(invariant_violation) = &run.recorded.breach {
+        let signature = record.kind.insert(Signature::invariant(invariant_violation.invariant));
+        evidence.iter_mut().for_each(|it| it.add_invariant(signature, &record.why));
     }
+    Line { record, evidence }
 }
 
 /// Builds the record of a run that has a verdict.
-fn record_with_verdict(cell: &Cell, results: &Results) -> Record {
+pub(in crate::cli) fn record_with_verdict(cell: &Cell, results: &Results) -> Record {
     let record = Record::of(cell, results);
     let is_violation = record.ending == Ending::Violation;
     let proof = if is_violation { terminal::counterexample(results) } else { String::new() };

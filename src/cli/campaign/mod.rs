@@ -5,6 +5,7 @@ pub(super) mod executor;
 pub(super) mod jobs;
 pub(super) mod pages;
 mod progress;
+pub(super) mod stored;
 
 use std::fs;
 use std::num::NonZeroU16;
@@ -13,13 +14,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use rashomon_harness::campaign::{Loaded, Log, LogError, Plan, Record, Shard, Summary, runs_of};
+use rashomon_harness::campaign::{Loaded, Log, LogError, Plan, Shard, Summary, Triaged};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::triage::Line;
 use rashomon_nemesis::parse_duration;
 use rashomon_report::campaign as report;
 
+use super::known::KnownOption;
 use super::live_run::RecoveryTimeout;
 use super::sim::seeds;
 use super::system;
@@ -30,6 +33,7 @@ use crate::output::OutputKind;
 use executor::{CampaignExecutor, CampaignLimits};
 use jobs::{Job, expand_jobs, fit_to_stores};
 use rashomon_harness::shell::quote;
+use stored::Stored;
 
 /// Test many combinations of stores, workloads, faults and seeds
 ///
@@ -135,6 +139,8 @@ pub(super) struct SummaryOptions {
     /// gone, or too rare to classify
     #[arg(long, value_name = "DIR", help_heading = "Output")]
     against: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) known: KnownOption,
     /// Print the summary as JSON on standard output
     #[arg(long, help_heading = "Output")]
     json: bool,
@@ -188,6 +194,7 @@ impl CampaignArguments {
             keep_valid: self.keep_valid || file.keep_valid,
             summary_options: SummaryOptions {
                 against: self.summary_options.against.or(file.summary_options.against),
+                known: self.summary_options.known.or(file.summary_options.known),
                 json: self.summary_options.json || file.summary_options.json,
                 markdown: self.summary_options.markdown || file.summary_options.markdown,
                 junit: self.summary_options.junit.or(file.summary_options.junit),
@@ -259,13 +266,13 @@ pub(super) fn prepare_output_directory(
 }
 
 /// Writes `runs` as JUnit XML to `path`, if given. Returns [`Exit::Valid`] unless that fails.
-pub(super) fn write_junit(path: Option<&Path>, runs: &[&Record]) -> Exit {
+pub(super) fn write_junit(path: Option<&Path>, runs: &[&Line]) -> Exit {
     let Some(path) = path else { return Exit::Valid };
     if let Some(refusal) = OutputKind::Junit.overwrite_error(path) {
         print_stderr!("error: {refusal}");
         return Exit::Usage;
     }
-    if let Err(error) = fs::write(path, report::junit(runs)) {
+    if let Err(error) = fs::write(path, report::junit_of_lines(runs)) {
         print_stderr!("error: cannot write {}: {error}", path.display());
         return Exit::Infrastructure;
     }
@@ -307,33 +314,33 @@ fn resolve_arguments(
 fn run_campaign(
     arguments: &CampaignArguments,
     jobs: &[Job],
-    baseline: Option<&Summary>,
+    baseline: Option<&Triaged>,
 ) -> Result<Exit, Failure> {
     let directory =
         prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "campaign")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let plan = campaign_plan(arguments, jobs, shard);
-    let (log, known) = Log::open(&directory, &plan, shard)?;
-    let limits = CampaignLimits::of(arguments);
-    let executor = CampaignExecutor::new(&directory, jobs, limits)?;
-    let (records, written) = executor.run_shard(&plan, shard, log, known);
+    let (log, _) = Log::open(&directory, &plan, shard)?;
+    let (limits, known) = (CampaignLimits::of(arguments), arguments.summary_options.known.issues());
+    let executor = CampaignExecutor::new(&directory, jobs, limits, known.clone())?;
+    let (lines, written) = executor.run_shard(&plan, shard, log, Loaded::lines(&directory)?);
     let signal = executor.signal_exit_code();
-    let mut summary = Summary::of(&plan, shard, &records);
+    let stored = Stored::of_campaign(plan, lines, known);
+    let mut triaged = stored.triage(Summary::of(&stored.plan, shard, &stored.records()), shard);
     let saved = written.map_err(Failure::from).and_then(|()| {
         if arguments.sim {
-            pages::write_violation_reports(&directory, jobs, &summary)?;
+            pages::write_violation_reports(&directory, jobs, &triaged.summary)?;
         }
-        report::link(&mut summary, &directory);
+        report::link(&mut triaged.summary, &directory);
         // A shard has only some of the results, so the index page of a sharded campaign is written
         // by `rashomon merge`.
         if shard == Shard::WHOLE {
-            pages::write_index(&directory, &summary, baseline);
+            pages::write_index(&directory, &triaged, baseline);
         }
-        if signal.is_none() { Ok(summary.complete(&directory, shard)?) } else { Ok(()) }
+        if signal.is_none() { Ok(triaged.summary.complete(&directory, shard)?) } else { Ok(()) }
     });
     // Print the summary even if it could not be saved.
-    let mut exit =
-        arguments.summary_options.print(summary, baseline, &runs_of(&plan, &records), &directory);
+    let mut exit = arguments.summary_options.print(triaged, baseline, &stored.runs(), &directory);
     if let Err(error) = &saved {
         print_error(&**error, None);
         exit = exit.worst(Exit::Infrastructure);
@@ -360,7 +367,7 @@ fn campaign_plan(arguments: &CampaignArguments, jobs: &[Job], shard: Shard) -> P
 impl SummaryOptions {
     /// Returns `true` if only text or JSON output is requested.
     pub(super) fn is_text_or_json_only(&self) -> bool {
-        self.against.is_none() && self.junit.is_none() && !self.markdown
+        self.against.is_none() && self.junit.is_none() && !self.markdown && !self.known.is_given()
     }
 
     pub(super) fn is_json(&self) -> bool {
@@ -374,30 +381,35 @@ impl SummaryOptions {
     }
 
     /// Loads the summary of the `--against` campaign, if any.
-    pub(super) fn baseline(&self) -> Result<Option<Summary>, Failure> {
-        let read = |directory: &PathBuf| Ok(Summary::merged(&Loaded::read(directory)?));
+    pub(super) fn baseline(&self) -> Result<Option<Triaged>, Failure> {
+        let read = |directory: &PathBuf| {
+            let paths = std::slice::from_ref(directory);
+            let (stored, summary) =
+                Stored::read(Loaded::read(directory)?, paths, self.known.issues())?;
+            Ok(stored.triage(summary, Shard::WHOLE))
+        };
         self.against.as_ref().map(read).transpose()
     }
 
     /// Outputs `summary` in every requested format, and returns the exit code.
     pub(super) fn print(
         &self,
-        summary: Summary,
-        baseline: Option<&Summary>,
-        runs: &[&Record],
+        summary: Triaged,
+        baseline: Option<&Triaged>,
+        runs: &[&Line],
         directory: &Path,
     ) -> Exit {
-        let summary = baseline.map_or(summary.clone(), |baseline| summary.against(baseline));
-        let text = report::text(&summary, &directory.display().to_string());
+        let summary = baseline.into_iter().fold(summary, Triaged::against);
+        let text = report::triaged_text(&summary, &directory.display().to_string());
         if self.json {
             write_stderr(&printable(&text));
             print_json(&summary);
         } else if self.markdown {
             write_stderr(&printable(&text));
-            print(&report::markdown(&summary));
+            print(&report::triaged_markdown(&summary));
         } else {
             print_text(&text);
         }
-        Exit::from(summary.verdict).worst(write_junit(self.junit.as_deref(), runs))
+        Exit::from(summary.summary.verdict).worst(write_junit(self.junit.as_deref(), runs))
     }
 }

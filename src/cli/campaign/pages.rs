@@ -7,10 +7,10 @@
 use std::fs;
 use std::path::Path;
 
-use rashomon_harness::campaign::Summary;
+use rashomon_harness::campaign::{Summary, Triaged};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::campaign::page_of;
-use rashomon_report::html::campaign::render;
+use rashomon_report::html::campaign::render_triaged;
 use rashomon_report::save;
 use rashomon_simulator::verdict::run_seed;
 use rashomon_simulator::{RecordOptions, Stores};
@@ -19,13 +19,18 @@ use super::Failure;
 use super::jobs::{Job, JobKind};
 use crate::output::{self, OutputKind};
 
-/// Writes the campaign's `index.html`, and prints its path. A failure is only a warning, because
-/// the results are already saved and `merge` must work on a read-only directory.
-pub(in crate::cli) fn write_index(directory: &Path, summary: &Summary, baseline: Option<&Summary>) {
-    let summary = baseline.map_or(summary.clone(), |baseline| summary.clone().against(baseline));
+/// Writes the campaign's `index.html`.
+pub(in crate::cli) fn write_index(directory: &Path, summary: &Triaged, baseline: Option<&Triaged>) {
+    let summary = baseline.into_iter().fold(summary.clone(), Triaged::against);
+    write_page(directory, "campaign", &render_triaged(&summary));
+}
+
+/// Writes `page` as the `index.html` of a campaign or hunt, and prints its path. A failure is only a
+/// warning, because the results are already saved and `merge` must work on a read-only directory.
+pub(in crate::cli) fn write_page(directory: &Path, noun: &str, page: &str) {
     let path = directory.join("index.html");
-    match OutputKind::Page.check(&path).and_then(|()| fs::write(&path, render(&summary))) {
-        Ok(()) => status!("the campaign's HTML report is {}", path.display()),
+    match OutputKind::Page.check(&path).and_then(|()| fs::write(&path, page)) {
+        Ok(()) => status!("the {noun}'s HTML report is {}", path.display()),
         Err(error) => print_stderr!("warning: cannot write {}: {error}", path.display()),
     }
 }

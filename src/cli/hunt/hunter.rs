@@ -1,39 +1,44 @@
 //! Runs a hunt (an automatic search for bugs) on the campaign executor. Each job executes the run
-//! for one seed, then minimises the fault schedules of new violations.
+//! for one seed, then measures the rates of new findings and minimises them.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::campaign::{Cell, Ending, Record};
+use rashomon_harness::campaign::{Cell, Ending};
 use rashomon_harness::figures::many;
-use rashomon_harness::hunt::{Choices, Entry, Hunt, Outcome, Space, Trial};
+use rashomon_harness::hunt::{Choices, Entry, Hunt, Reproduction, Space, Trial};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{System, Unsuitable};
 use rashomon_report::campaign::short;
+use rashomon_report::hunt::{elapsed, reproduction_rate};
 
-use super::cpu_load::{CpuIdleMeter, overload};
+use super::cpu_load::CpuIdleMeter;
 use super::format_summary;
-use super::minimiser::{ScheduleMinimiser, reproduce_command};
-use crate::cli::campaign::executor::{CampaignExecutor, CampaignLimits, seconds};
+use super::minimiser::Minimiser;
+use super::trial_runner::TrialRunner;
+use crate::cli::campaign::executor::{CampaignExecutor, CampaignLimits};
 use crate::cli::system::SelectedStore;
 
 /// Maximum fraction of the hunt's total job time spent on minimising violations. Violations whose
 /// symptom is already known may use only half of this fraction.
 const TOTAL_MINIMISING_FRACTION: f64 = 0.4;
 /// Maximum fraction of the hunt's total job time spent on minimising one violation.
-const PER_FINDING_MINIMISING_FRACTION: f64 = 0.14;
+const PER_FINDING_MINIMISING_FRACTION: f64 = 0.2;
 /// Time limit for minimising one violation, as a multiple of the duration of the run that found the
 /// violation.
-const MAX_RUNS_PER_MINIMISATION: f64 = 14.0;
+const MAX_RUNS_PER_MINIMISATION: f64 = 24.0;
+/// Number of runs for which there must be time before minimising starts.
+const MIN_RUNS_PER_MINIMISATION: f64 = 4.0;
 /// Lower bound, in seconds, on the run duration from which the time limit for minimising is
 /// computed.
 const MIN_RUN_SECONDS: f64 = 12.0;
 /// Fraction of the hunt's total job time available for minimising violations that were found before
 /// the hunt was resumed.
 const RESUMED_MINIMISING_FRACTION: f64 = 0.8;
+/// Fraction of the time budget by which measuring the rate of a late finding may exceed it.
+const OVERTIME_FRACTION: f64 = 0.1;
 /// Number of failed runs after which the hunt gives up, if no run has had a verdict.
 const MAX_FAILED_RUNS: usize = 4;
 /// Interval at which a job that is waiting to start checks for an idle CPU.
@@ -52,6 +57,7 @@ pub(in crate::cli) struct Hunter {
     base_jobs: usize,
     /// Total job time available: the time budget multiplied by `base_jobs`.
     working_time: Duration,
+    budget: Duration,
     started: Instant,
     /// Time that the hunt had already run before it was resumed, in seconds.
     age: f64,
@@ -62,8 +68,10 @@ pub(in crate::cli) struct Hunter {
 /// The hunt's job scheduling state, which is not saved when the process exits.
 #[derive(Debug)]
 struct SchedulerState {
-    /// Seeds of the runs whose violation a job has started to minimise.
-    claimed: BTreeSet<u64>,
+    /// The tasks that jobs have started, each with the seed and round of its run.
+    claimed: BTreeSet<(Task, u64, u32)>,
+    /// Number of jobs that are measuring a rate.
+    measuring: usize,
     /// Time spent on, or reserved for, minimising violations.
     minimising: Duration,
     /// Seeds of the jobs that are waiting for an idle CPU.
@@ -75,6 +83,13 @@ struct SchedulerState {
     runs: usize,
     verdicts: usize,
     last_progress: Instant,
+}
+
+/// Work on a finding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Task {
+    Measure,
+    Minimise,
 }
 
 /// Guard that decrements the number of running jobs when dropped.
@@ -97,6 +112,7 @@ impl Hunter {
     ) -> Self {
         let scheduler = SchedulerState {
             claimed: BTreeSet::new(),
+            measuring: 0,
             minimising: Duration::ZERO,
             waiting: BTreeSet::new(),
             active: 0,
@@ -112,6 +128,7 @@ impl Hunter {
             limits,
             base_jobs,
             working_time: budget.saturating_mul(base_jobs as u32),
+            budget,
             started: Instant::now(),
             age: hunt.age(),
             hunt: Mutex::new(hunt),
@@ -127,19 +144,23 @@ impl Hunter {
         self.scheduler.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns `true` if the first runs all failed without a verdict, so the store cannot be
-    /// tested.
-    pub(in crate::cli) fn is_store_untestable(&self) -> bool {
-        let scheduler = self.scheduler();
-        scheduler.verdicts == 0 && scheduler.runs >= MAX_FAILED_RUNS
+    /// Returns `true` if no further job should start.
+    pub(in crate::cli) fn is_finished(&self) -> bool {
+        let (hunt, scheduler) = (self.state(), self.scheduler());
+        let is_untestable = scheduler.verdicts == 0 && scheduler.runs >= MAX_FAILED_RUNS;
+        is_untestable || self.is_search_over(&hunt) && self.next_task(&hunt, &scheduler).is_none()
     }
 
-    /// Returns `true` if a violation is waiting to be minimised, there is time for it, and none has
-    /// been minimised yet. A hunt with `--until-violation` continues while this holds.
-    pub(in crate::cli) fn awaits_first_minimisation(&self) -> bool {
-        let (hunt, scheduler) = (self.state(), self.scheduler());
-        hunt.entries().all(|entry| entry.note.reproduction.is_none())
-            && self.next_finding(&hunt, &scheduler).is_some()
+    /// Returns `true` if the hunt has found enough, or if another run would probably end after the
+    /// deadline, with no time to measure the rate of what it finds.
+    fn is_search_over(&self, hunt: &Hunt) -> bool {
+        let (runs, total) = hunt
+            .entries()
+            .fold((0.0, 0.0), |(runs, total), it| (runs + 1.0, total + it.record.seconds));
+        let usual =
+            (total / f64::max(runs, 1.0)).min(self.budget.as_secs_f64() * OVERTIME_FRACTION);
+        self.time_left().as_secs_f64() <= usual
+            || self.limits.until_violation && hunt.findings() > 0
     }
 
     /// Executes the run for `seed`, then minimises the fault schedules of pending violations if
@@ -159,27 +180,45 @@ impl Hunter {
             thread::sleep(CAPACITY_POLL_INTERVAL);
         }
         let _active = RunningJobGuard(self);
-        // A resumed hunt may have violations that are still to be minimised.
-        self.minimise_findings(executor, log);
-        if executor.should_stop() || self.limits.until_violation && self.state().findings() > 0 {
+        let runner = TrialRunner {
+            executor,
+            cell,
+            hunt: &self.hunt,
+            choices: &self.choices,
+            plan: Box::new(|trial| self.plan_of_trial(trial, cell)),
+            log,
+            has_excuses: true,
+            age: (self.age, self.started),
+        };
+        // A resumed hunt may have findings that are still to be minimised.
+        self.work_on_findings(&runner);
+        if executor.should_stop() || self.is_search_over(&self.state()) {
             return;
         }
-        let Some(entry) = self.run_seed(executor, cell, seed) else { return };
-        log(&entry);
-        self.record_run(entry);
-        self.minimise_findings(executor, log);
+        let trial = self.state().trial(&self.space, seed);
+        let Some((entry, rerun)) = runner.run_and_check_excuses(trial, seed) else { return };
+        self.record_run(&runner, entry);
+        if let Some(rerun) = rerun {
+            runner.add_rerun(rerun, |_, _| true);
+        }
+        self.work_on_findings(&runner);
     }
 
-    fn minimise_findings(&self, executor: &CampaignExecutor<'_>, log: &dyn Fn(&Entry)) {
-        while let Some((entry, allowance)) = self.claim_next_finding() {
+    fn work_on_findings(&self, runner: &TrialRunner<'_>) {
+        while let Some((task, entry, allowance)) = self.claim_next_task() {
             let started = Instant::now();
-            if let Some(entry) = self.minimise_finding(executor, entry, allowance) {
-                log(&entry);
-                self.state().add(entry);
+            if let Some(reproduction) = self.reproduce(runner, task, &entry, allowance) {
+                let line = self.state().attach(&entry, reproduction);
+                (runner.log)(&line);
             }
             let mut scheduler = self.scheduler();
-            scheduler.minimising =
-                (scheduler.minimising + started.elapsed()).saturating_sub(allowance);
+            match task {
+                Task::Measure => scheduler.measuring -= 1,
+                Task::Minimise => {
+                    scheduler.minimising =
+                        (scheduler.minimising + started.elapsed()).saturating_sub(allowance);
+                }
+            }
         }
     }
 
@@ -208,49 +247,18 @@ impl Hunter {
         Ok((&*store.0, trial.plan(&*store.0, cell.bug.as_deref())?))
     }
 
-    /// Executes the run for `seed`. Returns `None` if it was interrupted.
-    fn run_seed(&self, executor: &CampaignExecutor<'_>, cell: &Cell, seed: u64) -> Option<Entry> {
-        let started = Instant::now();
-        let trial = self.state().trial(&self.space, seed);
-        let (mut outcome, mut seen) = (Outcome::default(), Vec::new());
-        let mut record = match self.plan_of_trial(&trial, cell) {
-            Ok((system, plan)) => {
-                let mut record =
-                    executor.run_live(cell, system, &plan, &mut |directory, results, record| {
-                        outcome = Outcome::of(&trial.timeline, directory, results, record);
-                        outcome.excuse_damage(&trial.timeline, system, record);
-                        if let Some(load) = overload() {
-                            outcome.excuse_overload(load, record);
-                        }
-                        // Only runs traced for crash points have this file.
-                        let file = fs::read(directory.crash_points()).unwrap_or_default();
-                        seen = serde_json::from_slice(&file).unwrap_or_default();
-                    })?;
-                let is_checked = matches!(record.ending, Ending::Valid | Ending::Violation);
-                let shown = if is_checked {
-                    outcome.trimmed(&trial.timeline)
-                } else {
-                    trial.timeline.clone()
-                };
-                record.command = reproduce_command(&shown, &plan, executor);
-                record
-            }
-            Err(error) => Record::new(cell, seed, Ending::Bug, error.0, String::new()),
-        };
-        record.seconds = seconds(started.elapsed());
-        let mut entry = self.state().entry(record, (trial, outcome), seen, &self.choices);
-        entry.note.ended_after = self.age + seconds(self.started.elapsed());
-        Some(entry)
-    }
-
-    /// Adds a finished run to the hunt's state, and prints progress.
-    fn record_run(&self, entry: Entry) {
-        let (record, setup) = (entry.record.clone(), entry.note.trial.setup.clone());
+    /// Logs a finished run, and prints progress.
+    fn record_run(&self, runner: &TrialRunner<'_>, entry: Entry) {
+        (runner.log)(&entry);
+        let (seed, setup) = (entry.record.seed, entry.note.trial.setup.clone());
         let mut hunt = self.state();
-        let is_first = hunt.entries().all(|known| known.record.ending != record.ending);
         let known = hunt.findings();
         hunt.add(entry);
         let findings = hunt.findings();
+        let Some(Entry { record, .. }) = hunt.entries().find(|it| it.record.seed == seed) else {
+            return;
+        };
+        let is_first = hunt.entries().filter(|it| it.record.ending == record.ending).count() == 1;
         if findings > known || is_first && record.ending != Ending::Valid {
             let (word, nodes) = (record.ending.as_str(), many(setup.nodes.into(), "node"));
             status!("{word:10} {} on {nodes}: {}", setup.workload, short(&record.why));
@@ -273,21 +281,37 @@ impl Hunter {
         self.limits.deadline.map_or(Duration::MAX, left)
     }
 
-    /// Returns the next violation that there is time to minimise, and the time allowed for it.
-    fn next_finding<'a>(
+    /// Returns the next work on a finding, and the time allowed for it. Every finding gets a rate
+    /// before any is minimised, because a finding without a rate is hard to act on.
+    fn next_task<'a>(
         &self,
         hunt: &'a Hunt,
         scheduler: &SchedulerState,
-    ) -> Option<(&'a Entry, Duration)> {
+    ) -> Option<(Task, &'a Entry, Duration)> {
+        let pending = hunt.unminimised();
+        let is_free = |task, Entry { record, .. }: &Entry| {
+            !scheduler.claimed.contains(&(task, record.seed, record.round))
+        };
+        let limit = self.budget.saturating_add(self.budget.mul_f64(OVERTIME_FRACTION));
+        let overtime = limit.saturating_sub(self.started.elapsed());
+        let is_unmeasured =
+            |it: &&Entry| it.note.reproduction.is_none() && is_free(Task::Measure, it);
+        let unmeasured = pending.iter().map(|(entry, _)| *entry).find(is_unmeasured);
+        if let Some(entry) =
+            unmeasured.filter(|_| !self.limits.until_violation && !overtime.is_zero())
+        {
+            return Some((Task::Measure, entry, overtime));
+        }
+        let has_minimised = scheduler.claimed.iter().any(|(task, ..)| *task == Task::Minimise);
+        if scheduler.measuring > 0 && has_minimised {
+            return None;
+        }
         let allowance = |entry: &Entry, is_new: bool| {
             if self.limits.until_violation {
                 // With `--until-violation`, spend all remaining time on the first violation. Ignore
                 // later ones, which are probably the same bug found by other jobs.
-                return if scheduler.claimed.is_empty() {
-                    self.time_left()
-                } else {
-                    Duration::ZERO
-                };
+                let is_done = has_minimised || pending.len() < hunt.findings();
+                return if is_done { Duration::ZERO } else { self.time_left() };
             }
             let (total_share, finding_share) = match is_new {
                 _ if entry.note.ended_after <= self.age => {
@@ -311,53 +335,67 @@ impl Hunter {
                 if finding_share < RESUMED_MINIMISING_FRACTION { left.min(enough) } else { left };
             left.min(self.working_time.mul_f64(finding_share)).min(self.time_left())
         };
-        let pending = hunt.unminimised().into_iter();
-        pending.map(|(entry, is_new)| (entry, allowance(entry, is_new))).find(
-            |(entry, allowance)| {
-                !scheduler.claimed.contains(&entry.record.seed)
-                    && allowance.as_secs_f64() > 2.0 * entry.record.seconds
-            },
-        )
+        pending.iter().find_map(|(entry, is_new)| {
+            let allowance = allowance(entry, *is_new);
+            let is_ready = self.limits.until_violation || entry.note.reproduction.is_some();
+            let has_time = allowance.as_secs_f64()
+                > MIN_RUNS_PER_MINIMISATION * entry.record.seconds
+                || self.limits.until_violation && !allowance.is_zero();
+            (is_ready && has_time && is_free(Task::Minimise, entry)).then_some((
+                Task::Minimise,
+                *entry,
+                allowance,
+            ))
+        })
     }
 
-    /// Takes the next violation to minimise, so that no other job takes it, and reserves time for
-    /// it.
-    fn claim_next_finding(&self) -> Option<(Entry, Duration)> {
+    /// Takes the next task, so that no other job takes it, and reserves time for it.
+    fn claim_next_task(&self) -> Option<(Task, Entry, Duration)> {
         let (hunt, mut scheduler) = (self.state(), self.scheduler());
-        let (entry, allowance) = self.next_finding(&hunt, &scheduler)?;
-        scheduler.claimed.insert(entry.record.seed);
-        scheduler.minimising += allowance;
-        Some((entry.clone(), allowance))
+        let (task, entry, allowance) = self.next_task(&hunt, &scheduler)?;
+        scheduler.claimed.insert((task, entry.record.seed, entry.record.round));
+        match task {
+            Task::Measure => scheduler.measuring += 1,
+            Task::Minimise => scheduler.minimising = scheduler.minimising.saturating_add(allowance),
+        }
+        Some((task, entry.clone(), allowance))
     }
 
-    /// Minimises the fault schedule of the violation in `entry`, and returns the entry with the
-    /// minimised schedule. Returns `None` if interrupted.
-    fn minimise_finding(
+    /// Does `task` for the finding in `entry`. Returns `None` if nothing was learned.
+    fn reproduce(
         &self,
-        executor: &CampaignExecutor<'_>,
-        entry: Entry,
+        runner: &TrialRunner<'_>,
+        task: Task,
+        entry: &Entry,
         allowance: Duration,
-    ) -> Option<Entry> {
-        let (record, trial) = (&entry.record, &entry.note.trial);
-        let signature = record.kind.as_ref()?;
-        let (system, plan) = self.plan_of_trial(trial, &record.cell).ok()?;
-        status!(
-            "minimising the fault schedule of {signature}, for at most {}",
-            format_summary::format_time(allowance)
-        );
-        let replay =
-            ScheduleMinimiser::new(executor, &record.cell, (system, &plan), signature, allowance);
-        let reproduction = replay.minimise(&trial.timeline, &entry.note.outcome);
-        let minimised = &reproduction.minimised;
-        let schedule = match minimised.timeline.lines().len() {
-            0 => "an empty fault schedule".to_owned(),
-            steps => format!("a fault schedule of {}", many(steps, "step")),
+    ) -> Option<Reproduction> {
+        let title = || Some(short(&self.state().identity_of(entry)?.title(None)));
+        let own_store = self.stores[0].0.name();
+        let mut minimiser = Minimiser::new(runner, entry, &own_store, allowance);
+        let mut found = match task {
+            Task::Measure => minimiser.measure(),
+            Task::Minimise => {
+                status!(
+                    "minimising for at most {}: {}",
+                    elapsed(allowance.as_secs_f64()),
+                    title()?
+                );
+                minimiser.minimise()
+            }
         };
-        status!(
-            "minimised {signature} to {schedule}; {}",
-            format_summary::format_reproduction_rate(minimised.reproduced, minimised.runs)
-        );
-        (!executor.is_stopped() || minimised.runs > 0)
-            .then(|| entry.with_reproduction(reproduction))
+        // A command that is known to work is better than a shorter one that is not.
+        let earlier = entry.note.reproduction.as_ref();
+        if let Some(earlier) =
+            earlier.filter(|it| it.minimised.reproduced > 0 || found.minimised.runs == 0)
+            && found.minimised.reproduced == 0
+        {
+            let needs = found.minimised.needs.take().or_else(|| earlier.minimised.needs.clone());
+            found = earlier.clone();
+            found.minimised.needs = needs;
+        }
+        let minimised = &found.minimised;
+        let rate = reproduction_rate(minimised.reproduced, minimised.runs);
+        status!("{}; {rate}: {}", many(minimised.timeline.lines().len(), "step"), title()?);
+        (minimised.runs > 0).then_some(found)
     }
 }

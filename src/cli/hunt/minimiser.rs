@@ -1,135 +1,186 @@
-//! Minimises a violation by running shorter fault schedules on fresh clusters, within a time limit.
+//! Reruns a finding on fresh clusters, within a time limit, to minimise it and measure its rate.
 
-use std::fs;
+use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
-use rashomon_harness::campaign::{Cell, Signature};
-use rashomon_harness::hunt::{Attempts, Outcome, Phase, Reproduction, Timeline, minimise};
-use rashomon_harness::plan::Plan;
-use rashomon_harness::system::System;
+use rashomon_harness::campaign::{Ending, Signature};
+use rashomon_harness::hunt::{
+    Attempts, Entry, Hunt, Phase, Reproduction, Setup, Simplification, Timeline, Trial, measure,
+    minimise,
+};
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::triage::{Identity, LogWatch};
 
-use crate::cli::campaign::executor::CampaignExecutor;
+use super::trial_runner::TrialRunner;
+use crate::cli::campaign::executor::EarlyEnd;
 
-/// Fraction of the time limit spent on trying shorter schedules. The rest is spent on measuring how
-/// often the final schedule reproduces the violation.
-const SEARCH_TIME_FRACTION: f64 = 0.55;
+/// Fraction of the time limit spent on trying simpler runs. The rest is spent on measuring how often
+/// the result reproduces the violation.
+const SEARCH_TIME_FRACTION: f64 = 0.65;
+/// Number of measuring runs that go on to their verdict, even if the finding's log line appears.
+const COMPLETE_RUNS: usize = 3;
 
-/// Returns the `rashomon test` command that runs `plan` with the fault schedule `timeline`.
-pub(super) fn reproduce_command(
-    timeline: &Timeline,
-    plan: &Plan,
-    executor: &CampaignExecutor<'_>,
-) -> String {
-    let mut command = match timeline.apply_to(plan) {
-        Ok(plan) => timeline.shorten_command(&plan.command(), &plan),
-        Err(_) => plan.command(),
-    };
-    if let Some(timeout) = executor.recovery_timeout() {
-        command += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
-    }
-    command
+/// The complete measuring runs of one schedule.
+struct Measured {
+    timeline: Timeline,
+    seconds: Vec<f64>,
+    /// The directory of the first run that reproduced the finding.
+    run: Option<String>,
 }
 
-/// The state of minimising one violation.
-pub(super) struct ScheduleMinimiser<'a> {
-    executor: &'a CampaignExecutor<'a>,
-    cell: &'a Cell,
-    system: &'a dyn System,
-    plan: &'a Plan,
-    signature: &'a Signature,
-    /// Whether a violation counts even if it is a documented weakness of the store.
-    pub(super) counts_documented: bool,
-    started: Instant,
-    allowance: Duration,
-    /// One run directory for each fault schedule that reproduced the violation.
-    reproducing: Vec<(Timeline, String)>,
-    /// One run directory for each other kind of violation that occurred while minimising.
-    others: Vec<(Signature, String)>,
+/// The state of minimising one finding.
+pub(super) struct Minimiser<'a, 'r> {
+    runner: &'a TrialRunner<'r>,
+    /// The logged run that showed the finding.
+    example: &'a Entry,
+    /// The store with the user's settings.
+    own_store: &'a str,
+    /// The simplest setup that has reproduced the finding.
+    setup: Setup,
+    /// The times after which no run starts: one that tries a simpler schedule, and any run.
+    deadlines: [Instant; 2],
+    measured: Vec<Measured>,
+    /// One run directory for each other kind of violation that the reruns showed.
+    pub(super) others: Vec<(Signature, String)>,
 }
 
-impl<'a> ScheduleMinimiser<'a> {
-    /// Prepares to minimise the fault schedule of `plan`, whose run had the kind of violation
-    /// `signature`. No run starts once `allowance` has elapsed.
+impl<'a, 'r> Minimiser<'a, 'r> {
+    /// Prepares to rerun `example`. No run starts once `allowance` has elapsed.
     pub(super) fn new(
-        executor: &'a CampaignExecutor<'a>,
-        cell: &'a Cell,
-        (system, plan): (&'a dyn System, &'a Plan),
-        signature: &'a Signature,
+        runner: &'a TrialRunner<'r>,
+        example: &'a Entry,
+        own_store: &'a str,
         allowance: Duration,
     ) -> Self {
-        let (started, reproducing, others) = (Instant::now(), Vec::new(), Vec::new());
-        ScheduleMinimiser {
-            executor,
-            cell,
-            system,
-            plan,
-            signature,
-            counts_documented: false,
-            started,
-            allowance,
-            reproducing,
-            others,
+        let year = Duration::from_secs(365 * 24 * 3_600);
+        let (now, allowance) = (Instant::now(), allowance.min(year));
+        Minimiser {
+            runner,
+            example,
+            own_store,
+            setup: example.note.trial.setup.clone(),
+            deadlines: [now + allowance.mul_f64(SEARCH_TIME_FRACTION), now + allowance],
+            measured: Vec::new(),
+            others: Vec::new(),
         }
     }
 
-    pub(super) fn minimise(mut self, original: &Timeline, outcome: &Outcome) -> Reproduction {
-        let minimised = minimise(original, outcome, &mut self);
-        let timeline = &minimised.timeline;
-        let command = reproduce_command(timeline, self.plan, self.executor);
-        let (kept, obsolete): (Vec<_>, Vec<_>) =
-            self.reproducing.iter().partition(|(it, _)| it == timeline);
-        obsolete.iter().for_each(|(_, run)| self.delete_run_directory(run));
-        let run = kept.first().map(|(_, run)| run.clone());
-        let mut reproduction = Reproduction::new(minimised, command);
-        (reproduction.run, reproduction.others) = (run, self.others);
+    /// Measures the finding's rate. A run without faults is tried first, if there is time for both.
+    pub(super) fn measure(&mut self) -> Reproduction {
+        let note = &self.example.note;
+        let run = Duration::from_secs_f64(self.example.record.seconds);
+        self.deadlines[0] = self.deadlines[1].checked_sub(2 * run).unwrap_or_else(Instant::now);
+        let minimised = measure(&note.trial.timeline, &note.outcome, self);
+        let mut reproduction = self.describe(Reproduction::new(minimised, String::new()));
+        reproduction.is_provisional = true;
         reproduction
     }
 
-    fn delete_run_directory(&self, run: &str) {
-        // A run whose directory could not be created has an empty name.
-        if !run.is_empty() {
-            let _ = fs::remove_dir_all(self.executor.directory().join(run));
-        }
+    pub(super) fn minimise(&mut self) -> Reproduction {
+        let note = &self.example.note;
+        let minimised = minimise(&note.trial.timeline, &note.outcome, self);
+        self.describe(Reproduction::new(minimised, String::new()))
     }
-}
 
-impl Attempts for ScheduleMinimiser<'_> {
-    fn attempt(&mut self, timeline: &Timeline, phase: Phase) -> Option<bool> {
-        let share = if phase == Phase::Search { SEARCH_TIME_FRACTION } else { 1.0 };
-        if self.started.elapsed() >= self.allowance.mul_f64(share) || self.executor.is_stopped() {
+    /// Completes `reproduction` with its command and runs.
+    fn describe(&self, mut reproduction: Reproduction) -> Reproduction {
+        let timeline = &reproduction.minimised.timeline;
+        reproduction.command = match (self.runner.plan)(&self.trial(&self.setup, timeline)) {
+            Ok((_, plan)) => self.runner.command(timeline, &plan),
+            Err(_) => self.example.record.command.clone(),
+        };
+        if let Some(Measured { seconds, run, .. }) =
+            self.measured.iter().find(|it| it.timeline == *timeline)
+        {
+            reproduction.seconds = seconds.iter().sum::<f64>() / seconds.len().max(1) as f64;
+            reproduction.run.clone_from(run);
+        }
+        reproduction.setup =
+            Some(self.setup.clone()).filter(|it| *it != self.example.note.trial.setup);
+        reproduction
+    }
+
+    fn trial(&self, setup: &Setup, timeline: &Timeline) -> Trial {
+        let mut trial = self.example.note.trial.clone();
+        (trial.setup, trial.timeline) = (setup.clone(), timeline.clone());
+        trial
+    }
+
+    /// Runs `timeline` with `setup`, and returns whether it showed the finding.
+    fn rerun(&mut self, setup: &Setup, timeline: &Timeline, phase: Phase) -> Option<bool> {
+        let (runner, example) = (self.runner, self.example);
+        let is_measuring = phase == Phase::Measure;
+        if Instant::now() >= self.deadlines[usize::from(is_measuring)]
+            || runner.executor.is_stopped()
+        {
             return None;
         }
         // Dropping a step can invalidate a later one, such as killing the node that the dropped
         // step added.
-        let plan = timeline.apply_to(self.plan).ok();
-        let Some(plan) = plan.filter(|plan| plan.validate(self.system).is_ok()) else {
+        let trial = self.trial(setup, timeline);
+        if !(runner.plan)(&trial).is_ok_and(|(system, plan)| plan.validate(system).is_ok()) {
             return Some(false);
-        };
-        let record = self.executor.run_live(
-            self.cell,
-            self.system,
-            &plan,
-            &mut |run, results, record| {
-                if !self.counts_documented {
-                    let mut outcome = Outcome::of(timeline, run, results, record);
-                    outcome.excuse_damage(timeline, self.system, record);
-                }
-            },
-        )?;
-        let is_reproduced = record.kind.as_ref() == Some(self.signature);
-        match (record.kind, record.run) {
-            (_, Some(run))
-                if is_reproduced && self.reproducing.iter().all(|(it, _)| it != timeline) =>
-            {
-                self.reproducing.push((timeline.clone(), run));
-            }
-            (Some(other), Some(run))
-                if !is_reproduced && self.others.iter().all(|(it, _)| *it != other) =>
-            {
-                self.others.push((other, run));
-            }
-            (_, run) => run.iter().for_each(|run| self.delete_run_directory(run)),
         }
+        let index = self.measured.iter().position(|it| it.timeline == *timeline);
+        let measured = index.filter(|_| is_measuring).map(|index| &self.measured[index]);
+        let needs_directory = is_measuring && measured.is_none_or(|it| it.run.is_none());
+        let is_complete =
+            needs_directory || measured.is_some_and(|it| it.seconds.len() < COMPLETE_RUNS);
+        let identity = runner.state().identity_of(example).filter(Identity::shows_in_logs);
+        let watch = identity.as_ref().filter(|_| !is_complete).map(LogWatch::new).map(RefCell::new);
+        let is_seen = Cell::new(false);
+        let is_done = |run: &RunDir| {
+            is_seen.set(watch.as_ref().is_some_and(|it| it.borrow_mut().has_seen(run)));
+            is_seen.get()
+        };
+        let early_end = EarlyEnd { is_done: Some(&is_done), ..EarlyEnd::default() };
+        let Some(mut entry) = runner.run(trial, example.record.seed, early_end) else {
+            return is_seen.get().then_some(true);
+        };
+        // An interrupted run proves nothing about other findings, or about what a valid run logs.
+        let mut is_reproduced = is_seen.get();
+        if is_reproduced || !entry.is_informative() {
+            runner.delete_directory(&mut entry);
+        } else {
+            entry = runner.add_rerun(entry, |hunt: &Hunt, entry: &Entry| {
+                is_reproduced = hunt.reproduces(entry, example);
+                let is_valid = entry.record.ending == Ending::Valid;
+                is_valid || is_reproduced && needs_directory || hunt.is_witness(entry)
+            });
+        }
+        let record = entry.record;
+        if is_complete {
+            let index = index.unwrap_or(self.measured.len());
+            if index == self.measured.len() {
+                let timeline = timeline.clone();
+                self.measured.push(Measured { timeline, seconds: Vec::new(), run: None });
+            }
+            let measured = &mut self.measured[index];
+            measured.seconds.push(record.seconds);
+            measured.run = measured.run.take().or(record.run.clone().filter(|_| is_reproduced));
+        }
+        self.others.extend(record.kind.zip(record.run).filter(|_| !is_reproduced));
         Some(is_reproduced)
+    }
+}
+
+impl Attempts for Minimiser<'_, '_> {
+    fn attempt(&mut self, timeline: &Timeline, phase: Phase) -> Option<bool> {
+        self.rerun(&self.setup.clone(), timeline, phase)
+    }
+
+    fn simplify(&mut self, change: Simplification, timeline: &Timeline, runs: u32) -> Option<bool> {
+        let mut simpler = self.setup.clone();
+        match change {
+            Simplification::LowerLoad => simpler = simpler.with_lower_load().unwrap_or(simpler),
+            Simplification::DefaultSettings => self.own_store.clone_into(&mut simpler.store),
+        }
+        for _ in 0..runs {
+            if simpler == self.setup || !self.rerun(&simpler, timeline, Phase::Search)? {
+                return Some(false);
+            }
+        }
+        self.setup = simpler;
+        Some(true)
     }
 }

@@ -5,7 +5,9 @@ mod cpu_load;
 mod format_summary;
 mod hunter;
 mod minimiser;
+mod output;
 pub(super) mod shrink;
+mod trial_runner;
 
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
@@ -13,22 +15,27 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_harness::campaign::{self, Loaded, Log, LogError, Record, Shard, runs_of};
+use rashomon_harness::campaign::{self, Loaded, Log, LogError, Shard};
 use rashomon_harness::hunt::{self, Hunt, Space};
 use rashomon_harness::plan::Capabilities;
 use rashomon_harness::shell::quote;
 use rashomon_harness::system::System;
+use rashomon_harness::triage::KnownIssues;
 use rashomon_nemesis::parse_duration;
+use rashomon_report::hunt::elapsed;
 
 use super::campaign::executor::{CampaignExecutor, CampaignLimits};
 use super::campaign::jobs::{Job, JobKind};
-use super::campaign::{Failure, prepare_output_directory, report_failure, write_junit};
+use super::campaign::stored::Stored;
+use super::campaign::{Failure, prepare_output_directory, report_failure};
+use super::known::KnownOption;
 use super::live_run::RecoveryTimeout;
+use super::print_error;
 use super::system::{self, SelectedStore};
 use super::test::StoreOptions;
-use super::{print_error, print_json, print_text, printable, write_stderr};
 use crate::exit::Exit;
 pub(super) use hunter::Hunter;
+pub(super) use output::report_hunt;
 
 /// Search a store for bugs, and find a short fault schedule that reproduces each
 #[derive(Clone, Debug, Args)]
@@ -42,7 +49,8 @@ pub(super) struct HuntArguments {
     /// Test only this cluster size. Default: 1, 3 and 5 nodes, where the store supports them
     #[arg(long, value_name = "N", value_parser = system::parse_node_count, help_heading = "Store")]
     nodes: Option<u16>,
-    /// Stop starting new runs after this time
+    /// Stop searching after this time. Measuring how often a late finding recurs may take a tenth
+    /// longer
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration, help_heading = "Limits")]
     time_budget: Duration,
     /// Seed for the hunt's random choices
@@ -71,6 +79,8 @@ pub(super) struct HuntArguments {
     /// Write a JUnit XML report with one test case per run
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     junit: Option<PathBuf>,
+    #[command(flatten)]
+    known: KnownOption,
 }
 
 /// Maximum number of concurrent runs, unless `--jobs` is given.
@@ -144,7 +154,7 @@ fn run_hunt(
         print_error(&*error, Some("repeat that command, or choose another directory with --out"));
         return Ok(Exit::Usage);
     }
-    let (log, known) = Log::open(&directory, &plan, shard)?;
+    let ((log, _), known) = (Log::open(&directory, &plan, shard)?, arguments.known.issues());
     let directories = [directory.clone()];
     let cpus = thread::available_parallelism().map_or(1, usize::from);
     let requested = arguments.jobs.map(|jobs| usize::from(jobs.get()));
@@ -158,37 +168,32 @@ fn run_hunt(
     status!(
         "searching {} for bugs for {}; results go to {}",
         plan.parts[0].cell.system(),
-        format_summary::format_time(arguments.time_budget),
+        elapsed(arguments.time_budget.as_secs_f64()),
         directory.display()
     );
     let hunter = Hunter::new(
         stores,
         space,
-        load_hunt(&plan, &directories)?,
+        load_hunt(&plan, &directories, known.clone())?,
         arguments.time_budget,
         limits,
         base_jobs,
     );
     let jobs = [Job { part: plan.parts[0].clone(), work: JobKind::Hunt(Box::new(hunter)) }];
-    let executor = CampaignExecutor::new(&directory, &jobs, limits)?;
-    let (records, written) = executor.run_shard(&plan, shard, log, known);
+    let executor = CampaignExecutor::new(&directory, &jobs, limits, KnownIssues::default())?;
+    let (lines, written) = executor.run_shard(&plan, shard, log, Loaded::lines(&directory)?);
     let signal = executor.signal_exit_code();
-    let summary = campaign::Summary::of(&plan, shard, &records);
-    let saved = written.and_then(|()| match signal {
-        None => summary.complete(&directory, shard),
-        Some(_) => Ok(()),
-    });
     let [Job { work: JobKind::Hunt(hunter), .. }] = &jobs else {
         unreachable!("the only job is the hunt")
     };
+    let stored = Stored::of_hunt(plan, lines, known, hunter.state().clone());
+    let summary = campaign::Summary::of(&stored.plan, shard, &stored.records());
+    let saved = written.and_then(|()| match signal {
+        None => stored.triage(summary.clone(), shard).summary.complete(&directory, shard),
+        Some(_) => Ok(()),
+    });
     let output = (arguments.json, arguments.junit.as_deref());
-    let mut exit = print_hunt_summary(
-        &hunter.state(),
-        &summary,
-        &runs_of(&plan, &records),
-        &directories,
-        output,
-    );
+    let mut exit = report_hunt(&stored, &summary, &directories, shard == Shard::WHOLE, output);
     if let Err(error) = &saved {
         print_error(error, None);
         exit = exit.worst(Exit::Infrastructure);
@@ -198,30 +203,15 @@ fn run_hunt(
 }
 
 /// Rebuilds the state of the hunt `plan` from the logs in `directories`.
-pub(super) fn load_hunt(plan: &campaign::Plan, directories: &[PathBuf]) -> Result<Hunt, LogError> {
-    let mut hunt = Hunt::default();
+pub(super) fn load_hunt(
+    plan: &campaign::Plan,
+    directories: &[PathBuf],
+    known: KnownIssues,
+) -> Result<Hunt, LogError> {
+    let mut hunt = Hunt::with_known_issues(known, directories);
     for directory in directories {
         let entries: Vec<hunt::Entry> = Loaded::lines_of(directory, &plan.parts[0].cell, "hunt")?;
         entries.into_iter().for_each(|entry| hunt.add(entry));
     }
     Ok(hunt)
-}
-
-/// Prints the summary of the hunt stored in `directories`, and returns the exit code.
-pub(super) fn print_hunt_summary(
-    hunt: &Hunt,
-    campaign: &campaign::Summary,
-    runs: &[&Record],
-    directories: &[PathBuf],
-    (json, junit): (bool, Option<&Path>),
-) -> Exit {
-    let summary = hunt.summary(campaign);
-    let text = format_summary::format_summary(&summary, directories);
-    if json {
-        write_stderr(&printable(&text));
-        print_json(&summary);
-    } else {
-        print_text(&text);
-    }
-    Exit::from(summary.verdict).worst(write_junit(junit, runs))
 }

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use serde_json::Value;
+
 use super::array::Cell;
 use super::dimensions::Response;
 use super::store::{Programs, Store};
@@ -14,6 +16,15 @@ use crate::support::CommandOutput;
 
 /// The number of shards among which a hunt's cell picks one. Each starts with another kind of run.
 const HUNT_SHARDS: usize = 12;
+
+/// Known issues that each fail one condition, so that they must hide no bug.
+const UNRELATED_ISSUES: &str = "
+[[issue]]\nname = 'symptom'\nsymptom = 'another'
+[[issue]]\nname = 'log'\nsymptom = 'any'\nlog = 'never logged'
+[[issue]]\nname = 'faults'\nsymptom = 'any'\nfaults = 'admin another'
+[[issue]]\nname = 'settings'\nsymptom = 'any'\nsettings = 'another=1'
+[[issue]]\nname = 'store'\nsymptom = 'any'\nstore = 'another'
+";
 
 /// A finished command.
 pub(super) struct Execution {
@@ -31,6 +42,7 @@ pub(super) struct Run {
 
 /// Runs the cell's command, after the run that it repeats if it is `again`.
 pub(super) fn execute(cell: &Cell, store: &Store<'_>, programs: &Programs) -> Vec<Execution> {
+    store.dir.write("unrelated.toml", UNRELATED_ISSUES);
     let first = execute_one(arguments(cell), "runs", store, programs);
     let repeated = first.runs.first().filter(|_| cell.is("command=again"));
     let second = repeated.map(|run| {
@@ -38,6 +50,22 @@ pub(super) fn execute(cell: &Cell, store: &Store<'_>, programs: &Programs) -> Ve
         execute_one(arguments, "repeated", store, programs)
     });
     [first].into_iter().chain(second).collect()
+}
+
+/// Merges the results of the cell's campaign or hunt, with the entries that it prints as known
+/// issues.
+pub(super) fn merge_with_printed_entries(store: &Store<'_>, programs: &Programs) -> CommandOutput {
+    let merge = |options: &[&str]| {
+        let mut command = store.command(&programs.rashomon);
+        store.dir.spawn(command.args(["merge", "runs"]).args(options)).finish()
+    };
+    let summary: Value = serde_json::from_str(&merge(&["--json"]).stdout).unwrap_or_default();
+    let findings = summary["findings"].as_array().into_iter().flatten();
+    store.dir.write(
+        "printed.toml",
+        String::from_iter(findings.flat_map(|it| it["known_issue"].as_str())),
+    );
+    merge(&["--known", "printed.toml"])
 }
 
 fn arguments(cell: &Cell) -> Vec<String> {
@@ -81,6 +109,9 @@ fn arguments(cell: &Cell) -> Vec<String> {
         line += &format!(" --workload {}", cell.get("workload"));
     }
     line += if cell.is("roam=yes") { " --roam" } else { "" };
+    if cell.is("command=!compare") && seed % 2 == 1 {
+        line += " --known unrelated.toml";
+    }
     let mut arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
     if let Some((option, value)) = &cell.fault().option {
         let leader = if cell.is("leader=undeclared") { "n1" } else { "leader" };

@@ -16,6 +16,7 @@ const NO_MISSED_BUG: &str = "a bug that the history shows is never VALID";
 const NO_EMPTY_PASS: &str = "a combination that cannot work is refused, or the output says so";
 const REALLY_TESTED: &str = "a combination that can work is tested";
 const SAME_REPORT: &str = "a history gets the same report however it is read";
+const KNOWN_ISSUES: &str = "the entries that findings print make all violations known";
 
 /// The findings that a short run on a busy machine can have by chance.
 const CHANCE_FINDINGS: [&str; 5] =
@@ -61,6 +62,13 @@ pub(super) fn run_cell(cell: &Cell, programs: &Programs) -> Outcome {
                 judge.check_results(run, &results);
                 let differences = reports::differences((cell, &store, programs), run, &results);
                 differences.into_iter().for_each(|it| judge.fail(SAME_REPORT, &it));
+            }
+        }
+        if execution.output.code() == Some(1) && cell.is("command=campaign|parallel-campaign|hunt")
+        {
+            let merged = commands::merge_with_printed_entries(&store, programs);
+            if !matches!(merged.code(), Some(0 | 3 | 4)) {
+                judge.fail(KNOWN_ISSUES, &merged.full_output());
             }
         }
         if !judge.broken.is_empty() {

@@ -1,61 +1,63 @@
+use rashomon_checker::verdict::Finding;
+
 use super::*;
-use crate::campaign::{Ending, Shard};
+use crate::triage::tests::run;
 
-/// Returns the outcome and the record of a run with `findings`.
-fn run_with(findings: impl IntoIterator<Item = Finding>) -> (Outcome, Record) {
-    let outcome = Outcome { findings: findings.into_iter().collect(), ..Outcome::default() };
-    let cell = &crate::hunt::plan("store", None, 0, Shard::WHOLE).parts[0].cell;
-    let mut record = Record::new(cell, 1, Ending::Valid, String::new(), String::new());
-    outcome.update(&mut record);
-    (outcome, record)
-}
+const PANIC: &str = "panic: bad checksum";
 
-fn pairs_of_kinds() -> impl Iterator<Item = [FindingKind; 2]> {
-    let later = |one| FindingKind::all().filter(move |it| *it > one).map(move |it| [one, it]);
-    FindingKind::all().flat_map(later)
-}
-
-#[test]
-fn an_excuse_keeps_its_finding_and_hides_no_other_violation() {
-    for [first, second] in pairs_of_kinds() {
-        let (mut outcome, mut record) =
-            run_with([first, second].map(|it| Finding::new(it, it.as_str())));
-        let before = record.clone();
-        assert!(!outcome.excuse(&mut record, |it| it.kind == second, "excused"));
-        assert_eq!(record, before);
-        let is_excused = outcome.excuse(&mut record, |it| it.kind == first, "excused");
-        let expected = match [first.verdict(), second.verdict()] {
-            [VerdictKind::Violation, VerdictKind::Violation] => {
-                (Ending::Violation, second.to_string())
-            }
-            [VerdictKind::Violation, _] => (Ending::Valid, format!("excused: {first}")),
-            _ => (Ending::Unknown, first.to_string()),
-        };
-        assert_eq!(record.kind.is_some(), record.ending == Ending::Violation);
-        assert_eq!((record.ending, record.why), expected, "{first}, {second}");
-        let stored: Outcome = serde_json::from_value(serde_json::json!(outcome)).unwrap();
-        assert_eq!(
-            stored.findings.iter().next().map(|it| (it.kind, it.waived)),
-            Some((first, is_excused))
-        );
-    }
+/// Returns the outcome and the record of a run with `violations`.
+fn run_with(violations: &[&str]) -> (Outcome, Record) {
+    let line = run(1, violations, "flip");
+    (Outcome { evidence: line.evidence, effective: vec![0, 1], ..Outcome::default() }, line.record)
 }
 
 #[test]
 fn overload_excuses_only_a_recovery_timeout() {
-    let timeout = || Finding::new(FindingKind::NotRecovered, "too slow");
-    let others =
-        FindingKind::all().map(|kind| Finding::new(kind, "other").named("replicas-differ"));
-    for other in others {
-        let expected = other.kind.verdict().worst(VerdictKind::Unknown);
-        let (mut outcome, mut record) = run_with([timeout(), other.clone()]);
+    for other in ["stale", "lost", "duplicate", PANIC] {
+        let (mut outcome, mut record) = run_with(&["outage", other]);
         outcome.excuse_overload(20.0, &mut record);
-        assert_eq!(record.ending, expected.into(), "{other:?}");
-        assert_eq!(record.kind.is_some(), expected == VerdictKind::Violation, "{other:?}");
+        assert_eq!(record.kind, run_with(&[other]).1.kind);
     }
-    let (mut outcome, mut record) = run_with([timeout()]);
+    let (mut outcome, mut record) = run_with(&["outage"]);
     outcome.excuse_overload(20.0, &mut record);
-    assert_eq!(record.why, "the machine was overloaded (load average 20 per CPU): too slow");
+    let why = "the machine was overloaded (load average 20 per CPU): outage";
+    assert_eq!((record.ending, &*record.why), (Ending::Unknown, why));
+}
+
+#[test]
+fn an_excuse_stands_only_if_the_run_without_the_blamed_fault_lacks_the_problem() {
+    use Ending::{Infrastructure, Unknown, Valid, Violation};
+    let steps = ["kill n1", "flip n1"].map(|action| Step::new(1_000, action, None));
+    let timeline = Timeline::new(1, steps.into());
+    for (violation, again, ending, expected) in [
+        ("stale", &[][..], Valid, Valid),
+        ("stale", &["stale"], Violation, Violation),
+        ("stale", &["lost"], Violation, Violation),
+        ("stale", &[PANIC], Violation, Valid),
+        ("outage", &[PANIC], Violation, Violation),
+        (PANIC, &[PANIC], Violation, Violation),
+        (PANIC, &["panic: another"], Violation, Valid),
+        ("stale", &[], Unknown, Unknown),
+        ("stale", &[], Infrastructure, Unknown),
+    ] {
+        let (mut outcome, mut record) = run_with(&[violation]);
+        assert_eq!(outcome.control(&timeline), None);
+        outcome.excuse_damage(
+            &timeline,
+            &crate::hunt::tests::store_without_checksums(),
+            &mut record,
+        );
+        assert_eq!(outcome.control(&timeline).unwrap().lines(), ["at 1s kill n1"]);
+        let (control, result) = run_with(again);
+        let is_revoked =
+            outcome.check_excuses(&mut record, (&Record { ending, ..result }, &control));
+        assert_eq!(
+            (record.ending, is_revoked),
+            (expected, expected == Violation),
+            "{violation}, {again:?}"
+        );
+        assert_eq!(outcome.evidence.unwrap().violations.len(), 1, "the evidence is kept");
+    }
 }
 
 #[test]
@@ -88,11 +90,11 @@ fn each_fault_is_attributed_to_its_own_step() {
         .unwrap()
     };
     let faults: Vec<FaultSpan> = kinds.into_iter().enumerate().map(span).collect();
-    assert_eq!(effective_step_indices(&timeline, &plan, &faults), [0, 1, 2, 3, 4, 5, 6]);
+    assert_eq!(effective_steps(&timeline, &plan, &faults).0, [0, 1, 2, 3, 4, 5, 6]);
     for index in [0, 1, 3, 4, 5, 6] {
-        assert_eq!(effective_step_indices(&timeline, &plan, &faults[index..=index]), [index]);
+        assert_eq!(effective_steps(&timeline, &plan, &faults[index..=index]).0, [index]);
         let idle =
             FaultSpan { took_effect: false, observed: String::new(), ..faults[index].clone() };
-        assert!(effective_step_indices(&timeline, &plan, &[idle]).is_empty());
+        assert!(effective_steps(&timeline, &plan, &[idle]).0.is_empty());
     }
 }

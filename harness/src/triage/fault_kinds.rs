@@ -1,0 +1,82 @@
+//! Names the kinds of fault that a violation can need.
+//!
+//! A kind is the verb of a schedule step, such as `kill`, without nodes, times or a crash point. An
+//! admin action or custom fault keeps its name: `admin compact`.
+
+use std::collections::BTreeSet;
+
+use rashomon_nemesis::verbs;
+
+use crate::run::fault_log::FaultSpan;
+
+pub(crate) type Kinds = BTreeSet<String>;
+
+pub(crate) const KILL: &str = "kill";
+pub(crate) const POWER_LOSS: &str = "power-loss";
+/// Any fault of the network.
+pub(crate) const LINK: &str = "link";
+/// The event that a new leader was elected.
+pub(crate) const FAILOVER: &str = "failover";
+/// The event that most nodes were down at the same time.
+pub(crate) const MAJORITY_DOWN: &str = "majority-down";
+
+/// Names that stand for any of several kinds. A power loss also kills the node.
+const FAMILIES: [(&str, &[&str]); 9] = [
+    (KILL, &[POWER_LOSS]),
+    ("restart", &[KILL, "stop", POWER_LOSS]),
+    ("cut", &["partition"]),
+    (LINK, &["partition", "hold", "slow", "lose", "limit", "reset", "half-open"]),
+    ("clock", &["clock-jump", "clock-drift", "clock-strobe"]),
+    ("disk", &["stall", "full-disk", "fsync-failure", "disk-error", POWER_LOSS]),
+    ("damage", &["flip", "truncate", "rollback"]),
+    ("membership", &["add", "remove", "retire", "transfer"]),
+    ("cpu", &["slow-cpu"]),
+];
+/// The kinds and events that belong to no family.
+const OTHERS: [&str; 5] = ["pause", "squeeze", "suspend", FAILOVER, MAJORITY_DOWN];
+
+/// Returns the kind of the schedule step or action `text`, or `None` if it only ends a fault.
+pub(crate) fn of_step(text: &str) -> Option<String> {
+    let action = text.rsplit_once(" then ").map_or(text, |(_, action)| action);
+    let mut words = action.split_whitespace();
+    if action.starts_with("at ") {
+        words.nth(1);
+    }
+    Some(match verbs::current(words.next()?) {
+        verb @ ("admin" | "inject") => format!("{verb} {}", words.next()?),
+        "cut" => "partition".into(),
+        "fail" => "disk-error".into(),
+        "continue" => "suspend".into(),
+        "heal" | "restart" | "resume" | "steady" | "clear" | "save" => return None,
+        verb => verb.into(),
+    })
+}
+
+/// Returns the kinds of the `faults` that took effect, and began no later than `until_ns`.
+pub(super) fn of_run(faults: &[FaultSpan], until_ns: u64) -> Kinds {
+    let counts = |it: &&FaultSpan| it.took_effect && it.from_ns <= until_ns;
+    let kind = |fault: &FaultSpan| match fault.action() {
+        Some(action) => of_step(&action.to_string()),
+        None => of_step(&fault.asked),
+    };
+    faults.iter().filter(counts).filter_map(kind).collect()
+}
+
+/// Returns whether `kinds` has the kind `name`, or one of the family `name`.
+pub(crate) fn contains(kinds: &Kinds, name: &str) -> bool {
+    let name = verbs::current(name);
+    let members = FAMILIES.iter().filter(|(family, _)| *family == name).flat_map(|it| it.1);
+    members.chain([&name]).any(|kind| kinds.contains(*kind))
+}
+
+/// Returns whether `name` is a kind, a family or an event.
+pub(super) fn is_name(name: &str) -> bool {
+    let is_named = |verb| name.strip_prefix(verb).is_some_and(|it: &str| !it.is_empty());
+    is_named("admin ") || is_named("inject ") || names().contains(verbs::current(name))
+}
+
+/// Returns every fixed name.
+pub(super) fn names() -> BTreeSet<&'static str> {
+    let families = FAMILIES.iter().flat_map(|(family, members)| members.iter().chain([family]));
+    families.copied().chain(OTHERS).collect()
+}

@@ -1,0 +1,214 @@
+//! What identifies a finding: its log lines, or else its guarantees and faults.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::evidence::Evidence;
+use super::fault_kinds::Kinds;
+use super::groups::Failure;
+use super::known::KnownIssue;
+use super::templates;
+use super::violation::{Severity, Violation, crash_key, symptoms};
+use crate::campaign::Signature;
+use crate::fatal::Fatal;
+
+/// Number of characters of a log line in a title.
+const TITLE_LINE_MAX: usize = 110;
+
+/// The evidence by which runs were grouped.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Basis {
+    /// See [`Violation::key`].
+    Key(String),
+    /// A log line whose template occurs in no valid run.
+    Line(String),
+    Guarantee,
+    /// The runs have no evidence.
+    Signature(Signature),
+}
+
+/// What the runs of a finding have in common.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    basis: Basis,
+    /// One violation for each symptom, with its number of runs. The worst comes first.
+    symptoms: Vec<(Violation, usize)>,
+    guarantees: BTreeSet<String>,
+    /// The log lines that identify the finding.
+    lines: Vec<String>,
+    /// The sets of faults with which the violation has occurred.
+    sufficient: BTreeSet<Kinds>,
+    /// The kinds of fault that minimising showed to be needed.
+    needs: Option<Kinds>,
+    store: String,
+    settings: Kinds,
+}
+
+impl Identity {
+    pub(super) fn of(basis: Basis, members: &[&Failure<'_>]) -> Self {
+        let mut symptoms: BTreeMap<&Signature, (Violation, usize)> = BTreeMap::new();
+        let mut lines = match &basis {
+            Basis::Line(line) => vec![line.clone()],
+            _ => Vec::new(),
+        };
+        for violation in members.iter().flat_map(|it| it.evidence.counted()) {
+            match (&basis, violation.key()) {
+                (Basis::Key(own), Some(key)) if *own != key => continue,
+                (_, Some(_)) if lines.is_empty() => lines.clone_from(&violation.fatal),
+                _ => {}
+            }
+            symptoms.entry(&violation.signature).or_insert_with(|| (violation.clone(), 0)).1 += 1;
+        }
+        let mut symptoms = Vec::from_iter(symptoms.into_values());
+        symptoms.sort_by_key(|(it, runs)| Reverse((it.severity, *runs)));
+        let settings = members.iter().map(|it| it.evidence.settings());
+        Identity {
+            basis,
+            symptoms,
+            guarantees: members.iter().map(|it| it.worst().guarantee()).collect(),
+            lines,
+            sufficient: members.iter().map(|it| it.faults().clone()).collect(),
+            needs: members.iter().filter_map(|it| it.needs).min_by_key(|it| it.len()).cloned(),
+            store: members[0].evidence.store_name().to_owned(),
+            settings: settings.reduce(|one, other| &one & &other).unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn worst(&self) -> &Violation {
+        &self.symptoms[0].0
+    }
+
+    /// Returns the harm done by the worst symptom.
+    pub fn severity(&self) -> Severity {
+        self.worst().severity
+    }
+
+    /// Returns each symptom with its number of runs, the worst first.
+    pub fn symptoms(&self) -> Vec<(Signature, usize)> {
+        self.symptoms.iter().map(|(it, runs)| (it.signature.clone(), *runs)).collect()
+    }
+
+    /// Returns the log lines that identify the finding, if any do.
+    pub fn lines(&self) -> &[String] {
+        &self.lines
+    }
+
+    /// Describes the finding's worst violation in the run with `evidence`.
+    pub(crate) fn why_in<'a>(&self, evidence: &'a Evidence) -> Option<&'a str> {
+        let is_own = |it: &&Violation| it.key().is_none_or(|key| self.basis == Basis::Key(key));
+        evidence.counted().find(is_own).map(|it| &*it.why)
+    }
+
+    /// Returns the kinds of fault that all runs have.
+    pub fn common_faults(&self) -> Kinds {
+        self.sufficient.iter().cloned().reduce(|one, other| &one & &other).unwrap_or_default()
+    }
+
+    /// Returns the symptom, the faults that it was shown to need, and the identifying log line.
+    /// `point` is a crash point that was shown to be needed.
+    pub fn title(&self, point: Option<&str>) -> String {
+        let worst = self.worst();
+        let mut title = match (&*worst.symptom(), worst.severity) {
+            (symptoms::LOST_WRITE, _) => "lost writes".to_owned(),
+            (symptoms::NOT_RECOVERED, _) => "no recovery".to_owned(),
+            (symptoms::CRASH, _) => "crash".to_owned(),
+            (_, Severity::DataLoss) => "lost data".to_owned(),
+            ("replicas-differ", _) => "replicas differ".to_owned(),
+            _ => worst.signature.to_string(),
+        };
+        match &self.needs {
+            _ if matches!(self.basis, Basis::Signature(_)) => {}
+            _ if self.sufficient.contains(&Kinds::new()) => title += " without faults",
+            Some(needs) => {
+                title += &format!(" after {}", Vec::from_iter(needs.clone()).join(" and "))
+            }
+            None => {}
+        }
+        title.extend(point.map(|point| format!(" when a node {point}")));
+        title.extend(self.lines.first().map(|line| format!(": {}", headline(line))));
+        title.extend(self.lines.get(1).map(|frame| format!(" in {}", shorten(frame))));
+        title
+    }
+
+    /// Returns whether this finding and `other`, from another campaign, are the same bug.
+    pub fn is_same(&self, other: &Identity) -> bool {
+        // Line numbers change with every build.
+        let stable = |key: &str| key.replace(|c: char| c.is_ascii_digit(), "");
+        let overlap = |one: &Kinds, other: &Kinds| one == other || !one.is_disjoint(other);
+        match (&self.basis, &other.basis) {
+            (Basis::Signature(one), _) => other.symptoms().iter().any(|it| it.0 == *one),
+            (_, Basis::Signature(_)) => other.is_same(self),
+            (Basis::Key(one), Basis::Key(other)) => stable(one) == stable(other),
+            (Basis::Key(_), _) | (_, Basis::Key(_)) => false,
+            (Basis::Line(one), Basis::Line(other)) => {
+                stable(&templates::template(one)) == stable(&templates::template(other))
+            }
+            _ => {
+                let mut sets = self.sufficient.iter();
+                !self.guarantees.is_disjoint(&other.guarantees)
+                    && sets.any(|one| other.sufficient.iter().any(|other| overlap(one, other)))
+            }
+        }
+    }
+
+    /// Returns whether a log line is enough to recognise the finding in a run that is in progress.
+    /// It is not if the worst symptom needs the final reads.
+    pub fn shows_in_logs(&self) -> bool {
+        !self.lines.is_empty() && self.worst().symptom() != symptoms::LOST_WRITE
+    }
+
+    /// Returns whether `log` has the lines that identify the finding.
+    pub(super) fn appears_in(&self, log: &[String]) -> bool {
+        match &self.basis {
+            Basis::Key(key) => Fatal::find(&log.join("\n"))
+                .is_some_and(|it| crash_key(&it.line, &it.frames) == *key),
+            Basis::Line(line) => {
+                let template = templates::template(line);
+                log.iter().any(|line| templates::template(line) == template)
+            }
+            Basis::Guarantee | Basis::Signature(_) => false,
+        }
+    }
+
+    /// Returns an entry for a file of known issues that matches every run of the finding.
+    pub fn known_issue(&self) -> String {
+        let mut symptom = Vec::from_iter(self.symptoms.iter().map(|(it, _)| it.symptom()));
+        symptom.sort();
+        symptom.dedup();
+        // Without a log line, any fault that was not ruled out may be needed.
+        let has_faults = self.lines.is_empty() || self.needs.is_some();
+        let is_path = |it: &&String| it.starts_with("program=") || it.starts_with("config=");
+        let log = self.lines.iter().take(2).map(|line| templates::pattern(line));
+        KnownIssue::entry(
+            &self.title(None),
+            &self.store,
+            [
+                ("symptom", symptom),
+                ("log", log.filter(|it| !it.is_empty()).collect()),
+                ("faults", self.common_faults().into_iter().filter(|_| has_faults).collect()),
+                ("settings", self.settings.iter().filter(|it| !is_path(it)).cloned().collect()),
+            ],
+        )
+    }
+}
+
+/// Returns `line` without its leading time, process number and level.
+fn headline(line: &str) -> String {
+    let message = templates::message(line);
+    let is_prefix = |word: &&str| {
+        word.contains(|c: char| c.is_ascii_digit())
+            || word.starts_with('[') && word.ends_with(']')
+            || !word.contains(char::is_alphabetic)
+    };
+    match Vec::from_iter(message.split_whitespace().skip_while(is_prefix)) {
+        words if words.is_empty() => shorten(&message),
+        words => shorten(&words.join(" ")),
+    }
+}
+
+fn shorten(text: &str) -> String {
+    match text.char_indices().nth(TITLE_LINE_MAX) {
+        Some((limit, _)) => format!("{} …", &text[..text[..limit].rfind(' ').unwrap_or(limit)]),
+        None => text.to_owned(),
+    }
+}

@@ -1,0 +1,317 @@
+//! Splits the results of a run into separate violations, and ranks them by severity.
+//!
+//! A consequence is not a separate violation. Lost writes make reads stale, and a node that crashed
+//! does not recover.
+
+use std::cmp::Reverse;
+
+use rashomon_checker::explain::Cause;
+use rashomon_checker::transactions::Anomaly;
+use rashomon_checker::verdict::{Finding, FindingKind, guarantees};
+use serde::{Deserialize, Serialize};
+
+use super::fault_kinds::{self, Kinds};
+use super::templates;
+use crate::campaign::Signature;
+use crate::fatal::Fatal;
+use crate::guarantees::{LINEARIZABLE, Row, Status};
+use crate::results::{Results, VerdictKind};
+
+/// The names of symptoms that several guarantees share.
+pub(crate) mod symptoms {
+    pub(crate) const ANY: &str = "any";
+    pub(crate) const LOST_WRITE: &str = "lost-write";
+    pub(crate) const STALE_READ: &str = "stale-read";
+    pub(crate) const CRASH: &str = "crash";
+    pub(crate) const NOT_RECOVERED: &str = "not-recovered";
+}
+
+/// The guarantees, other than linearizability, that any stale read violates.
+const RECENCY_GUARANTEES: [&str; 3] = ["no-stale-reads", "regular", "safe"];
+const REPLICAS_DIFFER: &str = "replicas-differ";
+
+/// How much harm a violation does. The greatest value is the most severe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Severity {
+    /// The store did not recover.
+    Outage,
+    /// A node crashed, or logged a failed assertion.
+    Crash,
+    /// A client got a wrong result, or replicas differ.
+    WrongResult,
+    /// Acknowledged data is gone.
+    DataLoss,
+}
+
+impl Severity {
+    /// Returns the label shown in reports.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Severity::Outage => "outage",
+            Severity::Crash => "crash",
+            Severity::WrongResult => "wrong result",
+            Severity::DataLoss => "data loss",
+        }
+    }
+}
+
+/// The reason why a violation does not count.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Waiver {
+    /// The name of the known issue, if the violation is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) issue: Option<String>,
+    pub(crate) reason: String,
+    /// Whether the store's documentation describes the violation.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_documented: bool,
+    /// The kinds of fault that the waiver blames.
+    #[serde(skip_serializing_if = "Kinds::is_empty")]
+    pub(crate) blames: Kinds,
+    /// Whether the violation may be real, so that the run is UNKNOWN.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) leaves_doubt: bool,
+}
+
+impl Waiver {
+    pub(crate) fn because(reason: impl Into<String>) -> Self {
+        Waiver { reason: reason.into(), ..Waiver::default() }
+    }
+
+    /// Returns the waiver of a finding that the run itself waived, such as a deliberate stop.
+    pub(super) fn expected() -> Self {
+        Waiver::because("expected after the injected faults")
+    }
+}
+
+/// One violation of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Violation {
+    #[serde(flatten)]
+    pub(crate) signature: Signature,
+    pub(crate) kind: FindingKind,
+    pub(crate) severity: Severity,
+    pub(crate) why: String,
+    /// The fatal log line of a crash, followed by its top frames.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) fatal: Vec<String>,
+    /// The kinds of fault that took effect before the violation.
+    #[serde(default, skip_serializing_if = "Kinds::is_empty")]
+    pub(crate) faults: Kinds,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) waiver: Option<Waiver>,
+}
+
+impl Violation {
+    /// Returns the violations in `results`, the most severe first. Waived findings are included.
+    pub(super) fn all(results: &Results) -> Vec<Self> {
+        let rows = || results.checked_guarantees().filter(|row| row.verdict == Status::Violated);
+        // Linearizability implies these guarantees, and only its first violation is reported.
+        let is_implied = |row: &Row| {
+            (is_durability(row) || row.guarantee.ends_with("-from-nowhere"))
+                && rows().any(|it| it.given && it.guarantee == LINEARIZABLE)
+        };
+        let rows = rows().filter(|row| row.given || is_implied(row));
+        let mut all: Vec<Self> = rows.map(|row| Self::of_row(row, results)).collect();
+        for finding in results.findings().into_iter().chain(results.unlisted_finding()) {
+            let has_row = finding.kind == FindingKind::Guarantee
+                && all.iter().any(|it| finding.name.as_ref() == Some(&it.signature.guarantee));
+            if finding.kind.verdict() == VerdictKind::Violation && !has_row {
+                let faults = fault_kinds::of_run(&results.coverage.faults, u64::MAX);
+                all.push(Violation { faults, ..Self::of_finding(&finding) });
+            }
+        }
+        without_consequences(all)
+    }
+
+    /// Returns the violation of the unclaimed guarantee in `row`, or else the loss that explains it.
+    pub(crate) fn of_unclaimed(row: &Row, results: &Results) -> Vec<Self> {
+        let is_loss = |it: &&Row| is_durability(it) && it.verdict == Status::Violated;
+        let rows = results.checked_guarantees().filter(is_loss).chain([row]);
+        without_consequences(rows.map(|row| Self::of_row(row, results)).collect())
+    }
+
+    fn of_row(row: &Row, results: &Results) -> Self {
+        let is_linearizability = row.guarantee == LINEARIZABLE;
+        let counterexample = results.finding.as_ref().filter(|_| is_linearizability);
+        let is_durable = |row: &Row| is_durability(row) && row.verdict == Status::Held;
+        let is_loss = is_durability(row)
+            || row.transactions.as_ref().is_some_and(|it| it.anomaly == Anomaly::LostAppend)
+            || counterexample.is_some_and(|it| it.explanation.cause == Cause::LostUpdate)
+                && !results.checked_guarantees().any(is_durable);
+        // A later fault cannot have caused a violation that these operations prove.
+        let proof = match counterexample {
+            Some(counterexample) => counterexample.shown(),
+            None => row.operations.iter().filter(|_| row.transactions.is_some()).collect(),
+        };
+        let end = proof.iter().filter_map(|it| it.to_ns.or(it.from_ns)).max().filter(|_| !is_loss);
+        Violation {
+            signature: Signature {
+                guarantee: row.guarantee.to_string(),
+                cause: results.cause_of(row),
+            },
+            kind: FindingKind::Guarantee,
+            severity: if is_loss { Severity::DataLoss } else { Severity::WrongResult },
+            why: guarantees::sentence(row),
+            fatal: Vec::new(),
+            faults: fault_kinds::of_run(&results.coverage.faults, end.unwrap_or(u64::MAX)),
+            waiver: None,
+        }
+    }
+
+    pub(crate) fn of_finding(finding: &Finding) -> Self {
+        let severity = match (finding.kind, finding.name.as_deref()) {
+            (FindingKind::Crash | FindingKind::LogPattern, _) => Severity::Crash,
+            (FindingKind::NotRecovered, Some("data-missing")) => Severity::DataLoss,
+            (FindingKind::NotRecovered, name) if name != Some(REPLICAS_DIFFER) => Severity::Outage,
+            (_, Some(name)) if name.starts_with("no-lost-") => Severity::DataLoss,
+            _ => Severity::WrongResult,
+        };
+        let fatal = match Fatal::find(&finding.details.join("\n")) {
+            _ if severity > Severity::Crash => Vec::new(),
+            Some(fatal) => [fatal.line].into_iter().chain(fatal.frames).collect(),
+            None if finding.kind == FindingKind::LogPattern => {
+                finding.details.iter().take(1).cloned().collect()
+            }
+            None => Vec::new(),
+        };
+        Violation {
+            signature: Signature::of_finding(finding),
+            kind: finding.kind,
+            severity,
+            why: finding.message.clone(),
+            fatal,
+            faults: Kinds::new(),
+            waiver: finding.waived.then(Waiver::expected),
+        }
+    }
+
+    /// Returns a violation of which only the signature and the description are known.
+    pub(crate) fn of_signature(signature: &Signature, why: &str) -> Self {
+        Violation { signature: signature.clone(), ..Self::of_finding(&signature.to_finding(why)) }
+    }
+
+    /// Returns the text that identifies the violation whatever its symptoms and faults: a crash's
+    /// message and top frames, or the name of an internal invariant.
+    pub(super) fn key(&self) -> Option<String> {
+        match (&self.fatal[..], self.kind) {
+            ([line, frames @ ..], _) => Some(crash_key(line, frames)),
+            ([], FindingKind::Invariant) => Some(self.signature.cause.clone()),
+            _ => None,
+        }
+    }
+
+    /// Returns the name of the symptom, as a file of known issues gives it.
+    pub(crate) fn symptom(&self) -> String {
+        let Signature { guarantee, cause } = &self.signature;
+        match self.kind {
+            FindingKind::Guarantee if self.severity == Severity::DataLoss => symptoms::LOST_WRITE,
+            FindingKind::Guarantee if RECENCY_GUARANTEES.contains(&&**guarantee) => {
+                symptoms::STALE_READ
+            }
+            FindingKind::Crash | FindingKind::LogPattern => symptoms::CRASH,
+            _ if self.severity == Severity::Outage => symptoms::NOT_RECOVERED,
+            // `write skew (G2-item)` is named by the part in parentheses.
+            _ => cause.rsplit_once('(').map_or(&**cause, |(_, code)| code.trim_end_matches(')')),
+        }
+        .replace(' ', "-")
+    }
+
+    /// Returns whether `name` is the symptom, the anomaly or the violated guarantee.
+    pub(super) fn is_named(&self, name: &str) -> bool {
+        let Signature { guarantee, cause } = &self.signature;
+        let anomaly = cause.split(" (").next().unwrap_or_default();
+        // Lost writes are not known merely because a weaker violation of their guarantee is.
+        let guarantee = match self.severity {
+            Severity::DataLoss if !guarantee.starts_with("no-lost-") => anomaly,
+            _ => guarantee,
+        };
+        let is_name =
+            |it: &&str| it.replace(' ', "-").eq_ignore_ascii_case(&name.replace(' ', "-"));
+        [symptoms::ANY, &self.symptom(), anomaly, guarantee].iter().any(is_name)
+    }
+
+    /// Returns what is left of the violation's identity if no log line identifies it. One bug
+    /// causes many anomalies, so this is the violated guarantee.
+    pub(super) fn guarantee(&self) -> String {
+        match self.kind {
+            FindingKind::Guarantee if self.severity != Severity::DataLoss => {
+                self.signature.guarantee.clone()
+            }
+            // The exit status tells a segmentation fault from a deliberate exit.
+            FindingKind::Crash => {
+                let numbers = self.why.split(|c: char| !c.is_alphanumeric());
+                let status = numbers.into_iter().find(|it| it.parse::<u8>().is_ok());
+                format!("crash {}", status.unwrap_or_default())
+            }
+            _ => self.symptom(),
+        }
+    }
+
+    /// Returns whether this violation and `other`, from a similar run, may be the same problem.
+    pub(crate) fn resembles(&self, other: &Violation) -> bool {
+        let is_failure = |it: &Violation| it.severity <= Severity::Crash;
+        match (self.key(), other.key()) {
+            (Some(one), Some(other)) => one == other,
+            _ => is_failure(self) == is_failure(other),
+        }
+    }
+
+    /// Returns whether stored data was lost, stale or diverged. Each workload reports that as a
+    /// violation of its own guarantees.
+    pub(super) fn is_about_stored_data(&self) -> bool {
+        let Signature { guarantee, cause } = &self.signature;
+        self.severity == Severity::DataLoss
+            || [LINEARIZABLE, "convergence"].contains(&&**guarantee)
+            || RECENCY_GUARANTEES.contains(&&**guarantee)
+            || Anomaly::ALL.iter().any(|it| it.as_str() == cause)
+            || cause == REPLICAS_DIFFER
+    }
+
+    /// Returns whether the store returned data that was never written, or wrote it twice. A lost
+    /// write explains neither.
+    fn is_invented_data(&self) -> bool {
+        let Signature { guarantee, cause } = &self.signature;
+        let anomalies = [Anomaly::ThinAirRead.as_str(), Anomaly::DuplicateElement.as_str()];
+        [guarantee, cause].iter().any(|it| it.ends_with("-from-nowhere"))
+            || guarantee == "no-duplicates"
+            || anomalies.contains(&&**cause)
+    }
+}
+
+pub(super) fn crash_key(line: &str, frames: &[String]) -> String {
+    Vec::from_iter([templates::template(line)].into_iter().chain(frames.iter().cloned())).join("\n")
+}
+
+fn is_durability(row: &Row) -> bool {
+    row.guarantee.starts_with("no-lost-")
+}
+
+/// Sorts `all` by severity, and removes repetitions and the violations that another one explains.
+pub(super) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
+    all.sort_by_key(|it| (it.waiver.is_some(), Reverse(it.severity), it.fatal.is_empty(), it.kind));
+    let mut kept: Vec<Violation> = Vec::new();
+    for violation in all {
+        let explains = |cause: &Violation| match (cause.key(), violation.key()) {
+            (Some(one), Some(other)) => one == other,
+            (_, Some(_)) => false,
+            _ if cause.waiver.is_some() != violation.waiver.is_some() => false,
+            _ if cause.symptom() == symptoms::LOST_WRITE => {
+                !violation.is_invented_data()
+                    && (violation.kind == FindingKind::Guarantee
+                        || violation.is_about_stored_data())
+            }
+            _ if cause.severity == Severity::Crash && violation.severity == Severity::Outage => {
+                true
+            }
+            _ => cause.symptom() == violation.symptom() && cause.key().is_none(),
+        };
+        if !kept.iter().any(explains) {
+            kept.push(violation);
+        }
+    }
+    kept
+}

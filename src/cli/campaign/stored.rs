@@ -1,0 +1,83 @@
+//! The runs of a campaign or a hunt, with their known issues waived.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use rashomon_harness::campaign::{
+    Loaded, LogError, Plan, Record, Shard, Summary, Triaged, lines_of_shard,
+};
+use rashomon_harness::hunt::{Entry, Hunt, is_hunt};
+use rashomon_harness::triage::{KnownIssues, Line};
+
+use crate::cli::hunt::load_hunt;
+
+/// The log of a campaign or a hunt.
+pub(in crate::cli) struct Stored {
+    pub(in crate::cli) plan: Plan,
+    lines: Vec<Line>,
+    known: KnownIssues,
+    pub(in crate::cli) hunt: Option<Hunt>,
+}
+
+impl Stored {
+    /// `lines` are already checked against `known`.
+    pub(super) fn of_campaign(plan: Plan, lines: Vec<Line>, known: KnownIssues) -> Self {
+        Stored { plan, lines, known, hunt: None }
+    }
+
+    /// `lines` supply the runs that `hunt` lacks, such as one that panicked.
+    pub(in crate::cli) fn of_hunt(
+        plan: Plan,
+        mut lines: Vec<Line>,
+        known: KnownIssues,
+        hunt: Hunt,
+    ) -> Self {
+        let seeds = BTreeSet::from_iter(hunt.entries().map(|entry| entry.record.seed));
+        lines.retain(|line| !seeds.contains(&line.record.seed));
+        lines.extend(hunt.entries().map(Entry::to_line));
+        Stored { plan, lines, known, hunt: Some(hunt) }
+    }
+
+    /// Reads the evidence of the campaign that was `loaded` from `directories`. Also returns the
+    /// summary of all its shards.
+    pub(in crate::cli) fn read(
+        mut loaded: Loaded,
+        directories: &[PathBuf],
+        known: KnownIssues,
+    ) -> Result<(Self, Summary), LogError> {
+        let (plan, mut lines) = (loaded.plan.clone(), Vec::new());
+        for directory in directories {
+            lines.extend(Loaded::lines(directory)?);
+        }
+        let stored = if is_hunt(&plan) {
+            let hunt = load_hunt(&plan, directories, known.clone())?;
+            Stored::of_hunt(plan, lines, known, hunt)
+        } else {
+            lines.iter_mut().for_each(|line| known.waive(line, directories));
+            Stored::of_campaign(plan, lines, known)
+        };
+        loaded.records = stored.records();
+        Ok((stored, Summary::merged(&loaded)))
+    }
+
+    pub(in crate::cli) fn records(&self) -> Vec<Record> {
+        self.lines.iter().map(|line| line.record.clone()).collect()
+    }
+
+    /// Returns one line for each finished run, in the order of the plan.
+    pub(in crate::cli) fn runs(&self) -> Vec<&Line> {
+        lines_of_shard(&self.plan, Shard::WHOLE, &self.lines)
+    }
+
+    /// Groups the violations in `summary`, the summary of `shard`, by their evidence.
+    pub(in crate::cli) fn triage(&self, summary: Summary, shard: Shard) -> Triaged {
+        let runs = match &self.hunt {
+            Some(hunt) => hunt.runs(),
+            None => lines_of_shard(&self.plan, shard, &self.lines)
+                .into_iter()
+                .map(Line::as_run)
+                .collect(),
+        };
+        Triaged::of(summary, &runs, &self.known)
+    }
+}

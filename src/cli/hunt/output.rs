@@ -1,0 +1,75 @@
+//! Writes the results of a hunt: its summary, its page, and a `finding.md` for each finding.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rashomon_harness::campaign;
+use rashomon_harness::hunt::Summary;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_report::{finding, html};
+
+use super::format_summary::format_summary;
+use crate::cli::campaign::stored::Stored;
+use crate::cli::campaign::{pages, write_junit};
+use crate::cli::{print_json, print_text, printable, write_stderr};
+use crate::exit::Exit;
+use crate::output::{FINDING_HEADER, OutputKind, path_stays_inside_root};
+
+/// Name of the bug report in a finding's directory.
+pub(super) const FINDING_FILE: &str = "finding.md";
+
+/// Reports the hunt that is stored in `directories`, and returns the exit code. `has_page` says
+/// whether the first directory has all runs, which the page's links need.
+pub(in crate::cli) fn report_hunt(
+    stored: &Stored,
+    campaign: &campaign::Summary,
+    directories: &[PathBuf],
+    has_page: bool,
+    (json, junit): (bool, Option<&Path>),
+) -> Exit {
+    let hunt = stored.hunt.as_ref().expect("the campaign is a hunt");
+    let summary = hunt.summary(campaign);
+    write_findings(&summary, directories);
+    if has_page {
+        let store = stored.plan.parts[0].cell.system();
+        pages::write_page(&directories[0], "hunt", &html::hunt::render(&summary, &store));
+    }
+    let text = format_summary(&summary, directories);
+    if json {
+        write_stderr(&printable(&text));
+        print_json(&summary);
+    } else {
+        print_text(&text);
+    }
+    let reruns = hunt.reruns_with_own_finding();
+    let runs = Vec::from_iter(stored.runs().into_iter().chain(&reruns));
+    Exit::from(summary.verdict).worst(write_junit(junit, &runs))
+}
+
+/// Returns the directory of `run`, which is in one of `directories`.
+pub(super) fn find_run(run: &str, directories: &[PathBuf]) -> Option<PathBuf> {
+    let is_inside = |root: &&PathBuf| !run.is_empty() && path_stays_inside_root(root, run);
+    directories.iter().filter(is_inside).map(|root| root.join(run)).find(|path| path.is_dir())
+}
+
+/// Writes a bug report into the directory of each finding. A failure is only a warning, because
+/// `merge` must work on a read-only directory.
+fn write_findings(summary: &Summary, directories: &[PathBuf]) {
+    // One run can show several findings.
+    let mut reports: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
+    for found in &summary.findings {
+        if let Some(run) = found.run.as_ref().and_then(|run| find_run(run, directories)) {
+            let report = finding::markdown(found, Some(&RunDir::open(&run)));
+            reports.entry(run.join(FINDING_FILE)).or_default().push(report);
+        }
+    }
+    for (path, reports) in reports {
+        let text = format!("{FINDING_HEADER}{}", reports.join("\n"));
+        if OutputKind::Finding.may_replace(&path)
+            && let Err(error) = fs::write(&path, text)
+        {
+            print_stderr!("warning: cannot write {}: {error}", path.display());
+        }
+    }
+}

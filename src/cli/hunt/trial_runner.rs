@@ -1,0 +1,151 @@
+//! Executes the runs and reruns of a hunt, and adds them to its log.
+
+use std::fs;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use rashomon_harness::campaign::{Cell, Ending, Record};
+use rashomon_harness::hunt::{Choices, Entry, Hunt, Outcome, Timeline, Trial};
+use rashomon_harness::plan::Plan;
+use rashomon_harness::system::{System, Unsuitable};
+
+use super::cpu_load::overload;
+use crate::cli::campaign::executor::{CampaignExecutor, EarlyEnd, seconds};
+
+/// Returns the store and the plan for a trial.
+pub(super) type Planner<'a> = dyn Fn(&Trial) -> Result<(&'a dyn System, Plan), Unsuitable> + 'a;
+
+/// Everything that is needed to execute a trial.
+pub(super) struct TrialRunner<'a> {
+    pub(super) executor: &'a CampaignExecutor<'a>,
+    pub(super) cell: &'a Cell,
+    pub(super) hunt: &'a Mutex<Hunt>,
+    pub(super) choices: &'a Choices,
+    pub(super) plan: Box<Planner<'a>>,
+    /// Appends an entry to the hunt's log.
+    pub(super) log: &'a dyn Fn(&Entry),
+    /// Whether violations that the store documents, or that a fault excuses, are waived.
+    pub(super) has_excuses: bool,
+    /// The hunt's elapsed time in seconds at a given instant.
+    pub(super) age: (f64, Instant),
+}
+
+impl TrialRunner<'_> {
+    pub(super) fn state(&self) -> MutexGuard<'_, Hunt> {
+        self.hunt.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Executes `trial`, and returns its entry without logging it. Returns `None` if the run was
+    /// interrupted.
+    pub(super) fn run(&self, trial: Trial, seed: u64, early_end: EarlyEnd<'_>) -> Option<Entry> {
+        let started = Instant::now();
+        let (mut outcome, mut seen) = (Outcome::default(), Vec::new());
+        let mut record = match (self.plan)(&trial) {
+            Ok((system, plan)) => {
+                // A known issue must not keep the run from finding anything else.
+                let at_violation = !self.state().expects_known_issue(&trial);
+                let early_end = EarlyEnd { at_violation, ..early_end };
+                let mut review = |directory: &_, results: &_, record: &mut Record| {
+                    outcome = match self.has_excuses {
+                        true => Outcome::of(&trial.timeline, directory, results, record),
+                        false => Outcome::without_excuses(&trial.timeline, directory, results),
+                    };
+                    if self.has_excuses {
+                        outcome.excuse_damage(&trial.timeline, system, record);
+                        overload().into_iter().for_each(|it| outcome.excuse_overload(it, record));
+                    }
+                    outcome.add_logs(directory, record, &self.executor.ordinary);
+                    // Only runs traced for crash points have this file.
+                    let file = fs::read(directory.crash_points()).unwrap_or_default();
+                    seen = serde_json::from_slice(&file).unwrap_or_default();
+                    outcome.control(&trial.timeline).is_some()
+                        || self.state().is_first_to_show(record, &outcome)
+                };
+                let mut record =
+                    self.executor.run_live(self.cell, (system, &plan), early_end, &mut review)?;
+                let shown = match record.ending {
+                    Ending::Valid | Ending::Violation => outcome.trimmed(&trial.timeline),
+                    _ => trial.timeline.clone(),
+                };
+                record.command = self.command(&shown, &plan);
+                record
+            }
+            Err(error) => Record::new(self.cell, seed, Ending::Bug, error.0, String::new()),
+        };
+        (record.seed, record.seconds) = (seed, seconds(started.elapsed()));
+        let mut entry = self.state().entry(record, (trial, outcome), seen, self.choices);
+        entry.note.ended_after = self.age.0 + seconds(self.age.1.elapsed());
+        Some(entry)
+    }
+
+    /// Executes `trial`. If a fault is blamed for its violation, that excuse is checked with a run
+    /// without the fault. Returns the entry to log for `seed`, and a rerun to log with it.
+    pub(super) fn run_and_check_excuses(
+        &self,
+        trial: Trial,
+        seed: u64,
+    ) -> Option<(Entry, Option<Entry>)> {
+        let mut first = self.run(trial, seed, EarlyEnd::default())?;
+        let Some(timeline) = first.note.outcome.control(&first.note.trial.timeline) else {
+            return Some((first, None));
+        };
+        let mut trial = first.note.trial.clone();
+        trial.timeline = timeline;
+        let control = self.run(trial, seed, EarlyEnd::default())?;
+        let result = (&control.record, &control.note.outcome);
+        if first.note.outcome.check_excuses(&mut first.record, result) {
+            // The run without the fault is the better example.
+            return Some((control, Some(first)));
+        }
+        let is_shown = self.state().is_first_to_show(&first.record, &first.note.outcome);
+        if first.record.ending == Ending::Valid && !is_shown {
+            self.delete_directory(&mut first);
+        }
+        Some((first, Some(control)))
+    }
+
+    /// Adds `entry` to the hunt's state and log.
+    pub(super) fn add(&self, entry: Entry) {
+        (self.log)(&entry);
+        self.state().add(entry);
+    }
+
+    /// Gives the rerun `entry` its round, and adds it to the hunt's state and log. `keeps` then
+    /// says whether its directory is kept. Returns the entry as it was logged.
+    pub(super) fn add_rerun(
+        &self,
+        mut entry: Entry,
+        keeps: impl FnOnce(&Hunt, &Entry) -> bool,
+    ) -> Entry {
+        let mut hunt = self.state();
+        entry.record.round = hunt.next_round(entry.record.seed);
+        entry.note.points.clear();
+        hunt.add(entry.clone());
+        let is_kept = keeps(&hunt, &entry);
+        drop(hunt);
+        if !is_kept {
+            self.delete_directory(&mut entry);
+        }
+        self.add(entry.clone());
+        entry
+    }
+
+    pub(super) fn delete_directory(&self, entry: &mut Entry) {
+        // A run whose directory could not be created has an empty name.
+        if let Some(run) = entry.record.run.take().filter(|run| !run.is_empty()) {
+            let _ = fs::remove_dir_all(self.executor.directory().join(run));
+        }
+    }
+
+    /// Returns the `rashomon test` command that runs `plan` with the fault schedule `timeline`.
+    pub(super) fn command(&self, timeline: &Timeline, plan: &Plan) -> String {
+        let mut command = match timeline.apply_to(plan) {
+            Ok(plan) => timeline.shorten_command(&plan.command(), &plan),
+            Err(_) => plan.command(),
+        };
+        if let Some(timeout) = self.executor.recovery_timeout() {
+            command += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
+        }
+        command
+    }
+}
