@@ -54,6 +54,8 @@ mod rabbitmq;
 #[cfg(all(target_os = "linux", feature = "redis"))]
 mod redis;
 #[cfg(target_os = "linux")]
+mod server_version;
+#[cfg(target_os = "linux")]
 mod sql;
 mod store_file;
 #[cfg(target_os = "linux")]

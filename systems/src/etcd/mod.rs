@@ -35,7 +35,9 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_harness::system::{
+    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, transcript,
+};
 use rashomon_harness::workload::{LOCKS, LONG_WATCHES};
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
 use serde_json::{Value as Json, json};
@@ -625,6 +627,8 @@ impl EtcdGateway {
         body: &Json,
         timeout: Duration,
     ) -> reqwest::Result<reqwest::Response> {
+        let url = self.version.path(path);
+        transcript::note(format_args!("POST http://{}{url} {body}", endpoint.address));
         self.request_to(endpoint, path).timeout(timeout).json(body).send().await
     }
 

@@ -37,6 +37,7 @@ use crate::after_restart::AfterRestartTasks;
 use crate::api::{ClusterHandle, Endpoint, Endpoints};
 use crate::faults::FaultTracker;
 use crate::monitor::{DataLossFault, Monitor, ReplicaProperties, startup_failure_lines};
+use crate::server_version;
 use crate::supervision::{self, NodeSupervisors};
 use crate::upgrade;
 
@@ -249,6 +250,7 @@ impl<D: Database> ManagedCluster<D> {
             }
             return Err(error);
         }
+        server_version::note_versions(&plan.store, directory).await;
         // Sync all disks, so that a power loss can only lose writes made after startup.
         hosts.sync_disks().map_err(InjectError::from)?;
         Node::first(plan.nodes).for_each(|node| cluster.supervision.begin_work(hosts, node));
@@ -276,6 +278,7 @@ impl<D: Database> ManagedCluster<D> {
         Endpoint { node, address }: Endpoint,
         launch: Launch,
     ) -> Result<(), SystemError> {
+        server_version::note_launch(&launch);
         self.data.push((node, launch.data.clone()));
         self.faults.monitor.watch(node, launch.log.clone(), Some(address));
         let hosts = self.faults.injector.hosts_mut();

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::{BoxFuture, SystemError};
+use rashomon_harness::system::{BoxFuture, SystemError, transcript};
 use rashomon_nemesis::Node;
 use redis::aio::MultiplexedConnection;
 use redis::{Client, Cmd, FromRedisValue, RedisError, cmd};
@@ -134,6 +134,22 @@ impl DatabaseApi for Redis {
     }
 }
 
+/// Records `command`, and sends it over `connection` to `address`.
+async fn send<T: FromRedisValue>(
+    address: SocketAddr,
+    connection: &mut MultiplexedConnection,
+    command: &Cmd,
+) -> Result<T, RedisError> {
+    let words = command.args_iter().filter_map(|word| match word {
+        redis::Arg::Simple(bytes) => {
+            Some(rashomon_checker::text::quote(String::from_utf8_lossy(bytes)))
+        }
+        _ => None,
+    });
+    transcript::note(format_args!("{address}> {}", words.collect::<Vec<_>>().join(" ")));
+    command.query_async(connection).await
+}
+
 fn sentinel_address(endpoint: Endpoint) -> SocketAddr {
     (endpoint.address.ip(), SENTINEL_PORT).into()
 }
@@ -215,7 +231,7 @@ impl RedisConnection {
         command: &mut Cmd,
     ) -> Result<T, RedisError> {
         let mut connection = self.connection(address).await?;
-        let response = command.query_async(&mut connection).await;
+        let response = send(address, &mut connection, command).await;
         if response.is_err() {
             self.connections.remove(&address);
         }
@@ -370,14 +386,14 @@ impl RedisConnection {
         let shortfall = async {
             if self.waitaof {
                 let (local, _): (u16, u16) =
-                    cmd("WAITAOF").arg(1).arg(0).arg(0).query_async(&mut connection).await?;
+                    send(server, &mut connection, cmd("WAITAOF").arg(1).arg(0).arg(0)).await?;
                 if local == 0 {
                     return Ok(Some("not synced".to_owned()));
                 }
             }
             let replicas: u16 = match self.wait {
                 0 => 0,
-                wait => cmd("WAIT").arg(wait).arg(0).query_async(&mut connection).await?,
+                wait => send(server, &mut connection, cmd("WAIT").arg(wait).arg(0)).await?,
             };
             Ok::<_, RedisError>(
                 (replicas < self.wait)
