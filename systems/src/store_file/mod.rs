@@ -83,6 +83,8 @@ pub(crate) struct StoreFileDefinition {
     workloads: Vec<WorkloadName>,
     /// The operation that the latest smoke test found missing, if any.
     found_missing: Mutex<Option<MissingOperation>>,
+    /// The required operations that smoke tests found missing in the client program.
+    unimplemented: Mutex<Vec<MissingOperation>>,
 }
 
 /// Whether `text` names a store file rather than a registered system.
@@ -139,6 +141,7 @@ impl StoreFileDefinition {
             functions,
             workloads,
             found_missing: Mutex::default(),
+            unimplemented: Mutex::default(),
         })
     }
 }
@@ -248,7 +251,8 @@ impl System for StoreFileDefinition {
 
     fn missing_operations(&self) -> Vec<MissingOperation> {
         let found = self.found_missing.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        self.undeclared_operation().or(found).into_iter().collect()
+        let required = self.unimplemented.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        self.undeclared_operation().or(found).into_iter().chain(required).collect()
     }
 
     fn has_client_processes(&self) -> bool {
@@ -317,9 +321,21 @@ impl System for StoreFileDefinition {
                 }
                 None => {
                     let has_cas = self.undeclared_operation().is_none();
-                    let missing = smoke_test::run(&mut *client, plan.workload, has_cas, deadline);
-                    let missing =
-                        missing.await.map_err(|error| blame_run_failure(error, &*cluster))?;
+                    let mut survey = self.survey(plan)?;
+                    let result = smoke_test::run(
+                        &mut *client,
+                        plan.workload,
+                        has_cas,
+                        deadline,
+                        &mut survey,
+                    )
+                    .await;
+                    let passed = result.is_ok().then_some(plan.workload);
+                    survey.update(
+                        &mut self.unimplemented.lock().unwrap_or_else(PoisonError::into_inner),
+                        passed,
+                    );
+                    let missing = result.map_err(|error| blame_run_failure(error, &*cluster))?;
                     if plan.workload.functions.contains(&"cas") && !self.declares_cas() {
                         *self.found_missing.lock().unwrap_or_else(PoisonError::into_inner) =
                             missing;
@@ -360,6 +376,15 @@ async fn start_nodes(
 }
 
 impl StoreFileDefinition {
+    /// Returns the survey for the smoke test of `plan`. Only a client program can lack operations:
+    /// a request that is always rejected is a mistake in the store file.
+    fn survey(&self, plan: &Plan) -> Result<smoke_test::Survey, Unsuitable> {
+        let profile = self.profile(plan.nodes)?;
+        let workloads = WorkloadName::all()
+            .filter(|it| self.file.client.is_some() && profile.check_workload(*it).is_ok());
+        Ok(smoke_test::Survey::new(workloads, Duration::from_millis(plan.operation_timeout_ms)))
+    }
+
     fn declares_cas(&self) -> bool {
         self.file.declared_operations().any(|f| f == "cas")
             || self.file.sql.is_some() && self.file.client.is_none()

@@ -59,7 +59,7 @@ impl Connection for SmokeTestDataFilter {
 }
 
 fn is_smoke_test_key(key: &Value) -> bool {
-    key.as_text() == Some(SMOKE_TEST_KEY)
+    key.as_text().is_some_and(|key| key.ends_with(SMOKE_TEST_KEY))
 }
 
 fn hide_smoke_test_data(f: &str, result: Value) -> Attempt {
@@ -123,7 +123,7 @@ mod tests {
             hide_smoke_test_data("drain", Value::list([1.into(), SMOKE_TEST_MESSAGE])),
             Attempt::Done(value("[1]"))
         );
-        let seen = r#"[{"events":[[1,"rehearsal",7]]},{"events":[[2,"rehearsal",7],[3,"x0",1]]},{"revision":3}]"#;
+        let seen = r#"[{"events":[[1,"rehearsal",7]]},{"events":[[2,"watch-rehearsal",7],[3,"x0",1]]},{"revision":3}]"#;
         let shown = r#"[{"events":[[3,"x0",1]]},{"revision":3}]"#;
         assert_eq!(hide_smoke_test_data("watch", value(seen)), Attempt::Done(value(shown)));
     }

@@ -12,6 +12,18 @@ use super::{SMOKE_TEST_KEY, SMOKE_TEST_MESSAGE, SmokeTest, never_succeeded_error
 /// The time to live of the lease, in milliseconds: it must outlast the smoke test on a slow machine.
 const LEASE_TTL_MS: i64 = 60_000;
 
+/// Returns the first write that the smoke test of `workload` performs, if it has one.
+pub(super) fn first_write(workload: WorkloadName) -> Option<Operation> {
+    Some(match workload.name {
+        "bank" => transfer(ACCOUNTS[0], ACCOUNTS[1], 1),
+        "queue" => Operation::keyless("enqueue", SMOKE_TEST_MESSAGE),
+        "log" => Operation::new("send", SMOKE_TEST_KEY.into(), 7),
+        "lease" => Operation::new("grant", SMOKE_TEST_KEY.into(), LEASE_TTL_MS),
+        "watch" => Operation::new("put", SMOKE_TEST_KEY.into(), 7),
+        _ => return None,
+    })
+}
+
 impl SmokeTest<'_> {
     pub(super) async fn test_collection_workload(
         &mut self,
@@ -59,7 +71,7 @@ impl SmokeTest<'_> {
                 let deadline = self.deadline;
                 self.retry_until_ok(&enqueue).await?;
                 self.deadline = deadline;
-                let error = match self.client.perform(&consume).await.outcome {
+                let error = match self.perform(&consume).await {
                     Outcome::Ok(found) if contains_message(&found) => break,
                     Outcome::Ok(found) => {
                         setup_error(&format!("after `{enqueue}`, `{consume}` returns {found}"))
@@ -117,7 +129,7 @@ impl SmokeTest<'_> {
     async fn retry_non_idempotent(&mut self, operation: &Operation) -> Result<(), SystemError> {
         self.extend_deadline();
         loop {
-            match self.client.perform(operation).await.outcome {
+            match self.perform(operation).await {
                 Outcome::Ok(_) => return Ok(()),
                 Outcome::Info(_) => return self.retry_until_definite(operation).await.map(drop),
                 Outcome::Fail(why) if !self.wait_for_retry().await => {

@@ -6,10 +6,12 @@
 //! wrong expected value reports success and really takes effect, the real test will report it.
 //!
 //! The smoke test uses the key `rehearsal`, moves 1 between two accounts and back, and drains the
-//! queue. Every operation except `cas` must succeed at least once.
+//! queue. Every operation except `cas` must succeed at least once. If a client program keeps
+//! rejecting one, a [`Survey`] finds out whether the program lacks it.
 
 mod collections;
 pub(super) mod custom;
+mod survey;
 
 use std::time::{Duration, Instant};
 
@@ -22,6 +24,7 @@ use rashomon_harness::workload::WorkloadName;
 
 use super::client_program::CLIENT_ERROR_PREFIX;
 use crate::api::TIMEOUT;
+pub(super) use survey::Survey;
 
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Time that a write may take to become visible before the smoke test treats it as missing.
@@ -35,19 +38,22 @@ pub(super) const SMOKE_TEST_MESSAGE: Value = Value::Int(2_000_000_007);
 
 /// Tries each operation of `workload`, with compare-and-set only if `has_cas`. The store has until
 /// `deadline` to start serving. Returns an operation that the store lacks, if the workload can run
-/// without it.
+/// without it. Other missing operations are errors, and `survey` lists them.
 pub(super) async fn run(
     client: &mut dyn Client,
     workload: WorkloadName,
     has_cas: bool,
     deadline: Instant,
+    survey: &mut Survey,
 ) -> Result<Option<MissingOperation>, SystemError> {
     let Some(probe) = WriteReadCheck::of(workload) else {
         let read = workload.reads.of(&[SMOKE_TEST_KEY.into()]).remove(0);
-        SmokeTest { client, deadline, read }.test_collection_workload(workload).await?;
+        SmokeTest { client, workload, survey, deadline, read }
+            .test_collection_workload(workload)
+            .await?;
         return Ok(None);
     };
-    let mut test = SmokeTest { client, deadline, read: probe.read.clone() };
+    let mut test = SmokeTest { client, workload, survey, deadline, read: probe.read.clone() };
     test.write_and_read(probe, &(workload.initial)()).await?;
     let missing = match has_cas && workload.functions.contains(&"cas") {
         true => test.compare_and_set().await?,
@@ -100,15 +106,24 @@ impl WriteReadCheck {
 
 struct SmokeTest<'a> {
     client: &'a mut dyn Client,
+    workload: WorkloadName,
+    survey: &'a mut Survey,
     deadline: Instant,
     read: Operation,
 }
 
 impl SmokeTest<'_> {
-    /// Sleeps briefly, and returns whether there is time for another attempt.
+    /// Performs an operation through the survey, which counts its rejections.
+    async fn perform(&mut self, operation: &Operation) -> Outcome {
+        self.survey.perform(self.client, operation).await
+    }
+
+    /// Sleeps briefly, and returns whether to make another attempt: there is time for it, and the
+    /// store does not lack the operation.
     async fn wait_for_retry(&mut self) -> bool {
         tokio::time::sleep(RETRY_DELAY).await;
-        Instant::now() < self.deadline
+        let is_late = Instant::now() >= self.deadline;
+        !self.survey.finds_operation_missing(self.client, self.workload, is_late).await && !is_late
     }
 
     /// Reads until `wanted` accepts the value or the deadline passes. Returns the last value read.
@@ -117,7 +132,7 @@ impl SmokeTest<'_> {
         // Errors of the client program are not transient, so give up after three.
         let (mut attempts_left, mut last_error) = (3, String::new());
         loop {
-            let why = match self.client.perform(&read).await.outcome {
+            let why = match self.perform(&read).await {
                 Outcome::Ok(value) => {
                     let value = read_value(&read, value);
                     if wanted(&value) || !self.wait_for_retry().await {
@@ -153,7 +168,7 @@ impl SmokeTest<'_> {
         }
         let mut was_retried = false;
         loop {
-            match self.client.perform(&probe.write).await.outcome {
+            match self.perform(&probe.write).await {
                 Outcome::Ok(_) => break,
                 Outcome::Fail(why) | Outcome::Info(why) if !self.wait_for_retry().await => {
                     return Err(setup_error(&format!("no write succeeds: {why}")));
@@ -229,7 +244,7 @@ impl SmokeTest<'_> {
     ) -> Result<Result<Value, String>, SystemError> {
         self.extend_deadline();
         loop {
-            match self.client.perform(operation).await.outcome {
+            match self.perform(operation).await {
                 Outcome::Ok(value) => return Ok(Ok(value)),
                 Outcome::Fail(why) => return Ok(Err(why)),
                 Outcome::Info(why) if !self.wait_for_retry().await => {
@@ -255,7 +270,7 @@ impl SmokeTest<'_> {
     ) -> Result<Value, SystemError> {
         self.extend_deadline();
         loop {
-            let error = match self.client.perform(operation).await.outcome {
+            let error = match self.perform(operation).await {
                 Outcome::Ok(value) if is_expected(&value) => return Ok(value),
                 Outcome::Ok(value) => setup_error(&format!(
                     "`{operation}` must return {expected}, but returns {value}"
@@ -373,7 +388,7 @@ mod tests {
     async fn smoke_test_result(workload: &str, mut client: MockClient) -> Result<(), String> {
         let workload: WorkloadName = workload.parse().expect(workload);
         let deadline = Instant::now() + Duration::from_millis(100);
-        let outcome = run(&mut client, workload, true, deadline).await;
+        let outcome = run(&mut client, workload, true, deadline, &mut Survey::default()).await;
         outcome.map(drop).map_err(|error| error.to_string())
     }
 
@@ -414,7 +429,14 @@ mod tests {
             ((u32::MAX, "unknown operation"), true),
         ] {
             let mut client = MockClient { cas_rejections, ..MockClient::default() };
-            let missing = run(&mut client, WorkloadName::default(), true, Instant::now()).await;
+            let missing = run(
+                &mut client,
+                WorkloadName::default(),
+                true,
+                Instant::now(),
+                &mut Survey::default(),
+            )
+            .await;
             assert_eq!(missing.unwrap().is_some(), is_missing, "{cas_rejections:?}");
         }
     }
@@ -453,12 +475,28 @@ mod tests {
         let is_other =
             |it: &WorkloadName| WriteReadCheck::of(*it).is_none() && it.name != "long-watch";
         for workload in WorkloadName::all().filter(is_other) {
-            let complete =
-                run(&mut ClientLackingOperation(""), workload, true, Instant::now()).await;
+            let complete = run(
+                &mut ClientLackingOperation(""),
+                workload,
+                true,
+                Instant::now(),
+                &mut Survey::default(),
+            )
+            .await;
             assert!(complete.is_ok(), "{workload}: {complete:?}");
             for &f in workload.functions {
                 cases.spawn(async move {
-                    (f, run(&mut ClientLackingOperation(f), workload, true, Instant::now()).await)
+                    (
+                        f,
+                        run(
+                            &mut ClientLackingOperation(f),
+                            workload,
+                            true,
+                            Instant::now(),
+                            &mut Survey::default(),
+                        )
+                        .await,
+                    )
                 });
             }
         }
