@@ -9,6 +9,9 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::transcript::Server;
+
 /// Timeout for a single command. Only a hang reaches this limit.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(240);
 
@@ -103,6 +106,11 @@ impl TestDir {
             .any(|name| store.starts_with(name));
         let _guard = is_heavy.then(|| HEAVY_CLUSTER.lock().unwrap_or_else(PoisonError::into_inner));
         let run = self.rashomon(&[&["test", "--store", store], arguments].concat());
+        let has_started = matches!(run.code(), Some(0 | 3)) && !arguments.contains(&"--out");
+        if has_started && !store.contains(".toml") {
+            let versions = Server::read(&RunDir::open(self.latest_run())).versions;
+            assert!(!versions.is_empty(), "the run did not record the version of {store}");
+        }
         if run.code() != Some(4) {
             return Some(run);
         }
