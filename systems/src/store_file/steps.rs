@@ -9,7 +9,6 @@ use rashomon_harness::run::orders::{Reply, Task};
 use rashomon_harness::system::{BoxFuture, SystemError, transcript};
 #[cfg(target_os = "linux")]
 use rashomon_nemesis::Node;
-use tokio::net::TcpStream;
 
 use super::cluster::StoreFileCluster;
 use super::file::{NodeSelector, Step};
@@ -259,14 +258,6 @@ impl StoreFileCluster {
     /// Whether a node responds to the `ready` request with a 2xx status or, if there is no such
     /// request, accepts connections.
     pub(super) async fn is_ready(&self, endpoint: Endpoint) -> bool {
-        let Some(ready) = self.file.node_settings(endpoint.node).ready else {
-            let connected =
-                tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(endpoint.address));
-            return matches!(connected.await, Ok(Ok(_)));
-        };
-        let target = ready.target.fill(|name| node_placeholder_value(&endpoint, name));
-        let received =
-            self.http.exchange(endpoint, (&ready.method, target), None, PROBE_TIMEOUT).await;
-        received.is_ok_and(|(response, _)| (200..300).contains(&response.status))
+        self.check_ready(endpoint).await.is_ok()
     }
 }
