@@ -134,18 +134,3 @@ pub(crate) fn matching_caveats(
     };
     load_caveats(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
 }
-
-/// Returns whether most nodes were down at the same time.
-pub(crate) fn majority_was_down(results: &Results, _history: &History) -> bool {
-    let mut outages = Vec::new();
-    for fault in &results.coverage.faults {
-        if let Some(rashomon_nemesis::Action::Shutdown(_, nodes)) = fault.action() {
-            outages.push((fault.from_ns..=fault.to_ns.unwrap_or(u64::MAX), nodes));
-        }
-    }
-    let down_at = |time: &u64| {
-        let active = outages.iter().filter(|(span, _)| span.contains(time));
-        active.flat_map(|(_, nodes)| nodes).collect::<std::collections::BTreeSet<_>>().len()
-    };
-    outages.iter().any(|(span, _)| 2 * down_at(span.start()) > usize::from(results.plan.nodes))
-}

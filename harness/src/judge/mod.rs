@@ -8,6 +8,7 @@ mod caveat;
 mod coverage;
 pub(crate) mod evidence;
 mod long_runs;
+mod outage;
 mod warnings;
 
 use std::fs;
@@ -28,7 +29,7 @@ use crate::results::{Coverage, FunctionSummary, Remarks, Results, VerdictKind};
 use crate::run::run_dir::RunDir;
 use crate::run::{NodeNames, Recovery};
 
-pub(crate) use caveat::majority_was_down;
+pub(crate) use outage::majority_was_down;
 pub(crate) use caveat::matching_caveats;
 pub use caveat::{Caveat, Trigger};
 pub use coverage::{coverage, functions};
