@@ -70,3 +70,33 @@ fn forbidden_user_namespaces_are_an_infrastructure_error_with_a_hint() {
         assert!(run.full_output().contains("user.max_user_namespaces"), "{}", run.full_output());
     }
 }
+
+/// Runs a hunt of a store file with `settings`, which can use the templates of `rashomon init`.
+#[cfg(target_os = "linux")]
+fn hunt(dir: &TestDir, settings: &str, budget: &str) -> (CommandOutput, serde_json::Value) {
+    dir.write("store.py", include_str!("../../examples/your-store/store.py"));
+    dir.write("client.py", include_str!("../../examples/your-store/client.py"));
+    dir.write("store.toml", format!("{settings}\nguarantees = 'no-values-from-nowhere'"));
+    let words = "hunt --store store.toml --jobs 1 --seed 1 --out out --json --time-budget";
+    let run = dir.rashomon(&words.split(' ').chain([budget]).collect::<Vec<_>>());
+    let summary = serde_json::from_str(&run.stdout).expect(&run.stderr);
+    (run, summary)
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+fn a_hunt_skips_the_workloads_that_the_client_does_not_implement() {
+    let dir = TestDir::new();
+    let settings = "start = 'python3 store.py {address} {nodes}'\n\
+                    client = 'python3 client.py {address}'";
+    let (run, summary) = hunt(&dir, settings, "1s");
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert_eq!(run.stderr.matches("note: not testing the workloads").count(), 1, "{}", run.stderr);
+    let untested = summary["coverage"]["untested"]["workloads"].as_array().unwrap();
+    assert!(untested.contains(&"list-append".into()), "{summary}");
+
+    let test = dir.rashomon(&["test", "--store", "store.toml", "--workload", "set"]);
+    assert_eq!(test.code(), Some(4), "{}", test.full_output());
+    assert!(test.stderr.contains("there is no operation add"), "{}", test.full_output());
+}

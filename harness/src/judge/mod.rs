@@ -29,11 +29,11 @@ use crate::results::{Coverage, FunctionSummary, Remarks, Results, VerdictKind};
 use crate::run::run_dir::RunDir;
 use crate::run::{NodeNames, Recovery};
 
-pub(crate) use outage::majority_was_down;
 pub(crate) use caveat::matching_caveats;
 pub use caveat::{Caveat, Trigger};
 pub use coverage::{coverage, functions};
 pub use long_runs::Digest;
+pub(crate) use outage::majority_was_down;
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::judge::*;

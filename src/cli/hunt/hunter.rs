@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rashomon_harness::campaign::{Cell, Ending};
 use rashomon_harness::figures::many;
 use rashomon_harness::hunt::{Choices, Entry, Hunt, Reproduction, Space, Trial};
-use rashomon_harness::plan::Plan;
+use rashomon_harness::plan::{Capabilities, Plan};
 use rashomon_harness::system::{System, Unsuitable};
 use rashomon_report::campaign::short;
 use rashomon_report::hunt::{elapsed, reproduction_rate};
@@ -83,6 +83,8 @@ struct SchedulerState {
     runs: usize,
     verdicts: usize,
     last_progress: Instant,
+    /// The dropped parts of the search space for which a note has been printed.
+    noted: BTreeSet<String>,
 }
 
 /// Work on a finding.
@@ -120,6 +122,7 @@ impl Hunter {
             runs: 0,
             verdicts: 0,
             last_progress: Instant::now(),
+            noted: BTreeSet::new(),
         };
         Hunter {
             stores,
@@ -195,8 +198,7 @@ impl Hunter {
         if executor.should_stop() || self.is_search_over(&self.state()) {
             return;
         }
-        let trial = self.state().trial(&self.space, seed);
-        let Some((entry, rerun)) = runner.run_and_check_excuses(trial, seed) else { return };
+        let Some((entry, rerun)) = self.run_supported_workload(&runner, seed) else { return };
         self.record_run(&runner, entry);
         if let Some(rerun) = rerun {
             runner.add_rerun(rerun, |_, _| true);
@@ -245,6 +247,48 @@ impl Hunter {
         let store =
             store.ok_or_else(|| Unsuitable(format!("this hunt does not test the store {name}")))?;
         Ok((&*store.0, trial.plan(&*store.0, cell.bug.as_deref())?))
+    }
+
+    /// Returns the part of the search space in which runs can work, and the seeds of the failed
+    /// runs that narrowed it. Prints a note for each part that is newly dropped.
+    fn narrowed_space(&self) -> (Space, BTreeSet<u64>) {
+        let capabilities = self.stores.iter().flat_map(|store| Capabilities::of(&*store.0, None));
+        let narrowed = self.space.narrowed(&Vec::from_iter(capabilities), &self.state());
+        for (part, why) in &narrowed.dropped {
+            if self.scheduler().noted.insert(part.clone()) {
+                status!("note: not testing {part}: {}", short(why));
+            }
+        }
+        (narrowed.space, narrowed.failed_seeds)
+    }
+
+    /// Executes the run for `seed`, as [`TrialRunner::run_and_check_excuses`] does. If its smoke
+    /// test finds that the store lacks the workload, discards the run and chooses another.
+    fn run_supported_workload(
+        &self,
+        runner: &TrialRunner<'_>,
+        seed: u64,
+    ) -> Option<(Entry, Option<Entry>)> {
+        let (mut space, failed_seeds) = self.narrowed_space();
+        if failed_seeds.contains(&seed) {
+            return None;
+        }
+        loop {
+            let trial = self.state().trial(&space, seed);
+            let (mut entry, rerun) = runner.run_and_check_excuses(trial, seed)?;
+            space = self.narrowed_space().0;
+            if entry.record.ending != Ending::Infrastructure
+                || space.has_workload(&entry.note.trial.setup.workload)
+            {
+                return Some((entry, rerun));
+            }
+            runner.delete_directory(&mut entry);
+            // Even a hunt that has no time left must test something.
+            let has_runs = self.state().entries().next().is_some();
+            if runner.executor.is_stopped() || has_runs && runner.executor.should_stop() {
+                return None;
+            }
+        }
     }
 
     /// Logs a finished run, and prints progress.
