@@ -71,6 +71,9 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         (true, _) if changes_inputs || arguments.repeat.is_some() => Some(
             "--repeat, --binary and --saved-scripts need a live run; a simulated one repeats exactly",
         ),
+        (true, _) if arguments.output.known.is_given() || arguments.output.junit.is_some() => {
+            Some("--known and --junit need a live run; use `campaign --sim` for simulated ones")
+        }
         (false, None) if changes_inputs => Some(
             "--binary and --saved-scripts need the directory of a run; edit `store` in the plan instead",
         ),
