@@ -7,6 +7,7 @@
 
 mod demangle;
 mod file_changes;
+mod own_signals;
 mod process_image;
 mod ptrace;
 mod refused_calls;

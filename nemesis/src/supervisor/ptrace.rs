@@ -68,6 +68,15 @@ pub(super) fn resume(thread: Tid, how: ResumeMode) {
     let _ = unsafe { ptrace(request, thread, signal as usize) };
 }
 
+/// Sends `signal` to one thread of `process`.
+pub(super) fn signal_thread(process: Tid, thread: Tid, signal: i32) -> io::Result<()> {
+    // SAFETY: all arguments are plain numbers.
+    match unsafe { libc::syscall(libc::SYS_tgkill, process, thread, signal) } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
+    }
+}
+
 /// The registers of a stopped thread, in the order of `user_regs_struct`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Registers([u64; 27]);

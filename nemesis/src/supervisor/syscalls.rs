@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use libc::sock_filter;
 
+use super::own_signals::{CRASH_SIGNALS, KILL};
 use super::ptrace::{Registers, Tid};
 
 /// How a system call identifies its file, with the index of the relevant argument.
@@ -110,7 +111,8 @@ pub(super) fn async_io_call(registers: &Registers) -> Option<&'static str> {
     ASYNC_IO_SYSCALLS.into_iter().find(is_made).map(|(_, name)| name)
 }
 
-/// Returns the seccomp filter that stops a thread at [`SYSCALLS`] and [`ASYNC_IO_SYSCALLS`].
+/// Returns the seccomp filter that stops a thread at [`SYSCALLS`] and [`ASYNC_IO_SYSCALLS`], and
+/// when it sends one of the [`CRASH_SIGNALS`].
 pub(super) fn seccomp_filter() -> Vec<sock_filter> {
     const X86_64: u32 = 0xc000_003e;
     let instruction = |code: u32, k: u32, jt, jf| sock_filter { code: code as u16, jt, jf, k };
@@ -140,6 +142,11 @@ pub(super) fn seccomp_filter() -> Vec<sock_filter> {
     }
     for (number, _) in ASYNC_IO_SYSCALLS {
         filter.push(skip_unless(libc::BPF_JEQ, number, 1));
+        filter.push(result(libc::SECCOMP_RET_TRACE));
+    }
+    filter.extend([skip_unless(libc::BPF_JEQ, KILL, 1 + 2 * CRASH_SIGNALS.len() as u8), load(24)]);
+    for signal in CRASH_SIGNALS {
+        filter.push(skip_unless(libc::BPF_JEQ, signal.cast_unsigned(), 1));
         filter.push(result(libc::SECCOMP_RET_TRACE));
     }
     filter.push(allow);

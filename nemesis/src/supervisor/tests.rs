@@ -151,3 +151,19 @@ async fn a_function_is_reached_in_a_process_that_makes_no_traced_call() {
         assert_eq!(hit.stack[0], "handle");
     }
 }
+
+#[tokio::test]
+async fn a_crash_signal_that_a_thread_sends_to_its_process_is_not_overtaken_by_its_exit() {
+    use std::os::unix::process::ExitStatusExt;
+    for signal in own_signals::CRASH_SIGNALS.into_iter().cycle().take(15) {
+        let Some(mut node) = TestNode::needing("python3") else { return };
+        let script = format!(
+            "import os, threading, time\n\
+             threading.Thread(target=lambda: (os.kill(os.getpid(), {signal}), os._exit(1))).start()\n\
+             time.sleep(100)"
+        );
+        node.launch.args = ["-I", "-S", "-c", &script].map(OsString::from).into();
+        let status = tokio::time::timeout(TIMEOUT, node.start().wait()).await.unwrap().unwrap();
+        assert_eq!(status.signal(), Some(signal), "{status}: {}", node.log());
+    }
+}

@@ -226,6 +226,7 @@ impl Tracer {
             return ptrace::resume(thread, ResumeMode::Run(0));
         }
         let Some(call) = FileSyscall::of(thread, &registers) else {
+            super::own_signals::redirect(thread, registers);
             return ptrace::resume(thread, ResumeMode::Run(0));
         };
         if state.has_crash_points
