@@ -65,6 +65,8 @@ impl RunDir {
         let path = plan.store.split(':').next().unwrap_or_default();
         let store = &plan.store[path.rfind('/').map_or(0, |slash| slash + 1)..];
         let store = store.rsplit_once(Plan::NAME_SETTING).map_or(store, |(_, name)| name);
+        let is_shown = |part: &&str| !part.starts_with("program=");
+        let store = Vec::from_iter(store.split([':', ',']).filter(is_shown)).join("-");
         let store: String = store.chars().take(60).collect();
         let name = format!("{store}-{}-{}", plan.workload.name, plan.seed);
         RunDir::create(parent, &name, SystemTime::now())
