@@ -41,7 +41,11 @@ impl KnownOption {
     pub(super) fn check(&self, results: &Results, directory: &RunDir) -> CheckedRun {
         let mut record = record_with_verdict(&Cell::of(&results.plan), results);
         record.run = Some(directory.name());
-        let mut line = Line { record, evidence: Some(Evidence::of_run(results, directory)) };
+        let evidence = match self.is_given() {
+            true => Evidence::of_run(results, directory),
+            false => Evidence::of(results, None),
+        };
+        let mut line = Line { record, evidence: Some(evidence) };
         let (issues, was_violation) = (self.issues(), line.record.ending == Ending::Violation);
         issues.waive(&mut line, &[directory.path().with_file_name("")]);
         let mut leftovers = Leftovers::of(&[line.as_run()], &issues);

@@ -93,6 +93,20 @@ fn two_crashes_are_two_findings_and_knowing_one_does_not_hide_the_other() {
 }
 
 #[test]
+fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
+    let Some(dir) = project() else { return };
+    dir.write("known.toml", "[[issue]]\nname = 'n'\nsymptom = 'stale-read'\n");
+    for (defect, code, text) in [("stale", 0, "KNOWN  "), ("stale+cas", 1, "not known")] {
+        let test =
+            format!("test --store kv.toml:defect={defect} --nodes 1 --nemesis none --seed 1");
+        let options =
+            "--concurrency 1 --workload register:keys=1 --time-limit 4s --known known.toml";
+        let Some(output) = run(&dir, &format!("{test} {options}")) else { return };
+        assert_exits(&output, code, text);
+    }
+}
+
+#[test]
 fn a_hunt_hands_over_a_minimised_finding() {
     let Some(dir) = project() else { return };
     let hunt =

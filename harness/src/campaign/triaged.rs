@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::plan::{Plan, Shard};
+use super::record::Ending;
 use super::summary::{Summary, group_violations, shard_records_by_slot};
 use crate::triage::{Identity, KnownIssues, Leftovers, Line, Run, Severity};
 
@@ -54,6 +55,10 @@ impl Triaged {
         let groups = group_violations(runs, &summary.cells).into_iter();
         let findings;
         (summary.kinds, findings) = groups.map(|(kind, it)| (kind, describe(it))).unzip();
+        // A hunt's reruns are not among its runs, but their violations count.
+        if !summary.kinds.is_empty() {
+            summary.verdict = Ending::Violation;
+        }
         Triaged { summary, findings, leftovers: Leftovers::of(runs, known) }
     }
 

@@ -13,7 +13,7 @@ use super::shrinker::ScheduleShrinker;
 use super::trial::Timeline;
 
 /// Number of runs used to measure the rate of a violation that is not minimised yet.
-const FIRST_MEASUREMENT_RUNS: u32 = 3;
+const FIRST_MEASUREMENT_RUNS: u32 = 4;
 /// Number of runs used to measure the reproduction rate.
 const MEASUREMENT_RUNS: u32 = 8;
 /// Number of reruns without the violation after which a schedule counts as unreliable. Its length
@@ -73,6 +73,15 @@ pub struct Minimised {
 }
 
 impl Minimised {
+    /// Forgets which faults and crash point are needed, unless the violation reproduces reliably. A
+    /// rare one may have stayed away from the runs without them by chance.
+    #[doc(hidden)]
+    pub fn forget_unproven_needs(&mut self) {
+        let is_rare = 2 * self.reproduced < self.runs;
+        self.needs.take_if(|needs| is_rare && !needs.is_empty());
+        self.point.take_if(|_| is_rare || self.reproduced < 2);
+    }
+
     /// Returns the best schedule of `search`, without a rate.
     fn of(search: ScheduleShrinker<'_>) -> Self {
         let needs = search.needs();
@@ -123,8 +132,7 @@ pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attem
         }
     }
     measure_reproduction_rate(&mut best, [MEASUREMENT_RUNS; 2], attempts);
-    // A rare violation may have stayed away from the runs without the crash point by chance.
-    best.point = best.point.filter(|_| best.reproduced > 1 && 2 * best.reproduced >= best.runs);
+    best.forget_unproven_needs();
     best
 }
 

@@ -77,7 +77,10 @@ impl Outcome {
         let evidence = outcome.evidence(record);
         Caveat::waive(directory, evidence, record);
         let weakness = |violation: &Violation| {
-            let waiver = violation.waiver.as_ref().filter(|it| it.is_documented)?;
+            let waiver = violation
+                .waiver
+                .as_ref()
+                .filter(|it| it.is_documented && !violation.follows_loss)?;
             let (anomaly, why) = (violation.signature.to_string(), violation.why.clone());
             Some(Weakness { anomaly, why, sources: vec![waiver.reason.clone()] })
         };

@@ -218,7 +218,9 @@ impl Hunt {
         }
     }
 
-    fn waive_known_issues(&self, entry: &mut Entry) {
+    /// Waives the known issues of `entry`, as [`add`](Self::add) does.
+    #[doc(hidden)]
+    pub fn waive_known_issues(&self, entry: &mut Entry) {
         let Entry { record, note: Note { trial, outcome, .. } } = entry;
         if record.kind.is_none() {
             return;

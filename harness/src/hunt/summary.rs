@@ -206,7 +206,15 @@ impl Hunt {
                 listed.run = listed.run.take().or_else(|| entry.record.run.clone());
             }
         }
-        let findings: Vec<Finding> = self.violation_groups().iter().map(Finding::of).collect();
+        let groups = self.violation_groups();
+        let mut findings: Vec<Finding> = groups.iter().map(Finding::of).collect();
+        let titles = Vec::from_iter(findings.iter().map(|it| it.title.clone()));
+        for (finding, group) in findings.iter_mut().zip(&groups) {
+            let faults = Vec::from_iter(group.identity.common_faults()).join(" and ");
+            if !faults.is_empty() && titles.iter().filter(|it| **it == finding.title).count() > 1 {
+                finding.title += &format!(" in runs with {faults}");
+            }
+        }
         let Leftovers { waived, fatal_lines, unmatched_known_issues } =
             Leftovers::of(&self.runs(), &self.known);
         Summary {

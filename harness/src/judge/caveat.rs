@@ -125,6 +125,7 @@ pub(crate) fn matching_caveats(
     history: Option<&History>,
 ) -> Vec<String> {
     let mut evidence = Evidence::of(results, history);
+    evidence.violations.retain(|it| !it.follows_loss);
     if let Some(row) = results.explained().filter(|_| results.verdict == VerdictKind::Valid) {
         evidence.violations = Violation::of_unclaimed(row, results);
     }

@@ -1,26 +1,31 @@
 //! What a campaign or hunt keeps of one run in order to identify its violations later.
 
 use std::borrow::Borrow;
+use std::time::Duration;
 
-use rashomon_checker::history::{History, ReadOptions, load_file};
+use rashomon_checker::history::{History, read_file};
+use rashomon_checker::linearizability::Options;
 use rashomon_checker::verdict::{Finding, FindingKind, Findings};
 use serde::{Deserialize, Serialize};
 
 use super::fault_kinds::{self, Kinds};
 use super::groups::Run;
 use super::templates::{self, Hash, Ordinary};
-use super::violation::{Violation, Waiver};
+use super::violation::{Violation, Waiver, symptoms, without_consequences};
 use crate::campaign::{Ending, Record, Signature};
 use crate::fatal::is_fatal_line;
-use crate::judge::majority_was_down;
+use crate::guarantees::LINEARIZABLE;
+use crate::judge::{Scope, judge_events, majority_was_down};
 use crate::plan::as_given;
-use crate::results::Results;
+use crate::results::{Results, VerdictKind};
 use crate::run::run_dir::RunDir;
 
 /// Number of log lines that are kept of a run with a violation.
 const LINES_MAX: usize = 24;
 /// Number of lines that look fatal that are kept of a run without a violation.
 const FATAL_LINES_MAX: usize = 4;
+/// Time limit for checking a history without its reads.
+const SECOND_CHECK_LIMIT: Duration = Duration::from_secs(10);
 /// Number of characters that are kept of a log line.
 const LINE_LENGTH_MAX: usize = 400;
 
@@ -61,18 +66,36 @@ impl Evidence {
         Evidence {
             store: as_given(&results.plan.store).to_owned(),
             workload: results.plan.workload.name.to_owned(),
-            violations: Violation::all(results),
+            violations: Violation::all(results, history),
             faults: fault_kinds::of_run(&results.coverage.faults, u64::MAX),
             events: events.map(str::to_owned).collect(),
             ..Evidence::default()
         }
     }
 
-    /// Like [`of`](Self::of), but reads the history from `run` if it is needed.
+    /// Like [`of`](Self::of), but reads the history from `run` if it has a violation.
+    ///
+    /// The checker reports one counterexample for each guarantee. If that is a stale read, the
+    /// history is checked again without its reads, so that a second bug is not hidden.
     pub fn of_run(results: &Results, run: &RunDir) -> Self {
-        let is_needed = results.recovery.missing.is_some() && !results.plan.is_long();
-        let loaded = is_needed.then(|| load_file(&run.history(), ReadOptions::default()).ok());
-        Self::of(results, loaded.flatten().map(|it| it.history).as_ref())
+        let is_needed = results.verdict == VerdictKind::Violation && !results.plan.is_long();
+        let recording = is_needed.then(|| read_file(&run.history()).ok()).flatten();
+        let Some(mut events) = recording.map(|it| it.events) else {
+            return Self::of(results, None);
+        };
+        let mut evidence = Self::of(results, History::from_events(&events).ok().as_ref());
+        let is_stale = |it: &Violation| {
+            it.signature.guarantee == LINEARIZABLE && it.symptom() == symptoms::STALE_READ
+        };
+        if evidence.counted().any(is_stale) {
+            events.retain(|event| &*event.f != "read");
+            let scope = Scope { all: false, limits: Options::within(SECOND_CHECK_LIMIT) };
+            let again = judge_events(&results.plan, &events, results.recovery.clone(), &scope);
+            let row = |it: &Results| Some(Violation::of_row(it.first_violated()?, it));
+            evidence.violations.extend(again.ok().and_then(|it| row(&it.results)));
+            evidence.violations = without_consequences(evidence.violations);
+        }
+        evidence
     }
 
     /// Returns the evidence of a run of which only `record` is known.
@@ -90,7 +113,10 @@ impl Evidence {
     pub fn add_invariant(&mut self, signature: &Signature, why: &str) {
         self.violations.retain(|it| it.kind != FindingKind::Invariant);
         let faults = self.faults.clone();
-        self.violations.insert(0, Violation { faults, ..Violation::of_signature(signature, why) });
+        self.violations.insert(
+            0,
+            Violation { faults, is_root_cause: true, ..Violation::of_signature(signature, why) },
+        );
     }
 
     /// Adds the unusual lines in the logs of `run`, whose result is `record`. The templates of a
@@ -103,7 +129,9 @@ impl Evidence {
             line.chars().take(LINE_LENGTH_MAX).collect()
         };
         if self.violations.is_empty() {
-            let fatal = lines.iter().filter(|(_, line)| is_fatal_line(line));
+            // The first line of a Python traceback says nothing. Its last line is tested too.
+            let is_fatal = |line: &str| is_fatal_line(line) && !line.starts_with("Traceback");
+            let fatal = lines.iter().filter(|(_, line)| is_fatal(line));
             self.fatal_lines = fatal.take(FATAL_LINES_MAX).map(|it| shorten(&it.1)).collect();
         }
         let mut ordinary = ordinary.lock();

@@ -13,6 +13,8 @@ pub(crate) type Kinds = BTreeSet<String>;
 
 pub(crate) const KILL: &str = "kill";
 pub(crate) const POWER_LOSS: &str = "power-loss";
+/// Any fault that ends a node's process.
+const RESTART: &str = "restart";
 /// Any fault of the network.
 pub(crate) const LINK: &str = "link";
 /// The event that a new leader was elected.
@@ -23,7 +25,7 @@ pub(crate) const MAJORITY_DOWN: &str = "majority-down";
 /// Names that stand for any of several kinds. A power loss also kills the node.
 const FAMILIES: [(&str, &[&str]); 9] = [
     (KILL, &[POWER_LOSS]),
-    ("restart", &[KILL, "stop", POWER_LOSS]),
+    (RESTART, &[KILL, "stop", POWER_LOSS]),
     ("cut", &["partition"]),
     (LINK, &["partition", "hold", "slow", "lose", "limit", "reset", "half-open"]),
     ("clock", &["clock-jump", "clock-drift", "clock-strobe"]),
@@ -67,6 +69,17 @@ pub(crate) fn contains(kinds: &Kinds, name: &str) -> bool {
     let name = verbs::current(name);
     let members = FAMILIES.iter().filter(|(family, _)| *family == name).flat_map(|it| it.1);
     members.chain([&name]).any(|kind| kinds.contains(*kind))
+}
+
+/// Returns the kinds that each of `sets` [`contains`].
+pub(super) fn common<'a>(sets: impl IntoIterator<Item = &'a Kinds> + Clone) -> Kinds {
+    let all = sets.clone().into_iter().flatten().map(String::as_str).chain([RESTART]);
+    let is_common = |kind: &&str| sets.clone().into_iter().all(|set| contains(set, kind));
+    let mut common = Kinds::from_iter(all.filter(is_common).map(str::to_owned));
+    if common.remove(RESTART) && !contains(&common, RESTART) {
+        common.insert(RESTART.to_owned());
+    }
+    common
 }
 
 /// Returns whether `name` is a kind, a family or an event.

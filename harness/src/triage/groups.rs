@@ -45,7 +45,7 @@ pub struct Group {
 /// A run with a violation that counts.
 pub(super) struct Failure<'a> {
     index: usize,
-    seed: u64,
+    pub(super) seed: u64,
     pub(super) evidence: Cow<'a, Evidence>,
     pub(super) needs: Option<&'a Kinds>,
 }
@@ -53,6 +53,12 @@ pub(super) struct Failure<'a> {
 impl Failure<'_> {
     pub(super) fn worst(&self) -> &Violation {
         self.evidence.counted().next().expect("a failure has a violation")
+    }
+
+    /// Returns the guarantees of the worst violation, and of those that are equally severe.
+    pub(super) fn guarantees(&self) -> BTreeSet<String> {
+        let is_worst = |it: &&Violation| it.severity == self.worst().severity;
+        self.evidence.counted().filter(is_worst).map(Violation::guarantee).collect()
     }
 
     pub(super) fn faults(&self) -> &Kinds {
@@ -89,7 +95,13 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
     // A run that needs fewer faults comes first, so that runs with more faults can join it.
     rest.sort_by_cached_key(|it| {
         let settings = it.evidence.settings().len();
-        (it.faults().len(), it.needs.is_none(), settings, Reverse(it.worst().severity))
+        (
+            it.faults().len(),
+            it.needs.is_none(),
+            it.faults().contains(fault_kinds::POWER_LOSS),
+            settings,
+            Reverse(it.worst().severity),
+        )
     });
     for failure in rest {
         let closeness =
@@ -162,8 +174,9 @@ impl<'a> Baseline<'a> {
         let seeds = BTreeSet::from_iter(with.iter().map(|it| it.seed));
         let is_repeated = seeds.len() > 1 || with.len() > 1 && templates::is_warning(line);
         let is_refuted_by = |rerun: &&Failure<'_>| {
-            let guarantee = rerun.worst().guarantee();
-            with.iter().any(|it| it.seed == rerun.seed && it.worst().guarantee() == guarantee)
+            with.iter().any(|it| {
+                it.seed == rerun.seed && !it.guarantees().is_disjoint(&rerun.guarantees())
+            })
         };
         let common =
             with.iter().map(|it| conditions(&it.evidence)).reduce(|one, other| &one & &other);
@@ -207,7 +220,7 @@ impl<'a> Cluster<'a> {
     fn add(&mut self, failure: &'a Failure<'a>) {
         self.members.push(failure);
         self.seeds.insert(failure.seed);
-        self.guarantees.insert(failure.worst().guarantee());
+        self.guarantees.extend(failure.guarantees());
         self.sufficient.insert(failure.faults());
         self.faults.retain(|kind| fault_kinds::contains(failure.faults(), kind));
         self.settings = &self.settings & &failure.evidence.settings();
@@ -224,7 +237,7 @@ impl<'a> Cluster<'a> {
         {
             return None;
         }
-        if !self.guarantees.contains(&worst.guarantee()) {
+        if self.guarantees.is_disjoint(&failure.guarantees()) {
             return self.has_same_cause(failure).then_some(0);
         }
         if self.seeds.contains(&failure.seed) && !(self.is_minimised && failure.needs.is_some()) {

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::evidence::Evidence;
-use super::fault_kinds::Kinds;
+use super::fault_kinds::{self, Kinds};
 use super::groups::Failure;
 use super::known::KnownIssue;
 use super::templates;
@@ -40,6 +40,10 @@ pub struct Identity {
     sufficient: BTreeSet<Kinds>,
     /// The kinds of fault that minimising showed to be needed.
     needs: Option<Kinds>,
+    /// For each symptom and way of exiting, the sets of faults with which it has occurred.
+    conditions: BTreeMap<(String, Option<String>), BTreeSet<Kinds>>,
+    /// Number of runs, without the reruns of each.
+    seeds: usize,
     store: String,
     settings: Kinds,
 }
@@ -51,24 +55,39 @@ impl Identity {
             Basis::Line(line) => vec![line.clone()],
             _ => Vec::new(),
         };
-        for violation in members.iter().flat_map(|it| it.evidence.counted()) {
+        let mut conditions: BTreeMap<_, BTreeSet<Kinds>> = BTreeMap::new();
+        for (member, violation) in
+            members.iter().flat_map(|it| it.evidence.counted().map(move |one| (it, one)))
+        {
             match (&basis, violation.key()) {
                 (Basis::Key(own), Some(key)) if *own != key => continue,
                 (_, Some(_)) if lines.is_empty() => lines.clone_from(&violation.fatal),
                 _ => {}
             }
+            // An entry for lost writes also matches their consequences, if it has their faults.
+            let name = match violation.follows_loss && member.faults().is_subset(&violation.faults)
+            {
+                true => symptoms::LOST_WRITE.to_owned(),
+                false => violation.symptom(),
+            };
+            let exit = violation.exit().filter(|_| violation.fatal.is_empty()).map(str::to_owned);
+            let faults = member.needs.into_iter().chain([&violation.faults]).cloned();
+            conditions.entry((name, exit)).or_default().extend(faults);
             symptoms.entry(&violation.signature).or_insert_with(|| (violation.clone(), 0)).1 += 1;
         }
         let mut symptoms = Vec::from_iter(symptoms.into_values());
-        symptoms.sort_by_key(|(it, runs)| Reverse((it.severity, *runs)));
+        let is_first = |it: &Violation| it.signature == members[0].worst().signature;
+        symptoms.sort_by_key(|(it, runs)| Reverse((it.severity, *runs, is_first(it))));
         let settings = members.iter().map(|it| it.evidence.settings());
         Identity {
             basis,
             symptoms,
-            guarantees: members.iter().map(|it| it.worst().guarantee()).collect(),
+            conditions,
+            guarantees: members.iter().flat_map(|it| it.guarantees()).collect(),
             lines,
             sufficient: members.iter().map(|it| it.faults().clone()).collect(),
             needs: members.iter().filter_map(|it| it.needs).min_by_key(|it| it.len()).cloned(),
+            seeds: BTreeSet::from_iter(members.iter().map(|it| it.seed)).len(),
             store: members[0].evidence.store_name().to_owned(),
             settings: settings.reduce(|one, other| &one & &other).unwrap_or_default(),
         }
@@ -96,12 +115,13 @@ impl Identity {
     /// Describes the finding's worst violation in the run with `evidence`.
     pub(crate) fn why_in<'a>(&self, evidence: &'a Evidence) -> Option<&'a str> {
         let is_own = |it: &&Violation| it.key().is_none_or(|key| self.basis == Basis::Key(key));
-        evidence.counted().find(is_own).map(|it| &*it.why)
+        let own = evidence.counted().filter(is_own);
+        own.min_by_key(|it| it.signature != self.worst().signature).map(|it| &*it.why)
     }
 
     /// Returns the kinds of fault that all runs have.
     pub fn common_faults(&self) -> Kinds {
-        self.sufficient.iter().cloned().reduce(|one, other| &one & &other).unwrap_or_default()
+        fault_kinds::common(&self.sufficient)
     }
 
     /// Returns the symptom, the faults that it was shown to need, and the identifying log line.
@@ -114,6 +134,12 @@ impl Identity {
             (symptoms::CRASH, _) => "crash".to_owned(),
             (_, Severity::DataLoss) => "lost data".to_owned(),
             ("replicas-differ", _) => "replicas differ".to_owned(),
+            _ if worst.signature.cause == worst.signature.guarantee => {
+                format!("violation of {}", worst.signature.guarantee)
+            }
+            _ if worst.signature.cause.contains(' ') => {
+                format!("{} at {}", worst.signature.cause, worst.signature.guarantee)
+            }
             _ => worst.signature.to_string(),
         };
         match &self.needs {
@@ -125,6 +151,13 @@ impl Identity {
             None => {}
         }
         title.extend(point.map(|point| format!(" when a node {point}")));
+        // One run and its reruns have many lines in common that have nothing to do with an anomaly.
+        if matches!(self.basis, Basis::Line(_))
+            && self.seeds == 1
+            && worst.severity > Severity::Crash
+        {
+            return title;
+        }
         title.extend(self.lines.first().map(|line| format!(": {}", headline(line))));
         title.extend(self.lines.get(1).map(|frame| format!(" in {}", shorten(frame))));
         title
@@ -170,25 +203,33 @@ impl Identity {
         }
     }
 
-    /// Returns an entry for a file of known issues that matches every run of the finding.
+    /// Returns entries for a file of known issues that match every run of the finding, and little
+    /// else. Usually one entry is enough.
     pub fn known_issue(&self) -> String {
-        let mut symptom = Vec::from_iter(self.symptoms.iter().map(|(it, _)| it.symptom()));
-        symptom.sort();
-        symptom.dedup();
-        // Without a log line, any fault that was not ruled out may be needed.
-        let has_faults = self.lines.is_empty() || self.needs.is_some();
+        let patterns = self.lines.iter().take(2).map(|line| templates::pattern(line));
+        let patterns = Vec::from_iter(patterns.filter(|it| !it.is_empty()));
+        let mut entries: BTreeMap<(Vec<String>, Kinds), Vec<String>> = BTreeMap::new();
+        for ((symptom, exit), sets) in &self.conditions {
+            let log = exit.as_ref().map_or(patterns.clone(), |exit| vec![format!(r"{exit}\b")]);
+            let common = fault_kinds::common(sets);
+            let is_minimal = |set: &&Kinds| !sets.iter().any(|it| it != *set && it.is_subset(set));
+            // Without a log line, any fault that was not ruled out may be needed.
+            let alternatives = match exit.is_none() && !patterns.is_empty() {
+                true if self.needs.is_none() => vec![Kinds::new()],
+                false if common.is_empty() => sets.iter().filter(is_minimal).cloned().collect(),
+                _ => vec![common],
+            };
+            for faults in alternatives {
+                entries.entry((log.clone(), faults)).or_default().push(symptom.clone());
+            }
+        }
         let is_path = |it: &&String| it.starts_with("program=") || it.starts_with("config=");
-        let log = self.lines.iter().take(2).map(|line| templates::pattern(line));
-        KnownIssue::entry(
-            &self.title(None),
-            &self.store,
-            [
-                ("symptom", symptom),
-                ("log", log.filter(|it| !it.is_empty()).collect()),
-                ("faults", self.common_faults().into_iter().filter(|_| has_faults).collect()),
-                ("settings", self.settings.iter().filter(|it| !is_path(it)).cloned().collect()),
-            ],
-        )
+        let settings = Vec::from_iter(self.settings.iter().filter(|it| !is_path(it)).cloned());
+        let entry = |((log, faults), symptoms): ((_, Kinds), _)| {
+            let conditions = [symptoms, log, Vec::from_iter(faults), settings.clone()];
+            KnownIssue::entry(&self.title(None), &self.store, conditions)
+        };
+        entries.into_iter().map(entry).collect()
     }
 }
 

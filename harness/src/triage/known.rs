@@ -13,7 +13,7 @@ use toml::Spanned;
 use super::evidence::{self, Evidence, Line};
 use super::fault_kinds::{self, Kinds};
 use super::templates;
-use super::violation::{Violation, Waiver};
+use super::violation::{Severity, Violation, Waiver};
 use crate::campaign::Record;
 use crate::fatal::is_fatal_line;
 use crate::run::run_dir::RunDir;
@@ -42,19 +42,18 @@ impl KnownIssue {
         evidence: &Evidence,
         run: Option<&RunDir>,
     ) -> bool {
-        // The fatal line of one crash says nothing about another.
-        let is_one_of_several = !violation.fatal.is_empty()
-            && evidence.violations.iter().filter(|it| !it.fatal.is_empty()).count() > 1;
+        // In a run with several crashes, the logs do not say which line belongs to which.
+        let is_crash = |it: &&Violation| it.severity == Severity::Crash || !it.fatal.is_empty();
+        let is_one_of_several =
+            is_crash(&violation) && evidence.violations.iter().filter(is_crash).count() > 1;
         let is_logged = |pattern: &Regex| {
             let fatal = evidence.violations.iter().flat_map(|it| &it.fatal);
             let stored = fatal.chain(evidence.lines.iter().map(|(_, line)| line)).cloned();
             let mut lines = stored.chain(run.into_iter().flat_map(templates::all_lines));
+            // A fatal line that is not the crash's own is from a failure that a node survived.
+            let counts = |line: &str| !is_crash(&violation) || !is_fatal_line(line);
             violation.fatal.iter().chain([&violation.why]).any(|line| pattern.is_match(line))
-                || !is_one_of_several
-                    && lines.any(|line| {
-                        pattern.is_match(&line)
-                            && (violation.fatal.is_empty() || !is_fatal_line(&line))
-                    })
+                || !is_one_of_several && lines.any(|line| pattern.is_match(&line) && counts(&line))
         };
         self.symptoms.iter().any(|name| violation.is_named(name))
             && self.can_occur(&evidence.store, &(&violation.faults | &evidence.events))
@@ -68,11 +67,16 @@ impl KnownIssue {
             && self.faults.iter().all(|kind| fault_kinds::contains(faults, kind))
     }
 
-    /// Formats an entry of a file of known issues. Empty `conditions` are omitted.
-    pub(super) fn entry(name: &str, store: &str, conditions: [(&str, Vec<String>); 4]) -> String {
+    /// Formats an entry of a file of known issues. `conditions` are its symptoms, log patterns,
+    /// faults and settings. Empty ones are omitted.
+    pub(super) fn entry(name: &str, store: &str, conditions: [Vec<String>; 4]) -> String {
         let [name, store] = [name, store].map(toml::Value::from);
         let mut text = format!("[[issue]]\nname = {name}\nlink = \"\"\nstore = {store}\n");
-        for (key, values) in conditions.into_iter().filter(|(_, values)| !values.is_empty()) {
+        for (key, values) in ["symptom", "log", "faults", "settings"]
+            .into_iter()
+            .zip(conditions)
+            .filter(|(_, values)| !values.is_empty())
+        {
             // Writing to a string cannot fail.
             let _ = writeln!(text, "{key} = {}", toml::Value::from(values));
         }

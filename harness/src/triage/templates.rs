@@ -1,4 +1,4 @@
-//! Reduces log lines to templates: their words without numbers, paths and quoted names. Lines that
+//! Reduces log lines to templates: their words without numbers and paths. Lines that
 //! one statement of a program logged have the same template.
 
 use std::collections::{BTreeMap, HashSet};
@@ -54,12 +54,11 @@ pub(super) fn message(line: &str) -> String {
 /// Returns the part of `word` that is the same each time its line is logged, if there is one.
 fn constant_part(word: &str) -> Option<&str> {
     let bare = word.trim_matches(|c: char| ",;:.()[]".contains(c));
-    let is_quoted = |quote| bare.len() > 1 && bare.starts_with(quote) && bare.ends_with(quote);
     if word.bytes().any(|byte| byte.is_ascii_digit() || byte == b'/') {
         let location = word.contains(':').then(|| SOURCE_LOCATION.find(word)).flatten();
         return location.map(|it| it.as_str());
     }
-    (!is_quoted('"') && !is_quoted('\'') && !DATE_WORDS.contains(&bare)).then_some(word)
+    (!DATE_WORDS.contains(&bare)).then_some(word)
 }
 
 /// Returns the template of a log line.

@@ -13,7 +13,9 @@ use crate::judge::{Caveat, Trigger};
 use crate::run::run_dir::RunDir;
 
 /// One violation of each kind that a known issue must tell apart.
-const SYMPTOMS: [&str; 9] = [
+const SYMPTOMS: [&str; 11] = [
+    "status-7",
+    "signal-11",
     "stale",
     "invented",
     "lost",
@@ -42,6 +44,10 @@ pub(crate) fn violation(name: &str) -> Violation {
         "skew" => anomaly("serializable", "write skew (G2-item)"),
         "expired" => anomaly("no-early-expiry", "no-early-expiry"),
         "outage" => Violation::of_finding(&Finding::new(FindingKind::NotRecovered, name)),
+        "status-7" | "signal-11" => {
+            let message = format!("at 2.5 s, n1 ended with {}", name.replace('-', " "));
+            Violation::of_finding(&Finding::new(FindingKind::Crash, message))
+        }
         log => {
             let message = format!("n1 exited with status 2\n{log}");
             Violation::of_finding(&Finding::new(FindingKind::Crash, message))
@@ -107,7 +113,9 @@ fn a_crash_is_identified_by_its_message_and_frames() {
             go("slot 7 overflow in /data/n1", "compact"),
             go("slot 8 overflow in /data/n2", "compact"),
         ],
-        [go("key \"a\" is missing", "append"), go("key \"other\" is missing", "append")],
+        [go("key \"x1\" is missing", "append"), go("key \"x22\" is missing", "append")],
+        ["panic: invariant \"lease\" broken".into(), "panic: invariant \"lease\" broken".into()],
+        ["panic: invariant \"commit\" broken".into(), "panic: invariant \"commit\" broken".into()],
         [
             "Mon Dec 1 db: log.c:12: add: Assertion `a < b' failed.".into(),
             "Tue Jan 5 db: log.c:12: add: Assertion `a < b' failed.".into(),
@@ -121,14 +129,14 @@ fn a_crash_is_identified_by_its_message_and_frames() {
     let lines = crashes.iter().flat_map(|logs| logs.iter().zip(faults));
     let lines =
         Vec::from_iter(lines.zip(0..).map(|((log, faults), seed)| run(seed, &[log], faults)));
-    assert_eq!(members(&groups(&lines)), (0..5).map(|it| vec![2 * it, 2 * it + 1]).collect());
+    assert_eq!(members(&groups(&lines)), (0..7).map(|it| vec![2 * it, 2 * it + 1]).collect());
 }
 
 #[test]
 fn two_crashes_in_one_run_are_two_findings_and_data_loss_ranks_first() {
     let lines = [
-        run(1, &[SYMPTOMS[6], SYMPTOMS[7], "outage"], ""),
-        run(2, &[SYMPTOMS[7], "lost", "stale"], "kill"),
+        run(1, &[SYMPTOMS[8], SYMPTOMS[9], "outage"], ""),
+        run(2, &[SYMPTOMS[9], "lost", "stale"], "kill"),
     ];
     let found = groups(&lines);
     let titles = Vec::from_iter(found.iter().map(|it| it.identity.title(None)));
@@ -146,7 +154,7 @@ fn a_log_line_joins_symptoms_only_if_valid_runs_could_have_logged_it() {
         (3, "kill", "", 1),
         (2, "kill", "", 4),
         (3, "pause", "", 4),
-        (3, "kill", "[WRN] orphaned stream 'x' at 9", 4),
+        (3, "kill", "[WRN] orphaned stream 'x7' at 9", 4),
     ] {
         let fail = |(seed, it)| {
             logging(run(seed, &[it], "kill"), &format!("[WRN] orphaned stream 's{seed}' at {seed}"))
@@ -224,6 +232,16 @@ fn different_guarantees_are_one_finding_only_if_the_same_faults_damage_stored_da
 }
 
 #[test]
+fn guarantees_that_one_run_violates_together_are_one_finding() {
+    let lines = [
+        run(1, &["expired", "duplicate"], ""),
+        run(2, &["duplicate"], "kill"),
+        run(3, &["skew"], ""),
+    ];
+    assert_eq!(members(&groups(&lines)), [vec![0, 1], vec![2]].into());
+}
+
+#[test]
 fn a_finding_of_another_campaign_is_the_same_only_with_the_same_evidence() {
     let identity = |symptom: &str, faults| groups(&[run(1, &[symptom], faults)]).remove(0).identity;
     for (one, other) in SYMPTOMS.iter().flat_map(|one| SYMPTOMS.map(|other| (*one, other))) {
@@ -240,7 +258,7 @@ fn a_finding_of_another_campaign_is_the_same_only_with_the_same_evidence() {
 fn the_printed_entry_matches_its_finding_and_hides_no_other_violation() {
     for known in SYMPTOMS {
         let entry = groups(&[run(1, &[known], "kill")])[0].identity.known_issue();
-        let again = waived(&entry, run(2, &[&known.replace('7', "31")], "kill pause"));
+        let again = waived(&entry, run(2, &[&known.replace(" 7 ", " 31 ")], "kill pause"));
         assert_eq!(again.record.ending, Ending::Valid, "{entry}");
         assert!(again.evidence.unwrap().has_known_issue());
         let needs_kill = !known.contains(' ');
@@ -250,10 +268,35 @@ fn the_printed_entry_matches_its_finding_and_hides_no_other_violation() {
             let alone = waived(&entry, run(2, &[other], "kill")).record;
             assert_eq!(alone.kind, Some(violation(other).signature), "{entry} hides {other}");
             let is_consequence = known == "lost" && ["stale", "skew"].contains(&other)
-                || known.contains(' ') && other == "outage";
+                || violation(known).severity == Severity::Crash && other == "outage";
             let both = waived(&entry, run(2, &[known, other], "kill")).record;
             assert_eq!(both.ending == Ending::Valid, is_consequence, "{entry} with {other}");
         }
+    }
+}
+
+#[test]
+fn known_lost_writes_cover_only_the_anomalies_after_their_fault() {
+    let entry = "[[issue]]\nname = 'n'\nsymptom = 'lost-write'\nfaults = 'kill'";
+    for (before, expected) in [("pause kill", Ending::Valid), ("pause", Ending::Violation)] {
+        let mut line = run(1, &["lost", "stale"], "pause kill");
+        line.evidence.as_mut().unwrap().violations[1].faults = kinds(before);
+        let printed = groups(std::slice::from_ref(&line))[0].identity.known_issue();
+        assert_eq!(waived(entry, line.clone()).record.ending, expected, "{before}");
+        assert_eq!(waived(&printed, line).record.ending, Ending::Valid, "{printed}");
+    }
+}
+
+#[test]
+fn printed_entries_need_a_fault_if_every_run_had_one() {
+    let sets = ["kill", "power-loss", "stop", "pause", "stop pause", "kill pause"];
+    for faults in sets.iter().flat_map(|one| sets.map(|other| [*one, other])) {
+        // A rerun has the same seed, so these runs are one finding whatever their faults.
+        let lines = faults.map(|faults| run(1, &["stale"], faults));
+        let printed = groups(&lines)[0].identity.known_issue();
+        let ending = |faults| waived(&printed, run(2, &["stale"], faults)).record.ending;
+        assert_eq!(faults.map(ending), [Ending::Valid; 2], "{printed}");
+        assert_eq!(["", "partition"].map(ending), [Ending::Violation; 2], "{printed}");
     }
 }
 

@@ -1,13 +1,16 @@
 //! Splits the results of a run into separate violations, and ranks them by severity.
 //!
-//! A consequence is not a separate violation. Lost writes make reads stale, and a node that crashed
-//! does not recover.
+//! A node that crashed does not recover, so that is not a separate violation. Lost writes make reads
+//! stale, so other anomalies in such a run are marked as possible consequences.
 
 use std::cmp::Reverse;
+use std::sync::LazyLock;
 
 use rashomon_checker::explain::Cause;
+use rashomon_checker::history::{Event, History};
 use rashomon_checker::transactions::Anomaly;
 use rashomon_checker::verdict::{Finding, FindingKind, guarantees};
+use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use super::fault_kinds::{self, Kinds};
@@ -29,6 +32,9 @@ pub(crate) mod symptoms {
 /// The guarantees, other than linearizability, that any stale read violates.
 const RECENCY_GUARANTEES: [&str; 3] = ["no-stale-reads", "regular", "safe"];
 const REPLICAS_DIFFER: &str = "replicas-differ";
+
+/// Matches the part of a crash's description that says how the process ended.
+static EXIT: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(status|signal) \d+").expect("valid"));
 
 /// How much harm a violation does. The greatest value is the most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -101,13 +107,19 @@ pub(crate) struct Violation {
     /// The kinds of fault that took effect before the violation.
     #[serde(default, skip_serializing_if = "Kinds::is_empty")]
     pub(crate) faults: Kinds,
+    /// Whether this is the first internal invariant that a simulation found violated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_root_cause: bool,
+    /// Whether writes that were lost in the same run may explain this anomaly.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) follows_loss: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waiver: Option<Waiver>,
 }
 
 impl Violation {
     /// Returns the violations in `results`, the most severe first. Waived findings are included.
-    pub(super) fn all(results: &Results) -> Vec<Self> {
+    pub(super) fn all(results: &Results, history: Option<&History>) -> Vec<Self> {
         let rows = || results.checked_guarantees().filter(|row| row.verdict == Status::Violated);
         // Linearizability implies these guarantees, and only its first violation is reported.
         let is_implied = |row: &Row| {
@@ -120,9 +132,20 @@ impl Violation {
             let has_row = finding.kind == FindingKind::Guarantee
                 && all.iter().any(|it| finding.name.as_ref() == Some(&it.signature.guarantee));
             if finding.kind.verdict() == VerdictKind::Violation && !has_row {
-                let faults = fault_kinds::of_run(&results.coverage.faults, u64::MAX);
+                let is_own = |it: &&Event| {
+                    Finding::of_event(it).is_some_and(|it| it.message == finding.message)
+                };
+                let event = history.and_then(|it| it.named_events().iter().find(is_own));
+                let end = event.and_then(|it| u64::try_from(it.time?).ok()).unwrap_or(u64::MAX);
+                let faults = fault_kinds::of_run(&results.coverage.faults, end);
                 all.push(Violation { faults, ..Self::of_finding(&finding) });
             }
+        }
+        // A node that stopped because of a fault was restarted, as after a kill.
+        let has_stopped = all.iter().any(|it| it.kind == FindingKind::Crash && it.waiver.is_some());
+        for violation in all.iter_mut().filter(|it| has_stopped && it.severity > Severity::Crash) {
+            let is_affected = !violation.faults.is_empty();
+            violation.faults.extend(is_affected.then(|| fault_kinds::KILL.to_owned()));
         }
         without_consequences(all)
     }
@@ -131,10 +154,12 @@ impl Violation {
     pub(crate) fn of_unclaimed(row: &Row, results: &Results) -> Vec<Self> {
         let is_loss = |it: &&Row| is_durability(it) && it.verdict == Status::Violated;
         let rows = results.checked_guarantees().filter(is_loss).chain([row]);
-        without_consequences(rows.map(|row| Self::of_row(row, results)).collect())
+        let mut all = without_consequences(rows.map(|row| Self::of_row(row, results)).collect());
+        all.retain(|it| !it.follows_loss);
+        all
     }
 
-    fn of_row(row: &Row, results: &Results) -> Self {
+    pub(super) fn of_row(row: &Row, results: &Results) -> Self {
         let is_linearizability = row.guarantee == LINEARIZABLE;
         let counterexample = results.finding.as_ref().filter(|_| is_linearizability);
         let is_durable = |row: &Row| is_durability(row) && row.verdict == Status::Held;
@@ -158,6 +183,8 @@ impl Violation {
             why: guarantees::sentence(row),
             fatal: Vec::new(),
             faults: fault_kinds::of_run(&results.coverage.faults, end.unwrap_or(u64::MAX)),
+            is_root_cause: false,
+            follows_loss: false,
             waiver: None,
         }
     }
@@ -185,6 +212,8 @@ impl Violation {
             why: finding.message.clone(),
             fatal,
             faults: Kinds::new(),
+            is_root_cause: false,
+            follows_loss: false,
             waiver: finding.waived.then(Waiver::expected),
         }
     }
@@ -197,10 +226,9 @@ impl Violation {
     /// Returns the text that identifies the violation whatever its symptoms and faults: a crash's
     /// message and top frames, or the name of an internal invariant.
     pub(super) fn key(&self) -> Option<String> {
-        match (&self.fatal[..], self.kind) {
-            ([line, frames @ ..], _) => Some(crash_key(line, frames)),
-            ([], FindingKind::Invariant) => Some(self.signature.cause.clone()),
-            _ => None,
+        match &self.fatal[..] {
+            [line, frames @ ..] => Some(crash_key(line, frames)),
+            [] => self.is_root_cause.then(|| self.signature.cause.clone()),
         }
     }
 
@@ -231,7 +259,8 @@ impl Violation {
         };
         let is_name =
             |it: &&str| it.replace(' ', "-").eq_ignore_ascii_case(&name.replace(' ', "-"));
-        [symptoms::ANY, &self.symptom(), anomaly, guarantee].iter().any(is_name)
+        let loss = if self.follows_loss { symptoms::LOST_WRITE } else { symptoms::ANY };
+        [symptoms::ANY, loss, &self.symptom(), anomaly, guarantee].iter().any(is_name)
     }
 
     /// Returns what is left of the violation's identity if no log line identifies it. One bug
@@ -241,14 +270,15 @@ impl Violation {
             FindingKind::Guarantee if self.severity != Severity::DataLoss => {
                 self.signature.guarantee.clone()
             }
-            // The exit status tells a segmentation fault from a deliberate exit.
-            FindingKind::Crash => {
-                let numbers = self.why.split(|c: char| !c.is_alphanumeric());
-                let status = numbers.into_iter().find(|it| it.parse::<u8>().is_ok());
-                format!("crash {}", status.unwrap_or_default())
-            }
+            FindingKind::Crash => format!("crash {}", self.exit().unwrap_or_default()),
             _ => self.symptom(),
         }
+    }
+
+    /// Returns how a crashed process ended, such as `signal 11`. Without a fatal line, only that
+    /// tells a segmentation fault from a deliberate exit.
+    pub(super) fn exit(&self) -> Option<&str> {
+        EXIT.find(&self.why).filter(|_| self.kind == FindingKind::Crash).map(|it| it.as_str())
     }
 
     /// Returns whether this violation and `other`, from a similar run, may be the same problem.
@@ -268,7 +298,7 @@ impl Violation {
             || [LINEARIZABLE, "convergence"].contains(&&**guarantee)
             || RECENCY_GUARANTEES.contains(&&**guarantee)
             || Anomaly::ALL.iter().any(|it| it.as_str() == cause)
-            || cause == REPLICAS_DIFFER
+            || [REPLICAS_DIFFER, "revision-went-back"].contains(&&**cause)
     }
 
     /// Returns whether the store returned data that was never written, or wrote it twice. A lost
@@ -290,26 +320,32 @@ fn is_durability(row: &Row) -> bool {
     row.guarantee.starts_with("no-lost-")
 }
 
-/// Sorts `all` by severity, and removes repetitions and the violations that another one explains.
+/// Sorts `all` by severity, removes repetitions, and marks the consequences of lost writes.
 pub(super) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
     all.sort_by_key(|it| (it.waiver.is_some(), Reverse(it.severity), it.fatal.is_empty(), it.kind));
+    let line = |it: &Violation| it.fatal.first().map(|line| templates::template(line));
     let mut kept: Vec<Violation> = Vec::new();
-    for violation in all {
+    for mut violation in all {
         let explains = |cause: &Violation| match (cause.key(), violation.key()) {
+            // A log pattern can match before the frames of the crash have been written.
+            (Some(_), Some(_)) if violation.kind == FindingKind::LogPattern => {
+                line(cause) == line(&violation)
+            }
             (Some(one), Some(other)) => one == other,
             (_, Some(_)) => false,
             _ if cause.waiver.is_some() != violation.waiver.is_some() => false,
-            _ if cause.symptom() == symptoms::LOST_WRITE => {
-                !violation.is_invented_data()
-                    && (violation.kind == FindingKind::Guarantee
-                        || violation.is_about_stored_data())
-            }
             _ if cause.severity == Severity::Crash && violation.severity == Severity::Outage => {
                 true
             }
-            _ => cause.symptom() == violation.symptom() && cause.key().is_none(),
+            (key, None) => {
+                key.is_none()
+                    && (cause.symptom(), cause.exit()) == (violation.symptom(), violation.exit())
+            }
         };
         if !kept.iter().any(explains) {
+            violation.follows_loss = kept.iter().any(|it| it.symptom() == symptoms::LOST_WRITE)
+                && !violation.is_invented_data()
+                && (violation.kind == FindingKind::Guarantee || violation.is_about_stored_data());
             kept.push(violation);
         }
     }

@@ -15,6 +15,8 @@ use crate::cli::hunt::load_hunt;
 pub(in crate::cli) struct Stored {
     pub(in crate::cli) plan: Plan,
     lines: Vec<Line>,
+    /// One rerun for each finding of a hunt that only reruns showed.
+    reruns: Vec<Line>,
     known: KnownIssues,
     pub(in crate::cli) hunt: Option<Hunt>,
 }
@@ -22,7 +24,7 @@ pub(in crate::cli) struct Stored {
 impl Stored {
     /// `lines` are already checked against `known`.
     pub(super) fn of_campaign(plan: Plan, lines: Vec<Line>, known: KnownIssues) -> Self {
-        Stored { plan, lines, known, hunt: None }
+        Stored { plan, lines, reruns: Vec::new(), known, hunt: None }
     }
 
     /// `lines` supply the runs that `hunt` lacks, such as one that panicked.
@@ -35,7 +37,7 @@ impl Stored {
         let seeds = BTreeSet::from_iter(hunt.entries().map(|entry| entry.record.seed));
         lines.retain(|line| !seeds.contains(&line.record.seed));
         lines.extend(hunt.entries().map(Entry::to_line));
-        Stored { plan, lines, known, hunt: Some(hunt) }
+        Stored { plan, lines, reruns: hunt.reruns_with_own_finding(), known, hunt: Some(hunt) }
     }
 
     /// Reads the evidence of the campaign that was `loaded` from `directories`. Also returns the
@@ -64,9 +66,13 @@ impl Stored {
         self.lines.iter().map(|line| line.record.clone()).collect()
     }
 
-    /// Returns one line for each finished run, in the order of the plan.
+    /// Returns one line for each finished run, in the order of the plan, and the reruns that have
+    /// findings of their own.
     pub(in crate::cli) fn runs(&self) -> Vec<&Line> {
         lines_of_shard(&self.plan, Shard::WHOLE, &self.lines)
+            .into_iter()
+            .chain(&self.reruns)
+            .collect()
     }
 
     /// Groups the violations in `summary`, the summary of `shard`, by their evidence.

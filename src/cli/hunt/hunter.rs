@@ -37,6 +37,13 @@ const MIN_RUN_SECONDS: f64 = 12.0;
 /// Fraction of the hunt's total job time available for minimising violations that were found before
 /// the hunt was resumed.
 const RESUMED_MINIMISING_FRACTION: f64 = 0.8;
+/// Fraction of the hunt's total job time spent on measuring rates as soon as findings appear. Other
+/// findings wait until minimising may start.
+const EARLY_MEASURING_FRACTION: f64 = 0.15;
+/// Number of runs for which a first measurement has time, even if they take longer than
+/// [`MEASURING_SECONDS`].
+const MIN_RUNS_PER_MEASUREMENT: f64 = 3.5;
+const MEASURING_SECONDS: f64 = 60.0;
 /// Fraction of the time budget by which measuring the rate of a late finding may exceed it.
 const OVERTIME_FRACTION: f64 = 0.1;
 /// Number of failed runs after which the hunt gives up, if no run has had a verdict.
@@ -72,6 +79,8 @@ struct SchedulerState {
     claimed: BTreeSet<(Task, u64, u32)>,
     /// Number of jobs that are measuring a rate.
     measuring: usize,
+    /// Time reserved for measuring rates.
+    measuring_time: Duration,
     /// Time spent on, or reserved for, minimising violations.
     minimising: Duration,
     /// Seeds of the jobs that are waiting for an idle CPU.
@@ -115,6 +124,7 @@ impl Hunter {
         let scheduler = SchedulerState {
             claimed: BTreeSet::new(),
             measuring: 0,
+            measuring_time: Duration::ZERO,
             minimising: Duration::ZERO,
             waiting: BTreeSet::new(),
             active: 0,
@@ -344,7 +354,17 @@ impl Hunter {
         if let Some(entry) =
             unmeasured.filter(|_| !self.limits.until_violation && !overtime.is_zero())
         {
-            return Some((Task::Measure, entry, overtime));
+            let seconds = MEASURING_SECONDS.max(MIN_RUNS_PER_MEASUREMENT * entry.record.seconds);
+            let allowance = Duration::from_secs_f64(seconds).min(overtime);
+            let is_late = self.time_left() <= self.budget.mul_f64(TOTAL_MINIMISING_FRACTION);
+            let is_cheap = scheduler.measuring_time + allowance
+                <= self.working_time.mul_f64(EARLY_MEASURING_FRACTION);
+            let is_resumed = entry.note.ended_after <= self.age;
+            return (is_late || is_cheap || is_resumed).then_some((
+                Task::Measure,
+                entry,
+                allowance,
+            ));
         }
         let has_minimised = scheduler.claimed.iter().any(|(task, ..)| *task == Task::Minimise);
         if scheduler.measuring > 0 && has_minimised {
@@ -399,7 +419,10 @@ impl Hunter {
         let (task, entry, allowance) = self.next_task(&hunt, &scheduler)?;
         scheduler.claimed.insert((task, entry.record.seed, entry.record.round));
         match task {
-            Task::Measure => scheduler.measuring += 1,
+            Task::Measure => {
+                scheduler.measuring += 1;
+                scheduler.measuring_time = scheduler.measuring_time.saturating_add(allowance);
+            }
             Task::Minimise => scheduler.minimising = scheduler.minimising.saturating_add(allowance),
         }
         Some((task, entry.clone(), allowance))
@@ -436,6 +459,7 @@ impl Hunter {
             let needs = found.minimised.needs.take().or_else(|| earlier.minimised.needs.clone());
             found = earlier.clone();
             found.minimised.needs = needs;
+            found.minimised.forget_unproven_needs();
         }
         let minimised = &found.minimised;
         let rate = reproduction_rate(minimised.reproduced, minimised.runs);

@@ -37,8 +37,10 @@ pub(super) struct Minimiser<'a, 'r> {
     own_store: &'a str,
     /// The simplest setup that has reproduced the finding.
     setup: Setup,
-    /// The times after which no run starts: one that tries a simpler schedule, and any run.
+    /// The times by which runs should end: those that try a simpler schedule, and all others.
     deadlines: [Instant; 2],
+    /// Duration of the latest run, in seconds.
+    seconds: f64,
     measured: Vec<Measured>,
     /// One run directory for each other kind of violation that the reruns showed.
     pub(super) others: Vec<(Signature, String)>,
@@ -60,6 +62,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             own_store,
             setup: example.note.trial.setup.clone(),
             deadlines: [now + allowance.mul_f64(SEARCH_TIME_FRACTION), now + allowance],
+            seconds: example.record.seconds,
             measured: Vec::new(),
             others: Vec::new(),
         }
@@ -69,7 +72,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
     pub(super) fn measure(&mut self) -> Reproduction {
         let note = &self.example.note;
         let run = Duration::from_secs_f64(self.example.record.seconds);
-        self.deadlines[0] = self.deadlines[1].checked_sub(2 * run).unwrap_or_else(Instant::now);
+        self.deadlines[0] = self.deadlines[1].checked_sub(run).unwrap_or_else(Instant::now);
         let minimised = measure(&note.trial.timeline, &note.outcome, self);
         let mut reproduction = self.describe(Reproduction::new(minimised, String::new()));
         reproduction.is_provisional = true;
@@ -110,9 +113,11 @@ impl<'a, 'r> Minimiser<'a, 'r> {
     fn rerun(&mut self, setup: &Setup, timeline: &Timeline, phase: Phase) -> Option<bool> {
         let (runner, example) = (self.runner, self.example);
         let is_measuring = phase == Phase::Measure;
-        if Instant::now() >= self.deadlines[usize::from(is_measuring)]
-            || runner.executor.is_stopped()
-        {
+        // A run must be expected to end in time, unless the finding would be left without a rate.
+        let is_first = is_measuring && self.measured.is_empty();
+        let expected = Duration::from_secs_f64(if is_first { 0.0 } else { self.seconds });
+        let end = Instant::now() + expected;
+        if end >= self.deadlines[usize::from(is_measuring)] || runner.executor.is_stopped() {
             return None;
         }
         // Dropping a step can invalidate a later one, such as killing the node that the dropped
@@ -137,13 +142,15 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         let Some(mut entry) = runner.run(trial, example.record.seed, early_end) else {
             return is_seen.get().then_some(true);
         };
-        // An interrupted run proves nothing about other findings, or about what a valid run logs.
+        self.seconds = entry.record.seconds;
+        // A run that was stopped for its log line usually has no verdict.
         let mut is_reproduced = is_seen.get();
-        if is_reproduced || !entry.is_informative() {
+        if !entry.is_informative() || is_reproduced && entry.record.untested {
             runner.delete_directory(&mut entry);
         } else {
             entry = runner.add_rerun(entry, |hunt: &Hunt, entry: &Entry| {
-                is_reproduced = hunt.reproduces(entry, example);
+                is_reproduced =
+                    hunt.reproduces(entry, example) || is_seen.get() && entry.record.kind.is_some();
                 let is_valid = entry.record.ending == Ending::Valid;
                 is_valid || is_reproduced && needs_directory || hunt.is_witness(entry)
             });

@@ -49,8 +49,8 @@ pub(super) struct HuntArguments {
     /// Test only this cluster size. Default: 1, 3 and 5 nodes, where the store supports them
     #[arg(long, value_name = "N", value_parser = system::parse_node_count, help_heading = "Store")]
     nodes: Option<u16>,
-    /// Stop searching after this time. Measuring how often a late finding recurs may take a tenth
-    /// longer
+    /// Stop searching after this time. A run that measures the rate of a late finding may start up
+    /// to a tenth later, and runs in progress are finished
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration, help_heading = "Limits")]
     time_budget: Duration,
     /// Seed for the hunt's random choices

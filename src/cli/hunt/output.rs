@@ -42,9 +42,7 @@ pub(in crate::cli) fn report_hunt(
     } else {
         print_text(&text);
     }
-    let reruns = hunt.reruns_with_own_finding();
-    let runs = Vec::from_iter(stored.runs().into_iter().chain(&reruns));
-    Exit::from(summary.verdict).worst(write_junit(junit, &runs))
+    Exit::from(summary.verdict).worst(write_junit(junit, &stored.runs()))
 }
 
 /// Returns the directory of `run`, which is in one of `directories`.

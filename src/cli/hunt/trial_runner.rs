@@ -91,9 +91,20 @@ impl TrialRunner<'_> {
         };
         let mut trial = first.note.trial.clone();
         trial.timeline = timeline;
-        let control = self.run(trial, seed, EarlyEnd::default())?;
-        let result = (&control.record, &control.note.outcome);
-        if first.note.outcome.check_excuses(&mut first.record, result) {
+        let Some(control) = self.run(trial, seed, EarlyEnd::default()) else {
+            let why = "interrupted".to_owned();
+            let record = Record::new(self.cell, seed, Ending::Unknown, why, String::new());
+            first.note.outcome.check_excuses(&mut first.record, (&record, &Outcome::default()));
+            return Some((first, None));
+        };
+        // A known issue in the control says nothing about the excused violation.
+        let mut checked = control.clone();
+        self.state().waive_known_issues(&mut checked);
+        if first
+            .note
+            .outcome
+            .check_excuses(&mut first.record, (&checked.record, &checked.note.outcome))
+        {
             // The run without the fault is the better example.
             return Some((control, Some(first)));
         }
