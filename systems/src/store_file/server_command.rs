@@ -9,9 +9,9 @@ const TRAILING_COMMANDS: [&str; 10] =
     [":", "cd", "echo", "exit", "false", "kill", "printf", "rm", "sleep", "true"];
 
 /// Returns `script` as one shell command, with `exec` before its last command that can be
-/// the server. A script that runs a command with `exec`, or ends in `wait`, manages its processes
-/// itself, and is not changed. Returns `None` if the script ends in a compound command without
-/// `exec`, because any of its branches could be the server.
+/// the server. A script that runs a command with `exec`, ends in `wait` or handles the result of a
+/// `wait` manages its processes itself, and is not changed. Returns `None` if another script ends in
+/// a compound command without `exec`, because any of its branches could be the server.
 pub(super) fn exec_server(script: &str) -> Option<String> {
     let word_at = |offset: usize| {
         let is_end = |it: char| it.is_whitespace() || ";&|<>".contains(it);
@@ -29,25 +29,36 @@ pub(super) fn exec_server(script: &str) -> Option<String> {
                 .trim_start_matches(is_skipped)
                 .starts_with(['<', '>'])
     };
-    if word_at(server) == "wait" || starts.iter().any(replaces_shell) {
+    let is_compound = RESERVED_WORDS.contains(&word_at(server)) || word_at(server).starts_with('(');
+    let handles_wait = starts.iter().find(|start| word_at(**start) == "wait").is_some_and(|wait| {
+        let exits_later = starts.iter().any(|start| *start > server && word_at(*start) == "exit");
+        is_compound || exits_later || script[*wait..].contains("$?")
+    });
+    if word_at(server) == "wait" || handles_wait || starts.iter().any(replaces_shell) {
         return Some(format!("{{ {script}\n}}"));
     }
-    let is_compound = RESERVED_WORDS.contains(&word_at(server)) || word_at(server).starts_with('(');
     let has_exec =
         || script.split(|it: char| it.is_whitespace() || it == '(').any(|it| it == "exec");
     let exec = match word_at(server) {
         _ if is_compound => has_exec().then_some("")?,
         // `env` takes the variable assignments that precede a command.
-        word if word.split('/').next().is_some_and(|it| it.contains('=')) => "exec env ",
+        word if starts_with_assignment(word) => "exec env ",
         _ => "exec ",
     };
     Some(format!("{{ {}{exec}{}\n}}", &script[..server], &script[server..]))
 }
 
+fn starts_with_assignment(text: &str) -> bool {
+    text.trim_start_matches(|it: char| it.is_alphanumeric() || it == '_').starts_with('=')
+}
+
 /// Returns the offset of each command in a list whose separators are `;`, `&`, `&&` or newlines.
-/// The command after `||` only handles a failure, so it belongs to the one before.
+/// The command after `||` only handles a failure, so it belongs to the one before. Commands
+/// that only assign variables are left out.
 fn command_starts(script: &str) -> Vec<usize> {
     let (mut starts, mut is_separated, mut previous) = (Vec::new(), true, ' ');
+    // The start of the current command, while all its words are assignments.
+    let (mut pending, mut is_in_word) = (None, false);
     // The closing characters of the open quotes, brackets and comment.
     let mut open: Vec<char> = Vec::new();
     // The delimiter of a here-document that begins on the next line, and the end of the last one.
@@ -81,9 +92,15 @@ fn command_starts(script: &str) -> Vec<usize> {
             }
             (None, ';') => is_separated = true,
             (None, '&') if !"<>".contains(previous) => is_separated = true,
-            (_, character) if character.is_whitespace() => {}
+            (_, character) if character.is_whitespace() => is_in_word &= !open.is_empty(),
             (_, character) => {
-                starts.extend(std::mem::take(&mut is_separated).then_some(offset));
+                if std::mem::take(&mut is_separated) {
+                    (pending, is_in_word) = (Some(offset), false);
+                }
+                if !is_in_word && !starts_with_assignment(&script[offset..]) {
+                    starts.extend(pending.take());
+                }
+                is_in_word = true;
                 match character {
                     '\\' => drop(characters.next()),
                     '\'' | '"' | '`' => open.push(character),
@@ -118,7 +135,17 @@ mod tests {
             "cat <<-'E' | head -1 # c\n1\n'; ./a\n\tE\n",
         ];
         let arguments = ["'a;b'", "\"a && $(echo \";\")\"", "$(: || :) ${X:-a;b} a\\; 2>&1"];
-        let endings = ["", ";", "\n", " # a; b", ";# a", " <<E\na; b\nE", " ||\n./b", "; echo b"];
+        let endings = [
+            "",
+            ";",
+            "\n",
+            " # a; b",
+            ";# a",
+            " <<E\na; b\nE",
+            " ||\n./b",
+            "; echo b",
+            "; a=1 b=$(c d) # e",
+        ];
         for (index, first) in firsts.into_iter().enumerate() {
             for (number, ending) in endings.into_iter().enumerate() {
                 let argument = arguments[(index + number) % arguments.len()];
@@ -142,8 +169,16 @@ mod tests {
             let script = script.replace('@', "exec ");
             assert_eq!(exec_server(&script), Some(format!("{{ {script}\n}}")));
         }
-        for script in ["a; exec b", "./a & ./init; wait", "./a & p=$!; trap 'kill $p' 15; wait $p"]
-        {
+        for script in [
+            "a; exec b",
+            "./a & ./init; wait",
+            "./a & p=$!; trap 'kill $p' 15; wait $p",
+            "./a & wait $!; code=$?; exit $code",
+            "./a & wait $!; if [ -e b ]; then exit 1; fi",
+            "./a & wait $!; ./report $?",
+            "./a & wait; ./clean; exit 1",
+            "./a & wait; end=$(date +%s)",
+        ] {
             assert_eq!(exec_server(script), Some(format!("{{ {script}\n}}")));
         }
         assert_eq!(exec_server("./a; rm -f pid").unwrap(), "{ exec ./a; rm -f pid\n}");
