@@ -1,7 +1,8 @@
 //! Decides whether a majority of a cluster was ever down at once.
 //!
 //! A restarted node is down until it serves, because a process that has not rejoined its cluster
-//! adds nothing to a quorum.
+//! adds nothing to a quorum. If the history cannot show when a node serves, the node is down only
+//! until its restart.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -20,13 +21,17 @@ pub(crate) fn majority_was_down(results: &Results, history: &History) -> bool {
 /// Returns the maximum number of nodes that were down at the same time, in a run with `clients`
 /// clients.
 fn max_nodes_down(coverage: &Coverage, history: &History, clients: u16) -> usize {
+    let answering = nodes_answering_before_faults(coverage, history);
     let mut outages: Vec<(RangeInclusive<u64>, Node)> = Vec::new();
     for fault in &coverage.faults {
         let Some(Action::Shutdown(_, nodes)) = fault.action() else { continue };
         for node in nodes {
             // Clients are assigned to the nodes in order, so this node may have none.
             let has_client = node.0 <= clients;
-            let end = fault.to_ns.and_then(|restart| match has_client {
+            // If only the leader answers, a node that rejoins as a follower never does.
+            let would_answer =
+                has_client && answering.len() > 1 && answering.contains(&*node.to_string());
+            let end = fault.to_ns.and_then(|restart| match would_answer {
                 true => first_service(coverage, history, node, restart),
                 false => Some(restart),
             });
@@ -40,13 +45,22 @@ fn max_nodes_down(coverage: &Coverage, history: &History, clients: u16) -> usize
     outages.iter().map(|(span, _)| down_at(span.start())).max().unwrap_or(0)
 }
 
+/// Returns the nodes that completed an operation before the first fault. There are none in a very
+/// long history, of which only the end is kept.
+fn nodes_answering_before_faults<'a>(
+    coverage: &Coverage,
+    history: &'a History,
+) -> BTreeSet<&'a str> {
+    let first_fault = coverage.faults.iter().map(|fault| fault.from_ns).min();
+    let early = history.operations().take_while(|it| it.call_time() < first_fault);
+    let completed =
+        early.filter(|it| it.outcome() == Outcome::Ok && it.return_time() < first_fault);
+    completed.filter_map(|it| it.answered_by()).collect()
+}
+
 /// Returns the first time after `restart` at which `node` completed an operation or became the
 /// leader, if it ever did.
 fn first_service(coverage: &Coverage, history: &History, node: Node, restart: u64) -> Option<u64> {
-    // Only the end of a very long history is kept, and it says nothing about earlier restarts.
-    if history.operations().next().is_none_or(|first| first.call_time() > Some(restart)) {
-        return Some(restart);
-    }
     let name = node.to_string();
     let served = history
         .operations()
@@ -87,23 +101,30 @@ mod tests {
     #[test]
     fn a_restarted_node_is_down_until_it_serves() {
         use EventType::{Fail, Ok};
-        // The first fault lasts from 0 s until the given second, and n1 is killed at 2 s.
-        for (first, end, read, leaders, clients, expected) in [
-            ("kill n2", None, (1_500, "n2", Ok), &[][..], 3, 2),
-            ("pause n2", None, (1_500, "n1", Ok), &[], 3, 1),
-            ("kill n2", Some(1), (1_500, "n2", Ok), &[], 3, 1),
-            ("kill n2", Some(1), (1_500, "n2", Fail), &[], 3, 2),
-            ("kill n2", Some(1), (1_500, "n3", Ok), &[], 3, 2),
-            ("kill n2", Some(1), (2_500, "n2", Ok), &[], 3, 2),
-            ("kill n2", Some(1), (1_500, "n3", Ok), &[(1, "n2")], 3, 1),
-            ("kill n2", Some(1), (1_500, "n1", Ok), &[], 1, 1),
+        // The `early` nodes answer before the first fault, which ends at the given second. n1 is
+        // killed at 2 s.
+        let all = &["n1", "n2", "n3"][..];
+        for (early, first, end, read, leaders, clients, expected) in [
+            (all, "kill n2", None, (1_500, "n2", Ok), &[][..], 3, 2),
+            (all, "pause n2", None, (1_500, "n1", Ok), &[], 3, 1),
+            (all, "kill n2", Some(1), (1_500, "n2", Ok), &[], 3, 1),
+            (all, "kill n2", Some(1), (1_500, "n2", Fail), &[], 3, 2),
+            (all, "kill n2", Some(1), (1_500, "n3", Ok), &[], 3, 2),
+            (all, "kill n2", Some(1), (2_500, "n2", Ok), &[], 3, 2),
+            (all, "kill n2", Some(1), (1_500, "n3", Ok), &[(1, "n2")], 3, 1),
+            (all, "kill n2", Some(1), (1_500, "n1", Ok), &[], 1, 1),
+            (&["n3"], "kill n2", Some(1), (1_500, "n3", Ok), &[], 3, 1),
+            (&["n2"], "kill n2", Some(1), (1_500, "n3", Ok), &[], 3, 1),
+            (&["n1", "n3"], "kill n2", Some(1), (1_500, "n3", Ok), &[], 3, 1),
+            (&["n3"], "kill n2", Some(3), (1_500, "n3", Ok), &[], 3, 2),
         ] {
             let mut coverage = coverage_with_fault("kill n1", leaders);
             let mut earlier = coverage_with_fault(first, &[]).faults.remove(0);
-            (earlier.from_ns, earlier.to_ns) = (0, end.map(|second: u64| second * 1_000 * MS));
+            (earlier.from_ns, earlier.to_ns) = (MS, end.map(|second: u64| second * 1_000 * MS));
             coverage.faults.push(earlier);
-            let found = max_nodes_down(&coverage, &history(&[(0, "n2", Ok), read]), clients);
-            assert_eq!(found, expected, "{first} until {end:?}, then {read:?}");
+            let reads: Vec<_> = early.iter().map(|node| (0, *node, Ok)).chain([read]).collect();
+            let found = max_nodes_down(&coverage, &history(&reads), clients);
+            assert_eq!(found, expected, "{early:?}, {first} until {end:?}, then {read:?}");
         }
     }
 }
