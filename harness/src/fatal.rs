@@ -27,6 +27,9 @@ const MAX_ERROR_GAP: usize = 60;
 const MAX_ADJACENT_GAP: usize = 8;
 /// Maximum number of log entries after an exception that still counts as the cause of an exit.
 const MAX_ENTRIES_AFTER_EXCEPTION: usize = 20;
+/// Maximum number of routine log entries after a runtime error that still counts as the cause of an
+/// exit. A deliberate stop may log a longer shutdown, of up to [`MAX_REPORT_LINES`] entries.
+const MAX_ENTRIES_AFTER_RUNTIME_ERROR: usize = 50;
 /// Stands for omitted lines in an excerpt.
 const OMISSION: &str = "  [...]";
 
@@ -41,6 +44,8 @@ pub struct Fatal {
     pub excerpt: Vec<String>,
     /// Whether the program hit a bug such as a null dereference, instead of stopping deliberately.
     pub is_runtime_error: bool,
+    /// Whether the program died of a failed assertion, so that any signal only forces a core dump.
+    pub is_failed_assertion: bool,
 }
 
 impl Fatal {
@@ -53,6 +58,7 @@ impl Fatal {
             frames: report.frame_names(),
             excerpt: report.excerpt(&lines).into_iter().map(str::to_owned).collect(),
             is_runtime_error: report.is_runtime_error,
+            is_failed_assertion: report.is_failed_assertion(&lines),
         })
     }
 }
@@ -88,7 +94,7 @@ struct Report {
 
 impl Report {
     fn last(lines: &[&str]) -> Option<Report> {
-        let mut later_entries = 0;
+        let (mut later_entries, mut routine_entries) = (0, 0);
         for (index, line) in lines.iter().enumerate().rev() {
             // Programs survive most exceptions, so only a recent one explains an exit.
             let is_recent = later_entries <= MAX_ENTRIES_AFTER_EXCEPTION;
@@ -96,7 +102,13 @@ impl Report {
                 && (is_recent || shape.is_always_fatal())
                 && let Some(report) = Report::explain(lines, index, shape)
             {
-                return Some(report);
+                let has_survived =
+                    report.is_runtime_error && routine_entries > MAX_ENTRIES_AFTER_RUNTIME_ERROR;
+                return (!has_survived).then_some(report);
+            }
+            routine_entries += usize::from(shapes::is_routine(line));
+            if routine_entries > MAX_REPORT_LINES {
+                break;
             }
             later_entries += usize::from(!is_indented(line));
         }
@@ -119,7 +131,7 @@ impl Report {
         };
         let Some(mut cause) = cause else { return Some(own) };
         cause.markers.extend([index, own.line]);
-        cause.is_runtime_error |= own.is_runtime_error;
+        cause.is_runtime_error |= own.is_runtime_error && !shapes::is_assertion(lines[cause.line]);
         Some(cause)
     }
 
@@ -209,6 +221,14 @@ impl Report {
         frames.truncate(MAX_FRAMES);
         let is_runtime_error = [index, line].iter().any(|at| shapes::is_runtime_error(lines[*at]));
         Some(Report { line, frames, markers, is_runtime_error })
+    }
+
+    /// Whether this is a failed assertion that a notice of death, or the end of the log, follows.
+    fn is_failed_assertion(&self, lines: &[&str]) -> bool {
+        let is_notice = |at: &usize| Shape::of(lines[*at]).is_some_and(Shape::is_notice);
+        !self.is_runtime_error
+            && shapes::is_assertion(lines[self.line])
+            && (self.markers.iter().any(is_notice) || lines.len() - self.line <= MAX_ADJACENT_GAP)
     }
 
     fn frame_names(&self) -> Vec<String> {

@@ -68,14 +68,15 @@ const SHAPES: [(Shape, &[&str]); 8] = [
             r"\[(FTL|(?i:fatal))\]|^F\d{4} \d\d:\d\d:|^FATA\[|^PANI\[|\t(?i:fatal|panic)\t| FTL | [CF] \| ",
             r"(^|[\s\[|])FATAL($|[\s\]|]|: \S)|^(?i:fatal)( error)?: \S",
             // C and C++.
-            r"\bAssertion .*failed|\bAssertion failure|\bassertion failed|\bCheck failed: ",
+            ASSERTION,
             r"(ERROR|WARNING): \w+Sanitizer|:\d+:\d+: runtime error: ",
             r"^(free|malloc|realloc|munmap_chunk)\(\): |^double free or corruption|^corrupted (size|double)",
             r"^\*\*\* (stack smashing|buffer overflow) detected",
             // PostgreSQL.
             r"\bPANIC:  |^TRAP: ",
             // Redis and Valkey.
-            r"# (==> .* is not true|Guru Meditation|Fatal |Bad file format|.*(Exiting\.|[Aa]borting))",
+            REDIS_ASSERTION,
+            r"# (Fatal |Bad file format|.*(Exiting\.|[Aa]borting))",
             // The JVM, Python and Erlang.
             r"^#  (SIG[A-Z]+ \(0x|Internal Error \()|^# There is insufficient memory",
             "^Fatal Python error: ",
@@ -128,6 +129,11 @@ const RUNTIME_ERRORS: &[&str] = &[
     // Erlang. A failed match is the usual way to stop after an error.
     r"\{(badarith|badarg|badfun|badarity|undef),|evaluating an arithmetic expression|error: bad argument",
 ];
+
+/// Failed assertions, after which some programs force a core dump with an invalid access.
+const ASSERTION: &str =
+    r"\bAssertion .*failed|\bAssertion failure|\bassertion failed|\bCheck failed: ";
+const REDIS_ASSERTION: &str = "# (==> .* is not true|Guru Meditation)";
 
 /// Panics that an earlier panic causes.
 const SECONDARY: &[&str] = &[
@@ -189,6 +195,16 @@ pub(super) fn is_handled_exception(lines: &[&str]) -> bool {
 pub(super) fn is_runtime_error(line: &str) -> bool {
     static RUNTIME: LazyLock<Regex> = LazyLock::new(|| any_of(RUNTIME_ERRORS));
     RUNTIME.is_match(line.as_bytes())
+}
+
+pub(super) fn is_assertion(line: &str) -> bool {
+    static FAILED: LazyLock<Regex> = LazyLock::new(|| any_of(&[ASSERTION, REDIS_ASSERTION]));
+    FAILED.is_match(line.as_bytes())
+}
+
+/// Returns whether `line` is a log entry with a level below error.
+pub(super) fn is_routine(line: &str) -> bool {
+    !super::is_indented(line) && has_lower_level(line, line.len())
 }
 
 pub(super) fn is_secondary(line: &str) -> bool {

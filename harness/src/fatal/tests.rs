@@ -84,6 +84,11 @@ fn an_exception_that_the_program_survived_is_not_the_reason_for_its_exit() {
     let exception =
         "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1\n";
     assert_eq!(Fatal::find(&format!("{exception}{}", "served\n".repeat(30))), None);
+    for Sample { name, log, expected } in samples() {
+        let entries = if expected.2 { MAX_ENTRIES_AFTER_RUNTIME_ERROR } else { MAX_REPORT_LINES };
+        let log = format!("{log}\n{}", "INFO served\n".repeat(entries + 1));
+        assert_eq!(Fatal::find(&log), None, "{name}");
+    }
 }
 
 proptest! {

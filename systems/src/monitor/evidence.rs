@@ -59,7 +59,7 @@ pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Findin
 /// A log line that matches a pattern, with the failure that it belongs to.
 pub(super) struct MatchedLine {
     line: String,
-    excerpt: Vec<String>,
+    pub(super) excerpt: Vec<String>,
     pub(super) is_runtime_error: bool,
 }
 

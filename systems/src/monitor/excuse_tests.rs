@@ -11,6 +11,7 @@ use super::*;
 const N1: Node = Node(1);
 const GO_STACK: &str = "\n\ngoroutine 1 [running]:\nmain.apply(0x0)\n\t/src/main.go:5 +0x53";
 const NIL_DEREFERENCE: &str = "panic: runtime error: invalid memory address";
+const FORCED_DUMP: &str = "1:M # ==> a.c:1 'n' is not true\n1:M # Redis crashed by signal: 11";
 
 /// Every fault that excuses a deliberate stop, and whether such a stop is recorded.
 const FAULTS: [(FaultCondition, bool); 6] = [
@@ -56,15 +57,28 @@ impl Watched {
 fn a_fault_excuses_a_deliberate_stop_but_no_runtime_error() {
     let python = "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
     let java = "Exception in thread \"main\" java.lang.NullPointerException\n\tat a.B.c(B.java:1)";
+    let survived = format!("Check failed: n{}", "\nserved".repeat(20));
     for (fault, is_recorded) in FAULTS {
         let node = || Watched::new(Rules::default()).under(fault);
-        for (log, status) in [("", 1 << 8), ("panic: cannot write", 2 << 8), ("ERROR write", 6)] {
+        for (log, status) in [
+            ("", 1 << 8),
+            ("panic: cannot write", 2 << 8),
+            ("ERROR write", 6),
+            (FORCED_DUMP, 11),
+            (FORCED_DUMP, 139 << 8),
+            ("Check failed: n", 4),
+        ] {
             let expected = if is_recorded { &[true][..] } else { &[] };
             assert_eq!(node().waivers(log, status), expected, "{fault:?}: {log}");
         }
-        let signals = [4, 7, 8, 11].into_iter().flat_map(|it| [("", it), ("", (128 + it) << 8)]);
-        for (log, status) in signals.chain([(NIL_DEREFERENCE, 2 << 8), (python, 256), (java, 256)])
-        {
+        let signals = [4, 8, 11].into_iter().flat_map(|it| [("", it), ("", (128 + it) << 8)]);
+        for (log, status) in signals.chain([
+            (NIL_DEREFERENCE, 2 << 8),
+            (python, 256),
+            (java, 256),
+            ("FATAL: disk\nGot signal: 11", 11),
+            (&survived, 11),
+        ]) {
             assert_eq!(node().waivers(log, status), [false], "{fault:?}: {log} {status}");
         }
     }
@@ -77,6 +91,8 @@ fn a_runtime_error_is_excused_only_by_a_rule_that_names_it() {
         ("status = 2", NIL_DEREFERENCE, 2 << 8, true),
         ("log = 'invalid memory'", NIL_DEREFERENCE, 2 << 8, true),
         ("log = 'lease lost'", "lease lost", 11, false),
+        ("log = 'lease lost'", &format!("{NIL_DEREFERENCE}\nlease lost"), 1 << 8, true),
+        ("log = 'lease lost'", &format!("lease lost\n{NIL_DEREFERENCE}"), 2 << 8, false),
         ("during = 'partition'", "", 11, false),
         ("during = 'partition'", NIL_DEREFERENCE, 2 << 8, false),
     ] {
@@ -92,6 +108,15 @@ fn some_runtime_errors_are_not_the_store_s_fault() {
     assert_eq!(node(FaultCondition::LowMemory).waivers("malloc: out of memory", 11), [true]);
     assert_eq!(node(FaultCondition::FullDisk).waivers("malloc: out of memory", 11), [false]);
     assert!(node(FaultCondition::PowerLoss).waivers("", 7).is_empty());
+    let go = format!("fatal error: fault\n[signal SIGBUS: bus error code=0x2]{GO_STACK}");
+    for (fault, _) in FAULTS {
+        let is_waived = matches!(fault, FaultCondition::FullDisk | FaultCondition::DamagedFiles);
+        for (log, status) in [("", 7), ("", 135 << 8), (&go, 2 << 8)] {
+            assert_eq!(node(fault).waivers(log, status), [is_waived], "{fault:?}: {log} {status}");
+        }
+        let matching = Watched::new(Rules::with_patterns(&["^fatal error: "])).under(fault);
+        assert_eq!(matching.waivers(&go, 2 << 8), [is_waived; 2], "{fault:?}");
+    }
     let trusting = || Watched::new(Rules::default().trusting_its_files());
     assert_eq!(trusting().under(FaultCondition::DamagedFiles).waivers("", 11), [true]);
     assert_eq!(trusting().under(FaultCondition::FullDisk).waivers("", 11), [false]);

@@ -9,6 +9,7 @@ use regex::bytes::{Regex, RegexBuilder};
 use rustix::process::Signal;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
+use super::evidence::MatchedLine;
 use super::{FaultCondition, fatal_report};
 
 /// Patterns that match the first line of a panic or of a fatal runtime error in a Go program.
@@ -37,13 +38,16 @@ const RUNTIME_ERROR_SIGNALS: [Signal; 4] = [Signal::BUS, Signal::FPE, Signal::IL
 const OUT_OF_MEMORY_PATTERN: &str = "(?i-u)out ?of ?memory|cannot allocate|failed to allocate|\
     allocation .*failed|insufficient memory|bad_alloc|MemoryError|ENOMEM|pthread_create failed";
 
+/// Matches a report of SIGBUS by a runtime that handles the signal, or by a parent process.
+const BUS_ERROR_PATTERN: &str = r"(?-u)\bSIGBUS\b|Bus error|\b(got|Got|by) signal:? 7\b";
+
 /// The meaning of an exit, or of a log line that matches a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Judgement {
     /// A rule or a fault explains it.
     Expected,
-    /// It is a runtime error after file damage, which the store does not claim to survive.
-    BugAfterDamage,
+    /// It is a runtime error that is waived for this reason.
+    Waived(&'static str),
     /// It is a violation.
     Bug,
 }
@@ -99,6 +103,39 @@ impl Rules {
         })
     }
 
+    /// Returns the rules that match an exit. `tail` is the end of the node's log.
+    fn matching_exits(
+        &self,
+        status: ExitStatus,
+        fault_conditions: &[FaultCondition],
+        tail: &[u8],
+    ) -> impl Iterator<Item = &ExpectedExit> + Clone {
+        self.expected_exits.iter().filter(move |rule| {
+            rule.during.is_none_or(|during| fault_conditions.contains(&during))
+                && rule.status.is_none_or(|code| status.code() == Some(code.into()))
+                && rule.signal.is_none_or(|signal| status.signal() == Some(signal))
+                && !(rule.excludes_crashes && is_crash(status))
+                && rule.log.as_ref().is_none_or(|pattern| pattern.find_line(tail).is_some())
+        })
+    }
+
+    /// Returns `recent` from the log line of a matching rule on, if the last runtime error precedes
+    /// that line, because the node has survived that error. Otherwise returns all of `recent`.
+    pub(super) fn skip_survived_error<'a>(
+        &self,
+        status: ExitStatus,
+        fault_conditions: &[FaultCondition],
+        tail: &[u8],
+        recent: &'a [u8],
+    ) -> &'a [u8] {
+        let has_error = |log| fatal_report(log).is_some_and(|fatal| fatal.is_runtime_error);
+        let matching = self.matching_exits(status, fault_conditions, tail);
+        match matching.filter_map(|rule| rule.log.as_ref()?.find_lines(recent).last()).max() {
+            Some(line) if has_error(recent) && !has_error(&recent[line..]) => &recent[line..],
+            _ => recent,
+        }
+    }
+
     /// Judges an exit. `tail` is the end of the node's log, and `recent` is the part of the log that
     /// may hold the reason for the exit.
     pub(super) fn judge_exit(
@@ -108,41 +145,49 @@ impl Rules {
         tail: &[u8],
         recent: &[u8],
     ) -> Judgement {
-        let mut matching = self.expected_exits.iter().filter(|rule| {
-            rule.during.is_none_or(|during| fault_conditions.contains(&during))
-                && rule.status.is_none_or(|code| status.code() == Some(code.into()))
-                && rule.signal.is_none_or(|signal| status.signal() == Some(signal))
-                && !(rule.excludes_crashes && is_crash(status))
-                && rule.log.as_ref().is_none_or(|pattern| pattern.find_line(tail).is_some())
-        });
+        let mut matching = self.matching_exits(status, fault_conditions, tail);
         if !self.expects_any_exit(fault_conditions) && matching.clone().next().is_none() {
             return Judgement::Bug;
         }
         // A process that ends normally, or by a signal from outside, has survived what it logged.
         let has_failed = !status.success() && !ends_by(status, &[Signal::TERM, Signal::KILL]);
-        let fatal = fatal_report(recent).filter(|fatal| has_failed && fatal.is_runtime_error);
-        let is_runtime_error = fatal.is_some() || ends_by(status, &RUNTIME_ERROR_SIGNALS);
+        let fatal = fatal_report(recent).filter(|_| has_failed);
+        let is_forced_dump = fatal.as_ref().is_some_and(|fatal| fatal.is_failed_assertion);
+        let fatal = fatal.filter(|fatal| fatal.is_runtime_error);
+        let is_runtime_error =
+            fatal.is_some() || ends_by(status, &RUNTIME_ERROR_SIGNALS) && !is_forced_dump;
         if !is_runtime_error || matching.any(|rule| rule.names_failure(fatal.as_ref())) {
             return Judgement::Expected;
         }
-        self.judge_runtime_error(fault_conditions, recent)
+        let is_bus_error = ends_by(status, &[Signal::BUS])
+            || fatal.is_some_and(|fatal| reports_bus_error(&fatal.excerpt));
+        self.judge_runtime_error(is_bus_error, fault_conditions, recent)
     }
 
     /// Judges a line that matches a log pattern. `context` is the text around the line.
     pub(super) fn judge_log_line(
         &self,
-        is_runtime_error: bool,
+        line: &MatchedLine,
         fault_conditions: &[FaultCondition],
         context: &[u8],
     ) -> Judgement {
-        match (self.expects_any_exit(fault_conditions), is_runtime_error) {
+        match (self.expects_any_exit(fault_conditions), line.is_runtime_error) {
             (false, _) => Judgement::Bug,
             (true, false) => Judgement::Expected,
-            (true, true) => self.judge_runtime_error(fault_conditions, context),
+            (true, true) => self.judge_runtime_error(
+                reports_bus_error(&line.excerpt),
+                fault_conditions,
+                context,
+            ),
         }
     }
 
-    fn judge_runtime_error(&self, fault_conditions: &[FaultCondition], log: &[u8]) -> Judgement {
+    fn judge_runtime_error(
+        &self,
+        is_bus_error: bool,
+        fault_conditions: &[FaultCondition],
+        log: &[u8],
+    ) -> Judgement {
         static OUT_OF_MEMORY: LazyLock<Pattern> =
             LazyLock::new(|| Pattern::built_in(OUT_OF_MEMORY_PATTERN));
         let has = |condition| fault_conditions.contains(&condition);
@@ -153,11 +198,20 @@ impl Rules {
         } else if has(FaultCondition::DamagedFiles)
             && self.expected_exits.iter().any(|it| it.trusts_its_files)
         {
-            Judgement::BugAfterDamage
+            Judgement::Waived("the store does not claim to survive damaged files")
+        } else if is_bus_error
+            && (has(FaultCondition::FullDisk) || has(FaultCondition::DamagedFiles))
+        {
+            Judgement::Waived("with mmap, a full disk or a truncated file causes SIGBUS")
         } else {
             Judgement::Bug
         }
     }
+}
+
+fn reports_bus_error(excerpt: &[String]) -> bool {
+    static BUS_ERROR: LazyLock<Pattern> = LazyLock::new(|| Pattern::built_in(BUS_ERROR_PATTERN));
+    excerpt.iter().any(|line| BUS_ERROR.find_line(line.as_bytes()).is_some())
 }
 
 /// Whether one of `signals` killed a process, or the child of a shell that reports it.

@@ -21,9 +21,6 @@ const MAX_EXCUSED_EXITS: usize = 10;
 /// Maximum number of matches of a log pattern that are examined in one check.
 const MAX_MATCHES_PER_CHECK: usize = 8;
 
-/// The ending of a finding about a runtime error that damaged files excuse.
-const DAMAGE_NOTE: &str = "the store does not claim to survive damaged files";
-
 #[derive(Debug, Default)]
 pub(super) struct WatchedNode {
     log: PathBuf,
@@ -117,10 +114,10 @@ impl WatchedNode {
                 let offset = text_offset + offset as u64;
                 let (context, at) = log::around(&self.log, offset, self.start_offset);
                 let line = MatchedLine::at(&context, at, pattern);
-                let judgement = rules.judge_log_line(line.is_runtime_error, conditions, &context);
+                let judgement = rules.judge_log_line(&line, conditions, &context);
                 if judgement != Judgement::Expected {
                     self.matched.insert(index);
-                    findings.push(waive_for_damage(line.into_finding(node, pattern), judgement));
+                    findings.push(apply_waiver(line.into_finding(node, pattern), judgement));
                     break;
                 }
             }
@@ -153,7 +150,9 @@ impl WatchedNode {
             true => &log::read_end(&self.log, since_fault),
             false => &log,
         };
-        let judgement = rules.judge_exit(status, conditions, log::tail_of(&log), recent);
+        let tail = log::tail_of(&log);
+        let recent = rules.skip_survived_error(status, conditions, tail, recent);
+        let judgement = rules.judge_exit(status, conditions, tail, recent);
         let describe = |cause: &str| {
             let message = format!("{node} {}{cause}", describe_exit(status));
             finding_with_log(FindingKind::Crash, &message, recent)
@@ -165,7 +164,7 @@ impl WatchedNode {
             && !conditions.iter().any(|it| EXIT_CAUSING_CONDITIONS.contains(it));
         let finding = match judgement {
             Judgement::Bug => return Some(exit_finding(&node.to_string(), status, recent)),
-            Judgement::BugAfterDamage => waive_for_damage(describe(""), judgement),
+            Judgement::Waived(_) => apply_waiver(describe(""), judgement),
             Judgement::Expected => {
                 let mut finding = describe(conditions.iter().find_map(|it| it.as_excuse())?);
                 finding.waived = true;
@@ -178,10 +177,10 @@ impl WatchedNode {
     }
 }
 
-fn waive_for_damage(mut finding: Finding, judgement: Judgement) -> Finding {
-    if judgement == Judgement::BugAfterDamage {
+fn apply_waiver(mut finding: Finding, judgement: Judgement) -> Finding {
+    if let Judgement::Waived(reason) = judgement {
         finding.waived = true;
-        finding.message += &format!("; {DAMAGE_NOTE}");
+        finding.message += &format!("; {reason}");
     }
     finding
 }
