@@ -18,7 +18,7 @@ use rashomon_checker::consistency::{Guarantee, MISMATCH};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::run::FINAL_READERS;
+use rashomon_harness::run::{FINAL_READERS, STILL_HAS_IT};
 use rashomon_harness::system::{BoxFuture, Client, Leader, Survivors, SystemError, Unsettled};
 use rashomon_harness::workload::{Generator, WorkloadName};
 use rashomon_nemesis::Node;
@@ -248,6 +248,11 @@ pub(crate) trait DatabaseApi: Clone + Send + Sync + 'static {
         true
     }
 
+    /// Whether the index in `status` is a real log position, and not a placeholder.
+    fn has_log_position(&self, _status: &NodeStatus) -> bool {
+        true
+    }
+
     /// Whether a node reports a status only while it has every write that the cluster has
     /// acknowledged, as in a synchronous multi-primary cluster.
     fn serves_only_when_current(&self) -> bool {
@@ -408,8 +413,9 @@ impl<A: DatabaseApi> ClusterHandle<A> {
     }
 
     /// Returns which of `nodes` serve, and whether they must have every acknowledged write. They
-    /// must if they agree and are a majority with a leader, because the leader's log then replaces
-    /// that of any node that returns. `unresponsive` nodes are not expected to return.
+    /// must if they report the same log position and are a majority with a leader, because the
+    /// leader's log then replaces that of any node that returns. `unresponsive` nodes are not
+    /// expected to return.
     pub(crate) async fn survivors(
         &self,
         nodes: &BTreeSet<Node>,
@@ -420,11 +426,14 @@ impl<A: DatabaseApi> ClusterHandle<A> {
         let serving: BTreeSet<Node> = nodes.iter().copied().filter(serves).collect();
         let (replicas, others): (BTreeSet<Node>, BTreeSet<Node>) =
             results.keys().partition(|node| self.api.is_replica(**node));
+        let may_have_log = serving.is_empty()
+            || results.values().flatten().any(|status| self.api.has_log_position(status));
         let is_enough = |nodes: &BTreeSet<Node>| match self.api.serves_only_when_current() {
             true => !nodes.is_empty(),
             // A node outside the replicated log may hold data of its own.
             false => {
                 self.api.has_leader()
+                    && may_have_log
                     && 2 * (&replicas & nodes).len() > replicas.len()
                     && others.is_subset(nodes)
             }
@@ -448,13 +457,16 @@ impl<A: DatabaseApi> ClusterHandle<A> {
         statuses.retain(|node, _| nodes.contains(node));
         let state = recovery_fingerprint(&statuses);
         let unsettled = |why: String| Err(Unsettled { why, state });
-        let failures = nodes.iter().filter_map(|it| Some((it, results.get(it)?.as_ref().err()?)));
-        if let Some((node, why)) = failures.min_by_key(|(_, why)| !why.is_data_missing()) {
-            return unsettled(format!("{node} {why}"));
-        }
         statuses.retain(|node, _| self.api.is_replica(*node));
         let mut replicas =
             statuses.iter().filter_map(|(node, status)| status.map(|status| (node, status)));
+        let failures = nodes.iter().filter_map(|it| Some((it, results.get(it)?.as_ref().err()?)));
+        if let Some((node, why)) = failures.min_by_key(|(_, why)| !why.is_data_missing()) {
+            return unsettled(match replicas.next().filter(|_| why.is_data_missing()) {
+                Some((other, _)) => format!("{node} {why}, but {other} {STILL_HAS_IT}"),
+                None => format!("{node} {why}"),
+            });
+        }
         let Some((first, reference)) = replicas.next() else { return Ok(()) };
         match replicas
             .find(|(_, status)| (status.term, status.index) != (reference.term, reference.index))

@@ -241,6 +241,10 @@ impl<E: Embedded> DatabaseApi for RunningNodes<E> {
         Ok(Box::new(self.clone()))
     }
 
+    fn has_log_position(&self, _status: &NodeStatus) -> bool {
+        false
+    }
+
     fn has_leader(&self) -> bool {
         E::HAS_LEADER
     }

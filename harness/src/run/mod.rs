@@ -121,13 +121,18 @@ impl Recovery {
         let missing = self.missing.as_ref()?;
         let message = format!("after every fault was healed the store did not recover: {missing}");
         let finding = Finding::new(FindingKind::NotRecovered, message);
-        Some(if reports_missing_data(missing) { finding.named("data-missing") } else { finding })
+        let is_lost = reports_missing_data(missing) && !missing.contains(STILL_HAS_IT);
+        Some(if is_lost { finding.named("data-missing") } else { finding })
     }
 }
 
 /// The words after a node's name that say that the node answers, but has lost the test's data.
 #[doc(hidden)]
 pub const NO_LONGER_HAS: &str = "no longer has";
+
+/// The words after a node's name that say that the node has the data that another node has lost.
+#[doc(hidden)]
+pub const STILL_HAS_IT: &str = "still has it";
 
 /// Returns whether `why`, the reason for a failed recovery, is that a node has lost the test's data.
 #[doc(hidden)]

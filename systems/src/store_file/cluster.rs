@@ -268,6 +268,11 @@ impl DatabaseApi for StoreFileCluster {
         })
     }
 
+    /// The index is 0 if `[leader]` has no `index`, or if the response lacks that field.
+    fn has_log_position(&self, status: &NodeStatus) -> bool {
+        status.index > 0
+    }
+
     fn has_leader(&self) -> bool {
         self.file.leader.is_some()
     }

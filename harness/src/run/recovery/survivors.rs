@@ -157,14 +157,13 @@ impl Run {
         let partial = &recovering.partial;
         let have_all_writes = partial.survivors.as_ref().is_some_and(|it| it.have_all_writes);
         let was_read = !partial.fully_read.is_empty();
-        // Without a leader, a node's status does not show that the others have its writes.
-        let needs_every_read =
-            partial.has_failed_reader && self.can_query_live_nodes() && !self.profile.has_leader;
+        // A serving node whose reads fail may be the only one that is not stale.
+        let needs_every_read = partial.has_failed_reader && self.can_query_live_nodes();
         let is_missed = |node: &&Node| {
-            partial.survivors.as_ref().is_some_and(|it| !it.serving.contains(node))
-                || needs_every_read
-                    && !partial.fully_read.contains(node)
-                    && !self.internal.contains(node)
+            if partial.survivors.as_ref().is_some_and(|it| !it.serving.contains(node)) {
+                return !have_all_writes;
+            }
+            needs_every_read && !partial.fully_read.contains(node) && !self.internal.contains(node)
         };
         let finding = if let Some(obstacle) = &partial.given_up {
             let agree =
@@ -175,10 +174,7 @@ impl Run {
                 true => Finding::new(FindingKind::Undecided, message).named("recovery"),
                 false => Finding::new(FindingKind::Interrupted, message),
             }
-        } else if !is_linearizable
-            && !have_all_writes
-            && let Some(node) = members.iter().find(is_missed)
-        {
+        } else if !is_linearizable && let Some(node) = members.iter().find(is_missed) {
             let node = self.names.name_of(*node);
             let message = format!("{node} could not be read, and may have writes that others lack");
             Finding::new(FindingKind::Interrupted, message)

@@ -14,6 +14,7 @@ struct Crashed {
     caught_up_at: u64,
     gives_up_at: u64,
     /// The reason why the nodes have not converged, or nothing if n1's status hides its failure.
+    /// The node that it names has no status.
     reason: &'static str,
 }
 
@@ -30,8 +31,9 @@ impl ClusterBehaviour for Crashed {
     }
 
     fn survivors(&mut self, now: u64) -> Option<Survivors> {
-        let (serving, have_all_writes) = ([Node(2), Node(3)].into(), now >= self.caught_up_at);
-        Some(Survivors { serving, have_all_writes, may_catch_up: true })
+        let serving = Node::first(3).filter(|it| !self.reason.starts_with(&it.to_string()));
+        let have_all_writes = now >= self.caught_up_at;
+        Some(Survivors { serving: serving.collect(), have_all_writes, may_catch_up: true })
     }
 
     fn gives_up_at(&self) -> u64 {
@@ -68,13 +70,15 @@ fn survivors_are_read_but_show_the_final_state_only_if_they_must_have_every_writ
 }
 
 #[test]
-fn a_leaderless_store_loses_no_write_while_one_node_cannot_be_read() {
+fn an_eventual_store_loses_no_write_while_a_serving_node_cannot_be_read() {
     let plan = Plan { guarantees: Guarantees::eventual(), ..plan("") };
-    for has_leader in [false, true] {
-        let mut cluster = Crashed { caught_up_at: NEVER, gives_up_at: NEVER, reason: "" };
+    for (has_leader, caught_up_at, reason) in
+        [(false, NEVER, ""), (true, NEVER, ""), (true, 0, "n3 does not answer")]
+    {
+        let mut cluster = Crashed { caught_up_at, gives_up_at: NEVER, reason };
         let run = drive(&plan, &Profile { has_leader, ..profile() }, &mut cluster);
         let findings = rashomon_checker::verdict::Findings::of_events(&run.events);
-        assert_eq!(findings.is_cut_short(), !has_leader);
+        assert!(findings.is_cut_short(), "{has_leader}, {reason}");
     }
 }
 

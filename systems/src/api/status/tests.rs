@@ -36,7 +36,11 @@ impl DatabaseApi for Scripted {
     }
 
     fn has_leader(&self) -> bool {
-        self.design == "leader"
+        self.design.starts_with("leader")
+    }
+
+    fn has_log_position(&self, _: &NodeStatus) -> bool {
+        self.design != "leader without a log"
     }
 
     fn serves_only_when_current(&self) -> bool {
@@ -66,6 +70,9 @@ async fn a_failed_recovery_has_the_node_s_reason_and_missing_data_comes_first() 
         ("L.f", "n2 does not answer: connection refused", None),
         ("Lfe", "n3 does not serve: it knows of no leader", None),
         (".em", "n3 no longer has the stream", Some("data-missing")),
+        ("mmm", "n1 no longer has the stream", Some("data-missing")),
+        ("Lfm", "n3 no longer has the stream, but n1 still has it", None),
+        (".mf", "n2 no longer has the stream, but n3 still has it", None),
     ] {
         let (handle, all) = cluster("leader", nodes);
         let why = handle.settled(&all, &BTreeSet::new()).await.unwrap_err().why;
@@ -84,6 +91,8 @@ async fn survivors_have_all_writes_only_if_the_store_s_design_says_so() {
         ("leader", ".Le", false, true),
         ("leader", "..L", false, false),
         ("leader", "..Lf", false, false),
+        ("leader", ".ee", false, true),
+        ("leader without a log", ".Lf", false, false),
         ("synchronous", ".f.", true, true),
         ("synchronous", ".fb", false, true),
         ("synchronous", ".e.", false, true),
