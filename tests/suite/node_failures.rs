@@ -156,7 +156,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         with open("data" + self.path, "a+") as file:
             file.write(body and body + "\n")
             file.seek(0)
-            text = json.dumps({"node": node} if self.path == "/role" else [int(it) for it in file])
+            text = json.dumps({"node": node, "index": 1} if self.path == "/role" else [int(it) for it in file])
         self.send_response(200)
         self.send_header("Content-Length", str(len(text)))
         self.end_headers()
@@ -183,11 +183,12 @@ fn test_set_store(defect: &str, tables: &str, arguments: &[&str]) -> CommandOutp
 }
 
 #[test]
-fn writes_that_the_survivors_of_a_crash_lack_are_lost_only_if_they_have_a_leader() {
+fn writes_that_the_survivors_of_a_crash_lack_are_lost_only_if_they_have_the_leader_s_log() {
     let leader = "[leader]\nrequest = 'GET /role'\nis = '/node = n2'\n";
+    let with_log = format!("{leader}index = '/index'");
     let arguments = ["--nodes", "3", "--concurrency", "1", "--nemesis", "none"];
     std::thread::scope(|scope| {
-        for (leader, is_lost) in [(leader, true), ("", false)] {
+        for (leader, is_lost) in [(&*with_log, true), (leader, false), ("", false)] {
             scope.spawn(move || {
                 let run = test_set_store("crash", leader, &arguments);
                 let verdict = run.stdout.lines().next().unwrap_or_default();
