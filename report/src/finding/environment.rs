@@ -42,7 +42,7 @@ pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example
             1 => "The node was started with this command:",
             _ => "The first node was started with this command, and `server.json` has the others:",
         });
-        page.block("sh", command);
+        page.fold_if_long("Start command", command, |page| page.block("sh", command));
     }
     if !example.server.setup.is_empty() {
         page.paragraph("Before the clients started, the cluster was prepared with:");
@@ -58,7 +58,7 @@ pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example
         if !text.is_empty() && !shown.contains(&text) {
             let name = file.strip_prefix(run).unwrap_or(&file).to_string_lossy();
             page.paragraph(format!("{}, without comments:", page.code(&name)));
-            page.block("text", &text);
+            page.fold_if_long("Contents", &text, |page| page.block("text", &text));
             shown.push(text);
         }
     }

@@ -56,7 +56,9 @@ pub fn markdown(finding: &Finding, run: Option<&RunDir>) -> String {
     let example = run.and_then(Example::read);
     let example = example.as_ref();
     let mut page = Page::new(&finding.setup.store, example);
-    page.heading(1, &finding.title);
+    let mut title = finding.title.clone();
+    title.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
+    page.heading(1, &title);
     page.paragraph(format!(
         "Severity: **{}**. Server: {}.",
         finding.severity.as_str(),
@@ -75,8 +77,8 @@ pub fn markdown(finding: &Finding, run: Option<&RunDir>) -> String {
     }
     outcome::write(&mut page, finding, example);
     steps::write(&mut page, finding, example);
-    example.into_iter().for_each(|example| requests::write(&mut page, example));
     write_reproduction(&mut page, finding, example);
+    example.into_iter().for_each(|example| requests::write(&mut page, example));
     environment::write(&mut page, finding, example);
     if !finding.known_issue.trim().is_empty() {
         page.heading(2, "Known-issue entry");
@@ -84,7 +86,7 @@ pub fn markdown(finding: &Finding, run: Option<&RunDir>) -> String {
             "To keep testing until this is fixed, add this entry to the file that Rashomon's \
              `--known` option names.",
         );
-        page.verbatim("toml", &finding.known_issue);
+        page.known_issue(&finding.known_issue);
     }
     page.finish()
 }
@@ -111,9 +113,10 @@ fn write_reproduction(page: &mut Page, finding: &Finding, example: Option<&Examp
         );
         let again = repeat_advice(finding, ".").unwrap_or_else(|| "rashomon again .".to_owned());
         page.verbatim("sh", &again);
-        page.paragraph("This command starts the same test from the original files:");
+        page.paragraph("The following command starts the same test from the original files.");
     }
-    page.verbatim("sh", &finding.command);
+    let command = page.with_placeholder_paths(&finding.command);
+    page.fold_if_long("Command", &command, |page| page.verbatim("sh", &command));
     let Some(example) = example else { return };
     let version = page.escape(&example.results.plan.version);
     page.paragraph(format!("The test needs these programs:\n\n- `rashomon` {version}"));

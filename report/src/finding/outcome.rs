@@ -108,6 +108,7 @@ fn write_counterexample(page: &mut Page, finding: &Finding, example: Option<&Exa
     let violated = example.and_then(|it| it.results.first_violated());
     page.paragraph(match violated.is_some_and(|row| row.transactions.is_some()) {
         true => "These transactions prove it. Line numbers refer to `history.jsonl`.",
+        false if !proof.contains('|') => "These operations prove it.",
         false => {
             "These operations prove it. Each row is one client (a process), time runs from left to \
              right, and a bar lasts from a request to its response."
@@ -129,8 +130,12 @@ fn expectation(page: &Page, Signature { guarantee, cause }: &Signature) -> Strin
         Some(FindingKind::LogPattern) => "No node logs a failed assertion or a fatal error.".into(),
         Some(FindingKind::Protocol) => "Every response is well formed and possible.".into(),
         Some(FindingKind::Invariant) => {
+            // An invariant may be named after its violation, as in `revision-went-back`.
             let text = topics::find(cause).map_or("", |topic| topic.text);
-            format!("The invariant {} holds. {}", page.code(cause), page.escape(text))
+            let check = page.code(cause);
+            format!("The invariant check {check} finds nothing. {}", page.escape(text))
+                .trim_end()
+                .into()
         }
         _ if is_kind_of_finding(guarantee) => {
             "Once all faults have ended, every node serves requests again, and has the data that \

@@ -13,21 +13,31 @@ use crate::cases::escape_markdown_cell;
 const MAX_BLOCK_LINES: usize = 120;
 /// Maximum number of characters in a line of a code block.
 const MAX_LINE_CHARS: usize = 2_000;
+/// Maximum number of characters in a block that is not folded.
+const MAX_UNFOLDED_CHARS: usize = 1_000;
 /// The directory under which each run keeps its nodes' data, in a subdirectory with a 16-digit name.
 const DATA_ROOT: &str = "/run/rashomon/";
-/// The endings of the names of settings, headers and flags whose values are hidden.
-const SECRET_NAMES: [&str; 10] = [
-    "password",
-    "passwd",
-    "requirepass",
-    "masterauth",
-    "secret",
-    "token",
-    "authorization",
-    "api-key",
+/// The endings of the names of settings, headers and flags whose values are hidden. An underscore
+/// also stands for a hyphen.
+const SECRET_NAMES: [&str; 15] = [
+    "pass",
+    "_pwd",
+    "access_key",
     "api_key",
+    "apikey",
+    "authorization",
+    "credentials",
+    "masterauth",
+    "passphrase",
+    "passwd",
+    "password",
+    "private_key",
+    "secret",
     "secret_key",
+    "token",
 ];
+/// The flags that take `USER:PASSWORD`.
+const USER_FLAGS: [&str; 4] = [" -u ", " -u", " --user ", " --user="];
 const HIDDEN: &str = "HIDDEN";
 
 /// A Markdown document under construction.
@@ -91,8 +101,50 @@ impl Page {
 
     /// Adds a code block that is meant to be copied, so its paths and length are kept.
     pub(super) fn verbatim(&mut self, language: &str, text: &str) {
-        let text = hide_secrets(&printable(text.trim_end()));
-        let fence = "`".repeat(longest_backtick_run(&text).max(2) + 1);
+        self.fenced(language, &hide_secrets(&printable(text.trim_end())));
+    }
+
+    /// Calls `write`, which adds `text`. If that is long, it is folded under the trusted `summary`.
+    pub(super) fn fold_if_long(
+        &mut self,
+        summary: &str,
+        text: &str,
+        write: impl FnOnce(&mut Self),
+    ) {
+        if text.chars().count() <= MAX_UNFOLDED_CHARS {
+            return write(self);
+        }
+        self.paragraph(format!("<details><summary>{summary}</summary>"));
+        write(self);
+        self.paragraph("</details>");
+    }
+
+    /// Replaces the directories of the store's files in `command` with `/path/to`. Files that share
+    /// a name, such as the binaries of an upgrade, keep their paths.
+    pub(super) fn with_placeholder_paths(&self, command: &str) -> String {
+        let names = &self.short_names;
+        let is_unique = |(long, short): &&(String, String)| {
+            !short.is_empty() && names.iter().all(|it| it.1 != *short || it.0 == *long)
+        };
+        names.iter().filter(is_unique).fold(command.to_owned(), |text, (long, short)| {
+            [" ", "=", "'"].iter().fold(text, |text, before| {
+                text.replace(&format!("{before}{long}"), &format!("{before}/path/to/{short}"))
+            })
+        })
+    }
+
+    /// Adds a known-issue entry. Only its settings are masked, because its patterns must match logs.
+    pub(super) fn known_issue(&mut self, entry: &str) {
+        let mask = |line: &str| match line.starts_with("settings = ") {
+            true => hide_secrets(line),
+            false => line.to_owned(),
+        };
+        let lines: Vec<String> = printable(entry.trim_end()).lines().map(mask).collect();
+        self.fenced("toml", &lines.join("\n"));
+    }
+
+    fn fenced(&mut self, language: &str, text: &str) {
+        let fence = "`".repeat(longest_backtick_run(text).max(2) + 1);
         self.paragraph(format!("{fence}{language}\n{text}\n{fence}"));
     }
 
@@ -143,18 +195,27 @@ fn longest_backtick_run(text: &str) -> usize {
     text.split(|it| it != '`').map(str::len).max().unwrap_or(0)
 }
 
-/// Hides the passwords in URLs, and the values of settings with one of [`SECRET_NAMES`].
+/// Hides the passwords in URLs and after [`USER_FLAGS`], and the values of settings with one of [`SECRET_NAMES`].
 pub(super) fn hide_secrets(text: &str) -> String {
-    let lower = text.to_ascii_lowercase();
+    let lower = text.to_ascii_lowercase().replace('-', "_");
     let in_urls = lower.match_indices("://").filter_map(|(at, _)| {
         let authority = text[at + 3..].split(|it: char| it == '/' || it.is_whitespace()).next()?;
         let (user, password) = authority.rsplit_once('@')?.0.split_once(':')?;
         let start = at + 3 + user.len() + 1;
         Some(start..start + password.len())
     });
+    let flags = USER_FLAGS.iter().flat_map(|flag| text.match_indices(flag));
+    let in_logins = flags.filter_map(|(at, flag)| {
+        let rest = text[at + flag.len()..].trim_start_matches(['"', '\'']);
+        let login = rest.split(|it: char| it.is_whitespace() || "\"'".contains(it)).next()?;
+        let (user, password) = login.split_once(':').filter(|it| !it.1.starts_with("//"))?;
+        let start = text.len() - rest.len() + user.len() + 1;
+        Some(start..start + password.len())
+    });
     let names = SECRET_NAMES.iter().flat_map(|name| lower.match_indices(name));
     let in_settings = names.filter_map(|(at, name)| secret_value(text, at, name));
-    let mut ranges: Vec<_> = in_urls.chain(in_settings).filter(|it| !it.is_empty()).collect();
+    let mut ranges: Vec<_> =
+        in_urls.chain(in_logins).chain(in_settings).filter(|it| !it.is_empty()).collect();
     ranges.sort_by_key(|range| range.start);
     let (mut hidden, mut end) = (String::new(), 0);
     for range in ranges {
@@ -171,8 +232,16 @@ pub(super) fn hide_secrets(text: &str) -> String {
 fn secret_value(text: &str, at: usize, name: &str) -> Option<std::ops::Range<usize>> {
     let rest = text[at + name.len()..].trim_start_matches(['"', '\'']);
     let word = text[..at].rsplit(char::is_whitespace).next().unwrap_or_default();
-    let takes_argument = word.starts_with('-') || ["requirepass", "masterauth"].contains(&name);
-    let value = match rest.trim_start_matches(' ').strip_prefix(['=', ':']) {
+    let takes_argument = word.starts_with('-') || word.ends_with("require") || name == "masterauth";
+    if name == "pass" && word.to_ascii_lowercase().ends_with("by") {
+        return None;
+    }
+    // In `unexpected token: EOF`, the colon follows a word of a sentence.
+    let before = text[..at].trim_end_matches(|it: char| it.is_alphanumeric() || "_-.".contains(it));
+    let in_line = before.rsplit('\n').next().unwrap_or_default();
+    let is_key = in_line.ends_with(['"', '\'']) || ["", "-"].contains(&in_line.trim());
+    let separators: &[char] = if is_key { &['=', ':'] } else { &['='] };
+    let value = match rest.trim_start_matches(' ').strip_prefix(separators) {
         Some(value) => value,
         None => rest.strip_prefix(' ').filter(|_| takes_argument)?,
     };

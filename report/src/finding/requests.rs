@@ -16,6 +16,10 @@ use crate::client_name;
 const MAX_OPERATIONS: usize = 12;
 /// Maximum number of requests that are shown for one operation.
 const MAX_REQUESTS: usize = 24;
+/// Minimum length of a repetition that is abbreviated, such as the padding of a large value.
+const MIN_PADDING_BYTES: usize = 64;
+/// The period of padding, in bytes. Base64 turns a repeated byte into four repeated characters.
+const PADDING_PERIOD: usize = 4;
 
 pub(super) fn write(page: &mut Page, example: &Example<'_>) {
     let mut proof = example.results.proof();
@@ -27,7 +31,16 @@ pub(super) fn write(page: &mut Page, example: &Example<'_>) {
         match sent.purpose {
             Purpose::Time(time) if times.contains(&time) => _ = of_proof.insert(time, sent),
             Purpose::Time(_) => _ = examples.entry((false, name)).or_insert(sent),
-            Purpose::Fault(_) => _ = examples.entry((true, name)).or_insert(sent),
+            Purpose::Fault(_) => {
+                // An action that failed may have sent only its first request.
+                let distinct = |it: &Sent| BTreeSet::from_iter(&it.requests).len().min(2);
+                if examples
+                    .get(&(true, name.clone()))
+                    .is_none_or(|it| distinct(it) < distinct(&sent))
+                {
+                    examples.insert((true, name), sent);
+                }
+            }
         }
     }
     if proof.is_empty() && examples.is_empty() {
@@ -85,7 +98,30 @@ fn describe_operation(page: &Page, operation: &OperationLine) -> String {
 }
 
 fn write_requests(page: &mut Page, sent: &Sent) {
-    let omitted = sent.requests.len().saturating_sub(MAX_REQUESTS);
+    let describe = |equal: &[String]| match (abbreviate_padding(&equal[0]), equal.len()) {
+        (request, 1) => request,
+        (request, times) => format!("{request}\n… sent {times} times in a row"),
+    };
+    let requests: Vec<String> = sent.requests.chunk_by(|a, b| a == b).map(describe).collect();
+    let omitted = requests.len().saturating_sub(MAX_REQUESTS);
     let note = (omitted > 0).then(|| format!("… {omitted} earlier requests\n"));
-    page.block("text", &(note.unwrap_or_default() + &sent.requests[omitted..].join("\n")));
+    let text = note.unwrap_or_default() + &requests[omitted..].join("\n");
+    page.fold_if_long("Requests", &text, |page| page.block("text", &text));
+}
+
+/// Replaces each long repetition in `request` with its start and a remark.
+fn abbreviate_padding(request: &str) -> String {
+    let (mut text, mut rest) = (String::new(), request);
+    while let Some(first) = rest.chars().next() {
+        let pairs = rest.bytes().zip(rest.bytes().skip(PADDING_PERIOD));
+        let repeated = pairs.take_while(|(a, b)| a == b && a.is_ascii()).count();
+        if repeated >= MIN_PADDING_BYTES {
+            text.extend([&rest[..2 * PADDING_PERIOD], "…(padding)…"]);
+            rest = &rest[repeated + PADDING_PERIOD..];
+        } else {
+            text.push(first);
+            rest = &rest[first.len_utf8()..];
+        }
+    }
+    text
 }

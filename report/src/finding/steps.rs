@@ -17,6 +17,8 @@ const MIN_REPEATS: usize = 3;
 const MAX_STEPS: usize = 30;
 /// Maximum number of stack frames that are shown for a crash point.
 const MAX_FRAMES: usize = 10;
+/// Maximum number of targets that are listed for a repeated fault.
+const MAX_TARGETS: usize = 8;
 const CRASH_POINT: &str = "crash-point";
 const ADMIN: &str = "admin";
 
@@ -159,13 +161,14 @@ fn describe_series(page: &Page, series: &[&FaultSpan]) -> String {
         series.len(),
         if is_regular { "about" } else { "on average" },
         span(period),
-        describe_fault(page, first)
+        describe_fault(page, series.iter().find(|it| it.took_effect).unwrap_or(&first))
     );
     let others: BTreeSet<&str> = series.iter().map(|it| &*it.done).collect();
     if others.len() > 1 {
-        let targets: Vec<String> =
-            series.iter().take(8).map(|it| page.code(&verbs::to_current(&it.done))).collect();
-        let more = if series.len() > targets.len() { ", and so on" } else { "" };
+        let targets: BTreeSet<String> = others.iter().map(|it| verbs::to_current(it)).collect();
+        let without_verb = |it: &String| page.code(it.strip_prefix("admin ").unwrap_or(it));
+        let more = if targets.len() > MAX_TARGETS { ", and so on" } else { "" };
+        let targets: Vec<String> = targets.iter().take(MAX_TARGETS).map(without_verb).collect();
         text += &format!(" The nodes vary: {}{more}.", targets.join(", "));
     }
     text

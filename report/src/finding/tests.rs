@@ -71,6 +71,10 @@ fn a_report_has_the_server_the_steps_the_proof_and_its_requests() {
     let mut requests: String = times.map(|it| line(it, "read x0", format!("GET {it}"))).collect();
     requests += &line(1, "read x9", "GET unrelated".into());
     requests += &line(2, "cas x0 1 2", "POST example".into());
+    requests += &line(3, "write x0 1", format!("PUT é{}=", "ICAg".repeat(500)));
+    for sent in [vec!["GET a"], vec!["GET a", "POST b", "POST b", "POST b"]] {
+        requests += &format!("{}\n", json!({ "fault": 1, "what": "compact", "requests": sent }));
+    }
     let start = "/opt/releases/3.5.1/etcd --data-dir /run/rashomon/0123456789abcdef/n1";
     let server = json!({ "versions": ["etcd 3.5.1"], "start": [start], "setup": ["CREATE it"] });
     let files = [
@@ -78,7 +82,8 @@ fn a_report_has_the_server_the_steps_the_proof_and_its_requests() {
         ("server.json", server.to_string()),
         ("nodes/n1/etcd.yml", "# a remark\nsnapshot-count: 5".into()),
     ];
-    let text = format(&finding(json!({})), &results, &files);
+    let command = format!("rashomon test --seed 7 --store {STORE} {}", "-v ".repeat(400));
+    let text = format(&finding(json!({ "command": command })), &results, &files);
     assert_has(
         &text,
         &[
@@ -90,6 +95,10 @@ fn a_report_has_the_server_the_steps_the_proof_and_its_requests() {
             "reads, writes and compare-and-sets",
             "partition: no messages between",
             "POST example",
+            "# Stale read after",
+            "PUT éICAgICAg…(padding)…=\n",
+            "GET a\nPOST b\n… sent 3 times in a row\n",
+            "</summary>\n\n```sh\nrashomon test --seed 7 --store etcd:program=/path/to/etcd -v",
             "**4 of 5 reruns**",
             "rashomon again .\n",
             "rashomon test --seed 7",
@@ -226,9 +235,20 @@ fn passwords_are_hidden_and_sentences_are_not_changed() {
         ("requirepass s3\nGET /a?token=s3&b=1", "requirepass HIDDEN\nGET /a?token=HIDDEN&b=1"),
         ("the token is stale at http://n1:80/a@b", "the token is stale at http://n1:80/a@b"),
         ("secret:", "secret:"),
+        ("DB_PASS=s3 AWS_SECRET_ACCESS_KEY=s3 a", "DB_PASS=HIDDEN AWS_SECRET_ACCESS_KEY=HIDDEN a"),
+        ("curl -u root:s3 --user='a:s3' n1:80", "curl -u root:HIDDEN --user='a:HIDDEN' n1:80"),
+        (
+            "a -u root -ua:s3 --bypass=1 -u http://n1",
+            "a -u root -ua:HIDDEN --bypass=1 -u http://n1",
+        ),
+        ("a -H 'X-Api-Key: s3'\n - db.token: s3", "a -H 'X-Api-Key: HIDDEN'\n - db.token: HIDDEN"),
+        ("panic: unexpected token: EOF", "panic: unexpected token: EOF"),
     ] {
         assert_eq!(hide_secrets(text), expected);
     }
+    let entry = "log = [\"token: EOF\", \"bad token=7\"]\nsettings = [\"password=s3\"]";
+    let text = markdown(&finding(json!({ "known_issue": entry })), None);
+    assert_has(&text, &[&entry.replace("s3", "HIDDEN")]);
 }
 
 #[test]

@@ -138,7 +138,7 @@ impl LongLivedWatch {
         if call.gateway.requests_progress {
             body += r#"{"progress_request":{}}"#;
         }
-        let request = call.gateway.request_to(call.endpoint, "watch").body(body).send();
+        let request = call.gateway.request_to(call.endpoint, "watch", &body).body(body).send();
         let stream = timeout(call.remaining(), request).await;
         let stream = stream.map_err(|_| Attempt::Unsure(TIMEOUT.into()))?;
         stream

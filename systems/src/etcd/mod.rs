@@ -627,13 +627,20 @@ impl EtcdGateway {
         body: &Json,
         timeout: Duration,
     ) -> reqwest::Result<reqwest::Response> {
-        let url = self.version.path(path);
-        transcript::note(format_args!("POST http://{}{url} {body}", endpoint.address));
-        self.request_to(endpoint, path).timeout(timeout).json(body).send().await
+        let request = self.request_to(endpoint, path, body);
+        request.timeout(timeout).json(body).send().await
     }
 
-    fn request_to(&self, endpoint: Endpoint, path: &str) -> reqwest::RequestBuilder {
-        self.http.post(format!("http://{}{}", endpoint.address, self.version.path(path)))
+    /// Starts a request, and notes it with the `body` that the caller attaches.
+    fn request_to(
+        &self,
+        endpoint: Endpoint,
+        path: &str,
+        body: impl std::fmt::Display,
+    ) -> reqwest::RequestBuilder {
+        let url = format!("http://{}{}", endpoint.address, self.version.path(path));
+        transcript::note(format_args!("POST {url} {body}"));
+        self.http.post(url)
     }
 
     async fn post(
