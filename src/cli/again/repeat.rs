@@ -14,14 +14,16 @@ use crate::exit::Exit;
 const MAX_FAILURES: u32 = 3;
 
 /// Calls `execute`, which creates a run in `out`, until it finds a violation or has run `limit`
-/// times. Returns the worst exit code.
+/// times. Returns the worst exit code, and leaves the report of the worst run in `junit`.
 pub(super) fn repeat_until_violation(
     limit: u32,
     out: &Path,
+    junit: Option<&Path>,
     mut execute: impl FnMut() -> Exit,
 ) -> Exit {
     let (mut worst, mut runs, mut valid, mut failures) = (Exit::Valid, 0, 0, 0);
     let mut previous: Option<PathBuf> = None;
+    let mut worst_report: Option<Vec<u8>> = None;
     while runs < limit {
         runs += 1;
         print_stderr!("run {runs} of at most {limit}");
@@ -35,6 +37,14 @@ pub(super) fn repeat_until_violation(
             previous = Some(run.clone()).filter(|run| has_no_findings(run));
         }
         worst = worst.worst(exit);
+        if let Some(file) = junit.filter(|it| it.is_file()) {
+            if exit == worst {
+                worst_report = fs::read(file).ok();
+            } else if let Some(Err(error)) = worst_report.as_ref().map(|it| fs::write(file, it)) {
+                print_stderr!("error: cannot write {}: {error}", file.display());
+                worst = worst.worst(Exit::Infrastructure);
+            }
+        }
         valid += usize::from(exit == Exit::Valid);
         failures = if exit == Exit::Infrastructure { failures + 1 } else { 0 };
         // If the first run fails, the cause is probably permanent.
@@ -83,13 +93,19 @@ mod tests {
             (&[Valid, Unknown, Valid, Valid, Valid, Valid], Unknown),
             (&[Valid, Interrupted], Interrupted),
             (&[Bug], Bug),
+            (&[Valid, Infrastructure, Unknown, Valid, Valid, Valid], Infrastructure),
             (&[Infrastructure], Infrastructure),
             (&[Valid, Infrastructure, Infrastructure, Infrastructure], Infrastructure),
             (&[Valid, Infrastructure, Infrastructure, Valid, Infrastructure, Violation], Violation),
         ] {
             let mut left = exits.iter();
-            let exit =
-                repeat_until_violation(6, out.path(), || *left.next().expect("no more runs"));
+            let junit = out.path().join("junit.xml");
+            let exit = repeat_until_violation(6, out.path(), Some(&junit), || {
+                let exit = *left.next().expect("no more runs");
+                fs::write(&junit, format!("{exit:?}")).unwrap();
+                exit
+            });
+            assert_eq!(fs::read_to_string(&junit).unwrap(), format!("{expected:?}"), "{exits:?}");
             assert_eq!((exit, left.len()), (expected, 0), "{exits:?}");
         }
     }
