@@ -33,18 +33,25 @@ const SETTINGS_EXTENSIONS: [&str; 9] =
 const WILDCARD: char = '*';
 
 /// Returns the files that `commands`, which run in `project`, and the files `named` refer to,
-/// directly or through other scripts. The result includes the existing files of `named`.
-pub(crate) fn find(commands: &[String], named: &[PathBuf], project: &Path) -> Vec<PathBuf> {
+/// directly or through other scripts. The result includes the existing files of `named`, and the
+/// files in or below `listed`. It has more than [`MAX_FILES`] files if the search was cut short.
+pub(crate) fn find(
+    commands: &[String],
+    named: &[PathBuf],
+    listed: &[PathBuf],
+    project: &Path,
+) -> Vec<PathBuf> {
     let mut search =
         Search { project, directories: Vec::new(), found: Vec::new(), seen: BTreeSet::new() };
     // A name without a directory is a program in `PATH`.
     named.iter().filter(|it| it.components().count() > 1).for_each(|it| search.add(it.clone()));
+    listed.iter().flat_map(|it| files_below(it)).for_each(|it| search.insert(it));
     commands.iter().for_each(|command| search.scan(command, None));
     let mut next = 0;
     while let Some(script) = search.found.get(next).cloned() {
         next += 1;
-        let bytes =
-            (!is_installed(&script) || script.starts_with(project)).then(|| read_copyable(&script));
+        let bytes = (!is_installed(&script) || script.starts_with(project))
+            .then(|| read_copyable(&script, project, listed));
         if let Some(text) = bytes.flatten().and_then(|bytes| String::from_utf8(bytes).ok()) {
             search.scan(&text, script.parent());
         }
@@ -53,7 +60,7 @@ pub(crate) fn find(commands: &[String], named: &[PathBuf], project: &Path) -> Ve
 }
 
 /// Returns `path` if it is a file, or else the files below it, except hidden ones.
-pub(crate) fn files_below(path: &Path) -> Vec<PathBuf> {
+fn files_below(path: &Path) -> Vec<PathBuf> {
     let (mut files, mut pending) = (Vec::new(), vec![path.to_owned()]);
     for _ in 0..MAX_ENTRIES {
         let Some(path) = pending.pop() else { break };
@@ -120,7 +127,13 @@ impl Search<'_> {
     }
 
     fn add(&mut self, path: PathBuf) {
-        if self.found.len() < MAX_FILES && path.is_file() && !is_output_file(&path) {
+        if !is_output_file(&path) {
+            self.insert(path);
+        }
+    }
+
+    fn insert(&mut self, path: PathBuf) {
+        if self.found.len() <= MAX_FILES && path.is_file() {
             let directory = path.parent().and_then(|it| fs::canonicalize(it).ok());
             let resolved = directory.unwrap_or_default().join(path.file_name().unwrap_or_default());
             if self.seen.insert(resolved) {
@@ -244,7 +257,7 @@ mod tests {
         ] {
             let main = project.path().join("bin/main");
             fs::write(&main, script).unwrap();
-            let found = find(&[command.into()], &["sh".into(), main], project.path());
+            let found = find(&[command.into()], &["sh".into(), main], &[], project.path());
             let mut names: Vec<_> =
                 found[1..].iter().filter_map(|it| it.file_name()?.to_str()).collect();
             names.sort_unstable();

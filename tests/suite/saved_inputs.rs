@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::SystemTime;
 
 use rashomon_harness::run::inputs::{
-    RestoreOptions, Restored, needed_binaries, restore, restore_with, save,
+    RestoreOptions, Restored, needed_binaries, restore, restore_with, save, save_and_warn,
 };
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_systems::find;
@@ -188,6 +188,12 @@ fn a_script_is_found_wherever_it_is_named_and_whatever_became_of_it() {
         ("echo 'echo new' > LIB", false, "new", Some("the current version is used")),
         ("echo 'echo new' > LIB", true, "old", Some("--saved-scripts was given")),
         ("rm SCRIPT", false, "old", Some("probe.sh is missing, so the files saved")),
+        (
+            "rm -r project shared; mkdir project",
+            false,
+            "old",
+            Some("is missing, so the files saved"),
+        ),
         ("rm -r project shared", false, "old", Some("was not found, so the files saved")),
     ];
     let dir = TestDir::new();
@@ -260,6 +266,42 @@ fn binaries_large_files_and_secrets_are_not_copied_but_can_be_supplied() {
     options.binaries.push(("typo".into(), other));
     let error = restore_with(&run, &store, &options).unwrap_err().to_string();
     assert_eq!(error, "the run needs no binary `typo`; it needs .env, probe, large, tls.pem");
+}
+
+#[test]
+fn listed_files_are_saved_whatever_their_name_or_else_there_is_a_message() {
+    // The entries, a file that must be saved, and the file that the warning names.
+    for (entries, saved, unsaved) in [
+        ("'seed.db'", "seed.db", None),
+        ("'./.env'", ".env", None),
+        ("'secrets.sh'", "lib.sh", None),
+        ("'sub'", "sub/a.log", None),
+        ("'large', 'seed.db'", "seed.db", Some("large")),
+        ("'many'", "many/255", Some("many/256")),
+    ] {
+        let dir = TestDir::new();
+        let project = dir.path().canonicalize().unwrap().join("project");
+        let many = (0..300).map(|it| format!("many/{it:03}"));
+        let few = ["seed.db", ".env", "secrets.sh", "lib.sh", "sub/a.log", "sub/keyfile"];
+        many.chain(few.map(String::from)).for_each(|it| write_script(&project.join(it), ""));
+        write_script(&project.join("secrets.sh"), ". ./lib.sh");
+        write_script(&project.join("large"), &"x".repeat(2 << 20));
+        let store = project.join("store.toml").display().to_string();
+        fs::write(&store, format!("start = 'true'\nfiles = [{entries}, 'no']")).unwrap();
+        let error = find(&store).err().unwrap().to_string();
+        assert!(error.contains("store.toml, line 2: `files` lists no, which does not"), "{error}");
+
+        fs::write(&store, format!("start = 'true'\nfiles = [{entries}]")).unwrap();
+        let run = RunDir::create(&dir.path().join("runs"), "run", SystemTime::now()).unwrap();
+        let warning = save_and_warn(&*find(&store).unwrap(), &run).unwrap();
+        let named = warning.as_ref().and_then(|it| it.split_once("with ")?.1.split(';').next());
+        assert_eq!(named, unsaved, "{warning:?}");
+        assert!(!run.path().join("inputs/files/sub/keyfile").exists());
+        // An empty directory has taken the project's place.
+        fs::remove_dir_all(&project).and_then(|()| fs::create_dir(&project)).unwrap();
+        assert!(project_directory(&unpack(&run, &store, |_| ()).store).join(saved).is_file());
+        assert_eq!(project_directory(&restore(&run, &store).unwrap().store), project);
+    }
 }
 
 #[cfg(target_os = "linux")]

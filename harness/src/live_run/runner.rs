@@ -146,7 +146,8 @@ impl<'a> Runner<'a> {
         let plan = &plan.resolved(system).map_err(|error| RunError::System(error.into()))?;
         let file = PlanFile::new(plan.clone(), control.recovery_timeout);
         let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
-        saved.and_then(|()| inputs::save(system, directory)).map_err(RunnerError::Save)?;
+        let saved = saved.and_then(|()| inputs::save_and_warn(system, directory));
+        let inputs_warning = saved.map_err(RunnerError::Save)?;
         let (violation_sender, violation) = watch::channel(None);
         control.violation = violation.clone();
         let checker_thread = CheckerThread::start(plan, directory, move |found| {
@@ -180,6 +181,7 @@ impl<'a> Runner<'a> {
         if results.verdict != VerdictKind::Violation {
             notes.iter().for_each(|note| results.add_warning(note));
         }
+        inputs_warning.iter().for_each(|warning| results.add_warning(warning));
         if results.findings().iter().any(|it| it.kind.verdict() == VerdictKind::Violation) {
             transcript_saved = transcript_saved.and(transcript.save_requests(directory));
         }

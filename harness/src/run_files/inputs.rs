@@ -9,12 +9,14 @@
 //! |---|---|
 //! | `manifest` | the record of the inputs, and finding their project again |
 //! | `saving` | choosing and copying the files |
+//! | `secrets` | recognising the files that hold secrets |
 //! | `restoring` | the settings and warnings of a repeated run |
 //! | `workspace` | a directory of the saved files, which stands in for a missing project |
 
 mod manifest;
 mod restoring;
 mod saving;
+mod secrets;
 mod workspace;
 
 use std::ffi::OsStr;
@@ -33,7 +35,7 @@ pub use restoring::restore;
 pub use restoring::{RestoreOptions, restore_with};
 pub use saving::save;
 #[doc(hidden)]
-pub use saving::{MAX_FILES, is_installed, read_copyable};
+pub use saving::{MAX_FILES, is_installed, read_copyable, save_and_warn};
 
 const INPUTS_DIR: &str = "inputs";
 const MANIFEST: &str = "manifest.json";
@@ -53,6 +55,10 @@ pub struct Inputs {
     /// Further files that the programs or configurations probably read, such as imported modules.
     #[doc(hidden)]
     pub supporting_files: Vec<PathBuf>,
+    /// The files and directories that the user asked to save. Their files must also be in
+    /// `supporting_files`. A file that is itself listed is saved even if it looks like a secret.
+    #[doc(hidden)]
+    pub listed_files: Vec<PathBuf>,
     /// The system's project directory, if that is not the working directory.
     pub project: Option<PathBuf>,
     /// Whether the system's commands run in the working directory.
@@ -116,6 +122,12 @@ pub fn original_directory(file: &Path) -> Option<PathBuf> {
     let SavedInputs { manifest, project, .. } = SavedInputs::open(run).ok()??;
     let file = manifest.files.iter().find(|file| name == OsStr::new(&file.copy))?;
     Some(manifest.relocated_path(&file.directory, project.as_ref().unwrap_or(&manifest.project)))
+}
+
+/// Returns whether `file` is a copy that a run saved, or that was unpacked to repeat a run.
+#[doc(hidden)]
+pub fn is_saved_copy(file: &Path) -> bool {
+    file.iter().any(|it| it == workspace::WORKSPACES_DIR) || original_directory(file).is_some()
 }
 
 fn find_in_path(name: &OsStr) -> Option<PathBuf> {

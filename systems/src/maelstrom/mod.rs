@@ -194,7 +194,8 @@ impl System for Maelstrom {
         inputs
             .programs
             .extend(command_line::existing_input_files(&self.setup.arguments(), Path::new(".")));
-        inputs.supporting_files = supporting_files::find(&[], &inputs.programs, Path::new("."));
+        inputs.supporting_files =
+            supporting_files::find(&[], &inputs.programs, &[], Path::new("."));
         inputs.needs_working_directory = true;
         inputs
     }

@@ -351,7 +351,8 @@ impl File {
         let text = rashomon_harness::text_file::read(path).map_err(|error| {
             format!("cannot read {name}: {error}; `rashomon init store.toml` writes one")
         })?;
-        let file = Self::parse(&text, settings);
+        let file = Self::parse(&text, settings)
+            .and_then(|file| file.check_files(path, &text).map(|()| file));
         file.map_err(|FileError { line, message }| match line {
             Some(line) => format!("{name}, line {line}: {message}"),
             None => format!("{name}: {message}"),

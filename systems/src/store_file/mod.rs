@@ -50,8 +50,8 @@ mod template;
 mod validation;
 
 use std::ops::RangeInclusive;
-use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_harness::plan::{Hosting, MissingOperation, Plan};
@@ -85,6 +85,8 @@ pub(crate) struct StoreFileDefinition {
     found_missing: Mutex<Option<MissingOperation>>,
     /// The required operations that smoke tests found missing in the client program.
     unimplemented: Mutex<Vec<MissingOperation>>,
+    /// The files that the commands use. The search is too slow to repeat for every run of a hunt.
+    supporting_files: OnceLock<Vec<PathBuf>>,
 }
 
 /// Whether `text` names a store file rather than a registered system.
@@ -142,6 +144,7 @@ impl StoreFileDefinition {
             workloads,
             found_missing: Mutex::default(),
             unimplemented: Mutex::default(),
+            supporting_files: OnceLock::new(),
         })
     }
 }
@@ -272,10 +275,10 @@ impl System for StoreFileDefinition {
                 .extend(programs(command.clone()).into_iter().filter(|it| it.is_absolute()));
             inputs.commands.push(command);
         }
-        let listed = self.file.files.iter().map(|path| self.directory.join(path));
-        let mut named: Vec<_> = listed.flat_map(|it| supporting_files::files_below(&it)).collect();
-        named.splice(..0, inputs.programs.clone());
-        inputs.supporting_files = supporting_files::find(&inputs.commands, &named, &self.directory);
+        inputs.listed_files.extend(self.file.files.iter().map(|it| self.directory.join(it)));
+        let Inputs { commands, programs, listed_files, .. } = &inputs;
+        let find = || supporting_files::find(commands, programs, listed_files, &self.directory);
+        inputs.supporting_files = self.supporting_files.get_or_init(find).clone();
         inputs.project = Some(self.directory.to_path_buf());
         inputs
     }

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use rashomon_harness::run::inputs::is_saved_copy;
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::faults::FaultCommands;
@@ -52,6 +53,19 @@ fn locate_error(message: String, text: &str) -> FileError {
 }
 
 impl File {
+    /// Checks that the entries of `files` exist next to the store file at `path`, which contains
+    /// `text`. A stored run is exempt, because it lacks the files that it did not save.
+    pub(super) fn check_files(&self, path: &Path, text: &str) -> Result<(), FileError> {
+        let missing = self.files.iter().find(|it| !path.with_file_name(it).exists());
+        let Some(missing) = missing.filter(|_| !is_saved_copy(path)) else { return Ok(()) };
+        let message = format!(
+            "`files` lists {}, which does not exist: give a path relative to the store file, or \
+             remove the entry",
+            missing.display()
+        );
+        Err(locate_error(message, text))
+    }
+
     /// Validates the file, which was parsed from `text`.
     pub(super) fn check(&self, text: &str) -> Result<(), FileError> {
         let missing_heal = self.faults.missing_heal_command();

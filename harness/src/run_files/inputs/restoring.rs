@@ -137,8 +137,11 @@ impl Restorer<'_> {
         }
         // A script may stop importing a module, but the saved configuration still has its includes.
         let is_required = |it: &&Program| !it.is_supporting || !manifest.runs_in_project;
-        if let Some(lost) = copied.find(|it| is_required(it) && !self.path_in_project(it).is_file())
-        {
+        let is_lost = |it: &&Program| !self.path_in_project(it).is_file();
+        // A directory with none of the project's files only has the project's name.
+        let mut own = copied.clone().filter(|it| it.path.starts_with(&manifest.project));
+        let first_of_all = own.clone().next().filter(|_| own.all(|it| is_lost(&it)));
+        if let Some(lost) = copied.find(|it| is_required(it) && is_lost(it)).or(first_of_all) {
             return Some(format!("{} is missing", self.path_in_project(lost).display()));
         }
         // Commands reach a binary in another place only through the links of a workspace.

@@ -4,6 +4,7 @@ use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
 use super::manifest::{Manifest, Program, SavedFile};
+use super::secrets::looks_secret;
 use super::{
     FILES_DIR, INPUTS_DIR, Inputs, MANIFEST, RunDir, canonical_directory, find_in_path,
     original_directory, path_error, sha256, split_path,
@@ -22,33 +23,6 @@ const SYSTEM_DIRECTORIES: [&str; 11] =
     ["/bin", "/dev", "/etc", "/lib", "/lib64", "/nix", "/proc", "/sbin", "/snap", "/sys", "/usr"];
 /// The first bytes of ELF and Mach-O binaries.
 const BINARY_MAGIC: [&[u8]; 3] = [b"\x7fELF", b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe"];
-/// Words in the name of a file that holds a secret, unless the file is a script.
-const SECRET_WORDS: [&str; 22] = [
-    "credential",
-    "credentials",
-    "creds",
-    "ecdsa",
-    "ed25519",
-    "env",
-    "htpasswd",
-    "jks",
-    "key",
-    "keys",
-    "keystore",
-    "kubeconfig",
-    "netrc",
-    "p12",
-    "passwd",
-    "password",
-    "pfx",
-    "pgpass",
-    "rsa",
-    "secret",
-    "secrets",
-    "token",
-];
-const SCRIPT_EXTENSIONS: [&str; 10] =
-    ["bash", "go", "java", "js", "lua", "mjs", "pl", "py", "rb", "sh"];
 
 /// Copies the store file and configuration of `system` into `directory`, with the small files that
 /// they name. Records the working directory and the checksums of the binaries. Writes nothing for a
@@ -58,9 +32,17 @@ const SCRIPT_EXTENSIONS: [&str; 10] =
 /// Fails if a file cannot be copied. An unreadable binary or script is skipped, because the run
 /// gives a better error for it.
 pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
+    save_and_warn(system, directory).map(drop)
+}
+
+/// Like [`save`]. Returns a warning if a limit kept files from being copied.
+///
+/// # Errors
+/// See [`save`].
+pub fn save_and_warn(system: &dyn System, directory: &RunDir) -> io::Result<Option<String>> {
     let inputs = system.inputs();
     if inputs == Inputs::default() {
-        return Ok(());
+        return Ok(None);
     }
     let (inputs_dir, working_directory) =
         (directory.path().join(INPUTS_DIR), std::env::current_dir()?);
@@ -79,7 +61,7 @@ pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
         files.push(SavedFile { name: file.display().to_string(), copy, directory });
     }
     let runs_in_project = inputs.project.is_some() || inputs.needs_working_directory;
-    let (programs, contents) = read_programs(&inputs, &project, runs_in_project);
+    let (programs, contents, over_limit) = read_programs(&inputs, &project, runs_in_project);
     // Relative paths such as `../lib/node.sh` must lead to the same files in the mirror.
     let mirrored =
         programs.iter().filter(|it| it.is_copied || !it.is_in_path && !is_installed(&it.path));
@@ -102,23 +84,33 @@ pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
         root: Some(root),
         runs_in_project,
         working_directory,
-        project,
+        project: project.clone(),
         files,
         programs,
     };
     fs::write(
         inputs_dir.join(MANIFEST),
         serde_json::to_vec_pretty(&crate::version::Versioned::new(manifest))?,
-    )
+    )?;
+    let unsearched = inputs.supporting_files.get(MAX_FILES).cloned();
+    Ok(over_limit.or(unsearched).map(|path| {
+        format!(
+            "not every input file was saved, starting with {}; a run saves at most {MAX_FILES} \
+             files, of {} MiB each and {} MiB in total",
+            path.strip_prefix(&project).unwrap_or(&path).display(),
+            MAX_FILE_BYTES >> 20,
+            MAX_TOTAL_BYTES >> 20
+        )
+    }))
 }
 
 /// Describes the programs and supporting files of `inputs`. Also returns the contents of those that
-/// are to be copied, in the same order.
+/// are to be copied, in the same order, and the first file that a limit excluded.
 fn read_programs(
     inputs: &Inputs,
     project: &Path,
     runs_in_project: bool,
-) -> (Vec<Program>, Vec<Vec<u8>>) {
+) -> (Vec<Program>, Vec<Vec<u8>>, Option<PathBuf>) {
     let locate = |files: &[PathBuf], is_supporting| {
         let locate = |given: &PathBuf| Some((locate(given, inputs, project)?, given.clone()));
         let mut located: Vec<_> = files.iter().filter_map(locate).collect();
@@ -126,9 +118,13 @@ fn read_programs(
         located.into_iter().map(move |(path, given)| (path, given, is_supporting))
     };
     let (mut programs, mut contents) = (Vec::<Program>::new(), Vec::<Vec<u8>>::new());
-    for (path, given, is_supporting) in
-        locate(&inputs.programs, false).chain(locate(&inputs.supporting_files, true))
-    {
+    let listed: Vec<PathBuf> = locate(&inputs.listed_files, true).map(|it| it.0).collect();
+    let mut supporting: Vec<_> = locate(&inputs.supporting_files, true).collect();
+    let is_wanted = |path: &Path| listed.iter().any(|it| path.starts_with(it));
+    // If a limit is reached, guessed files are dropped before listed ones.
+    supporting.sort_by_key(|(path, ..)| !is_wanted(path));
+    let mut over_limit = None;
+    for (path, given, is_supporting) in locate(&inputs.programs, false).chain(supporting) {
         if programs.iter().any(|it| it.path == path) {
             continue;
         }
@@ -136,14 +132,21 @@ fn read_programs(
         let is_own = path.starts_with(project) && project.parent().is_some();
         let is_in_path = !is_own && path.file_name().and_then(find_in_path).as_ref() == Some(&path);
         // A database's own start script works only inside its installation.
-        let is_portable = (runs_in_project || is_supporting)
-            && (is_own || !is_in_path && (!is_installed(&path) || !runs_in_project));
+        let is_listed = listed.contains(&path);
+        let is_portable = is_listed
+            || (runs_in_project || is_supporting)
+                && (is_own || !is_in_path && (!is_installed(&path) || !runs_in_project));
         let small = read_small(&path).filter(|_| is_portable);
-        let is_secret = small.as_ref().is_some_and(|bytes| looks_secret(&path, bytes));
+        let is_secret =
+            !is_listed && small.as_ref().is_some_and(|bytes| looks_secret(&path, project, bytes));
         let total: usize = contents.iter().map(Vec::len).sum();
-        let bytes = small.filter(|bytes| {
-            !is_secret && contents.len() < MAX_FILES && total + bytes.len() <= MAX_TOTAL_BYTES
-        });
+        let mut bytes = small.filter(|_| !is_secret);
+        let excess =
+            bytes.take_if(|it| contents.len() >= MAX_FILES || total + it.len() > MAX_TOTAL_BYTES);
+        let is_large = || fs::metadata(&path).is_ok_and(|it| it.len() > MAX_FILE_BYTES);
+        if excess.is_some() || is_wanted(&path) && is_large() {
+            over_limit.get_or_insert_with(|| path.clone());
+        }
         programs.push(Program {
             alias: Some(given).filter(|it| it.is_absolute() && *it != path),
             sha256: if is_secret { String::new() } else { checksum },
@@ -156,7 +159,7 @@ fn read_programs(
         });
         contents.extend(bytes);
     }
-    (programs, contents)
+    (programs, contents, over_limit)
 }
 
 /// Returns the absolute path of a program. Symbolic links below the project directory are kept,
@@ -185,24 +188,16 @@ pub fn is_installed(path: &Path) -> bool {
     SYSTEM_DIRECTORIES.iter().any(|directory| path.starts_with(directory))
 }
 
-/// Returns the contents of `path`, unless it is a binary, is too large to copy, or looks secret.
-pub fn read_copyable(path: &Path) -> Option<Vec<u8>> {
-    read_small(path).filter(|bytes| !looks_secret(path, bytes))
+/// Returns the contents of `path`, unless it is a binary, is too large to copy, or looks secret and
+/// is not one of the `listed` files.
+pub fn read_copyable(path: &Path, project: &Path, listed: &[PathBuf]) -> Option<Vec<u8>> {
+    let is_listed = listed.iter().any(|it| it == path);
+    read_small(path).filter(|bytes| is_listed || !looks_secret(path, project, bytes))
 }
 
 fn read_small(path: &Path) -> Option<Vec<u8>> {
     fs::metadata(path).ok().filter(|it| it.is_file() && it.len() <= MAX_FILE_BYTES)?;
     fs::read(path).ok().filter(|bytes| !BINARY_MAGIC.iter().any(|magic| bytes.starts_with(magic)))
-}
-
-fn looks_secret(path: &Path, bytes: &[u8]) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
-    let extension = path.extension().unwrap_or_default();
-    let is_script = bytes.starts_with(b"#!") || SCRIPT_EXTENSIONS.iter().any(|it| extension == *it);
-    let mut words = name.split(|it: char| !it.is_ascii_alphanumeric());
-    !is_script && words.any(|word| SECRET_WORDS.contains(&word))
-        || path.iter().any(|part| [".ssh", ".aws", ".gnupg", ".kube"].iter().any(|it| part == *it))
-        || String::from_utf8_lossy(bytes).contains("PRIVATE KEY-----")
 }
 
 fn is_executable(path: &Path) -> bool {

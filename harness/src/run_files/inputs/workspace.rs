@@ -13,7 +13,7 @@ use super::manifest::{Program, SavedInputs};
 use super::{FILES_DIR, is_installed, path_error};
 
 /// The subdirectory that holds the workspaces.
-const WORKSPACES_DIR: &str = ".unpacked";
+pub(super) const WORKSPACES_DIR: &str = ".unpacked";
 
 /// A directory with a run's saved files.
 pub(super) struct Workspace {
