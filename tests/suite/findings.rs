@@ -106,23 +106,28 @@ fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
     }
 }
 
-#[test]
-fn a_hunt_hands_over_a_minimised_finding() {
-    let Some(dir) = project() else { return };
-    let hunt =
-        "hunt --store kv.toml:defect=overflow --nodes 1 --jobs 1 --recovery-timeout 1s --out out";
-    let Some(found) = run(&dir, &format!("{hunt} --until-violation --time-budget 5m --json"))
-    else {
-        return;
-    };
-    let summary = json(&found);
+/// Hunts the store with one crash for at most `budget`, and returns the finding.
+fn hunt(dir: &TestDir, budget: &str) -> Option<Value> {
+    let hunt = "hunt --store kv.toml:defect=overflow --nodes 1 --jobs 1 --recovery-timeout 1s";
+    let options = format!("--out out --until-violation --time-budget {budget} --json");
+    let summary = json(&run(dir, &format!("{hunt} {options}"))?);
     let [finding] = &summary["findings"].as_array().unwrap()[..] else { panic!("{summary}") };
     assert_eq!(finding["title"], "crash without faults: panic: journal slot overflow");
-    assert_eq!(
-        [&finding["reproduced"], &finding["attempts"], &finding["setup"]["rate"]],
-        [8, 8, 50]
-    );
+    Some(finding.clone())
+}
 
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+fn a_hunt_minimises_the_load_and_measures_the_rate() {
+    let Some(finding) = project().and_then(|dir| hunt(&dir, "20m")) else { return };
+    let measured = [&finding["reproduced"], &finding["attempts"], &finding["setup"]["rate"]];
+    assert_eq!(measured, [8, 8, 50]);
+}
+
+#[test]
+fn a_hunt_hands_over_its_finding() {
+    let Some(dir) = project() else { return };
+    let Some(finding) = hunt(&dir, "3s") else { return };
     let directory = format!("out/{}", finding["run"].as_str().unwrap());
     let path = format!("{directory}/finding.md");
     assert!(read(&dir, &path).contains("panic: journal slot overflow"));
