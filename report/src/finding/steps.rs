@@ -118,6 +118,7 @@ fn describe_faults(page: &Page, faults: &[FaultSpan]) -> Vec<String> {
     let mut injected: Vec<&FaultSpan> = faults.iter().filter(|it| !is_missed_point(it)).collect();
     injected.sort_by_key(|it| (it.from_ns, it.id));
     let (mut steps, mut described) = (Vec::new(), BTreeSet::new());
+    let mut has_single_point = false;
     for fault in &injected {
         if described.contains(&series_key(fault)) {
             continue;
@@ -132,7 +133,12 @@ fn describe_faults(page: &Page, faults: &[FaultSpan]) -> Vec<String> {
         let key = series_key(fault);
         let series: Vec<&FaultSpan> =
             injected.iter().copied().filter(|it| series_key(it) == key).collect();
-        steps.push(match series.len() >= MIN_REPEATS {
+        // Folding these would hide which crash point each one follows.
+        let ends_process =
+            ["kill", "stop", "power-loss"].contains(&&*verbs::to_current(&fault.kind));
+        let is_folded = series.len() >= MIN_REPEATS && !(ends_process && has_single_point);
+        has_single_point |= fault.kind == CRASH_POINT && !is_folded;
+        steps.push(match is_folded {
             true => {
                 described.insert(key);
                 describe_series(page, &series)
@@ -163,7 +169,9 @@ fn describe_series(page: &Page, series: &[&FaultSpan]) -> String {
         span(period),
         describe_fault(page, series.iter().find(|it| it.took_effect).unwrap_or(&first))
     );
-    let others: BTreeSet<&str> = series.iter().map(|it| &*it.done).collect();
+    // A fault that found no target has only its kind as its text.
+    let others: BTreeSet<&str> =
+        series.iter().filter(|it| it.done != it.kind).map(|it| &*it.done).collect();
     if others.len() > 1 {
         let targets: BTreeSet<String> = others.iter().map(|it| verbs::to_current(it)).collect();
         let without_verb = |it: &String| page.code(it.strip_prefix("admin ").unwrap_or(it));

@@ -160,6 +160,9 @@ fn repeated_faults_are_one_step_and_crash_points_are_explained() {
         fault(27, "unplug", "unplug n2".into(), "unplug n2", "n2 lost power"),
         fault(28, "crash-point", String::new(), "crash-point", "it did not fire"),
     ]);
+    results.coverage.faults[3].done = "admin".into();
+    let again = |id| fault(id, "unplug", "unplug n2".into(), "unplug n2", "n2 lost power");
+    results.coverage.faults.extend([29, 30].map(again));
     results.coverage.faults[25].observed = "stack: fsync < flush".into();
     let text = format(&finding(json!({})), &results, &[]);
     assert_has(
@@ -169,7 +172,7 @@ fn repeated_faults_are_one_step_and_crash_points_are_explained() {
             "admin action compact on n1.\n4. At 5.20 s: crash point: n2 calls fsync on wal, ",
             "with the stack (innermost first) `fsync`, `flush`.\n",
             "5. At 5.40 s: n2 lost power, and restarted 100",
-            "\n6. Stop the clients",
+            "\n8. Stop the clients",
             "A *crash point* is",
             "A *power loss*",
         ],
