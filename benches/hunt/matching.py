@@ -77,6 +77,7 @@ class Observation:
     is_finding: bool
     cause: str
     guarantee: str
+    symptoms: set[str]  # The causes and guarantees of all symptoms, including those two.
     why: str
     settings: str  # The store's settings without paths, and `--roam` if clients roam.
     workload: str
@@ -104,6 +105,7 @@ class Observation:
             is_finding=is_finding,
             cause=cause,
             guarantee=guarantee,
+            symptoms={cause, guarantee}.union(*(it.values() for it, _ in item.get("symptoms", []))),
             why=item["why"],
             settings=" ".join(settings + roam),
             workload=setup.get("workload", option(words, "--workload")),
@@ -119,7 +121,7 @@ class Observation:
             return not self.ingredients.isdisjoint(alternatives.split("|"))
 
         return (
-            any(normalised(it) in map(normalised, rule.symptoms) for it in (self.cause, self.guarantee))
+            any(normalised(it) in map(normalised, rule.symptoms) for it in self.symptoms)
             and (self.is_finding or not rule.only_findings)
             and bool(re.search(rule.why, self.why) and re.search(rule.settings, self.settings))
             and (not rule.workloads or self.workload in rule.workloads)

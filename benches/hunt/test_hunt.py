@@ -62,6 +62,12 @@ class Matching(unittest.TestCase):
             bug = Observation.of(item, is_finding=True).credited_to(etcd)
             self.assertEqual(bug and bug.id, expected, item)
 
+    def test_every_symptom_of_a_finding_counts(self):
+        lost = {"guarantee": "no-lost-writes", "cause": "no-lost-writes"}
+        for symptoms, expected in [([], False), ([[lost, 1]], True)]:
+            observation = Observation.of(finding("crash", symptoms=symptoms), is_finding=True)
+            self.assertEqual(observation.matches(BUGS["nats-4320"]), expected)
+
     def test_setup_and_schedule_replace_the_command(self):
         setup = {"store": "redis:program=/a,waitaof=1", "workload": "log", "nodes": 1, "roam": True}
         seen = Observation.of(finding("x", "at 1s kill n1", setup=setup) | {"schedule": []}, is_finding=True)
