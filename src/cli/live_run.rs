@@ -109,7 +109,7 @@ fn report_run(
     let Finished { mut judged, failure, .. } = finished;
     let checked = output.known.check(&judged.results, directory);
     if checked.notes().next().is_some() {
-        judged.results.figures.extend(checked.notes());
+        checked.notes().for_each(|note| judged.results.add_warning(&note));
         let is_saved = save(&judged, directory).is_ok();
         if checked.is_known {
             exit = if is_saved && failure.is_none() { Exit::Valid } else { Exit::Infrastructure };
