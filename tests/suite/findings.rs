@@ -100,7 +100,7 @@ fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
         let test =
             format!("test --store kv.toml:defect={defect} --nodes 1 --nemesis none --seed 1");
         let options =
-            "--concurrency 4 --workload register:keys=1 --time-limit 4s --known known.toml";
+            "--rate 5000 --workload register:keys=1 --time-limit 3s --known known.toml";
         let Some(output) = run(&dir, &format!("{test} {options}")) else { return };
         assert_exits(&output, code, text);
     }

@@ -389,8 +389,9 @@ fn simulate_seed(cell: &Cell, settings: &Settings, seed: u64) -> Line {
 /// Builds the record of a run that has a verdict.
 pub(in crate::cli) fn record_with_verdict(cell: &Cell, results: &Results) -> Record {
     let record = Record::of(cell, results);
-    let is_violation = record.ending == Ending::Violation;
-    let proof = if is_violation { terminal::counterexample(results) } else { String::new() };
+    // A run that crashed may also have an anomaly that the store allows, which proves nothing.
+    let has_proof = record.ending == Ending::Violation && results.first_violated().is_some();
+    let proof = if has_proof { terminal::counterexample(results) } else { String::new() };
     Record { proof, ..record }
 }
 
