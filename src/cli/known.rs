@@ -8,8 +8,10 @@ use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::triage::{self, Evidence, KnownIssues, Leftovers, Line};
 use rashomon_report::known as report;
+use rashomon_report::terminal::Detail;
 
 use super::campaign::executor::record_with_verdict;
+use super::look;
 
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct KnownOption {
@@ -37,11 +39,16 @@ impl KnownOption {
         self.known.clone().unwrap_or_default()
     }
 
+    /// Returns whether a single run prints its known issues, and the entries for other violations.
+    pub(super) fn is_shown(&self) -> bool {
+        self.is_given() || look().detail == Detail::Verbose
+    }
+
     /// Checks the run in `directory` against the known issues.
     pub(super) fn check(&self, results: &Results, directory: &RunDir) -> CheckedRun {
         let mut record = record_with_verdict(&Cell::of(&results.plan), results);
         record.run = Some(directory.name());
-        let evidence = match self.is_given() {
+        let evidence = match self.is_shown() {
             true => Evidence::of_run(results, directory),
             false => Evidence::of(results, None),
         };

@@ -16,7 +16,7 @@ use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
 use rashomon_nemesis::parse_duration;
 use rashomon_report::save;
-use rashomon_report::terminal::{self, Detail, Look};
+use rashomon_report::terminal::{self, Look};
 
 use super::campaign::write_junit;
 use super::known::KnownOption;
@@ -115,7 +115,7 @@ fn report_run(
             exit = if is_saved && failure.is_none() { Exit::Valid } else { Exit::Infrastructure };
         }
     }
-    let is_shown = output.known.is_given() || look().detail == Detail::Verbose;
+    let is_shown = output.known.is_shown();
     let known = if is_shown { printable(&checked.text()).into_owned() } else { String::new() };
     if output.json {
         let plain = Look { detail: look().detail, ..Look::default() };

@@ -99,8 +99,7 @@ fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
     for (defect, code, text) in [("stale", 0, "KNOWN  "), ("stale+cas", 1, "not known")] {
         let test =
             format!("test --store kv.toml:defect={defect} --nodes 1 --nemesis none --seed 1");
-        let options =
-            "--rate 5000 --workload register:keys=1 --time-limit 3s --known known.toml";
+        let options = "--rate 5000 --workload register:keys=1 --time-limit 3s --known known.toml";
         let Some(output) = run(&dir, &format!("{test} {options}")) else { return };
         assert_exits(&output, code, text);
     }

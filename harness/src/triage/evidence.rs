@@ -92,7 +92,13 @@ impl Evidence {
             let scope = Scope { all: false, limits: Options::within(SECOND_CHECK_LIMIT) };
             let again = judge_events(&results.plan, &events, results.recovery.clone(), &scope);
             let row = |it: &Results| Some(Violation::of_row(it.first_violated()?, it));
-            evidence.violations.extend(again.ok().and_then(|it| row(&it.results)));
+            if let Some(mut second) = again.ok().and_then(|it| row(&it.results)) {
+                if is_stale(&second) {
+                    // Without reads, only a conditional write can have seen an old value.
+                    second.signature.cause = "stale-update".into();
+                }
+                evidence.violations.push(second);
+            }
             evidence.violations = without_consequences(evidence.violations);
         }
         evidence

@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_checker::verdict::FindingKind;
+
 use super::evidence::Evidence;
 use super::fault_kinds::{self, Kinds};
 use super::groups::Failure;
@@ -42,8 +44,9 @@ pub struct Identity {
     needs: Option<Kinds>,
     /// For each symptom and way of exiting, the sets of faults with which it has occurred.
     conditions: BTreeMap<(String, Option<String>), BTreeSet<Kinds>>,
-    /// Number of runs, without the reruns of each.
-    seeds: usize,
+    /// Whether `lines` may have nothing to do with the bug. One run and its reruns have many lines
+    /// in common.
+    has_doubtful_line: bool,
     store: String,
     settings: Kinds,
 }
@@ -65,8 +68,10 @@ impl Identity {
                 _ => {}
             }
             // An entry for lost writes also matches their consequences, if it has their faults.
-            let name = match violation.follows_loss && member.faults().is_subset(&violation.faults)
-            {
+            let is_covered = violation.follows_loss
+                && member.worst().symptom() == symptoms::LOST_WRITE
+                && member.faults().is_subset(&violation.faults);
+            let name = match is_covered {
                 true => symptoms::LOST_WRITE.to_owned(),
                 false => violation.symptom(),
             };
@@ -79,6 +84,12 @@ impl Identity {
         let is_first = |it: &Violation| it.signature == members[0].worst().signature;
         symptoms.sort_by_key(|(it, runs)| Reverse((it.severity, *runs, is_first(it))));
         let settings = members.iter().map(|it| it.evidence.settings());
+        let has_doubtful_line = matches!(&basis, Basis::Line(line) if {
+            let hash = templates::hash(line);
+            let is_one_run = members.iter().all(|it| it.seed == members[0].seed);
+            is_one_run && symptoms[0].0.kind == FindingKind::Guarantee
+                || members.iter().any(|it| !it.evidence.templates.contains(&hash))
+        });
         Identity {
             basis,
             symptoms,
@@ -87,7 +98,7 @@ impl Identity {
             lines,
             sufficient: members.iter().map(|it| it.faults().clone()).collect(),
             needs: members.iter().filter_map(|it| it.needs).min_by_key(|it| it.len()).cloned(),
-            seeds: BTreeSet::from_iter(members.iter().map(|it| it.seed)).len(),
+            has_doubtful_line,
             store: members[0].evidence.store_name().to_owned(),
             settings: settings.reduce(|one, other| &one & &other).unwrap_or_default(),
         }
@@ -151,11 +162,7 @@ impl Identity {
             None => {}
         }
         title.extend(point.map(|point| format!(" when a node {point}")));
-        // One run and its reruns have many lines in common that have nothing to do with an anomaly.
-        if matches!(self.basis, Basis::Line(_))
-            && self.seeds == 1
-            && worst.severity > Severity::Crash
-        {
+        if self.has_doubtful_line {
             return title;
         }
         title.extend(self.lines.first().map(|line| format!(": {}", headline(line))));
@@ -187,7 +194,9 @@ impl Identity {
     /// Returns whether a log line is enough to recognise the finding in a run that is in progress.
     /// It is not if the worst symptom needs the final reads.
     pub fn shows_in_logs(&self) -> bool {
-        !self.lines.is_empty() && self.worst().symptom() != symptoms::LOST_WRITE
+        !self.lines.is_empty()
+            && !self.has_doubtful_line
+            && self.worst().symptom() != symptoms::LOST_WRITE
     }
 
     /// Returns whether `log` has the lines that identify the finding.
@@ -207,7 +216,8 @@ impl Identity {
     /// else. Usually one entry is enough.
     pub fn known_issue(&self) -> String {
         let patterns = self.lines.iter().take(2).map(|line| templates::pattern(line));
-        let patterns = Vec::from_iter(patterns.filter(|it| !it.is_empty()));
+        let patterns =
+            Vec::from_iter(patterns.filter(|it| !it.is_empty() && !self.has_doubtful_line));
         let mut entries: BTreeMap<(Vec<String>, Kinds), Vec<String>> = BTreeMap::new();
         for ((symptom, exit), sets) in &self.conditions {
             let log = exit.as_ref().map_or(patterns.clone(), |exit| vec![format!(r"{exit}\b")]);

@@ -288,6 +288,27 @@ fn known_lost_writes_cover_only_the_anomalies_after_their_fault() {
 }
 
 #[test]
+fn the_entry_for_an_anomaly_beside_known_lost_writes_does_not_match_other_losses() {
+    let mut line = run(1, &["lost", "stale"], "kill");
+    line.evidence.as_mut().unwrap().violations[1].faults.clear();
+    let line = waived("[[issue]]\nname = 'n'\nsymptom = 'lost-write'\nfaults = 'kill'", line);
+    let printed = groups(&[line])[0].identity.known_issue();
+    let ending = |symptom| waived(&printed, run(2, &[symptom], "")).record.ending;
+    assert_eq!(["stale", "lost"].map(ending), [Ending::Valid, Ending::Violation], "{printed}");
+}
+
+#[test]
+fn the_entry_for_an_anomaly_omits_a_line_that_only_one_run_and_its_reruns_logged() {
+    let valid = (10..13).map(|seed| logging(run(seed, &[], "kill"), ""));
+    let failing = [(1, "WARN no quorum"), (1, "WARN no quorum"), (2, "")];
+    let failing = failing.map(|(seed, log)| logging(run(seed, &["stale"], "kill"), log));
+    let lines = Vec::from_iter(failing.into_iter().chain(valid));
+    let [found] = &groups(&lines)[..] else { panic!("expected one finding") };
+    let printed = found.identity.known_issue();
+    assert!(!printed.contains("quorum") && printed.contains("kill"), "{printed}");
+}
+
+#[test]
 fn printed_entries_need_a_fault_if_every_run_had_one() {
     let sets = ["kill", "power-loss", "stop", "pause", "stop pause", "kill pause"];
     for faults in sets.iter().flat_map(|one| sets.map(|other| [*one, other])) {

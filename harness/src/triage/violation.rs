@@ -142,10 +142,13 @@ impl Violation {
             }
         }
         // A node that stopped because of a fault was restarted, as after a kill.
-        let has_stopped = all.iter().any(|it| it.kind == FindingKind::Crash && it.waiver.is_some());
-        for violation in all.iter_mut().filter(|it| has_stopped && it.severity > Severity::Crash) {
-            let is_affected = !violation.faults.is_empty();
-            violation.faults.extend(is_affected.then(|| fault_kinds::KILL.to_owned()));
+        let stop = all.iter().find(|it| it.kind == FindingKind::Crash && it.waiver.is_some());
+        if let Some(before) = stop.map(|it| it.faults.clone()).filter(|it| !it.is_empty()) {
+            let is_later =
+                |it: &&mut Self| it.severity > Severity::Crash && before.is_subset(&it.faults);
+            for violation in all.iter_mut().filter(is_later) {
+                violation.faults.insert(fault_kinds::KILL.to_owned());
+            }
         }
         without_consequences(all)
     }

@@ -2,7 +2,8 @@
 //!
 //! Untraced, `kill(getpid(), SIGSEGV)` ends all threads at once. Traced, the signal may go to
 //! another thread, which waits for the tracer while the sender runs on and exits normally. The
-//! tracer therefore delivers such a signal to the sending thread.
+//! tracer therefore delivers such a signal to the sending thread. If that thread blocks the
+//! signal, as a signal handler may, the race remains.
 
 use std::fs;
 

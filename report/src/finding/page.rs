@@ -135,7 +135,8 @@ impl Page {
 
     /// Adds a known-issue entry. Only its settings are masked, because its patterns must match logs.
     pub(super) fn known_issue(&mut self, entry: &str) {
-        let mask = |line: &str| match line.starts_with("settings = ") {
+        let mask = |line: &str| match line.starts_with("settings = ") || line.starts_with("name = ")
+        {
             true => hide_secrets(line),
             false => line.to_owned(),
         };
@@ -239,7 +240,8 @@ fn secret_value(text: &str, at: usize, name: &str) -> Option<std::ops::Range<usi
     // In `unexpected token: EOF`, the colon follows a word of a sentence.
     let before = text[..at].trim_end_matches(|it: char| it.is_alphanumeric() || "_-.".contains(it));
     let in_line = before.rsplit('\n').next().unwrap_or_default();
-    let is_key = in_line.ends_with(['"', '\'']) || ["", "-"].contains(&in_line.trim());
+    let is_key =
+        name != "token" || in_line.ends_with(['"', '\'']) || ["", "-"].contains(&in_line.trim());
     let separators: &[char] = if is_key { &['=', ':'] } else { &['='] };
     let value = match rest.trim_start_matches(' ').strip_prefix(separators) {
         Some(value) => value,

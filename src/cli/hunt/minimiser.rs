@@ -41,6 +41,8 @@ pub(super) struct Minimiser<'a, 'r> {
     deadlines: [Instant; 2],
     /// Duration of the latest run, in seconds.
     seconds: f64,
+    /// Whether a rerun has used some of the time.
+    has_run: bool,
     measured: Vec<Measured>,
     /// One run directory for each other kind of violation that the reruns showed.
     pub(super) others: Vec<(Signature, String)>,
@@ -63,6 +65,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             setup: example.note.trial.setup.clone(),
             deadlines: [now + allowance.mul_f64(SEARCH_TIME_FRACTION), now + allowance],
             seconds: example.record.seconds,
+            has_run: false,
             measured: Vec::new(),
             others: Vec::new(),
         }
@@ -117,7 +120,9 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         let is_first = is_measuring && self.measured.is_empty();
         let expected = Duration::from_secs_f64(if is_first { 0.0 } else { self.seconds });
         let end = Instant::now() + expected;
-        if end >= self.deadlines[usize::from(is_measuring)] || runner.executor.is_stopped() {
+        let is_late =
+            end >= self.deadlines[usize::from(is_measuring)] && !(is_first && self.has_run);
+        if is_late || runner.executor.is_stopped() {
             return None;
         }
         // Dropping a step can invalidate a later one, such as killing the node that the dropped
@@ -142,7 +147,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         let Some(mut entry) = runner.run(trial, example.record.seed, early_end) else {
             return is_seen.get().then_some(true);
         };
-        self.seconds = entry.record.seconds;
+        (self.seconds, self.has_run) = (entry.record.seconds, true);
         // A run that was stopped for its log line usually has no verdict.
         let mut is_reproduced = is_seen.get();
         if !entry.is_informative() || is_reproduced && entry.record.untested {

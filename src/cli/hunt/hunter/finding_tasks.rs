@@ -83,7 +83,9 @@ impl Hunter {
             unmeasured.filter(|_| !self.limits.until_violation && !overtime.is_zero())
         {
             let seconds = MEASURING_SECONDS.max(MIN_RUNS_PER_MEASUREMENT * entry.record.seconds);
-            let allowance = Duration::from_secs_f64(seconds).min(overtime);
+            let waiting = pending.iter().map(|(entry, _)| *entry).filter(is_unmeasured).count();
+            let share = overtime / waiting.div_ceil(self.base_jobs) as u32;
+            let allowance = Duration::from_secs_f64(seconds).min(share);
             let is_late = self.time_left() <= self.budget.mul_f64(TOTAL_MINIMISING_FRACTION);
             let is_cheap = scheduler.measuring_time + allowance
                 <= self.working_time.mul_f64(EARLY_MEASURING_FRACTION);
