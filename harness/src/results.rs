@@ -228,6 +228,16 @@ impl Results {
         history.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
+    /// Makes reports explain the violation of `guarantee`, which a claimed guarantee implies.
+    #[doc(hidden)]
+    pub fn focus_on(&mut self, guarantee: &str) {
+        let is_wanted = |row: &Row| row.guarantee == guarantee && row.verdict == Status::Violated;
+        if let Some(index) = self.guarantees.iter().position(is_wanted) {
+            self.guarantees[index].given = true;
+            self.guarantees[..=index].rotate_right(1);
+        }
+    }
+
     /// Returns the first claimed guarantee that was violated.
     pub fn first_violated(&self) -> Option<&Row> {
         guarantees::first_violated(&self.guarantees)

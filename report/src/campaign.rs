@@ -211,7 +211,8 @@ fn format_violation_kind(kind: &Kind, place: &str) -> String {
 /// Formats what tells a kind of violation from others with the same symptom.
 pub(crate) fn format_identity(found: &Identified) -> String {
     let faults = Vec::from_iter(found.faults.iter().map(String::as_str)).join(", ");
-    field("logged", found.evidence.iter().map(|line| short(line)))
+    field("finding", [&found.title])
+        + &field("logged", found.evidence.iter().map(|line| short(line)))
         + &field("after", (!faults.is_empty()).then_some(faults))
         + &field("--known", found.known_issue.lines())
 }

@@ -40,7 +40,7 @@ pub fn leftovers_text(leftovers: &Leftovers, report: &dyn Fn(&str) -> String) ->
         text += &field("report", it.run.as_deref().map(report));
     }
     if !leftovers.unmatched_known_issues.is_empty() {
-        text += "\nKnown issues that matched nothing; remove those that are fixed\n";
+        text += "\nKnown issues that matched nothing; check their conditions, or remove those that are fixed\n";
         text += &field("unmatched", &leftovers.unmatched_known_issues);
     }
     text

@@ -93,8 +93,11 @@ impl Hunt {
             };
             let nearby: usize =
                 groups.iter().map(|group| group.count_runs_similar_to(&trial)).sum();
+            let is_known = self.repeats_known_violation(&trial, &space.targets[0].store);
+            // Nearly every run with crash points kills nodes, which a known issue may rule out.
+            uses_crash_points &= !is_known || attempt < GENERATION_ATTEMPTS_MAX / 3;
             let is_avoided = groups.iter().any(|group| group.is_likely_reproduced_by(&trial))
-                || self.repeats_known_violation(&trial, &space.targets[0].store)
+                || is_known
                 || generator.rng.random_range(0..=nearby * nearby) > 0;
             if !is_avoided || attempt >= attempts {
                 return trial;

@@ -61,7 +61,7 @@ impl<'a> ScheduleShrinker<'a> {
         outcome: &Outcome,
         attempts: &'a mut dyn Attempts,
     ) -> Self {
-        let best = outcome.trimmed(original);
+        let best = Timeline { lists_points: false, ..outcome.trimmed(original) };
         let (background, mut faults): (Vec<Step>, Vec<Step>) =
             best.steps.iter().cloned().partition(Step::is_background);
         let timed = |(index, step): (usize, &Step)| {

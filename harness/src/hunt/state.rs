@@ -70,7 +70,7 @@ pub struct Reproduction {
     /// Mean duration of a run of `command`, in seconds; 0 if it was not measured.
     #[serde(default)]
     pub seconds: f64,
-    /// Whether only the rate was measured, so that the schedule is still to be minimised.
+    /// Whether minimising has not begun, or ran out of time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_provisional: bool,
 }
@@ -115,6 +115,22 @@ impl Entry {
     /// Returns whether the run's violation has been minimised.
     pub(super) fn is_minimised(&self) -> bool {
         self.note.reproduction.as_ref().is_some_and(|it| !it.is_provisional)
+    }
+
+    /// Returns the schedule from which minimising starts, and the outcome of its run. A resumed hunt
+    /// continues from the schedule that it had reached.
+    #[doc(hidden)]
+    pub fn starting_point(&self) -> (Trial, Outcome) {
+        let Note { trial, outcome, reproduction, .. } = self.note.clone();
+        match reproduction.filter(|it| it.minimised.needs.is_some() && it.minimised.reproduced > 0)
+        {
+            Some(Reproduction { minimised: Minimised { timeline, .. }, setup, .. }) => {
+                let effective = (0..timeline.steps.len()).collect();
+                let trial = Trial { timeline, setup: setup.unwrap_or(trial.setup), ..trial };
+                (trial, Outcome { effective, ..Outcome::default() })
+            }
+            None => (trial, outcome),
+        }
     }
 
     /// Returns the harm done by the run's worst violation that counts.

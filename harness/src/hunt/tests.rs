@@ -221,9 +221,11 @@ fn violation_without_faults_is_not_grouped_with_one_under_other_store_settings()
 
 #[test]
 fn faults_of_a_known_issue_are_avoided_and_its_runs_are_not_findings() {
-    let known = "[[issue]]\nname = 'n'\nsymptom = 'x'\nfaults = 'partition'";
-    let fails = |trial: &Trial| trial.timeline.fault_kinds().contains("partition");
-    let space = Space::of(&[&store(false)]).unwrap();
+    let known = "[[issue]]\nname = 'n'\nsymptom = 'x'\nfaults = 'kill'";
+    let fails = |trial: &Trial| {
+        trial.timeline.has_power_loss() || trial.timeline.fault_kinds().contains("kill")
+    };
+    let space = Space::of(&[&store(true)]).unwrap();
     let mut informed = Hunt::with_known_issues(KnownIssues::parse(known).unwrap(), &[]);
     let count = |hunt: &Hunt| (0..200).filter(|seed| fails(&hunt.trial(&space, *seed))).count();
     let (usual, avoided) = (count(&Hunt::default()), count(&informed));

@@ -37,12 +37,9 @@ impl<'a> ViolationGroup<'a> {
             let run = it.record.run.as_ref();
             (run.is_none(), run != rerun, it.record.seed != example.record.seed, it.record.round)
         });
-        ViolationGroup {
-            identity: group.identity,
-            example,
-            witness: witness.unwrap_or(example),
-            entries,
-        }
+        let (witness, mut identity) = (witness.unwrap_or(example), group.identity);
+        witness.note.outcome.evidence.iter().for_each(|it| identity.quote_from(it));
+        ViolationGroup { identity, example, witness, entries }
     }
 
     /// Returns the runs, without the reruns.

@@ -238,10 +238,14 @@ pub(super) fn store_name(store: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
-/// Returns the settings in a store string such as `eventual:r=2,w=2`.
+/// Returns the settings in a store string such as `eventual:r=2,w=2`, without quotes.
 pub(super) fn settings(store: &str) -> Kinds {
     let settings = as_given(store).split_once(':').map_or("", |(_, settings)| settings);
-    settings.split(',').filter(|it| it.contains('=')).map(str::to_owned).collect()
+    settings
+        .split(',')
+        .filter(|it| it.contains('='))
+        .map(|it| it.replace(['\'', '"'], ""))
+        .collect()
 }
 
 /// One line of a campaign's log.

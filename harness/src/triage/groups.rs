@@ -20,7 +20,7 @@ use crate::guarantees::LINEARIZABLE;
 /// Number of valid runs without which the absence of a log line means nothing.
 const BASELINE_RUNS_MIN: usize = 3;
 
-/// A run to be grouped. Reruns have the seed of the run that they repeat.
+/// A run to be grouped. A rerun has the cell and the seed of the run that it repeats.
 #[derive(Clone, Copy, Debug)]
 pub struct Run<'a> {
     /// The result of the run.
@@ -45,7 +45,8 @@ pub struct Group {
 /// A run with a violation that counts.
 pub(super) struct Failure<'a> {
     index: usize,
-    pub(super) seed: u64,
+    /// The index of the first run with the same cell and seed, which this one repeats.
+    pub(super) origin: usize,
     pub(super) evidence: Cow<'a, Evidence>,
     pub(super) needs: Option<&'a Kinds>,
 }
@@ -68,11 +69,13 @@ impl Failure<'_> {
 
 /// Groups the violations in `runs`. The most severe finding comes first.
 pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
+    let mut origins = BTreeMap::new();
     let failures = runs.iter().enumerate().filter_map(|(index, run)| {
         let without = || Cow::Owned(Evidence::of_record(run.record, Kinds::new()));
         let evidence = run.evidence.map_or_else(without, Cow::Borrowed);
         let counts = run.record.ending == Ending::Violation && evidence.counted().next().is_some();
-        counts.then_some(Failure { index, seed: run.record.seed, evidence, needs: run.needs })
+        let origin = *origins.entry((&run.record.cell, run.record.seed)).or_insert(index);
+        counts.then_some(Failure { index, origin, evidence, needs: run.needs })
     });
     let failures: Vec<Failure<'_>> = failures.collect();
     let (mut keyed, mut rest) = (BTreeMap::<Basis, Vec<&Failure<'_>>>::new(), Vec::new());
@@ -171,11 +174,11 @@ impl<'a> Baseline<'a> {
     /// Returns whether `line` is evidence of a bug, and not of chance or of the test's conditions.
     /// `with` are the failures that logged it, and `without` the others.
     fn identifies(&self, line: &str, with: &[&Failure<'_>], without: &[&Failure<'_>]) -> bool {
-        let seeds = BTreeSet::from_iter(with.iter().map(|it| it.seed));
-        let is_repeated = seeds.len() > 1 || with.len() > 1 && templates::is_warning(line);
+        let origins = BTreeSet::from_iter(with.iter().map(|it| it.origin));
+        let is_repeated = origins.len() > 1 || with.len() > 1 && templates::is_warning(line);
         let is_refuted_by = |rerun: &&Failure<'_>| {
             with.iter().any(|it| {
-                it.seed == rerun.seed && !it.guarantees().is_disjoint(&rerun.guarantees())
+                it.origin == rerun.origin && !it.guarantees().is_disjoint(&rerun.guarantees())
             })
         };
         let common =
@@ -190,7 +193,7 @@ impl<'a> Baseline<'a> {
 struct Cluster<'a> {
     basis: Basis,
     members: Vec<&'a Failure<'a>>,
-    seeds: BTreeSet<u64>,
+    origins: BTreeSet<usize>,
     guarantees: BTreeSet<String>,
     /// The sets of faults with which the violation has occurred.
     sufficient: BTreeSet<&'a Kinds>,
@@ -206,7 +209,7 @@ impl<'a> Cluster<'a> {
         let mut cluster = Cluster {
             basis,
             members: Vec::new(),
-            seeds: BTreeSet::new(),
+            origins: BTreeSet::new(),
             guarantees: BTreeSet::new(),
             sufficient: BTreeSet::new(),
             faults: members[0].faults().clone(),
@@ -219,7 +222,7 @@ impl<'a> Cluster<'a> {
 
     fn add(&mut self, failure: &'a Failure<'a>) {
         self.members.push(failure);
-        self.seeds.insert(failure.seed);
+        self.origins.insert(failure.origin);
         self.guarantees.extend(failure.guarantees());
         self.sufficient.insert(failure.faults());
         self.faults.retain(|kind| fault_kinds::contains(failure.faults(), kind));
@@ -233,14 +236,15 @@ impl<'a> Cluster<'a> {
         // A finding with a log line accepts a run without that line only while one run and its
         // reruns are all the evidence. Failures to recover are too alike for even that.
         if self.basis != Basis::Guarantee
-            && (self.seeds_with_line() > 1 || worst.severity <= Severity::Crash)
+            && (self.origins_with_line() > 1 || worst.severity <= Severity::Crash)
         {
             return None;
         }
         if self.guarantees.is_disjoint(&failure.guarantees()) {
             return self.has_same_cause(failure).then_some(0);
         }
-        if self.seeds.contains(&failure.seed) && !(self.is_minimised && failure.needs.is_some()) {
+        if self.origins.contains(&failure.origin) && !(self.is_minimised && failure.needs.is_some())
+        {
             return Some(3);
         }
         // If minimising kept a power loss, a kill is not enough.
@@ -262,23 +266,26 @@ impl<'a> Cluster<'a> {
         (!is_settled && failure.needs.is_none() && self.faults.iter().any(has)).then_some(1)
     }
 
-    fn seeds_with_line(&self) -> usize {
+    fn origins_with_line(&self) -> usize {
         let Basis::Line(line) = &self.basis else { return 0 };
         let hash = templates::hash(line);
         let with = self.members.iter().filter(|it| it.evidence.templates.contains(&hash));
-        BTreeSet::from_iter(with.map(|it| it.seed)).len()
+        BTreeSet::from_iter(with.map(|it| it.origin)).len()
     }
 
     /// Returns whether `failure`, which violates another guarantee, is a further symptom of this
     /// finding: it concerns stored data, and occurs with exactly the same faults.
     fn has_same_cause(&self, failure: &Failure<'_>) -> bool {
         let (own, other) = (self.members[0].worst(), failure.worst());
-        // Without faults there is nothing to link two violations, unless one implies the other.
+        // Without faults there is nothing to link two violations, unless one implies the other or
+        // they are from the same run.
         let is_implied = || {
             let [worse, lesser] =
                 if own.severity > other.severity { [own, other] } else { [other, own] };
+            let is_rerun = self.origins.contains(&failure.origin);
             worse.severity == Severity::DataLoss
-                && (lesser.signature.guarantee == LINEARIZABLE && lesser.symptom() != "stale-read"
+                && (lesser.signature.guarantee == LINEARIZABLE
+                    && (is_rerun || lesser.symptom() != "stale-read")
                     || ["convergence", "replicas-differ"].contains(&&*lesser.symptom()))
         };
         own.is_about_stored_data()

@@ -86,7 +86,7 @@ impl Identity {
         let settings = members.iter().map(|it| it.evidence.settings());
         let has_doubtful_line = matches!(&basis, Basis::Line(line) if {
             let hash = templates::hash(line);
-            let is_one_run = members.iter().all(|it| it.seed == members[0].seed);
+            let is_one_run = members.iter().all(|it| it.origin == members[0].origin);
             is_one_run && symptoms[0].0.kind == FindingKind::Guarantee
                 || members.iter().any(|it| !it.evidence.templates.contains(&hash))
         });
@@ -128,6 +128,14 @@ impl Identity {
         let is_own = |it: &&Violation| it.key().is_none_or(|key| self.basis == Basis::Key(key));
         let own = evidence.counted().filter(is_own);
         own.min_by_key(|it| it.signature != self.worst().signature).map(|it| &*it.why)
+    }
+
+    /// Quotes the crash as the run with `evidence` logged it. Numbers differ between runs.
+    pub(crate) fn quote_from(&mut self, evidence: &Evidence) {
+        let is_own = |it: &&Violation| it.key().is_some_and(|key| self.basis == Basis::Key(key));
+        if let Some(violation) = evidence.counted().find(is_own) {
+            self.lines.clone_from(&violation.fatal);
+        }
     }
 
     /// Returns the kinds of fault that all runs have.

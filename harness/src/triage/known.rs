@@ -13,6 +13,7 @@ use toml::Spanned;
 use super::evidence::{self, Evidence, Line};
 use super::fault_kinds::{self, Kinds};
 use super::templates;
+use super::violation::symptoms::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ};
 use super::violation::{Severity, Violation, Waiver};
 use crate::campaign::Record;
 use crate::fatal::is_fatal_line;
@@ -143,7 +144,15 @@ impl Entry {
             return Err((store.span(), "`store` takes a name; move the rest to `settings`".into()));
         }
         let span = self.symptom.span();
-        let symptoms = convert_each(Some(self.symptom), Ok)?;
+        let symptoms = convert_each(Some(self.symptom), |name| {
+            // Stores name their own invariants, so only near misses are known to be mistakes.
+            let singular = name.trim_end_matches('s').replace('_', "-").replace("crashe", "crash");
+            let fixed = [CRASH, LOST_WRITE, STALE_READ, NOT_RECOVERED];
+            match fixed.iter().find(|it| **it == singular && **it != name) {
+                Some(meant) => Err(format!("unknown symptom {name:?}; write {meant:?}")),
+                None => Ok(name),
+            }
+        })?;
         if symptoms.is_empty() {
             return Err((span, "name at least one symptom, such as \"crash\"".into()));
         }

@@ -232,6 +232,15 @@ fn different_guarantees_are_one_finding_only_if_the_same_faults_damage_stored_da
 }
 
 #[test]
+fn runs_of_a_campaign_with_one_seed_and_other_faults_are_not_reruns() {
+    let mut lines = [run(1, &["lost"], "kill"), run(1, &["lost"], "pause")];
+    assert_eq!(groups(&lines).len(), 1);
+    lines[1].record.cell.faults = "pause".into();
+    assert_eq!(groups(&lines).len(), 2);
+    assert_eq!(groups(&[run(1, &["lost", "stale"], ""), run(1, &["stale"], "")]).len(), 1);
+}
+
+#[test]
 fn guarantees_that_one_run_violates_together_are_one_finding() {
     let lines = [
         run(1, &["expired", "duplicate"], ""),
@@ -324,7 +333,7 @@ fn printed_entries_need_a_fault_if_every_run_had_one() {
 #[test]
 fn every_condition_of_an_entry_must_hold() {
     let mut line = logging(run(1, &["skew"], "power-loss"), "WARN lease 12 lost");
-    line.evidence.as_mut().unwrap().store = "dir/db.toml:sync=no,w=1".into();
+    line.evidence.as_mut().unwrap().store = "dir/db.toml:sync='no',w=1".into();
     let conditions = [
         ("symptom", "['x', 'G2-item']", "'G0'"),
         ("log", "['lease \\d+ lost']", "['lease', 'never logged']"),
@@ -358,6 +367,7 @@ fn a_mistake_in_a_file_of_known_issues_names_its_line() {
         ("\n[[issue]]\nname = 'a'", 2, "missing field `symptom`"),
         ("[[issue]]\nname = ''\nsymptom = 'crash'", 2, "name is empty"),
         ("[[issue]]\nname = 'a'\nsymptom = []", 3, "at least one symptom"),
+        ("[[issue]]\nname = 'a'\nsymptom = 'crashes'", 3, "write \"crash\""),
         ("[[issue]]\nname = 'a'\nsymptom = 3", 3, "a string or an array"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nfault = 'kill'", 4, "unknown field `fault`"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nfaults = 'kil'", 4, "kill"),

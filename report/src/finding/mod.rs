@@ -41,10 +41,12 @@ struct Example<'a> {
 }
 
 impl<'a> Example<'a> {
-    fn read(directory: &'a RunDir) -> Option<Self> {
+    fn read(directory: &'a RunDir, finding: &Finding) -> Option<Self> {
+        let mut results = Results::read(directory).ok().flatten()?;
+        results.focus_on(&finding.signature.guarantee);
         Some(Example {
             directory,
-            results: Results::read(directory).ok().flatten()?,
+            results,
             server: Server::read(directory),
             binaries: inputs::needed_binaries(directory),
         })
@@ -53,7 +55,7 @@ impl<'a> Example<'a> {
 
 /// Returns the contents of `finding.md`. `run` is the directory of the finding's example run.
 pub fn markdown(finding: &Finding, run: Option<&RunDir>) -> String {
-    let example = run.and_then(Example::read);
+    let example = run.and_then(|run| Example::read(run, finding));
     let example = example.as_ref();
     let mut page = Page::new(&finding.setup.store, example);
     let mut title = finding.title.clone();

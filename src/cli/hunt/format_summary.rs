@@ -79,14 +79,14 @@ fn format_finding(number: usize, finding: &Finding, directories: &[PathBuf]) -> 
     let symptom = |(it, runs): &(Signature, usize)| format!("{it} in {}", many(*runs, "run"));
     let symptoms = Vec::from_iter(finding.symptoms.iter().map(symptom));
     let diagram = finding.proof.lines().take_while(|line| !line.is_empty());
-    let state = if finding.is_minimised { "" } else { "; not minimised" };
+    let state = if finding.is_minimised { "" } else { "; not fully minimised" };
     let advice = run.as_ref().and_then(|run| repeat_advice(finding, &run.display().to_string()));
     let files = run.iter().map(|run| run.join(FINDING_FILE)).filter(|it| it.is_file());
     [
         format!("\nFinding {number}: {}, seen in {}\n", finding.title, many(finding.seen, "run")),
         field("VIOLATION", [&*short(&finding.why)].into_iter().chain(diagram)),
         field("logged", finding.evidence.iter().map(|line| short(line))),
-        field("symptoms", (symptoms.len() > 1).then(|| symptoms.join("; "))),
+        field("symptoms", (symptoms.len() > 1).then(|| symptoms.join("; ") + ", counting reruns")),
         format_schedule(&finding.schedule),
         field("again", [&finding.command]),
         field("rate", [reproduction_rate(finding.reproduced, finding.attempts) + state]),

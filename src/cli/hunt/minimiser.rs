@@ -43,6 +43,8 @@ pub(super) struct Minimiser<'a, 'r> {
     seconds: f64,
     /// Whether a rerun has used some of the time.
     has_run: bool,
+    /// Whether there was no time for a simpler schedule.
+    is_cut_short: bool,
     measured: Vec<Measured>,
     /// One run directory for each other kind of violation that the reruns showed.
     pub(super) others: Vec<(Signature, String)>,
@@ -66,6 +68,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             deadlines: [now + allowance.mul_f64(SEARCH_TIME_FRACTION), now + allowance],
             seconds: example.record.seconds,
             has_run: false,
+            is_cut_short: false,
             measured: Vec::new(),
             others: Vec::new(),
         }
@@ -83,9 +86,12 @@ impl<'a, 'r> Minimiser<'a, 'r> {
     }
 
     pub(super) fn minimise(&mut self) -> Reproduction {
-        let note = &self.example.note;
-        let minimised = minimise(&note.trial.timeline, &note.outcome, self);
-        self.describe(Reproduction::new(minimised, String::new()))
+        let (trial, outcome) = self.example.starting_point();
+        self.setup = trial.setup;
+        let minimised = minimise(&trial.timeline, &outcome, self);
+        let mut reproduction = self.describe(Reproduction::new(minimised, String::new()));
+        reproduction.is_provisional = self.is_cut_short;
+        reproduction
     }
 
     /// Completes `reproduction` with its command and runs.
@@ -123,6 +129,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         let is_late =
             end >= self.deadlines[usize::from(is_measuring)] && !(is_first && self.has_run);
         if is_late || runner.executor.is_stopped() {
+            self.is_cut_short |= !is_measuring;
             return None;
         }
         // Dropping a step can invalidate a later one, such as killing the node that the dropped

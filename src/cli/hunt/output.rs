@@ -5,9 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign;
-use rashomon_harness::hunt::Summary;
+use rashomon_harness::hunt::{Finding, Summary};
+use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::{finding, html};
+use rashomon_report::{finding, html, terminal};
 
 use super::format_summary::format_summary;
 use crate::cli::campaign::stored::Stored;
@@ -29,7 +30,8 @@ pub(in crate::cli) fn report_hunt(
     (json, junit): (bool, Option<&Path>),
 ) -> Exit {
     let hunt = stored.hunt.as_ref().expect("the campaign is a hunt");
-    let summary = hunt.summary(campaign);
+    let mut summary = hunt.summary(campaign);
+    summary.findings.iter_mut().for_each(|it| _ = prove_worst_symptom(it, directories));
     write_findings(&summary, directories);
     if has_page {
         let store = stored.plan.parts[0].cell.system();
@@ -49,6 +51,18 @@ pub(in crate::cli) fn report_hunt(
 pub(super) fn find_run(run: &str, directories: &[PathBuf]) -> Option<PathBuf> {
     let is_inside = |root: &&PathBuf| !run.is_empty() && path_stays_inside_root(root, run);
     directories.iter().filter(is_inside).map(|root| root.join(run)).find(|path| path.is_dir())
+}
+
+/// Replaces the stored counterexample, if it is to another guarantee than the finding's worst
+/// symptom violates.
+fn prove_worst_symptom(finding: &mut Finding, directories: &[PathBuf]) -> Option<()> {
+    let run = RunDir::open(find_run(finding.run.as_ref()?, directories)?);
+    let mut results = Results::read(&run).ok()??;
+    if results.first_violated()?.guarantee != finding.signature.guarantee {
+        results.focus_on(&finding.signature.guarantee);
+        finding.proof = terminal::counterexample(&results);
+    }
+    Some(())
 }
 
 /// Writes a bug report into the directory of each finding. A failure is only a warning, because

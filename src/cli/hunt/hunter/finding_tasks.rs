@@ -182,12 +182,12 @@ impl Hunter {
         };
         // A command that is known to work is better than a shorter one that is not.
         let earlier = entry.note.reproduction.as_ref();
-        if let Some(earlier) =
-            earlier.filter(|it| it.minimised.reproduced > 0 || found.minimised.runs == 0)
-            && found.minimised.reproduced == 0
-        {
+        if let Some(earlier) = earlier {
             let needs = found.minimised.needs.take().or_else(|| earlier.minimised.needs.clone());
-            found = earlier.clone();
+            let has_rate = found.minimised.runs > 0;
+            if found.minimised.reproduced == 0 && (earlier.minimised.reproduced > 0 || !has_rate) {
+                found = earlier.clone();
+            }
             found.minimised.needs = needs;
             found.minimised.forget_unproven_needs();
         }
