@@ -210,7 +210,7 @@ impl Hunt {
         let mut findings: Vec<Finding> = groups.iter().map(Finding::of).collect();
         let titles = Vec::from_iter(findings.iter().map(|it| it.title.clone()));
         for (finding, group) in findings.iter_mut().zip(&groups) {
-            let faults = Vec::from_iter(group.identity.common_faults()).join(" and ");
+            let faults = Vec::from_iter(group.identity.common_faults()).join(", ");
             if !faults.is_empty() && titles.iter().filter(|it| **it == finding.title).count() > 1 {
                 finding.title += &format!(" in runs with {faults}");
             }

@@ -1,7 +1,7 @@
 //! Groups the violations of one store's runs into findings, by the strongest evidence that each
 //! run has:
 //!
-//! 1. the message and top frames of a crash, or the name of an internal invariant;
+//! 1. the message and top frame of a crash, or the name of an internal invariant;
 //! 2. a log template that occurs in failing runs and in no valid run;
 //! 3. the violated guarantee, together with the kinds of fault that the violation needs.
 
@@ -9,16 +9,21 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use rashomon_checker::verdict::FindingKind;
+
 use super::evidence::Evidence;
 use super::fault_kinds::{self, Kinds};
 use super::identity::{Basis, Identity};
 use super::templates::{self, Hash};
-use super::violation::{Severity, Violation};
+use super::violation::{Severity, Violation, is_part_of};
 use crate::campaign::{Ending, Record};
 use crate::guarantees::LINEARIZABLE;
 
 /// Number of valid runs without which the absence of a log line means nothing.
 const BASELINE_RUNS_MIN: usize = 3;
+/// Maximum probability that a line which has nothing to do with an anomaly would occur only in
+/// failing runs.
+const CHANCE_MAX: f64 = 0.05;
 
 /// A run to be grouped. A rerun has the cell and the seed of the run that it repeats.
 #[derive(Clone, Copy, Debug)]
@@ -89,6 +94,7 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
         }
         bases.into_iter().for_each(|basis| keyed.entry(basis).or_default().push(failure));
     }
+    join_crashes_without_frames(&mut keyed);
     let baseline = Baseline::of(runs);
     let mut clusters = Vec::new();
     while let Some((line, members)) = baseline.best_template(&rest) {
@@ -117,6 +123,7 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
     let clusters = clusters.into_iter().map(|it| (it.basis, it.members));
     let group = |(basis, mut members): (Basis, Vec<&Failure<'_>>)| {
         members.sort_by_key(|it| it.index);
+        members.dedup_by_key(|it| it.index);
         let runs = members.iter().map(|it| it.index).collect();
         let identity = Identity::of(basis, &members);
         let is_worst = |it: &Violation| it.signature == identity.worst().signature;
@@ -126,6 +133,21 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
     let mut groups: Vec<Group> = keyed.into_iter().chain(clusters).map(group).collect();
     groups.sort_by_key(|it| (Reverse(it.identity.severity()), it.runs[0]));
     groups
+}
+
+/// Moves each crash that has no frames to the largest group with the same message.
+fn join_crashes_without_frames(keyed: &mut BTreeMap<Basis, Vec<&Failure<'_>>>) {
+    for part in Vec::from_iter(keyed.keys().cloned()) {
+        let extends = |whole: &Basis| match (&part, whole) {
+            (Basis::Key(part), Basis::Key(whole)) => part != whole && is_part_of(part, whole),
+            _ => false,
+        };
+        let wholes = keyed.iter().filter(|(whole, _)| extends(whole));
+        if let Some(whole) = wholes.max_by_key(|(_, runs)| runs.len()).map(|it| it.0.clone()) {
+            let runs = keyed.remove(&part).unwrap_or_default();
+            keyed.entry(whole).or_default().extend(runs);
+        }
+    }
 }
 
 /// What the valid runs logged, and under which conditions.
@@ -183,7 +205,14 @@ impl<'a> Baseline<'a> {
         };
         let common =
             with.iter().map(|it| conditions(&it.evidence)).reduce(|one, other| &one & &other);
+        // Anomalies have their guarantees to tell them apart, so a line must not join them by chance.
+        let all = BTreeSet::from_iter(with.iter().chain(without).map(|it| it.origin)).len();
+        let share = |drawn: usize| (all - drawn) as f64 / (all + self.runs - drawn) as f64;
+        let is_chance = origins.len() > 1
+            && with.iter().any(|it| it.worst().kind == FindingKind::Guarantee)
+            && (0..origins.len()).map(share).product::<f64>() > CHANCE_MAX;
         is_repeated
+            && !is_chance
             && common.is_some_and(|it| it.is_subset(&self.conditions))
             && !without.iter().any(is_refuted_by)
     }

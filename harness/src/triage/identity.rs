@@ -10,7 +10,7 @@ use super::fault_kinds::{self, Kinds};
 use super::groups::Failure;
 use super::known::KnownIssue;
 use super::templates;
-use super::violation::{Severity, Violation, crash_key, symptoms};
+use super::violation::{Severity, Violation, crash_key, is_part_of, symptoms};
 use crate::campaign::Signature;
 use crate::fatal::Fatal;
 
@@ -63,8 +63,10 @@ impl Identity {
             members.iter().flat_map(|it| it.evidence.counted().map(move |one| (it, one)))
         {
             match (&basis, violation.key()) {
-                (Basis::Key(own), Some(key)) if *own != key => continue,
-                (_, Some(_)) if lines.is_empty() => lines.clone_from(&violation.fatal),
+                (Basis::Key(own), Some(key)) if !is_part_of(&key, own) => continue,
+                (_, Some(_)) if lines.len() < violation.fatal.len() => {
+                    lines.clone_from(&violation.fatal)
+                }
                 _ => {}
             }
             // An entry for lost writes also matches their consequences, if it has their faults.
@@ -125,7 +127,10 @@ impl Identity {
 
     /// Describes the finding's worst violation in the run with `evidence`.
     pub(crate) fn why_in<'a>(&self, evidence: &'a Evidence) -> Option<&'a str> {
-        let is_own = |it: &&Violation| it.key().is_none_or(|key| self.basis == Basis::Key(key));
+        let is_own = |it: &&Violation| {
+            it.key()
+                .is_none_or(|key| matches!(&self.basis, Basis::Key(own) if is_part_of(&key, own)))
+        };
         let own = evidence.counted().filter(is_own);
         own.min_by_key(|it| it.signature != self.worst().signature).map(|it| &*it.why)
     }
@@ -186,7 +191,10 @@ impl Identity {
         match (&self.basis, &other.basis) {
             (Basis::Signature(one), _) => other.symptoms().iter().any(|it| it.0 == *one),
             (_, Basis::Signature(_)) => other.is_same(self),
-            (Basis::Key(one), Basis::Key(other)) => stable(one) == stable(other),
+            (Basis::Key(one), Basis::Key(other)) => {
+                let [one, other] = [one, other].map(|it| stable(it));
+                is_part_of(&one, &other) || is_part_of(&other, &one)
+            }
             (Basis::Key(_), _) | (_, Basis::Key(_)) => false,
             (Basis::Line(one), Basis::Line(other)) => {
                 stable(&templates::template(one)) == stable(&templates::template(other))

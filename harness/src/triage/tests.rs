@@ -133,6 +133,26 @@ fn a_crash_is_identified_by_its_message_and_frames() {
 }
 
 #[test]
+fn a_crash_with_other_callers_or_a_missing_stack_is_the_same_finding() {
+    let frames = |names: &[&str]| {
+        String::from_iter(names.iter().map(|it| format!("main.{it}()\n\t/a.go:7 +0x1\n")))
+    };
+    let logs = [&["get", "put"][..], &["get", "range"], &["get"], &[]]
+        .map(|it| format!("panic: nil map\n\ngoroutine 1 [running]:\n{}", frames(it)));
+    let lines = Vec::from_iter((0..).zip(&logs).map(|(seed, log)| run(seed, &[log], "")));
+    let [found] = &groups(&lines)[..] else { panic!("expected one finding") };
+    assert_eq!(found.identity.title(None), "crash without faults: panic: nil map in main.get");
+}
+
+#[test]
+fn a_line_in_two_of_many_failing_runs_is_chance() {
+    let valid = (10..19).map(|seed| logging(run(seed, &[], "kill"), ""));
+    let log = |seed| if seed < 2 { "WARN dial timeout" } else { "" };
+    let failing = (0..10).map(|seed| logging(run(seed, &["stale"], "kill"), log(seed)));
+    assert_eq!(groups(&Vec::from_iter(failing.chain(valid))).len(), 1);
+}
+
+#[test]
 fn two_crashes_in_one_run_are_two_findings_and_data_loss_ranks_first() {
     let lines = [
         run(1, &[SYMPTOMS[8], SYMPTOMS[9], "outage"], ""),
@@ -168,7 +188,7 @@ fn a_log_line_joins_symptoms_only_if_valid_runs_could_have_logged_it() {
 
 #[test]
 fn log_lines_separate_bugs_with_one_symptom_unless_a_rerun_lacks_them() {
-    let valid = (10..13).map(|seed| logging(run(seed, &[], "kill"), ""));
+    let valid = (10..30).map(|seed| logging(run(seed, &[], "kill"), ""));
     let logs = [
         "ERROR epoch mismatch",
         "ERROR epoch mismatch",

@@ -227,7 +227,7 @@ impl Violation {
     }
 
     /// Returns the text that identifies the violation whatever its symptoms and faults: a crash's
-    /// message and top frames, or the name of an internal invariant.
+    /// message and top frame, or the name of an internal invariant.
     pub(super) fn key(&self) -> Option<String> {
         match &self.fatal[..] {
             [line, frames @ ..] => Some(crash_key(line, frames)),
@@ -315,8 +315,17 @@ impl Violation {
     }
 }
 
+/// Returns the template of a fatal `line`, and the top frame. One bug can be reached from several
+/// callers, so the other frames are left out.
 pub(super) fn crash_key(line: &str, frames: &[String]) -> String {
-    Vec::from_iter([templates::template(line)].into_iter().chain(frames.iter().cloned())).join("\n")
+    Vec::from_iter([templates::template(line)].into_iter().chain(frames.first().cloned()))
+        .join("\n")
+}
+
+/// Returns whether `key` is `whole`, or lacks only its frame. A node can be stopped while it is
+/// writing its stack trace.
+pub(super) fn is_part_of(key: &str, whole: &str) -> bool {
+    key == whole || whole.split_once('\n').is_some_and(|(line, _)| line == key)
 }
 
 fn is_durability(row: &Row) -> bool {
