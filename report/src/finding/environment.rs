@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rashomon_harness::hunt::Finding;
 use rashomon_harness::plan::as_given;
+use rashomon_harness::system::transcript::Server;
 
 use super::Example;
 use super::page::Page;
@@ -16,6 +17,47 @@ const CONFIGURATION_EXTENSIONS: [&str; 9] =
 const MAX_FILES: usize = 4;
 /// Maximum size of a configuration file that is shown, in bytes.
 const MAX_FILE_BYTES: u64 = 256 << 10;
+
+/// The built-in stores whose clients pass the isolation level as an option of their connections.
+const POSTGRES_STORES: [&str; 2] = ["postgres", "patroni"];
+
+/// Returns a sentence that states the isolation level of the transactions and what set it, or
+/// `None` if the run has no sign of one. The clients' choice overrides that of the server.
+pub(super) fn describe_isolation(page: &Page, example: &Example<'_>) -> Option<String> {
+    let store = &example.results.plan.store;
+    let (name, settings) = store.split_once(':').unwrap_or((store, ""));
+    let chosen = settings.split(',').find_map(|it| it.strip_prefix("isolation="));
+    let level = |default| page.escape(&chosen.unwrap_or(default).replace('-', " ").to_uppercase());
+    let sets_level = |text: &&str| {
+        let text = text.to_ascii_lowercase().replace('-', "_");
+        ["transaction_isolation", "tx_isolation", "isolation level"]
+            .iter()
+            .any(|it| text.contains(it))
+    };
+    if POSTGRES_STORES.contains(&name) {
+        return Some(format!(
+            "Transactions run at **{}**: each client sets `default_transaction_isolation` when it connects.",
+            level("serializable")
+        ));
+    }
+    let Server { setup, start, .. } = &example.server;
+    if let Some(statement) = setup.iter().map(String::as_str).find(sets_level) {
+        return Some(format!("The clients set the isolation level: {}.", page.code(statement)));
+    }
+    let files = configurations(example);
+    let flags = start.iter().take(1).flat_map(|it| it.split_whitespace());
+    if let Some(setting) = flags.chain(files.iter().flat_map(|it| it.1.lines())).find(sets_level) {
+        let setting = page.code(setting.trim());
+        return Some(format!("The server's configuration sets the isolation level: {setting}."));
+    }
+    match (name, chosen) {
+        (_, Some(_)) => Some(format!("The store's settings select the isolation level **{}**.", level(""))),
+        ("galera", None) => Some(
+            "Transactions run at **REPEATABLE READ**, the server's default; the clients do not change it.".into(),
+        ),
+        _ => None,
+    }
+}
 
 /// Returns the server's name and version, as Markdown.
 pub(super) fn server_name(page: &Page, finding: &Finding, example: Option<&Example<'_>>) -> String {
@@ -48,20 +90,34 @@ pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example
         page.paragraph("Before the clients started, the cluster was prepared with:");
         page.block("text", &example.server.setup.join("\n"));
     }
-    let run = example.directory.path();
-    let directories = [example.directory.node("n1"), run.join("inputs")];
     let mut shown: Vec<String> = Vec::new();
-    for file in directories.iter().flat_map(|it| configuration_files(it)).take(MAX_FILES) {
-        let text = fs::read_to_string(&file).unwrap_or_default();
-        let is_setting = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
-        let text = text.lines().filter(is_setting).collect::<Vec<_>>().join("\n");
-        if !text.is_empty() && !shown.contains(&text) {
-            let name = file.strip_prefix(run).unwrap_or(&file).to_string_lossy();
+    for (name, text) in configurations(example) {
+        if text.is_empty() {
+            page.paragraph(format!("{} has no settings.", page.code(&name)));
+        } else if !shown.contains(&text) {
             page.paragraph(format!("{}, without comments:", page.code(&name)));
             page.fold_if_long("Contents", &text, |page| page.block("text", &text));
             shown.push(text);
         }
     }
+}
+
+/// Returns the name of each configuration file of the run, and its contents without comments.
+fn configurations(example: &Example<'_>) -> Vec<(String, String)> {
+    let run = example.directory.path();
+    let read = |file: PathBuf| {
+        let text = fs::read_to_string(&file).ok()?;
+        let is_setting = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
+        let name = file.strip_prefix(run).unwrap_or(&file).to_string_lossy().into_owned();
+        Some((name, text.lines().filter(is_setting).collect::<Vec<_>>().join("\n")))
+    };
+    let directories = [example.directory.node("n1"), run.join("inputs")];
+    directories
+        .iter()
+        .flat_map(|it| configuration_files(it))
+        .take(MAX_FILES)
+        .filter_map(read)
+        .collect()
 }
 
 /// Returns the small configuration files in `directory`. Links are skipped, because they may lead

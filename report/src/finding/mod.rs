@@ -3,18 +3,22 @@
 //! | module | purpose |
 //! |---|---|
 //! | `outcome` | the expected and observed results, with their evidence |
+//! | `logs` | the log lines before the violation |
+//! | `timeline` | times and errors from the history |
 //! | `environment` | the server, its configuration and the workload |
 //! | `steps` | the faults, in words |
 //! | `requests` | the statements or requests that were sent |
 //! | `page` | escaping, short paths and hidden passwords |
 
 mod environment;
+mod logs;
 mod outcome;
 mod page;
 mod requests;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod timeline;
 
 use rashomon_checker::text::quote;
 use rashomon_harness::figures::many;
@@ -25,6 +29,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::transcript::Server;
 
 use page::Page;
+use timeline::Timeline;
 
 /// The accepted probability that the advised number of repeats misses the violation.
 const MISS_PROBABILITY: f64 = 0.05;
@@ -32,10 +37,14 @@ const MISS_PROBABILITY: f64 = 0.05;
 /// Maximum number of saved scripts that are listed.
 const MAX_SCRIPTS: usize = 10;
 
+/// Maximum number of valid results that are listed for an operation.
+const MAX_VALID_RESULTS: usize = 3;
+
 /// The files of a finding's example run.
 struct Example<'a> {
     directory: &'a RunDir,
     results: Results,
+    timeline: Timeline,
     server: Server,
     binaries: Vec<NeededBinary>,
 }
@@ -44,8 +53,15 @@ impl<'a> Example<'a> {
     fn read(directory: &'a RunDir, finding: &Finding) -> Option<Self> {
         let mut results = Results::read(directory).ok().flatten()?;
         results.focus_on(&finding.signature.guarantee);
+        if let Some(legal) = results.finding.as_mut().map(|it| &mut it.explanation.legal)
+            && legal.len() > MAX_VALID_RESULTS
+        {
+            legal.truncate(MAX_VALID_RESULTS);
+            legal.push("and others".into());
+        }
         Some(Example {
             directory,
+            timeline: Timeline::read(directory, &results),
             results,
             server: Server::read(directory),
             binaries: inputs::needed_binaries(directory),
@@ -77,8 +93,8 @@ pub fn markdown(finding: &Finding, run: Option<&RunDir>) -> String {
              and configuration, the actual times of the faults, and the requests.",
         );
     }
-    outcome::write(&mut page, finding, example);
-    steps::write(&mut page, finding, example);
+    let observed_ns = outcome::write(&mut page, finding, example);
+    steps::write(&mut page, finding, example, observed_ns);
     write_reproduction(&mut page, finding, example);
     example.into_iter().for_each(|example| requests::write(&mut page, example));
     environment::write(&mut page, finding, example);
@@ -103,9 +119,17 @@ fn write_reproduction(page: &mut Page, finding: &Finding, example: Option<&Examp
             many(attempts as usize, "rerun")
         ),
     };
+    let is_single = finding.seen == 1
+        && finding.reproduced == 0
+        && finding.symptoms.iter().all(|(_, runs)| *runs <= 1);
+    let seen = match is_single {
+        true => "**It was seen only once.**".to_owned(),
+        false => {
+            format!("The search saw it in {}, not counting reruns.", many(finding.seen, "run"))
+        }
+    };
     page.paragraph(format!(
-        "{rate} The search that found it saw it in {}. One run takes {}.",
-        many(finding.seen, "run"),
+        "{seen} {rate} One run takes {}.",
         approximate_time(finding.seconds_per_run)
     ));
     if example.is_some() {
@@ -113,8 +137,13 @@ fn write_reproduction(page: &mut Page, finding: &Finding, example: Option<&Examp
             "In a copy of the directory that contains this file, run this command. It exits with \
              status 1 if it finds a violation.",
         );
-        let again = repeat_advice(finding, ".").unwrap_or_else(|| "rashomon again .".to_owned());
-        page.verbatim("sh", &again);
+        let advice = repeat_advice(finding, ".");
+        page.verbatim("sh", advice.as_deref().unwrap_or("rashomon again ."));
+        if advice.is_some() && finding.reproduced == 0 {
+            page.paragraph(
+                "No rerun showed the violation, so the number of repeats is only an estimate.",
+            );
+        }
         page.paragraph("The following command starts the same test from the original files.");
     }
     let command = page.with_placeholder_paths(&finding.command);
@@ -169,6 +198,11 @@ pub fn repeat_advice(finding: &Finding, directory: &str) -> Option<String> {
         quote(directory),
         approximate_time(runs * finding.seconds_per_run)
     ))
+}
+
+/// Formats a time since the start of the run.
+fn time(ns: u64) -> String {
+    format!("{:.2} s", ns as f64 / 1e9)
 }
 
 fn approximate_time(seconds: f64) -> String {

@@ -7,15 +7,25 @@ use rashomon_harness::hunt::Finding;
 use rashomon_harness::results::Results;
 
 use super::Example;
-use super::page::Page;
+use super::logs::Logs;
+use super::page::{MAX_TEXT_CHARS, Page, abbreviate};
 use crate::{terminal, topics};
 
 /// Maximum number of the example run's violations that are shown.
 const MAX_VIOLATIONS: usize = 5;
 /// The guarantee in the signature of a store that did not recover.
 const RECOVERY: &str = "recovery";
+/// The cause in the signature of replicas that report different states.
+const REPLICAS_DIFFER: &str = "replicas-differ";
+/// The guarantee that the final reads of all replicas agree.
+const CONVERGENCE: &str = "convergence";
 
-pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+/// Returns the time at which the example run observed the violation, if that is known.
+pub(super) fn write(
+    page: &mut Page,
+    finding: &Finding,
+    example: Option<&Example<'_>>,
+) -> Option<u64> {
     page.heading(2, "What went wrong");
     let violations = example.map_or(Vec::new(), violations);
     // Operations and times differ between runs, so the sentence must be that of the example run.
@@ -30,7 +40,12 @@ pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example
         page.paragraph("The tester chose the guarantees to check; the server may not claim them.");
     }
     let why = main.map_or(&finding.why, |it| &it.message);
-    page.paragraph(format!("**Observed:** {}.", page.escape(why.trim_end_matches('.'))));
+    page.paragraph(format!("**Observed:** {}.", page.escape(first_sentences(why))));
+    if let Some(text) = main.and_then(detection) {
+        page.paragraph(text);
+    }
+    let observed_ns = example.zip(main).and_then(|(run, it)| run.timeline.time_of(it));
+    let logs = example.zip(observed_ns).map(|(run, time)| Logs::read(run.directory, time));
     let Signature { guarantee, cause } = &signature;
     let is_anomaly = cause != guarantee && !is_kind_of_finding(guarantee);
     if let Some(topic) = topics::find(cause).filter(|_| is_anomaly) {
@@ -42,12 +57,20 @@ pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example
     if !finding.evidence.iter().all(is_in_details) {
         page.paragraph("These log lines identify the problem:");
         page.block("text", &finding.evidence.join("\n"));
+        if let Some((logs, line)) = logs.as_ref().zip(finding.evidence.first()) {
+            logs.write_context(page, line);
+        }
     }
     write_details(page, details);
     write_counterexample(page, finding, example);
+    if let Some(logs) = logs.filter(|_| is_kind_of_finding(guarantee) || guarantee == CONVERGENCE) {
+        logs.write_warnings(page, why);
+    }
     for other in violations.iter().filter(|it| Some(*it) != main).take(MAX_VIOLATIONS - 1) {
         page.paragraph(format!("In the same run: {}.", page.escape(&other.message)));
-        if other.details != details {
+        // Two excerpts of one log may differ only in where they end.
+        let shared = other.details.len().saturating_sub(1).max(1);
+        if other.details.get(..shared) != details.get(..shared) {
             write_details(page, &other.details);
         }
     }
@@ -55,10 +78,39 @@ pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example
         let symptom = |(it, runs): &(Signature, usize)| format!("{it} in {}", many(*runs, "run"));
         let symptoms: Vec<String> = finding.symptoms.iter().map(symptom).collect();
         let symptoms = page.escape(&symptoms.join("; "));
-        page.paragraph(format!("Runs with the same evidence had these symptoms: {symptoms}."));
+        page.paragraph(format!(
+            "Runs with the same evidence had these symptoms: {symptoms}. These counts include \
+             reruns, such as those made while minimising, and a run can have several symptoms."
+        ));
     }
     for warning in example.iter().flat_map(|it| &it.results.warnings) {
         page.paragraph(format!("Related documentation: {}", page.escape(warning)));
+    }
+    observed_ns
+}
+
+/// Returns the sentences of `text` that fit in [`MAX_TEXT_CHARS`], but at least one, without the
+/// final full stop. The later ones list alternatives, which the counterexample shows too.
+fn first_sentences(text: &str) -> &str {
+    let text = text.trim_end_matches('.');
+    let ends = || text.match_indices(". ").map(|(at, _)| at).chain([text.len()]);
+    let fitting = ends().take_while(|end| *end <= MAX_TEXT_CHARS).last();
+    &text[..fitting.or_else(|| ends().next()).unwrap_or(text.len())]
+}
+
+/// Returns how `violation` was detected, unless its message or its counterexample shows that.
+fn detection(violation: &verdict::Finding) -> Option<&'static str> {
+    match (violation.kind, violation.name.as_deref()) {
+        (_, Some(REPLICAS_DIFFER)) => Some(
+            "The test detected this by comparing the states that the replicas reported at the same \
+             log position.",
+        ),
+        (FindingKind::NotRecovered, _) => Some(
+            "The test detected this by querying each node's status and data after the clients had \
+             stopped and any faults were healed. The problem may have begun much earlier.",
+        ),
+        (FindingKind::Crash, _) => Some("The test detected this by watching the node's process."),
+        _ => None,
     }
 }
 
@@ -84,7 +136,9 @@ fn signature(results: &Results, violation: &verdict::Finding) -> Signature {
     let kind = violation.kind.as_str();
     let (guarantee, cause) = match (violation.kind, results.first_violated()) {
         (FindingKind::Guarantee, Some(row)) => (&*row.guarantee, results.cause_of(row)),
-        (FindingKind::NotRecovered, _) => (RECOVERY, kind.to_owned()),
+        (FindingKind::NotRecovered, _) => {
+            (RECOVERY, violation.name.as_deref().unwrap_or(kind).to_owned())
+        }
         _ => (kind, violation.name.as_deref().unwrap_or(kind).to_owned()),
     };
     Signature { guarantee: guarantee.to_owned(), cause }
@@ -114,7 +168,7 @@ fn write_counterexample(page: &mut Page, finding: &Finding, example: Option<&Exa
              right, and a bar lasts from a request to its response."
         }
     });
-    page.block("text", &proof);
+    page.block("text", &proof.lines().map(abbreviate).collect::<Vec<_>>().join("\n"));
 }
 
 fn is_kind_of_finding(name: &str) -> bool {
@@ -124,6 +178,9 @@ fn is_kind_of_finding(name: &str) -> bool {
 /// Returns the behaviour that `signature` contradicts, as Markdown.
 fn expectation(page: &Page, Signature { guarantee, cause }: &Signature) -> String {
     match FindingKind::all().find(|kind| kind.as_str() == guarantee) {
+        _ if cause == REPLICAS_DIFFER => {
+            "Replicas that have applied the same log have the same state.".into()
+        }
         Some(FindingKind::Crash) => {
             "A node keeps running unless the test stops it, and can start again afterwards.".into()
         }

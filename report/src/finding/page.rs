@@ -13,6 +13,8 @@ use crate::cases::escape_markdown_cell;
 const MAX_BLOCK_LINES: usize = 120;
 /// Maximum number of characters in a line of a code block.
 const MAX_LINE_CHARS: usize = 2_000;
+/// Maximum number of characters in a log line, an operation or a description before it is shortened.
+pub(super) const MAX_TEXT_CHARS: usize = 400;
 /// Maximum number of characters in a block that is not folded.
 const MAX_UNFOLDED_CHARS: usize = 1_000;
 /// The directory under which each run keeps its nodes' data, in a subdirectory with a 16-digit name.
@@ -190,6 +192,19 @@ impl Page {
         }
         text
     }
+}
+
+/// Replaces the middle of a long `line` with a remark. Passwords are hidden first, because the cut
+/// could make them unrecognisable.
+pub(super) fn abbreviate(line: &str) -> String {
+    let chars: Vec<char> = hide_secrets(line).chars().collect();
+    if chars.len() <= MAX_TEXT_CHARS {
+        return line.to_owned();
+    }
+    let (head, rest) = chars.split_at(MAX_TEXT_CHARS / 2);
+    let (omitted, tail) = rest.split_at(rest.len() - MAX_TEXT_CHARS / 3);
+    let [head, tail] = [head, tail].map(String::from_iter);
+    format!("{head} …({} characters)… {tail}", omitted.len())
 }
 
 fn longest_backtick_run(text: &str) -> usize {

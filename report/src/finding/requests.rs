@@ -9,7 +9,7 @@ use rashomon_harness::results::OperationLine;
 use rashomon_harness::system::transcript::{Purpose, Sent};
 
 use super::Example;
-use super::page::Page;
+use super::page::{Page, abbreviate};
 use crate::client_name;
 
 /// Maximum number of operations that are shown from a counterexample, and of other examples.
@@ -49,7 +49,8 @@ pub(super) fn write(page: &mut Page, example: &Example<'_>) {
     page.heading(2, "Requests");
     if !proof.is_empty() {
         page.paragraph(
-            "The operations that prove the violation, in the order in which they began:",
+            "The operations that prove the violation, in the order in which they began. Each has \
+             the values or the error that its client recorded, followed by its requests.",
         );
         // The last operations usually show the anomaly.
         let omitted = proof.len().saturating_sub(MAX_OPERATIONS);
@@ -57,7 +58,11 @@ pub(super) fn write(page: &mut Page, example: &Example<'_>) {
             if (MAX_OPERATIONS / 2..MAX_OPERATIONS / 2 + omitted).contains(&index) {
                 continue;
             }
-            page.paragraph(describe_operation(page, operation));
+            page.paragraph(describe_operation(
+                page,
+                operation,
+                example.timeline.error_of(operation),
+            ));
             if let Some(sent) = operation.from_ns.and_then(|time| of_proof.get(&time)) {
                 write_requests(page, sent);
             }
@@ -78,7 +83,7 @@ pub(super) fn write(page: &mut Page, example: &Example<'_>) {
     }
 }
 
-fn describe_operation(page: &Page, operation: &OperationLine) -> String {
+fn describe_operation(page: &Page, operation: &OperationLine, error: Option<&str>) -> String {
     let key = operation.key.iter().map(|key| format!(" on key {}", page.code(key)));
     let node = operation.node.iter().map(|node| format!(" at {}", page.escape(node)));
     let from = operation.from_ns.map(|time| format!(", sent at {}", instant(time)));
@@ -88,11 +93,13 @@ fn describe_operation(page: &Page, operation: &OperationLine) -> String {
         Outcome::Fail => format!("failed{to}"),
         Outcome::Info => "outcome unknown".to_owned(),
     };
+    let error = error
+        .map_or(String::new(), |it| format!(", with the error {}", page.code(&abbreviate(it))));
     format!(
-        "Line {} of the history, {}: {}{}, {outcome}.",
+        "Line {} of the history, {}: {}{}, {outcome}{error}.",
         operation.display_line(),
         page.escape(&client_name(operation)),
-        page.code(&operation.label),
+        page.code(&abbreviate(&operation.label)),
         key.chain(node).chain(from).collect::<String>()
     )
 }

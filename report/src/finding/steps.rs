@@ -8,8 +8,8 @@ use rashomon_harness::run::fault_log::FaultSpan;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::verbs;
 
-use super::Example;
 use super::page::Page;
+use super::{Example, environment, time};
 
 /// A fault that occurs at least this often is described once, with its period.
 const MIN_REPEATS: usize = 3;
@@ -42,7 +42,12 @@ const EXPLANATIONS: [(&str, &str); 8] = [
     (ADMIN, "An *admin action* is an ordinary administrative request, not a fault."),
 ];
 
-pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+pub(super) fn write(
+    page: &mut Page,
+    finding: &Finding,
+    example: Option<&Example<'_>>,
+    observed_ns: Option<u64>,
+) {
     page.heading(2, "Steps");
     let plan = example.map(|it| &it.results.plan);
     let nodes = plan.map_or(finding.setup.nodes, |it| it.nodes);
@@ -51,13 +56,22 @@ pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example
         describe_clients(page, finding, example),
     ];
     let faults = example.map_or(&[][..], |it| &it.results.coverage.faults);
-    steps.extend(describe_faults(page, faults));
+    let is_missed_point = |it: &FaultSpan| it.kind == CRASH_POINT && it.done == CRASH_POINT;
+    let mut injected: Vec<&FaultSpan> = faults.iter().filter(|it| !is_missed_point(it)).collect();
+    injected.sort_by_key(|it| (it.from_ns, it.id));
+    if let Some(observed_ns) = observed_ns.filter(|_| !injected.is_empty()) {
+        page.paragraph(describe_last_faults(page, &injected, observed_ns));
+    }
+    steps.extend(describe_faults(page, &injected, observed_ns));
     if example.is_none() && !finding.schedule.is_empty() {
         steps.push("Inject the faults in the schedule below.".into());
     }
     let has_faults = steps.len() > 2;
     steps.push(
         match has_faults {
+            true if example.is_some() && injected.iter().all(|it| it.kind == ADMIN) => {
+                "Stop the clients, and read the data."
+            }
             true => {
                 "Stop the clients, end all faults, start any node that is down, and read the data."
             }
@@ -96,10 +110,13 @@ fn describe_clients(page: &Page, finding: &Finding, example: Option<&Example<'_>
     let mut text = format!(
         "Run {}{}, at a total of up to {rate} operations per second. They perform {} (the workload {}).",
         many(clients.into(), "client"),
-        plan.map_or(String::new(), |it| format!(" for {} s", it.time_limit_s)),
+        example.map_or(String::new(), |it| describe_duration(page, it)),
         summary.unwrap_or("the store's own operations"),
         page.code(&name)
     );
+    if let Some(isolation) = example.and_then(|it| environment::describe_isolation(page, it)) {
+        text += &format!(" {isolation}");
+    }
     if roams {
         text += " A client sends each operation to another node.";
     }
@@ -112,14 +129,43 @@ fn describe_clients(page: &Page, finding: &Finding, example: Option<&Example<'_>
     text
 }
 
-/// Returns one step for each fault that was injected, or for each series of equal ones.
-fn describe_faults(page: &Page, faults: &[FaultSpan]) -> Vec<String> {
-    let is_missed_point = |it: &FaultSpan| it.kind == CRASH_POINT && it.done == CRASH_POINT;
-    let mut injected: Vec<&FaultSpan> = faults.iter().filter(|it| !is_missed_point(it)).collect();
-    injected.sort_by_key(|it| (it.from_ns, it.id));
+fn describe_duration(page: &Page, example: &Example<'_>) -> String {
+    let limit = example.results.plan.time_limit_s;
+    let last_request = example.timeline.last_request_ns.filter(|it| (*it as f64) < limit * 1e9);
+    match last_request.zip(example.results.stopped_by.as_deref()) {
+        Some((ns, cause)) => format!(
+            " for {} (the run was stopped early by {}; its limit was {limit} s)",
+            time(ns),
+            page.escape(cause)
+        ),
+        None => format!(" for {limit} s"),
+    }
+}
+
+/// Returns a sentence that names the last fault and the last admin action before `observed_ns`.
+/// `injected` is in order of time.
+fn describe_last_faults(page: &Page, injected: &[&FaultSpan], observed_ns: u64) -> String {
+    let last = |(is_admin, noun): (bool, &str)| {
+        let fault = injected
+            .iter()
+            .rfind(|it| it.from_ns <= observed_ns && (it.kind == ADMIN) == is_admin)?;
+        let (at, what) = (time(fault.from_ns), page.escape(&fault.sentence));
+        Some(format!("the last {noun} before it began at {at} ({what})"))
+    };
+    let clauses: Vec<String> =
+        [(false, "fault"), (true, "admin action")].into_iter().filter_map(last).collect();
+    let observed = format!("The violation was observed at {}", time(observed_ns));
+    match clauses.is_empty() {
+        true => format!("{observed}, before any fault or admin action."),
+        false => format!("{observed}; {}.", clauses.join(", and ")),
+    }
+}
+
+/// Returns one step for each fault, or for each series of equal ones. `injected` is in order of time.
+fn describe_faults(page: &Page, injected: &[&FaultSpan], observed_ns: Option<u64>) -> Vec<String> {
     let (mut steps, mut described) = (Vec::new(), BTreeSet::new());
     let mut has_single_point = false;
-    for fault in &injected {
+    for fault in injected {
         if described.contains(&series_key(fault)) {
             continue;
         }
@@ -138,13 +184,15 @@ fn describe_faults(page: &Page, faults: &[FaultSpan]) -> Vec<String> {
             ["kill", "stop", "power-loss"].contains(&&*verbs::to_current(&fault.kind));
         let is_folded = series.len() >= MIN_REPEATS && !(ends_process && has_single_point);
         has_single_point |= fault.kind == CRASH_POINT && !is_folded;
-        steps.push(match is_folded {
+        let step = match is_folded {
             true => {
                 described.insert(key);
                 describe_series(page, &series)
             }
             false => format!("At {}: {}", time(fault.from_ns), describe_fault(page, fault)),
-        });
+        };
+        let is_late = observed_ns.is_some_and(|it| it < fault.from_ns);
+        steps.push(if is_late { step + " *This began after the violation.*" } else { step });
     }
     steps
 }
@@ -215,9 +263,4 @@ fn describe_fault(page: &Page, fault: &FaultSpan) -> String {
         ("", false) => text + " (no effect was observed).",
         (observed, _) => format!("{text} ({}).", page.escape(observed)),
     }
-}
-
-/// Formats a time since the start of the run.
-fn time(ns: u64) -> String {
-    format!("{:.2} s", ns as f64 / 1e9)
 }

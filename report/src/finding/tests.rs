@@ -170,7 +170,7 @@ fn repeated_faults_are_one_step_and_crash_points_are_explained() {
         &[
             "3. From 0.20 s to 5.00 s, 25 times, about every 200",
             "admin action compact on n1.\n4. At 5.20 s: crash point: n2 calls fsync on wal, ",
-            "with the stack (innermost first) `fsync`, `flush`.\n",
+            "with the stack (innermost first) `fsync`, `flush`. *This began after",
             "5. At 5.40 s: n2 lost power, and restarted 100",
             "\n8. Stop the clients",
             "A *crash point* is",
@@ -267,5 +267,118 @@ fn advice_is_given_for_rare_findings_only() {
     assert_eq!(
         advice(0, 9).unwrap(),
         format!("{command} 120  # expect 20 runs or more, about 3 min")
+    );
+}
+
+#[test]
+fn an_operation_has_its_error_and_an_early_stop_has_its_time() {
+    let mut results = stale_read();
+    results.stopped_by = Some("a violation".into());
+    let event = |process: u64, kind: &str, time: u64, error: Option<&str>| {
+        let event = json!({
+            "process": process, "type": kind, "f": "read", "value": null, "time": time, "error": error
+        });
+        format!("{event}\n")
+    };
+    let proof = results.proof();
+    let (process, from) = (proof[0].process, proof[0].from_ns.unwrap());
+    let history = [
+        event(process, "invoke", from, None),
+        event(process, "fail", from + 1, Some("wrong sequence")),
+        event(process, "invoke", 3_500_000_000, None),
+        event(process, "fail", 3_600_000_000, Some("unrelated")),
+        r#"{"process":"monitor","type":"info","f":"final-reads","time":4000000000}"#.to_owned()
+            + "\n",
+        event(9, "invoke", 5_000_000_000, None),
+    ];
+    let text = format(&finding(json!({})), &results, &[("history.jsonl", history.concat())]);
+    assert_has(
+        &text,
+        &["with the error `wrong sequence`.", "for 3.50 s (the run was stopped early"],
+    );
+    assert!(!text.contains("unrelated"), "{text}");
+}
+
+#[test]
+fn a_failure_of_a_node_has_its_detection_and_its_timed_log_lines() {
+    use rashomon_checker::verdict::{self, FindingKind};
+    let log = "[WRN] slow 1\n[WRN] slow 2\n[INF] no error\n[WRN] orphan 7\n[ERR] too late\n";
+    for (kind, name, expected) in [
+        (FindingKind::Crash, "exit", "by watching the node's process"),
+        (FindingKind::NotRecovered, "data-missing", "by querying each node's status"),
+        (FindingKind::NotRecovered, "replicas-differ", "the same log have the same state"),
+    ] {
+        let mut results = stale_read();
+        results.guarantees.clear();
+        results.add_finding(verdict::Finding::new(kind, "n1 broke").named(name));
+        let event = json!({
+            "process": "monitor", "type": "info", "f": "finding", "time": 3_000_000_000_u64,
+            "value": { "kind": kind.as_str(), "message": "n1 broke" }
+        });
+        let files = [
+            ("history.jsonl", format!("{event}\n")),
+            ("nodes/n1/log", log.to_owned()),
+            ("nodes/n1/log.times", "1000000000 41\n2000000000 56\n4000000000 71\n".to_owned()),
+        ];
+        let text = format(&finding(json!({ "evidence": ["[WRN] orphan 42"] })), &results, &files);
+        assert_has(
+            &text,
+            &[
+                expected,
+                "n1 logged this at 2.00 s",
+                "  1.00 s  [INF] no error\n  2.00 s  [WRN] orphan 7\n  4.00 s  [ERR] too late\n",
+                "```text\n  1.00 s  [WRN] slow 2\n  2.00 s  [WRN] orphan 7\n```",
+                "observed at 3.00 s; the last fault before it began at ",
+            ],
+        );
+    }
+}
+
+#[test]
+fn the_isolation_level_is_stated_with_its_source() {
+    let statement = "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE";
+    for (store, start, setup, file, expected) in [
+        ("postgres", "", "", "", "**SERIALIZABLE**: each client sets"),
+        ("patroni:isolation=read-committed", "", "", "", "**READ COMMITTED**: each client"),
+        ("galera", "", "", "# tx_isolation=A", "**REPEATABLE READ**, the server's default"),
+        ("galera", "", "", "tx_isolation=A", "sets the isolation level: `tx_isolation=A`"),
+        ("galera", "db --transaction-isolation=B", "", "tx_isolation=A", "level: `--transaction"),
+        ("a.toml", "", statement, "tx_isolation=A", "clients set the isolation level: `SET"),
+        ("etcd", "", "", "", "`nodes/n1/a.cnf` has no settings."),
+    ] {
+        let mut results = stale_read();
+        results.plan.store = store.into();
+        let server = json!({ "versions": [], "start": [start], "setup": [setup] });
+        let files = [("server.json", server.to_string()), ("nodes/n1/a.cnf", file.to_owned())];
+        assert_has(&format(&finding(json!({})), &results, &files), &[expected]);
+    }
+}
+
+#[test]
+fn late_faults_are_marked_and_admin_actions_need_no_healing() {
+    let mut results = stale_read();
+    let fault = &mut results.coverage.faults[0];
+    (fault.kind, fault.from_ns) = ("admin".into(), 5_000_000_000);
+    let text = format(&finding(json!({})), &results, &[]);
+    assert_has(&text, &["before any fault or admin action.", "*This began after the violation.*"]);
+    assert!(!text.contains("end all faults"), "{text}");
+}
+
+#[test]
+fn long_lists_are_shortened_and_a_single_sighting_is_stated() {
+    let list = "é 1, ".repeat(200);
+    let changes = json!({
+        "why": format!("A read was stale. It could have returned {list}."),
+        "proof": format!("read -> {list} <- marked"), "seen": 1, "reproduced": 0
+    });
+    let single = finding(changes);
+    let text = markdown(&single, None);
+    assert_has(&text, &["** A read was stale.\n", " characters)… ", "<- marked", "seen only once"]);
+    let mut results = stale_read();
+    results.finding.as_mut().unwrap().explanation.legal =
+        (1..40).map(|it| it.to_string()).collect();
+    assert_has(
+        &format(&single, &results, &[]),
+        &["operation: 1, 2, 3, and others\n", "an estimate"],
     );
 }

@@ -14,7 +14,7 @@ use rashomon_harness::results::VerdictKind;
 
 use super::markup::{escape_html, relative_url};
 use super::{verdict_class_and_icon, write_page_start};
-use crate::campaign::inconclusive_heading;
+use crate::campaign::{inconclusive_heading, short};
 use crate::hunt::{NOT_CLAIMED, coverage_rows, elapsed, reproduction_rate, sentence};
 
 /// Renders the page of a hunt of `store`. Its links are relative to the hunt's directory.
@@ -133,7 +133,7 @@ fn render_finding(number: usize, finding: &Finding) -> String {
         "<section class=\"finding\" id=\"finding-{number}\"><h2>{number}. {}</h2><p>{}</p>\
          {fields}{known_issue}</section>",
         escape_html(&finding.title),
-        escape_html(&finding.why),
+        escape_html(short(&finding.why)),
     )
 }
 

@@ -1,0 +1,109 @@
+//! Selects the log lines that show the server's side of a violation, with their times in the run.
+
+use std::collections::BTreeSet;
+
+use rashomon_harness::run::logs::{self, Line};
+use rashomon_harness::run::run_dir::RunDir;
+
+use super::page::{Page, abbreviate};
+use super::time;
+
+/// Maximum number of bytes that are read from a node's log.
+const MAX_BYTES: u64 = 8 << 20;
+/// Maximum number of nodes whose warnings are shown.
+const MAX_NODES: usize = 3;
+/// Maximum number of warnings that are shown for a node.
+const MAX_WARNINGS: usize = 6;
+/// Number of lines that are shown before an identifying line.
+const LINES_BEFORE: usize = 5;
+/// Number of lines that are shown after an identifying line.
+const LINES_AFTER: usize = 2;
+/// The log levels of warnings and errors.
+const SEVERE_LEVELS: [&str; 10] =
+    ["warn", "warning", "wrn", "err", "error", "severe", "critical", "fatal", "ftl", "panic"];
+/// The other log levels.
+const ROUTINE_LEVELS: [&str; 7] = ["trace", "debug", "dbg", "info", "inf", "note", "notice"];
+
+/// The nodes' logs around the time of a violation.
+pub(super) struct Logs {
+    observed_ns: u64,
+    nodes: Vec<(String, Vec<Line>)>,
+}
+
+impl Logs {
+    pub(super) fn read(directory: &RunDir, observed_ns: u64) -> Self {
+        let read = |node: String| {
+            let lines = logs::read(directory, &node, &(observed_ns..=observed_ns), MAX_BYTES);
+            (node, lines.unwrap_or_default())
+        };
+        Logs { observed_ns, nodes: logs::nodes(directory).into_iter().map(read).collect() }
+    }
+
+    /// Adds the lines around `identifying`. If that line is from another run, the first line that
+    /// differs from it only in its digits is used.
+    pub(super) fn write_context(&self, page: &mut Page, identifying: &str) {
+        let find = |matches: &dyn Fn(&str) -> bool| {
+            self.nodes.iter().find_map(|(node, lines)| {
+                Some((node, lines, lines.iter().position(|it| matches(&it.text))?))
+            })
+        };
+        let wanted = without_digits(identifying);
+        let found = find(&|text| text.trim() == identifying.trim())
+            .or_else(|| find(&|text| without_digits(text) == wanted));
+        let Some((node, lines, at)) = found else { return };
+        page.paragraph(format!(
+            "{} logged this at {}, between these lines:",
+            page.escape(node),
+            time(lines[at].time_ns)
+        ));
+        write_lines(
+            page,
+            lines.iter().take(at + 1 + LINES_AFTER).skip(at.saturating_sub(LINES_BEFORE)),
+        );
+    }
+
+    /// Adds the last warnings of the nodes that `message` names, or of all nodes if it names none.
+    pub(super) fn write_warnings(&self, page: &mut Page, message: &str) {
+        let is_named = |node: &str| words(message).any(|word| word == node);
+        let names_any = self.nodes.iter().any(|(node, _)| is_named(node));
+        let affected = self
+            .nodes
+            .iter()
+            .filter(|(node, lines)| !lines.is_empty() && (!names_any || is_named(node)));
+        for (node, lines) in affected.take(MAX_NODES) {
+            let mut seen = BTreeSet::new();
+            let earlier = lines.iter().rev().filter(|it| it.time_ns <= self.observed_ns);
+            let warnings: Vec<&Line> = earlier
+                .filter(|it| is_severe(&it.text) && seen.insert(without_digits(&it.text)))
+                .take(MAX_WARNINGS)
+                .collect();
+            if !warnings.is_empty() {
+                page.paragraph(format!(
+                    "The last warnings and errors that {} logged up to {}, without repetitions:",
+                    page.escape(node),
+                    time(self.observed_ns)
+                ));
+                write_lines(page, warnings.into_iter().rev());
+            }
+        }
+    }
+}
+
+fn write_lines<'a>(page: &mut Page, lines: impl Iterator<Item = &'a Line>) {
+    let format = |line: &Line| format!("{:>8}  {}", time(line.time_ns), abbreviate(&line.text));
+    page.block("text", &lines.map(format).collect::<Vec<_>>().join("\n"));
+}
+
+/// Returns whether the first log level in `line` is that of a warning or an error.
+fn is_severe(line: &str) -> bool {
+    let is_in = |levels: &[&str], word: &str| levels.iter().any(|it| it.eq_ignore_ascii_case(word));
+    words(line).take_while(|it| !is_in(&ROUTINE_LEVELS, it)).any(|it| is_in(&SEVERE_LEVELS, it))
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|it: char| !it.is_alphanumeric())
+}
+
+fn without_digits(line: &str) -> String {
+    line.trim().replace(|it: char| it.is_ascii_digit(), "")
+}
