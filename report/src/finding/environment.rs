@@ -18,28 +18,15 @@ const MAX_FILES: usize = 4;
 /// Maximum size of a configuration file that is shown, in bytes.
 const MAX_FILE_BYTES: u64 = 256 << 10;
 
-/// The built-in stores whose clients pass the isolation level as an option of their connections.
-const POSTGRES_STORES: [&str; 2] = ["postgres", "patroni"];
-
 /// Returns a sentence that states the isolation level of the transactions and what set it, or
 /// `None` if the run has no sign of one. The clients' choice overrides that of the server.
 pub(super) fn describe_isolation(page: &Page, example: &Example<'_>) -> Option<String> {
-    let store = &example.results.plan.store;
-    let (name, settings) = store.split_once(':').unwrap_or((store, ""));
-    let chosen = settings.split(',').find_map(|it| it.strip_prefix("isolation="));
-    let level = |default| page.escape(&chosen.unwrap_or(default).replace('-', " ").to_uppercase());
     let sets_level = |text: &&str| {
         let text = text.to_ascii_lowercase().replace('-', "_");
         ["transaction_isolation", "tx_isolation", "isolation level"]
             .iter()
             .any(|it| text.contains(it))
     };
-    if POSTGRES_STORES.contains(&name) {
-        return Some(format!(
-            "Transactions run at **{}**: each client sets `default_transaction_isolation` when it connects.",
-            level("serializable")
-        ));
-    }
     let Server { setup, start, .. } = &example.server;
     if let Some(statement) = setup.iter().map(String::as_str).find(sets_level) {
         return Some(format!("The clients set the isolation level: {}.", page.code(statement)));
@@ -50,13 +37,16 @@ pub(super) fn describe_isolation(page: &Page, example: &Example<'_>) -> Option<S
         let setting = page.code(setting.trim());
         return Some(format!("The server's configuration sets the isolation level: {setting}."));
     }
-    match (name, chosen) {
-        (_, Some(_)) => Some(format!("The store's settings select the isolation level **{}**.", level(""))),
-        ("galera", None) => Some(
-            "Transactions run at **REPEATABLE READ**, the server's default; the clients do not change it.".into(),
-        ),
-        _ => None,
-    }
+    // A level that nothing here sets may still come from a client program or another file.
+    let required = example.results.plan.guarantees.isolation;
+    let is_used = example.results.functions.iter().any(|it| it.f == "txn");
+    required.filter(|_| is_used).map(|level| {
+        format!(
+            "No recorded setting changes the server's default isolation level, which the test \
+             expects to be at least {}.",
+            page.code(&level.to_string())
+        )
+    })
 }
 
 /// Returns the server's name and version, as Markdown.

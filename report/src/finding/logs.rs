@@ -10,6 +10,8 @@ use super::time;
 
 /// Maximum number of bytes that are read from a node's log.
 const MAX_BYTES: u64 = 8 << 20;
+/// Time by which the timestamp of a line can be late.
+const TIMESTAMP_DELAY_NS: u64 = 500_000_000;
 /// Maximum number of nodes whose warnings are shown.
 const MAX_NODES: usize = 3;
 /// Maximum number of warnings that are shown for a node.
@@ -72,14 +74,16 @@ impl Logs {
             .filter(|(node, lines)| !lines.is_empty() && (!names_any || is_named(node)));
         for (node, lines) in affected.take(MAX_NODES) {
             let mut seen = BTreeSet::new();
-            let earlier = lines.iter().rev().filter(|it| it.time_ns <= self.observed_ns);
+            // Lines with the time 0 are from the start-up.
+            let period = 1..=self.observed_ns.saturating_add(TIMESTAMP_DELAY_NS);
+            let earlier = lines.iter().rev().filter(|it| period.contains(&it.time_ns));
             let warnings: Vec<&Line> = earlier
                 .filter(|it| is_severe(&it.text) && seen.insert(without_digits(&it.text)))
                 .take(MAX_WARNINGS)
                 .collect();
             if !warnings.is_empty() {
                 page.paragraph(format!(
-                    "The last warnings and errors that {} logged up to {}, without repetitions:",
+                    "The last warnings and errors that {} logged up to about {}, without repetitions:",
                     page.escape(node),
                     time(self.observed_ns)
                 ));

@@ -338,9 +338,6 @@ fn a_failure_of_a_node_has_its_detection_and_its_timed_log_lines() {
 fn the_isolation_level_is_stated_with_its_source() {
     let statement = "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE";
     for (store, start, setup, file, expected) in [
-        ("postgres", "", "", "", "**SERIALIZABLE**: each client sets"),
-        ("patroni:isolation=read-committed", "", "", "", "**READ COMMITTED**: each client"),
-        ("galera", "", "", "# tx_isolation=A", "**REPEATABLE READ**, the server's default"),
         ("galera", "", "", "tx_isolation=A", "sets the isolation level: `tx_isolation=A`"),
         ("galera", "db --transaction-isolation=B", "", "tx_isolation=A", "level: `--transaction"),
         ("a.toml", "", statement, "tx_isolation=A", "clients set the isolation level: `SET"),

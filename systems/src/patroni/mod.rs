@@ -174,6 +174,7 @@ impl System for Patroni {
         Box::pin(async {
             let http = client::http_client()?;
             let (binaries, config) = (self.find_binaries()?, self.common.configuration()?);
+            postgres::note_level(self.level);
             let servers = PatroniCluster { binaries, patroni: self.clone(), config, http };
             let cluster = ManagedCluster::start(servers, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)

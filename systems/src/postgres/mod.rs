@@ -67,6 +67,14 @@ pub(crate) fn level(setting: &str) -> Option<&'static str> {
     ISOLATION_LEVELS.iter().map(|(name, _)| *name).find(|name| *name == chosen)
 }
 
+/// Records for bug reports that the clients' transactions run at `level`.
+pub(crate) fn note_level(level: &str) {
+    let level = level.replace('-', " ");
+    rashomon_harness::system::transcript::note_setup(format_args!(
+        "SET default_transaction_isolation = '{level}';  -- as an option of each connection"
+    ));
+}
+
 /// Returns the isolation that PostgreSQL guarantees at `level`.
 pub(crate) fn guaranteed_level(level: &str) -> Level {
     let known = ISOLATION_LEVELS.iter().find(|(name, _)| *name == level);
@@ -169,6 +177,7 @@ impl System for Postgres {
             // PostgreSQL's other binaries are in the same directory.
             let bin_dir = program.parent().map(PathBuf::from).unwrap_or_default();
             let config = self.common.configuration()?;
+            note_level(self.level);
             let server = Server { bin_dir, level: self.level, config, common: self.common.clone() };
             let cluster = ManagedCluster::start(server, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)

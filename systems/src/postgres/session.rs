@@ -189,7 +189,6 @@ impl sql::Session for Session {
             return session.client.batch_execute(&settings).await.map(|()| session);
         }
         let options = format!("-c default_transaction_isolation={}", level.replace('-', "\\ "));
-        transcript::note_setup(format_args!("-- each connection has options='{options}'"));
         Session::connect(address, &options, TargetSessionAttrs::ReadWrite).await
     }
 
