@@ -93,6 +93,19 @@ fn two_crashes_are_two_findings_and_knowing_one_does_not_hide_the_other() {
 }
 
 #[test]
+fn stale_reads_are_no_second_bug_whatever_the_workload_calls_its_reads() {
+    let dir = TestDir::new();
+    dir.write("known.toml", "[[issue]]\nname = 'n'\nsymptom = 'stale-read'\n");
+    for workload in ["register", "append"] {
+        let test = "test --bug follower-read --nemesis none --time-limit 2s --rate 500 --roam";
+        let output =
+            run(&dir, &format!("{test} --workload {workload} --known known.toml")).unwrap();
+        let all = output.full_output();
+        assert!(matches!(output.code(), Some(0 | 1 | 3)) && !all.contains("stale update"), "{all}");
+    }
+}
+
+#[test]
 fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
     let Some(dir) = project() else { return };
     dir.write("known.toml", "[[issue]]\nname = 'n'\nsymptom = 'stale-read'\n");

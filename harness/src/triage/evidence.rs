@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_checker::history::{History, read_file};
 use rashomon_checker::linearizability::Options;
-use rashomon_checker::verdict::{Finding, FindingKind, Findings};
+use rashomon_checker::verdict::{Counterexample, Finding, FindingKind, Findings};
 use serde::{Deserialize, Serialize};
 
 use super::fault_kinds::{self, Kinds};
@@ -15,7 +15,7 @@ use super::violation::{Violation, Waiver, symptoms, without_consequences};
 use crate::campaign::{Ending, Record, Signature};
 use crate::fatal::is_fatal_line;
 use crate::guarantees::LINEARIZABLE;
-use crate::judge::{Scope, judge_events, majority_was_down};
+use crate::judge::{Judged, Scope, judge_events, majority_was_down};
 use crate::plan::as_given;
 use crate::results::{Results, VerdictKind};
 use crate::run::run_dir::RunDir;
@@ -88,13 +88,17 @@ impl Evidence {
             it.signature.guarantee == LINEARIZABLE && it.symptom() == symptoms::STALE_READ
         };
         if evidence.counted().any(is_stale) {
-            events.retain(|event| &*event.f != "read");
+            events.retain(|event| !matches!(&*event.f, "read" | "get" | "r"));
             let scope = Scope { all: false, limits: Options::within(SECOND_CHECK_LIMIT) };
             let again = judge_events(&results.plan, &events, results.recovery.clone(), &scope);
-            let row = |it: &Results| Some(Violation::of_row(it.first_violated()?, it));
-            if let Some(mut second) = again.ok().and_then(|it| row(&it.results)) {
-                if is_stale(&second) {
-                    // Without reads, only a conditional write can have seen an old value.
+            if let Ok(Judged { results, .. }) = again
+                && let Some(row) = results.first_violated()
+            {
+                let mut second = Violation::of_row(row, &results);
+                let is_cas = |it: &Counterexample| {
+                    it.minimal.iter().any(|op| it.is_stuck(op) && op.f == "cas")
+                };
+                if is_stale(&second) && results.finding.as_ref().is_some_and(is_cas) {
                     second.signature.cause = "stale-update".into();
                 }
                 evidence.violations.push(second);

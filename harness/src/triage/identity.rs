@@ -47,6 +47,8 @@ pub struct Identity {
     /// Whether `lines` may have nothing to do with the bug. One run and its reruns have many lines
     /// in common.
     has_doubtful_line: bool,
+    /// Whether a run logged the crash's message without its frames.
+    lacks_frames: bool,
     store: String,
     settings: Kinds,
 }
@@ -58,6 +60,7 @@ impl Identity {
             Basis::Line(line) => vec![line.clone()],
             _ => Vec::new(),
         };
+        let mut lacks_frames = false;
         let mut conditions: BTreeMap<_, BTreeSet<Kinds>> = BTreeMap::new();
         for (member, violation) in
             members.iter().flat_map(|it| it.evidence.counted().map(move |one| (it, one)))
@@ -69,6 +72,7 @@ impl Identity {
                 }
                 _ => {}
             }
+            lacks_frames |= violation.fatal.len() == 1;
             // An entry for lost writes also matches their consequences, if it has their faults.
             let is_covered = violation.follows_loss
                 && member.worst().symptom() == symptoms::LOST_WRITE
@@ -101,6 +105,7 @@ impl Identity {
             sufficient: members.iter().map(|it| it.faults().clone()).collect(),
             needs: members.iter().filter_map(|it| it.needs).min_by_key(|it| it.len()).cloned(),
             has_doubtful_line,
+            lacks_frames,
             store: members[0].evidence.store_name().to_owned(),
             settings: settings.reduce(|one, other| &one & &other).unwrap_or_default(),
         }
@@ -135,11 +140,15 @@ impl Identity {
         own.min_by_key(|it| it.signature != self.worst().signature).map(|it| &*it.why)
     }
 
-    /// Quotes the crash as the run with `evidence` logged it. Numbers differ between runs.
+    /// Quotes the finding's lines as the run with `evidence` logged it. Numbers differ between runs.
     pub(crate) fn quote_from(&mut self, evidence: &Evidence) {
         let is_own = |it: &&Violation| it.key().is_some_and(|key| self.basis == Basis::Key(key));
         if let Some(violation) = evidence.counted().find(is_own) {
             self.lines.clone_from(&violation.fatal);
+        } else if let Basis::Line(line) = &self.basis
+            && let Some((_, own)) = evidence.lines.iter().find(|it| it.0 == templates::hash(line))
+        {
+            self.lines = vec![own.clone()];
         }
     }
 
@@ -231,7 +240,11 @@ impl Identity {
     /// Returns entries for a file of known issues that match every run of the finding, and little
     /// else. Usually one entry is enough.
     pub fn known_issue(&self) -> String {
-        let patterns = self.lines.iter().take(2).map(|line| templates::pattern(line));
+        let patterns = self
+            .lines
+            .iter()
+            .take(if self.lacks_frames { 1 } else { 2 })
+            .map(|line| templates::pattern(line));
         let patterns =
             Vec::from_iter(patterns.filter(|it| !it.is_empty() && !self.has_doubtful_line));
         let mut entries: BTreeMap<(Vec<String>, Kinds), Vec<String>> = BTreeMap::new();

@@ -142,6 +142,11 @@ fn a_crash_with_other_callers_or_a_missing_stack_is_the_same_finding() {
     let lines = Vec::from_iter((0..).zip(&logs).map(|(seed, log)| run(seed, &[log], "")));
     let [found] = &groups(&lines)[..] else { panic!("expected one finding") };
     assert_eq!(found.identity.title(None), "crash without faults: panic: nil map in main.get");
+    let printed = found.identity.known_issue();
+    assert!(
+        lines.into_iter().all(|it| waived(&printed, it).record.ending == Ending::Valid),
+        "{printed}"
+    );
 }
 
 #[test]

@@ -60,7 +60,9 @@ fn prove_worst_symptom(finding: &mut Finding, directories: &[PathBuf]) -> Option
     let mut results = Results::read(&run).ok()??;
     if results.first_violated()?.guarantee != finding.signature.guarantee {
         results.focus_on(&finding.signature.guarantee);
-        finding.proof = terminal::counterexample(&results);
+        if results.first_violated()?.guarantee == finding.signature.guarantee {
+            finding.proof = terminal::counterexample(&results);
+        }
     }
     Some(())
 }
