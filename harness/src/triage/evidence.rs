@@ -213,7 +213,7 @@ impl Evidence {
             match waiver {
                 None => findings.add(Finding::new(*kind, why)),
                 Some(it) if it.leaves_doubt => {
-                    findings.add(Finding::new(FindingKind::Undecided, why))
+                    findings.add(Finding::new(FindingKind::Undecided, why));
                 }
                 Some(_) => {}
             }

@@ -72,9 +72,9 @@ pub(crate) fn contains(kinds: &Kinds, name: &str) -> bool {
 }
 
 /// Returns the kinds that each of `sets` [`contains`].
-pub(super) fn common<'a>(sets: impl IntoIterator<Item = &'a Kinds> + Clone) -> Kinds {
-    let all = sets.clone().into_iter().flatten().map(String::as_str).chain([RESTART]);
-    let is_common = |kind: &&str| sets.clone().into_iter().all(|set| contains(set, kind));
+pub(super) fn common(sets: &BTreeSet<Kinds>) -> Kinds {
+    let all = sets.iter().flatten().map(String::as_str).chain([RESTART]);
+    let is_common = |kind: &&str| sets.iter().all(|set| contains(set, kind));
     let mut common = Kinds::from_iter(all.filter(is_common).map(str::to_owned));
     if common.remove(RESTART) && !contains(&common, RESTART) {
         common.insert(RESTART.to_owned());

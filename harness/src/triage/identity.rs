@@ -68,7 +68,7 @@ impl Identity {
             match (&basis, violation.key()) {
                 (Basis::Key(own), Some(key)) if !is_part_of(&key, own) => continue,
                 (_, Some(_)) if lines.len() < violation.fatal.len() => {
-                    lines.clone_from(&violation.fatal)
+                    lines.clone_from(&violation.fatal);
                 }
                 _ => {}
             }
@@ -179,7 +179,7 @@ impl Identity {
             _ if matches!(self.basis, Basis::Signature(_)) => {}
             _ if self.sufficient.contains(&Kinds::new()) => title += " without faults",
             Some(needs) => {
-                title += &format!(" after {}", Vec::from_iter(needs.clone()).join(" and "))
+                title += &format!(" after {}", Vec::from_iter(needs.clone()).join(" and "));
             }
             None => {}
         }

@@ -136,7 +136,7 @@ impl Violation {
                     Finding::of_event(it).is_some_and(|it| it.message == finding.message)
                 };
                 let event = history.and_then(|it| it.named_events().iter().find(is_own));
-                let end = event.and_then(|it| u64::try_from(it.time?).ok()).unwrap_or(u64::MAX);
+                let end = event.and_then(|it| it.time).unwrap_or(u64::MAX);
                 let faults = fault_kinds::of_run(&results.coverage.faults, end);
                 all.push(Violation { faults, ..Self::of_finding(&finding) });
             }

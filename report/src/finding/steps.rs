@@ -246,7 +246,7 @@ fn describe_fault(page: &Page, fault: &FaultSpan) -> String {
         match &*kind {
             CRASH_POINT | ADMIN | "disk-error" => {}
             "kill" | "stop" | "power-loss" => {
-                text += &format!(", and restarted {} later", span(duration))
+                text += &format!(", and restarted {} later", span(duration));
             }
             _ => text += &format!(", for {}", span(duration)),
         }

@@ -25,8 +25,9 @@ fn finding(changes: Value) -> Finding {
             "roam": false
         }
     });
-    for (name, value) in changes.as_object().unwrap() {
-        fields[name] = value.clone();
+    let Value::Object(changes) = changes else { panic!("expected an object") };
+    for (name, value) in changes {
+        fields[name] = value;
     }
     serde_json::from_value(fields).unwrap()
 }
