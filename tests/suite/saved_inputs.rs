@@ -183,7 +183,7 @@ fn a_script_is_found_wherever_it_is_named_and_whatever_became_of_it() {
         ("shared/probe.sh", "sh ROOT/shared/probe.sh"),
     ];
     // The change, whether `--saved-scripts` is given, and the expected output and warning.
-    let fates = [
+    let project_states = [
         ("true", false, "old", None),
         ("echo 'echo new' > LIB", false, "new", Some("the current version is used")),
         ("echo 'echo new' > LIB", true, "old", Some("--saved-scripts was given")),
@@ -198,7 +198,7 @@ fn a_script_is_found_wherever_it_is_named_and_whatever_became_of_it() {
     ];
     let dir = TestDir::new();
     let combinations = places.iter().flat_map(|place| spellings.map(|it| (place, it)));
-    let combinations = combinations.flat_map(|it| fates.map(|fate| (it, fate)));
+    let combinations = combinations.flat_map(|it| project_states.map(|state| (it, state)));
     for (index, combination) in combinations.enumerate() {
         let ((place, (script, command)), (change, is_saved, output, warning)) = combination;
         let root = dir.path().canonicalize().unwrap().join(index.to_string());
