@@ -232,6 +232,10 @@ fn a_session_guarantee_must_hold_across_nodes_only_with_roam() {
     for (more, code) in [("", 0), (" --roam", 1)] {
         let run = TestDir::new().rashomon(&Vec::from_iter(format!("{line}{more}").split(' ')));
         assert_eq!(run.code(), Some(code), "{}", run.full_output());
+        let has_note = run.stdout.contains("only for clients that stay at one node");
+        assert_eq!(has_note, code == 0, "{}", run.stdout);
+        let row = run.stdout.lines().find(|it| it.starts_with("eventual ")).expect("a row");
+        assert_eq!(row.split_whitespace().nth(2), Some("convergence"), "{row}");
     }
 }
 

@@ -69,14 +69,18 @@ pub struct AnomalyCount {
 }
 
 /// Adds the anomalies of a run to `counts`. Adds nothing if its reads return sets of siblings.
+/// Lost updates are counted only if it has compare-and-sets.
 pub(super) fn add_anomalies(counts: &mut Vec<AnomalyCount>, Judged { results, history }: &Judged) {
     let options = Options { clocks: results.plan.guarantees.clocks, ..Options::default() };
     let Some(occurrences) = find_anomalies(history, &options) else { return };
     if counts.is_empty() {
-        counts.extend(AnomalyKind::ALL.map(|kind| AnomalyCount { kind, count: 0, example: None }));
+        let has_cas = history.operations().any(|it| it.f() == "cas");
+        let kinds =
+            AnomalyKind::ALL.into_iter().filter(|it| has_cas || *it != AnomalyKind::LostUpdate);
+        counts.extend(kinds.map(|kind| AnomalyCount { kind, count: 0, example: None }));
     }
     for (kind, mut proof) in occurrences {
-        let entry = &mut counts[kind as usize];
+        let Some(entry) = counts.iter_mut().find(|it| it.kind == kind) else { continue };
         entry.count += 1;
         if entry.example.is_none() && proof.len() > 1 {
             proof.sort_by_key(|it| it.call());
@@ -125,7 +129,7 @@ fn find_anomalies<'a>(
             || replaced_and_written(write).is_some_and(|(old, _)| old == Some(read.output()))
     };
     let mut found = Vec::new();
-    let (mut replacements, mut last_writes, mut last_reads) =
+    let (mut replacements, mut last_writes, mut newest_reads) =
         (FxHashMap::default(), FxHashMap::default(), FxHashMap::default());
     for operation in succeeded() {
         let session = (operation.process(), operation.key());
@@ -146,10 +150,12 @@ fn find_anomalies<'a>(
         if let Some(&write) = last_writes.get(&session).filter(|it| is_older(operation, **it)) {
             found.push((AnomalyKind::MissedOwnWrite, proof(&[write])));
         }
-        if let Some(read) = last_reads.insert(session, operation)
+        if let Some(&read) = newest_reads.get(&session)
             && let Some(write) = source(read).filter(|it| is_older(operation, *it))
         {
             found.push((AnomalyKind::BackwardRead, proof(&[write, read])));
+        } else {
+            newest_reads.insert(session, operation);
         }
     }
     let mut has_example = false;
@@ -205,6 +211,10 @@ mod tests {
             ("0 write 1; 1 cas [1,2]; 2 cas [1,3]", &[LostUpdate]),
             ("0 write 1; 0 read null", &[MissedOwnWrite, StaleRead]),
             ("0 write 1; 0 write 2; 1 read 2; 1 read 1", &[BackwardRead, StaleRead]),
+            (
+                "0 write 1; 0 write 2; 1 read 2; 1 read 1; 1 read 1",
+                &[BackwardRead, BackwardRead, StaleRead, StaleRead],
+            ),
         ] {
             assert_eq!(anomalies(operations).as_deref(), Some(expected), "{operations}");
         }

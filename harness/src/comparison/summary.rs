@@ -1,5 +1,7 @@
 //! Totals over all runs of one store in a comparison.
 
+use std::collections::BTreeSet;
+
 use std::path::PathBuf;
 
 use rashomon_checker::consistency::{Atomicity, Bounds};
@@ -12,7 +14,7 @@ pub use super::measured_run::MeasuredRun;
 use super::measured_run::script_of;
 use super::plan::SharedPlan;
 use super::tradeoff::Tradeoff;
-use crate::guarantees::Guarantees;
+use crate::guarantees::{Guarantees, Status};
 use crate::judge::Judged;
 use crate::results::{Latency, Results, VerdictKind};
 use crate::run::fault_log::FaultSpan;
@@ -70,7 +72,8 @@ impl RunLine {
 #[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RequestStats {
-    /// Number of requests that were scheduled.
+    /// Number of requests that were scheduled, less the compare-and-sets that found another value
+    /// during a fault.
     pub due: u64,
     /// Number of scheduled requests that were never sent, because no client was idle.
     pub left_out: u64,
@@ -193,7 +196,7 @@ pub struct StoreSummary {
     /// The availability of reads.
     #[serde(skip_serializing_if = "Availability::is_empty")]
     pub reads: Availability,
-    /// The availability of all other operations.
+    /// The availability of all other operations, except compare-and-sets if there are plain writes.
     #[serde(skip_serializing_if = "Availability::is_empty")]
     pub writes: Availability,
     /// The anomalies of the `register` workload: in the contention runs, or else in the measured ones.
@@ -202,6 +205,9 @@ pub struct StoreSummary {
     /// The verdict of each contention run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub contention_runs: Vec<RunLine>,
+    /// The claimed guarantees that held for clients that stay at one node, but not in a contention run.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub sticky_guarantees: BTreeSet<String>,
     /// Whether a contention run has tested the store while replicas lagged.
     #[serde(skip)]
     pub was_contended: bool,
@@ -268,6 +274,7 @@ impl StoreSummary {
             writes: Availability::default(),
             anomalies: Vec::new(),
             contention_runs: Vec::new(),
+            sticky_guarantees: BTreeSet::new(),
             was_contended: false,
             age: Staleness::default(),
             reading: Tradeoff::default(),
@@ -293,11 +300,13 @@ impl StoreSummary {
         if plan.workload.name == WorkloadName::default().name && plan.workload.custom().is_none() {
             add_anomalies(&mut self.anomalies, contention.unwrap_or(&judged));
         }
+        // Whether a compare-and-set without a response needed a quorum is unknown.
+        let has_plain_writes = history.operations().any(|it| it.f() == "write");
         for (totals, is_read) in self.totals.kinds.iter_mut().zip([true, false]) {
             let of = (&script, plan.nodes, plan.client_links);
             let Measures { phases: [_, during, _], sides: [majority, minority], .. } =
                 Measures::of_requests(history, &results.coverage.faults, of, |it| {
-                    plan.workload.is_read(it) == is_read
+                    plan.workload.is_read(it) == is_read && !(has_plain_writes && &*it.f == "cas")
                 });
             totals
                 .iter_mut()
@@ -343,7 +352,15 @@ impl StoreSummary {
             }
             let has_lagged =
                 plan.nodes == 1 || results.coverage.faults.iter().any(|it| it.took_effect);
-            self.was_contended |= has_lagged && !results.untested;
+            let mut is_decided = !results.untested;
+            for row in &results.guarantees {
+                let entry = self.ladder.get(&row.guarantee).filter(|it| it.violated == 0);
+                is_decided &= entry.is_none() || row.verdict != Status::Unknown;
+                if entry.is_some() && row.verdict == Status::Violated {
+                    self.sticky_guarantees.insert(row.guarantee.to_string());
+                }
+            }
+            self.was_contended |= has_lagged && is_decided;
             self.contention_runs.push(RunLine::of(results));
         }
     }
@@ -357,6 +374,8 @@ impl StoreSummary {
 
     /// Computes the final statistics from the runs added so far.
     pub fn finished(mut self, shared: &SharedPlan) -> Self {
+        self.sticky_guarantees
+            .retain(|name| self.ladder.get(name).is_some_and(|it| it.status() == Status::Held));
         let totals = std::mem::take(&mut self.totals);
         let [before, during, after] = totals.phases.each_ref().map(RequestStats::of);
         let [majority, minority] = totals.sides.each_ref().map(RequestStats::of);

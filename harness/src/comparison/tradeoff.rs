@@ -66,9 +66,9 @@ impl Tradeoff {
         let available =
             minority.availability.is_some_and(|share| share >= AVAILABLE_FRACTION * baseline);
         let partition = match (linearizable, available) {
+            _ if baseline < MIN_BASELINE_AVAILABILITY => Choice::Busy,
             _ if minority.due < MIN_REQUESTS => Choice::Untested,
             (Status::Unknown, _) => Choice::Untested,
-            _ if baseline < MIN_BASELINE_AVAILABILITY => Choice::Busy,
             (Status::Held, true) => Choice::Both,
             (Status::Held, false) => Choice::Consistency,
             (Status::Violated, true) => Choice::Availability,
@@ -219,7 +219,8 @@ mod tests {
     #[test]
     fn simulated_run_is_not_reported_as_machine_overload() {
         let mut summary = StoreSummary::new(&candidate(), WorkloadName::default());
-        summary.reading.partition = Choice::Busy;
+        (summary.cost.before.due, summary.cost.before.availability) = (100, Some(0.3));
+        summary.reading = Tradeoff::of(&summary);
         assert!(partition_sentence(&summary, Mode::Live).contains("machine was overloaded"));
         let simulated = partition_sentence(&summary, Mode::Sim);
         assert!(simulated.contains("served too few requests before the first fault"));

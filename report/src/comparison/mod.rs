@@ -102,6 +102,14 @@ pub(crate) fn gentle_load_note(stores: &[StoreSummary]) -> Option<&'static str> 
         .then_some("a gentle load can miss anomalies, so `observed` may be too strong")
 }
 
+/// Returns a note for each store that met a claim only while its clients stayed at one node.
+pub(crate) fn sticky_notes(stores: &[StoreSummary]) -> impl Iterator<Item = String> {
+    stores.iter().filter(|store| !store.sticky_guarantees.is_empty()).map(|store| {
+        let names = join_names(&Vec::from_iter(store.sticky_guarantees.iter().map(String::as_str)));
+        format!("{} met {names} only for clients that stay at one node", store.name)
+    })
+}
+
 /// Summarises a comparison in one sentence: `raft stayed linearizable; eventual stayed available`.
 pub fn headline(summaries: &[StoreSummary]) -> String {
     let sentence =
@@ -140,7 +148,9 @@ fn join_names(names: &[&str]) -> String {
 /// Returns the strongest guarantee that held in all of the store's runs, and its index in the
 /// hierarchy of consistency models.
 pub(crate) fn strongest_held_guarantee(store: &StoreSummary) -> Option<(usize, &GuaranteeSummary)> {
-    store.ladder.0.iter().enumerate().find(|(_, guarantee)| guarantee.status() == Status::Held)
+    store.ladder.0.iter().enumerate().find(|(_, guarantee)| {
+        guarantee.status() == Status::Held && !store.sticky_guarantees.contains(&*guarantee.name)
+    })
 }
 
 /// Describes a store's result for the headline, such as `stayed linearizable`.

@@ -9,7 +9,7 @@ use rashomon_harness::guarantees::Status;
 
 use super::{
     gentle_load_note, group_store_names, has_partition_sides, healthy_latency, join_names,
-    overload_warning, strongest_held_guarantee,
+    overload_warning, sticky_notes, strongest_held_guarantee,
 };
 use crate::terminal::{Ink, Look};
 
@@ -167,6 +167,7 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
         let note = format!("not claimed and not met by {}: {guarantees}", join_names(&names));
         notes += &look.field(Ink::Name, "note", &note);
     }
+    notes.extend(sticky_notes(stores).map(|note| look.field(Ink::Name, "note", &note)));
     notes.extend(gentle_load_note(stores).map(|note| look.field(Ink::Name, "note", note)));
     notes.extend(overload_warning(comparison).map(|it| look.field(Ink::Open, "warning", &it)));
     if notes.is_empty() { out } else { format!("{out}\n{notes}") }

@@ -10,7 +10,8 @@ use super::{
 };
 use crate::comparison::{
     comparison_title, differing_guarantees, format_interval, format_settings,
-    format_worst_recovery, gentle_load_note, headline, overload_warning, unmet_guarantee_status,
+    format_worst_recovery, gentle_load_note, headline, overload_warning, sticky_notes,
+    unmet_guarantee_status,
 };
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::anomalies::{AnomalyCount, AnomalyKind};
@@ -119,7 +120,7 @@ fn write_anomalies(page: &mut String, summaries: &[StoreSummary]) {
     }
     *page += "<section id=\"anomalies\"><h2>What clients noticed</h2>";
     write_table_header(page, summaries, "Anomaly");
-    for (row, kind) in AnomalyKind::ALL.into_iter().enumerate() {
+    for kind in AnomalyKind::ALL {
         let _ = write!(
             page,
             "<tr><td><b>{}</b><br><small>{}</small></td>",
@@ -127,17 +128,19 @@ fn write_anomalies(page: &mut String, summaries: &[StoreSummary]) {
             kind.description()
         );
         for (column, store) in summaries.iter().enumerate() {
-            let _ = match store.anomalies.get(row).map(|it| (count(it.count as usize), it)) {
+            let row = store.anomalies.iter().position(|it| it.kind == kind);
+            let _ = match row.map(|row| (row, &store.anomalies[row])) {
                 None => write!(page, "<td class=\"unsure\">not counted</td>"),
                 Some((_, AnomalyCount { count: 0, .. })) => {
                     write!(page, "<td class=\"held\">none</td>")
                 }
-                Some((number, AnomalyCount { example: None, .. })) => {
-                    write!(page, "<td class=\"broken\">{number}</td>")
+                Some((_, found @ AnomalyCount { example: None, .. })) => {
+                    write!(page, "<td class=\"broken\">{}</td>", count(found.count as usize))
                 }
-                Some((number, _)) => write!(
+                Some((row, found)) => write!(
                     page,
-                    "<td class=\"broken\"><a href=\"#anomaly-{column}-{row}\">{number}</a></td>"
+                    "<td class=\"broken\"><a href=\"#anomaly-{column}-{row}\">{}</a></td>",
+                    count(found.count as usize)
                 ),
             };
         }
@@ -189,6 +192,7 @@ fn write_guarantees(page: &mut String, summaries: &[StoreSummary]) {
     page.extend(gentle_load_note(summaries).map(
         |_| " A gentle load can miss anomalies, so a store may not have a guarantee that held.",
     ));
+    page.extend(sticky_notes(summaries).map(|note| format!(" {}.", escape_html(&note))));
     *page += "</p></section>";
 }
 
