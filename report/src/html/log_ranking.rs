@@ -42,9 +42,11 @@ pub(super) struct Rank {
 
 /// Returns `line` without the words that contain digits, so that repetitions of a message are equal.
 fn message_of(line: &str) -> String {
+    // Splits at punctuation too, because a line of JSON may have no spaces.
+    let words = line.split(|it: char| !it.is_alphanumeric());
     let words =
-        line.split_whitespace().filter(|word| !word.contains(|it: char| it.is_ascii_digit()));
-    Vec::from_iter(words.take(24)).join(" ").to_ascii_lowercase()
+        words.filter(|word| !word.is_empty() && !word.contains(|it: char| it.is_ascii_digit()));
+    Vec::from_iter(words.take(32)).join(" ").to_ascii_lowercase()
 }
 
 /// Ranks the `lines`, each with its time. Returns one line for each unusual message, by its index.
@@ -102,18 +104,23 @@ mod tests {
             ("INFO heartbeat", &[1, 6, 11, 12, 13], [None; 2]),
             ("INFO asking for votes", &[6, 6, 7], [None; 2]),
         ];
-        let texts = messages.iter().flat_map(|(text, times, _)| {
-            times.iter().map(move |time| (time * SECOND, format!("t={time} {text}")))
-        });
-        let texts = Vec::from_iter(texts);
-        let lines = Vec::from_iter(texts.iter().map(|(time, text)| (*time, &**text)));
-        for is_stuck in [false, true] {
+        for (is_stuck, is_json) in [(false, false), (true, false), (false, true), (true, true)] {
+            let line = |time: u64, text: &str| match is_json {
+                true => format!(r#"{{"t":{time},"msg":"{}"}}"#, text.replace(' ', "_")),
+                false => format!("t={time} {text}"),
+            };
+            let texts = Vec::from_iter(messages.iter().flat_map(|(text, times, _)| {
+                times.iter().map(move |time| (time * SECOND, line(*time, text)))
+            }));
+            let lines = Vec::from_iter(texts.iter().map(|(time, text)| (*time, &**text)));
             let faults = vec![5 * SECOND..=8 * SECOND];
             let run = RunTimes { faults, violation: 6 * SECOND..=12 * SECOND, is_stuck };
             let mut ranked = Vec::from_iter(rank_lines(&lines, &run));
             ranked.sort_by_key(|(_, rank)| std::cmp::Reverse(rank.score));
             for (text, _, places) in messages {
-                let place = ranked.iter().position(|(index, _)| lines[*index].1.ends_with(text));
+                let place = ranked
+                    .iter()
+                    .position(|(index, _)| lines[*index].1.replace('_', " ").contains(text));
                 assert_eq!(place, places[usize::from(is_stuck)], "{text}");
             }
         }
