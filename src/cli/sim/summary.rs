@@ -194,7 +194,7 @@ fn write_rarest_counters(
         writeln!(out, "never      {}", never.join(", "))?;
     }
     let rarest =
-        seen.iter().take(MAX_LISTED_COUNTERS).map(|(count, event)| format!("{count} {event}"));
+        seen.iter().take(MAX_LISTED_COUNTERS).map(|(count, event)| format!("{event} ({count})"));
     let rarest = rarest.collect::<Vec<_>>().join(", ");
     match seen.len().saturating_sub(MAX_LISTED_COUNTERS) {
         _ if seen.is_empty() => Ok(()),
@@ -262,12 +262,12 @@ mod tests {
         assert_eq!(render(&[]), "");
         assert_eq!(
             render(&[("leases", 9), ("votes", 0)]),
-            "never      votes\nrarest     9 leases\n"
+            "never      votes\nrarest     leases (9)\n"
         );
         let many = [("a", 6), ("b", 5), ("c", 4), ("d", 3), ("e", 2), ("f", 1), ("g", 0)];
         assert_eq!(
             render(&many),
-            "never      g\nrarest     1 f, 2 e, 3 d, 4 c, 5 b; use --json to see 1 more\n"
+            "never      g\nrarest     f (1), e (2), d (3), c (4), b (5); use --json to see 1 more\n"
         );
     }
 }
