@@ -60,18 +60,10 @@ struct Arguments {
     /// Duration of each measurement in seconds. A warm-up of a fifth of that comes first.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Markdown file in which to replace the text between two `<!-- stores -->` lines with the
-    /// tables.
-    #[arg(long)]
-    docs: Option<PathBuf>,
     /// Passed by `cargo bench`. Without it (`cargo test --benches`), only a short smoke test runs.
     #[arg(long, hide = true)]
     bench: bool,
 }
-
-/// Marker line before and after the tables in `docs/performance.md`. It must differ from the
-/// markers of the other benchmarks that write to that page.
-const TABLE_MARKER: &str = "<!-- stores -->";
 
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     // Built-in nodes are started by running this binary with the `node` subcommand.
@@ -106,18 +98,6 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         }
     }
     println!("{tables}");
-    if let Some(page) = &arguments.docs {
-        let text = fs::read_to_string(page)?;
-        let parts: Vec<&str> = text.split(TABLE_MARKER).collect();
-        let [before, _, after] = parts[..] else {
-            return Err(format!(
-                "{} must contain exactly two {TABLE_MARKER} lines",
-                page.display()
-            )
-            .into());
-        };
-        fs::write(page, format!("{before}{TABLE_MARKER}\n{tables}\n{TABLE_MARKER}{after}"))?;
-    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -1,8 +1,7 @@
 //! Compares Rashomon's checker with other linearizability checkers, on the same histories in the
 //! same run.
 //!
-//! Prints tables of times and ratios. With `--docs`, also writes them to `performance.md` and plots
-//! `growth.svg`.
+//! Prints tables of times and ratios. With `--plot`, also draws the times by history size.
 
 mod compare;
 mod end_to_end;
@@ -17,7 +16,7 @@ mod workload;
 use std::error::Error;
 use std::fs;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
@@ -44,9 +43,9 @@ struct Arguments {
     /// Directory of recorded histories with an index.tsv; its etcd histories are measured
     #[arg(long, value_name = "DIR")]
     histories: Option<PathBuf>,
-    /// Directory in which to update performance.md and growth.svg
-    #[arg(long, value_name = "DIR")]
-    docs: Option<PathBuf>,
+    /// SVG file for a plot of the times by history size (docs/growth.svg)
+    #[arg(long, value_name = "FILE")]
+    plot: Option<PathBuf>,
     #[command(subcommand)]
     measurement: Option<Measurement>,
 }
@@ -93,9 +92,8 @@ fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         }
         None => {
             let report = run_all_measurements(arguments, limit)?;
-            if let Some(docs) = &arguments.docs {
-                replace_tables(&docs.join("performance.md"), &report.markdown())?;
-                fs::write(docs.join("growth.svg"), growth_svg(&report.compared))?;
+            if let Some(plot) = &arguments.plot {
+                fs::write(plot, growth_svg(&report.compared))?;
             }
             report.markdown()
         }
@@ -125,17 +123,6 @@ fn run_all_measurements(arguments: &Arguments, limit: Duration) -> Result<Report
         compared.push((workload, compare(workload, arguments.most, limit, directory)?));
     }
     Ok(Report { compared, runs, recorded })
-}
-
-/// Replaces the generated section of the Markdown file `page`, which two HTML comments delimit,
-/// with `tables`.
-fn replace_tables(page: &Path, tables: &str) -> Result<(), Box<dyn Error>> {
-    const MARKERS: [&str; 2] = ["<!-- measured -->", "<!-- end of what was measured -->"];
-    let text = fs::read_to_string(page)?;
-    let missing = || format!("{} lacks the markers {}", page.display(), MARKERS.join(" … "));
-    let (before, rest) = text.split_once(MARKERS[0]).ok_or_else(missing)?;
-    let (_, after) = rest.split_once(MARKERS[1]).ok_or_else(missing)?;
-    Ok(fs::write(page, format!("{before}{}\n\n{tables}\n{}{after}", MARKERS[0], MARKERS[1]))?)
 }
 
 /// Renders the growth curves as SVG: all checkers on three workloads, and Rashomon on all

@@ -32,9 +32,6 @@ struct Arguments {
     /// Path to the Go binary built in `porcupine/`; without it, Porcupine is not measured
     #[arg(long)]
     porcupine: Option<PathBuf>,
-    /// Markdown file whose tables to replace (docs/performance.md)
-    #[arg(long)]
-    page: Option<PathBuf>,
     /// Time limit for each check, in seconds
     #[arg(long, default_value_t = 10.0)]
     limit: f64,
@@ -45,7 +42,7 @@ struct Arguments {
     #[arg(long)]
     workload: Option<Workload>,
     /// Plant violations; Rashomon's times then include the counterexample
-    #[arg(long, conflicts_with = "page")]
+    #[arg(long)]
     violations: Option<Violations>,
     /// History sizes in operations, one table row each
     #[arg(long, value_delimiter = ',', default_values_t = SIZES)]
@@ -57,7 +54,7 @@ struct Arguments {
     #[arg(long)]
     keep: Option<PathBuf>,
     /// Use the histories in this copy of Porcupine's `test_data` instead of generated ones
-    #[arg(long, requires = "porcupine", conflicts_with_all = ["page", "violations"])]
+    #[arg(long, requires = "porcupine", conflicts_with = "violations")]
     test_data: Option<PathBuf>,
     /// Act as the model program for `--test-data`, and count its steps in this file
     #[arg(long, hide = true)]
@@ -122,18 +119,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         writeln!(table, "\n**{}**\n\n{rows}", workload.title())?;
     }
     println!("{table}");
-    if let Some(page) = &arguments.page {
-        let text = fs::read_to_string(page)?;
-        let (before, rest) =
-            text.split_once(START_MARKER).ok_or("the page lacks the start marker")?;
-        let (_, after) = rest.split_once(END_MARKER).ok_or("the page lacks the end marker")?;
-        fs::write(page, format!("{before}{START_MARKER}\n{table}\n{END_MARKER}{after}"))?;
-    }
     Ok(())
 }
-
-const START_MARKER: &str = "<!-- own models -->";
-const END_MARKER: &str = "<!-- end of own models -->";
 
 /// Renders a table with one row per history size, until every checker has timed out.
 fn comparison_table(workload: Workload, arguments: &Arguments) -> Result<String, Box<dyn Error>> {
