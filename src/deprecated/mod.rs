@@ -1,7 +1,7 @@
 //! The modules of release 0.1.0 (commit 92e839f), as re-exports of the other crates and adapters
 //! over them.
 //!
-//! Nothing else in the project may use them. `docs/upgrading.md` lists what could not be restored.
+//! Nothing else in the project may use them. `CHANGELOG.md` lists what could not be restored.
 #![doc(hidden)]
 #![allow(deprecated)]
 

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Topics and partitions are keys. The transactions of Jepsen's `kafka` workload are accepted too.
-//! `docs/collections.md` lists the operations and defines each property.
+//! `docs/collections.md` lists the operations, and the glossary defines each property.
 //!
 //! Each key is a separate log, and the key `4` equals the key `"4"`. An operation without keys in
 //! its value uses the event's key; an `assign` or `commit` then returns a single offset. If the

@@ -108,7 +108,7 @@ client = "python3 client.py {address}"
         Protocol::Sql(scheme, user, database) => (sql_field(&clients, scheme, user, database), ""),
     };
     format!(
-        "# Run it with `rashomon test --store` and this file's name. docs/compose.md documents every option.
+        "# Run it with `rashomon test --store` and this file's name. docs/compose.md explains the options.
 
 compose = {path}
 

@@ -30,7 +30,7 @@ mod programs {
     mod transactions;
 }
 
-// `fuzz.rs`, `guided.rs` and `primary_backup.rs` of this release cannot compile; `docs/upgrading.md` says why.
+// `fuzz.rs`, `guided.rs` and `primary_backup.rs` of this release cannot compile; `CHANGELOG.md` says why.
 #[rustfmt::skip]
 #[path = "92e839f"]
 mod earlier_programs {
