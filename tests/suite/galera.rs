@@ -68,13 +68,14 @@ fn galera_is_valid_with_its_extreme_settings() {
     );
 }
 
-/// Tolerates MariaDB's lost commits and stalls, and avoids the schema that crashes it
+/// Tolerates MariaDB's lost commits, stalls and evictions, and avoids the schema that crashes it
 /// (docs/databases/galera.md).
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn every_schema_accepts_varied_statements_and_admin_actions() {
     let known = "[[issue]]\nname = 'lost commit'\nsymptom = ['lost-write', 'linearizable']\n\
-                 [[issue]]\nname = 'stall'\nsymptom = 'not-recovered'";
+                 [[issue]]\nname = 'stall'\nsymptom = 'not-recovered'\n\
+                 [[issue]]\nname = 'eviction'\nsymptom = 'crash'\nlog = 'Inconsistent by consensus'";
     let workloads = ["register", "delete", "counter"].into_iter().cycle();
     for (schema, workload) in schemas("galera").into_iter().zip(workloads) {
         let crashes = schema.contains("table=range") && schema.contains("column=virtual");

@@ -58,6 +58,9 @@ def append(body, answer):
     def new(log):
         # Offsets may be sparse.
         offset = log[-1][0] + 2 + message % 2 if log else 0
+        if BUG == "backwards" and not log:
+            # Leaves room below, because no poll returns a negative offset.
+            offset = 100
         if BUG == "same-offset" and is_struck and log:
             offset = log[-1][0]
         if BUG == "backwards" and is_struck and log:
