@@ -123,7 +123,9 @@ fn rerun_in_sandbox() -> Result<Option<ExitCode>, Box<dyn Error>> {
         // Store the databases' data on disk. By default it is in memory, where fsync costs nothing.
         let data = data_directory().join("databases");
         fs::create_dir_all(&data)?;
-        std::os::unix::fs::symlink(data, "/run/rashomon")?;
+        // Not a symbolic link, which the confinement of a node does not follow.
+        fs::create_dir_all("/run/rashomon")?;
+        rustix::mount::mount_bind(data, "/run/rashomon")?;
         return Ok(None);
     }
     let mut command = rashomon_nemesis::hosts::sandbox(&std::env::current_exe()?)?;
