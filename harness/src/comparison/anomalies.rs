@@ -73,11 +73,11 @@ pub struct AnomalyCount {
 pub(super) fn add_anomalies(counts: &mut Vec<AnomalyCount>, Judged { results, history }: &Judged) {
     let options = Options { clocks: results.plan.guarantees.clocks, ..Options::default() };
     let Some(occurrences) = find_anomalies(history, &options) else { return };
-    if counts.is_empty() {
-        let has_cas = history.operations().any(|it| it.f() == "cas");
-        let kinds =
-            AnomalyKind::ALL.into_iter().filter(|it| has_cas || *it != AnomalyKind::LostUpdate);
-        counts.extend(kinds.map(|kind| AnomalyCount { kind, count: 0, example: None }));
+    let has_cas = history.operations().any(|it| it.f() == "cas");
+    for kind in AnomalyKind::ALL {
+        if (has_cas || kind != AnomalyKind::LostUpdate) && counts.iter().all(|it| it.kind != kind) {
+            counts.push(AnomalyCount { kind, count: 0, example: None });
+        }
     }
     for (kind, mut proof) in occurrences {
         let Some(entry) = counts.iter_mut().find(|it| it.kind == kind) else { continue };

@@ -84,6 +84,9 @@ pub(crate) fn overload_warning(comparison: &Comparison) -> Option<String> {
     let overloaded = comparison.standings.iter().filter(|it| it.reading.partition == Choice::Busy);
     let names = join_names(&Vec::from_iter(overloaded.map(|store| store.name.as_str())));
     let advice = match comparison.manner {
+        _ if comparison.plan.workload.custom().is_some() => {
+            "every failed operation counts as not served; if they timed out, lower --rate"
+        }
         Mode::Live => "the machine was probably overloaded; lower --rate",
         Mode::Sim => "the figures do not show the effect of faults",
     };
