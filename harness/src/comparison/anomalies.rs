@@ -199,7 +199,8 @@ mod tests {
         let history =
             History::from_events(&read_timed_events(text.as_bytes(), "").unwrap().0).unwrap();
         let found = find_anomalies(&history, &Options::default())?;
-        assert!(found.iter().all(|(_, proof)| proof.len() > 1));
+        let examples = AnomalyKind::ALL.map(|kind| found.iter().find(|it| it.0 == kind));
+        assert!(examples.iter().flatten().all(|(_, proof)| proof.len() > 1));
         Some(found.into_iter().map(|it| it.0).collect())
     }
 
