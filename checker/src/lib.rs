@@ -115,6 +115,7 @@
 //! `rustix` and `tempfile`.
 
 pub mod collections;
+mod common;
 pub mod consistency;
 mod deprecated;
 pub mod explain;
@@ -127,13 +128,11 @@ pub mod online;
 #[doc(hidden)]
 pub mod program;
 pub mod recorder;
-mod sort;
-#[doc(hidden)]
-pub mod text;
-mod threads;
 pub mod transactions;
 pub mod verdict;
-mod vocabulary;
+
+#[doc(hidden)]
+pub use common::text;
 
 #[doc(hidden)]
 pub use deprecated::*;

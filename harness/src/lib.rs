@@ -31,45 +31,49 @@
 //! | [`judge`], [`results`] | the checked history, and the results |
 
 #[doc(hidden)]
-pub mod campaign;
-#[doc(hidden)]
-pub mod cause;
-#[doc(hidden)]
-pub mod commands;
-#[doc(hidden)]
-pub mod comparison;
-#[doc(hidden)]
 pub mod deprecated;
-#[doc(hidden)]
-pub mod fatal;
-#[doc(hidden)]
-pub mod figures;
-#[doc(hidden)]
-pub mod format1;
-#[doc(hidden)]
-pub mod hunt;
 pub mod judge;
 mod live_run;
+mod logs;
 pub mod operation;
 pub mod plan;
 pub mod results;
 pub mod retry;
 pub mod run;
 mod run_files;
-#[doc(hidden)]
-pub mod script;
-#[doc(hidden)]
-pub mod shell;
-#[doc(hidden)]
-pub mod streams;
+mod search;
 pub mod system;
-#[doc(hidden)]
-pub mod text_file;
-#[doc(hidden)]
-pub mod triage;
-#[doc(hidden)]
-pub mod version;
+mod text;
 pub mod workload;
+
+#[doc(hidden)]
+pub use judge::cause;
+#[doc(hidden)]
+pub use logs::fatal;
+#[doc(hidden)]
+pub use plan::streams;
+#[doc(hidden)]
+pub use run_files::format1;
+#[doc(hidden)]
+pub use run_files::version;
+#[doc(hidden)]
+pub use search::campaign;
+#[doc(hidden)]
+pub use search::comparison;
+#[doc(hidden)]
+pub use search::hunt;
+#[doc(hidden)]
+pub use search::triage;
+#[doc(hidden)]
+pub use text::figures;
+#[doc(hidden)]
+pub use text::shell;
+#[doc(hidden)]
+pub use text::text_file;
+#[doc(hidden)]
+pub use workload::commands;
+#[doc(hidden)]
+pub use workload::script;
 
 #[doc(no_inline)]
 pub use rashomon_checker::verdict::guarantees;

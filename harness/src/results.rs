@@ -9,14 +9,14 @@ use rashomon_checker::verdict::{self, FindingKind, Findings};
 pub use rashomon_checker::verdict::{Counterexample as Finding, OperationLine, VerdictKind};
 use serde::{Deserialize, Serialize};
 
-use crate::cause::Cause;
-use crate::figures::{count, many};
-use crate::format1;
 use crate::guarantees::{self, LINEARIZABLE, Row, Status};
+use crate::judge::cause::Cause;
 use crate::plan::Plan;
 use crate::run::Recovery;
 use crate::run::fault_log::{FaultSpan, LeaderChange, MemoryUse};
 use crate::run::run_dir::RunDir;
+use crate::run_files::format1;
+use crate::text::figures::{count, many};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::results::*;

@@ -19,103 +19,61 @@
 //! cluster, which gives an [`Action`] on concrete links and nodes. Real processes and the simulator
 //! execute the same actions.
 
-mod action;
-mod child;
-#[cfg(target_os = "linux")]
-mod clock;
-mod crash_point;
 mod deprecated;
-mod directive;
-#[cfg(target_os = "linux")]
-mod disk;
-#[cfg(target_os = "linux")]
-mod durable;
-mod duration;
-mod exchange;
-mod external_clock;
-mod fault;
-mod fault_rounds;
-mod file_fault;
-mod generate;
-mod grudge;
-mod guest;
-#[cfg(target_os = "linux")]
-#[doc(hidden)]
-pub mod hosts;
-mod injector;
-mod journal;
-mod link;
-mod link_fault;
-#[cfg(target_os = "linux")]
-mod mappings;
-mod memory;
-#[deprecated(
-    note = "unused by Rashomon; use `Schedule::generate` or `Mixture` for random schedules"
-)]
-mod mutate;
-mod namespace;
-mod network;
-mod node_fault;
-mod nodes;
-mod plan;
-mod process;
-mod role;
-mod schedule;
-mod shutdown;
-mod step_order;
-#[cfg(target_os = "linux")]
-mod supervisor;
-mod swarm;
-mod syntax;
-#[cfg(target_os = "linux")]
-mod tool;
-#[doc(hidden)]
-pub mod verbs;
-mod wait;
+mod inject;
+mod language;
+mod os;
+mod random;
 
-pub use action::{Action, Resolved};
 #[cfg(target_os = "linux")]
-pub use clock::{ClockError, ProcessClock};
-pub use crash_point::{CallError, CrashPoint, Hit, SeenPoint};
+#[doc(hidden)]
+pub use inject::hosts;
+#[doc(hidden)]
+pub use language::verbs;
+
+#[allow(deprecated, reason = "the deprecated type must stay exported")]
+pub use deprecated::mutate::Breeder;
 #[doc(hidden)]
 pub use deprecated::*;
-pub use directive::{Directive, Then, When};
 #[cfg(target_os = "linux")]
-pub use disk::{DiskError, FsyncFault, FsyncInjector, Volume};
-pub use duration::{DurationError, parse_duration};
+pub use inject::clock::{ClockError, ProcessClock};
+#[cfg(target_os = "linux")]
+pub use inject::disk::{DiskError, FsyncFault, FsyncInjector, Volume};
+pub use inject::injector::{InjectError, Injector, Outcome};
+pub use inject::link::{Counters, LinkError, LinkImpact, Links};
+pub use inject::network::Network;
+#[cfg(target_os = "linux")]
+pub use inject::supervisor::{PowerLoss, RefusedCall, Supervisor};
+pub use language::action::{Action, Resolved};
+pub use language::directive::{Directive, Then, When};
+pub use language::duration::{DurationError, parse_duration};
+pub use language::fault::crash_point::{CallError, CrashPoint, Hit, SeenPoint};
+pub use language::fault::file_fault::FileFault;
+pub use language::fault::link_fault::{LinkFault, Rate};
+pub use language::fault::node_fault::{KeptFaults, NodeFault, Part, Percent};
+pub use language::fault::shutdown::Shutdown;
+pub use language::fault::{Fault, Partition, Split, UnknownNode};
+pub use language::grudge::{Block, Direction, Grudge};
+pub use language::nodes::{Cluster, Node, NodeSet, Pick};
+pub use language::role::Role;
 #[doc(hidden)]
-pub use exchange::{ChangeNotifier, Exchange, Outbox, QuietRequest, Tail};
-pub use fault::{Fault, Partition, Split, UnknownNode};
-pub use file_fault::FileFault;
-pub use generate::{FaultKind, FaultKinds};
-pub use grudge::{Block, Direction, Grudge};
+pub use language::role::Roles;
 #[doc(hidden)]
-pub use guest::{Guest, GuestCommand};
-pub use injector::{InjectError, Injector, Outcome};
-pub use journal::{
+pub use language::schedule::ScheduleLine;
+pub use language::schedule::{Schedule, Scope, Step, Trigger};
+pub use language::syntax::{ParseError, TextDuration};
+pub use language::wait::{Event, Wait};
+#[doc(hidden)]
+pub use os::exchange::{ChangeNotifier, Exchange, Outbox, QuietRequest, Tail};
+#[doc(hidden)]
+pub use os::guest::{Guest, GuestCommand};
+pub use os::journal::{
     CleanupJournal, HealError, Identity, JournalEntry, JournalError, MARK, Resource, heal,
 };
-pub use link::{Counters, LinkError, LinkImpact, Links};
-pub use link_fault::{LinkFault, Rate};
-pub use memory::{memory_of, own_memory};
-#[allow(deprecated, reason = "the deprecated type must stay exported")]
-pub use mutate::Breeder;
+pub use os::memory::{memory_of, own_memory};
 #[doc(hidden)]
-pub use namespace::is_real_root;
-pub use network::Network;
-pub use node_fault::{KeptFaults, NodeFault, Part, Percent};
-pub use nodes::{Cluster, Node, NodeSet, Pick};
-pub use plan::{FaultPlan, Steps};
-pub use process::{Launch, NodeProcess, ProcessError};
-pub use role::Role;
-#[doc(hidden)]
-pub use role::Roles;
-#[doc(hidden)]
-pub use schedule::ScheduleLine;
-pub use schedule::{Schedule, Scope, Step, Trigger};
-pub use shutdown::Shutdown;
-#[cfg(target_os = "linux")]
-pub use supervisor::{PowerLoss, RefusedCall, Supervisor};
-pub use swarm::Mixture;
-pub use syntax::{ParseError, TextDuration};
-pub use wait::{Event, Wait};
+pub use os::namespace::is_real_root;
+pub use os::process::{Launch, NodeProcess, ProcessError};
+pub use random::generate::{FaultKind, FaultKinds};
+pub use random::plan::{FaultPlan, Steps};
+pub use random::swarm::Mixture;

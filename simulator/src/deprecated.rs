@@ -13,8 +13,8 @@ use rashomon_nemesis::{FaultKind, FaultKinds, ParseError};
 use rashomon_stores::catalogue::Store;
 use rashomon_systems::builtin::Builtin;
 
-use crate::environment::{Environment, random_kinds, scheduled_kinds, supported_kinds};
-use crate::random_faults::{RandomFault, RandomFaults};
+use crate::faults::random_faults::{RandomFault, RandomFaults};
+use crate::scenario::environment::{Environment, random_kinds, scheduled_kinds, supported_kinds};
 use crate::{RecordOptions, Scenario};
 
 /// Like [`FaultKinds`], but also parses `network` as `link`.
@@ -88,13 +88,13 @@ pub(crate) mod root {
 pub(crate) mod explore {
     use std::ops::RangeInclusive;
 
-    use crate::explore::{Exploration, ExploreOptions};
+    use crate::search::explore::{Exploration, ExploreOptions};
     use crate::verdict::SeedError;
     use crate::{Settings, Simulated};
 
     #[doc(hidden)]
     #[deprecated(note = "use `ExploreOptions`")]
-    pub type Manner<'a> = crate::explore::ExploreOptions<'a>;
+    pub type Manner<'a> = crate::search::explore::ExploreOptions<'a>;
 
     #[doc(hidden)]
     #[deprecated(note = "use `explore_system`")]
@@ -104,7 +104,7 @@ pub(crate) mod explore {
         seeds: RangeInclusive<u64>,
         options: ExploreOptions<'_>,
     ) -> Result<Exploration, SeedError> {
-        crate::explore::explore_system(system, settings, seeds, options)
+        crate::search::explore::explore_system(system, settings, seeds, options)
     }
 }
 
@@ -119,7 +119,7 @@ pub(crate) mod scenario {
 pub(crate) mod random_faults {
     #[doc(hidden)]
     #[deprecated(note = "use `ParseRandomFaultError`")]
-    pub use crate::random_faults::ParseRandomFaultError as MishapError;
+    pub use crate::faults::random_faults::ParseRandomFaultError as MishapError;
 }
 
 /// Items that [`crate::system`] re-exports.
@@ -158,7 +158,7 @@ pub(crate) mod environment {
     #[doc(hidden)]
     #[deprecated(note = "use `supported_kinds`")]
     pub fn suiting(requested: FaultKinds, profile: &Profile) -> Result<FaultKinds, String> {
-        crate::environment::supported_kinds(requested, profile)
+        crate::scenario::environment::supported_kinds(requested, profile)
     }
 }
 

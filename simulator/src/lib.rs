@@ -30,49 +30,39 @@
 //! floating-point functions that differ between machines.
 
 #[doc(hidden)]
-pub mod checkpoints;
-#[doc(hidden)]
-pub mod choices;
-mod churn;
-mod client;
-mod clock;
-#[doc(hidden)]
 pub mod deprecated;
-mod disk;
-#[doc(hidden)]
-pub mod environment;
-mod event_budget;
-mod event_log;
-mod event_queue;
-pub mod explore;
-#[doc(hidden)]
-pub mod hunt;
-#[doc(hidden)]
-pub mod labels;
+mod faults;
 #[cfg(any(test, feature = "labs"))]
 #[doc(hidden)]
 pub mod labs;
-mod likely_causes;
-mod network;
-mod panic_guard;
-#[doc(hidden)]
-pub mod pool;
-#[doc(hidden)]
-pub mod random_faults;
-mod recorded;
-#[doc(hidden)]
-pub mod replay;
+mod output;
 mod run;
 pub mod scenario;
-mod schedules;
-pub mod shrink;
-mod snapshots;
+mod search;
 pub mod system;
 #[cfg(test)]
 mod tests;
-mod value_encoding;
 pub mod verdict;
 mod world;
+
+#[doc(hidden)]
+pub use faults::random_faults;
+#[doc(hidden)]
+pub use output::labels;
+#[doc(hidden)]
+pub use scenario::choices;
+#[doc(hidden)]
+pub use scenario::environment;
+#[doc(hidden)]
+pub use search::checkpoints;
+pub use search::explore;
+#[doc(hidden)]
+pub use search::hunt;
+#[doc(hidden)]
+pub use search::pool;
+#[doc(hidden)]
+pub use search::replay;
+pub use search::shrink;
 
 use std::time::Duration;
 
@@ -81,13 +71,13 @@ use rashomon_nemesis::{FaultKinds, Schedule};
 use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
 
-pub use choices::Choices;
-pub use network::Traffic;
-pub use recorded::{RecordOptions, Recorded};
+pub use output::recorded::{RecordOptions, Recorded};
+pub use output::snapshots::Snapshots;
 pub use scenario::Scenario;
-pub use snapshots::Snapshots;
+pub use scenario::choices::Choices;
+pub use scenario::value_encoding::Values;
 pub use system::{Simulated, Stores, Subject};
-pub use value_encoding::Values;
+pub use world::network::Traffic;
 pub use world::{FaultStats, TimeRange};
 
 pub use crate::deprecated::root::*;

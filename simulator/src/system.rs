@@ -11,11 +11,12 @@ use rashomon_stores::witness::{InvariantChecker, NoInvariants};
 use rashomon_systems::builtin;
 use rashomon_systems::builtin::parse_store;
 
-use super::checkpoints::Checkpoints;
-use super::random_faults::RandomFault;
-use super::recorded::{RecordOptions, Recorded};
+use super::Scenario;
 use super::run::Run;
-use super::{Scenario, churn};
+use crate::faults::churn;
+use crate::faults::random_faults::RandomFault;
+use crate::output::recorded::{RecordOptions, Recorded};
+use crate::search::checkpoints::Checkpoints;
 
 pub use crate::deprecated::system::*;
 

@@ -15,11 +15,11 @@ use rashomon_harness::results::{MessageLine, VerdictKind};
 use rashomon_harness::run::fault_log;
 use rashomon_harness::run::run_dir::RunDir;
 
-use super::labels;
-use super::likely_causes::likely_causes;
 use super::scenario::ScenarioFile;
 use super::system::{SimError, Simulated, Stores};
 use super::{RecordOptions, Recorded, Scenario, Settings, TimeRange};
+use crate::output::labels;
+use crate::output::likely_causes::likely_causes;
 
 pub use crate::deprecated::verdict::*;
 

@@ -22,10 +22,10 @@ use rashomon_report::html::comparison::render;
 
 use rashomon_report::terminal::Detail;
 
-use super::heal;
-use super::live_run::{RecoveryTimeout, print_new_warnings, run_and_save};
-use super::signals::Signals;
-use super::system::{self, SelectedStore};
+use super::setup::heal;
+use super::shared::live_run::{RecoveryTimeout, print_new_warnings, run_and_save};
+use super::shared::signals::Signals;
+use super::shared::system::{self, SelectedStore};
 use super::test::{parse_rate, parse_seed};
 use super::{look, print_error, print_results, print_text, printable, write_stderr};
 use crate::compare::{CONTENTION_SUFFIX, simulate_all};

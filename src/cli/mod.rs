@@ -22,35 +22,15 @@ mod again;
 mod campaign;
 mod check;
 mod cluster;
-mod command_options;
 mod compare;
-mod convert;
-mod doctor;
-#[cfg(test)]
-mod documented;
-mod explain;
-mod heal;
 mod help;
 mod hunt;
-mod init;
-mod known;
-mod list;
-mod live_run;
 mod maelstrom;
-mod merge;
-mod node;
-mod progress;
-mod runs;
-#[cfg(target_os = "linux")]
-mod sandbox;
-mod serve;
-mod shards;
-mod signals;
+pub(crate) mod results;
+pub(crate) mod setup;
+pub(crate) mod shared;
 mod sim;
-mod snapshot;
-mod system;
 mod test;
-mod trace;
 mod zoo;
 
 use std::ffi::OsString;
@@ -93,29 +73,29 @@ struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     Test(Box<test::TestArguments>),
-    Init(init::InitArguments),
+    Init(setup::init::InitArguments),
     Cluster(cluster::ClusterArguments),
     Maelstrom(maelstrom::MaelstromArguments),
     Again(again::AgainArguments),
     Campaign(Box<campaign::CampaignArguments>),
     Hunt(Box<hunt::HuntArguments>),
-    Merge(merge::MergeArguments),
-    Runs(runs::RunsArguments),
-    Serve(serve::ServeArguments),
-    Prune(runs::PruneArguments),
+    Merge(results::merge::MergeArguments),
+    Runs(results::runs::RunsArguments),
+    Serve(results::serve::ServeArguments),
+    Prune(results::runs::PruneArguments),
     Sim(Box<sim::SimArguments>),
     Shrink(sim::shrink::ShrinkArguments),
     Check(Box<check::CheckArguments>),
     Report(check::html_report::ReportArguments),
-    Trace(trace::TraceArguments),
-    Snapshot(snapshot::SnapshotArguments),
-    Heal(heal::HealArguments),
-    Convert(convert::ConvertArguments),
+    Trace(cluster::trace::TraceArguments),
+    Snapshot(cluster::snapshot::SnapshotArguments),
+    Heal(setup::heal::HealArguments),
+    Convert(results::convert::ConvertArguments),
     Zoo(zoo::ZooArguments),
     Compare(compare::CompareArguments),
-    List(list::ListArguments),
-    Explain(explain::ExplainArguments),
-    Doctor(doctor::DoctorArguments),
+    List(setup::list::ListArguments),
+    Explain(setup::explain::ExplainArguments),
+    Doctor(setup::doctor::DoctorArguments),
     /// Print a shell completion script
     Completions {
         /// Shell to generate the script for
@@ -128,7 +108,7 @@ enum Command {
         directory: PathBuf,
     },
     #[command(hide = true)]
-    Node(node::NodeArguments),
+    Node(cluster::node::NodeArguments),
 }
 
 /// Parses the process's arguments, runs the command, and returns its exit code.
@@ -149,32 +129,32 @@ pub fn run() -> Exit {
     });
     let exit = match arguments.command {
         Command::Test(arguments) => test::run(&arguments),
-        Command::Init(arguments) => init::run(&arguments),
+        Command::Init(arguments) => setup::init::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Maelstrom(arguments) => maelstrom::run(&arguments),
         Command::Again(arguments) => again::run(&arguments),
         Command::Campaign(arguments) => campaign::run(*arguments),
         Command::Hunt(arguments) => hunt::run(&arguments),
-        Command::Merge(arguments) => merge::run(&arguments),
-        Command::Runs(arguments) => runs::run(&arguments),
-        Command::Serve(arguments) => serve::run(&arguments),
-        Command::Prune(arguments) => runs::prune(&arguments),
+        Command::Merge(arguments) => results::merge::run(&arguments),
+        Command::Runs(arguments) => results::runs::run(&arguments),
+        Command::Serve(arguments) => results::serve::run(&arguments),
+        Command::Prune(arguments) => results::runs::prune(&arguments),
         Command::Sim(arguments) => sim::run(&arguments),
         Command::Shrink(arguments) => sim::shrink::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Report(arguments) => check::html_report::run(&arguments),
-        Command::Trace(arguments) => trace::run(&arguments),
-        Command::Snapshot(arguments) => snapshot::run(&arguments),
-        Command::Heal(arguments) => heal::run(&arguments),
-        Command::Convert(arguments) => convert::run(&arguments),
+        Command::Trace(arguments) => cluster::trace::run(&arguments),
+        Command::Snapshot(arguments) => cluster::snapshot::run(&arguments),
+        Command::Heal(arguments) => setup::heal::run(&arguments),
+        Command::Convert(arguments) => results::convert::run(&arguments),
         Command::Zoo(arguments) => zoo::run(&arguments),
         Command::Compare(arguments) => compare::run(&arguments),
-        Command::List(arguments) => list::run(&arguments),
-        Command::Explain(arguments) => explain::run(&arguments),
-        Command::Doctor(arguments) => doctor::run(&arguments),
+        Command::List(arguments) => setup::list::run(&arguments),
+        Command::Explain(arguments) => setup::explain::run(&arguments),
+        Command::Doctor(arguments) => setup::doctor::run(&arguments),
         Command::Completions { shell } => print_completions(shell),
         Command::Man { directory } => write_man_pages(&directory),
-        Command::Node(arguments) => node::run(&arguments),
+        Command::Node(arguments) => cluster::node::run(&arguments),
     };
     // A failed write to standard output is an infrastructure failure, but a violation's exit code
     // takes precedence.

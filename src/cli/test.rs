@@ -12,10 +12,10 @@ use rashomon_nemesis::parse_duration;
 use rashomon_stores::raft::{Election, ReadMode};
 use rashomon_systems::NO_NODES;
 
-use super::command_options::CommandOptions;
-use super::live_run::{LiveRunOptions, execute_plan};
 use super::print_error;
-use super::system::{self, ScheduleArgument, SelectedStore};
+use super::shared::command_options::CommandOptions;
+use super::shared::live_run::{LiveRunOptions, execute_plan};
+use super::shared::system::{self, ScheduleArgument, SelectedStore};
 use crate::exit::Exit;
 
 /// Run a cluster, inject faults, and check the client history

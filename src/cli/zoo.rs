@@ -11,7 +11,7 @@ use rashomon_nemesis::parse_duration;
 use rashomon_stores::catalogue::{Mutant, Store, UnknownName};
 use serde::Serialize;
 
-use super::signals::Signals;
+use super::shared::signals::Signals;
 use super::{print_error, print_json, print_summary};
 use crate::exit::Exit;
 use crate::zoo::{Outcome, Report, SearchLimits, hunt_until, table};

@@ -38,11 +38,11 @@ use rashomon_nemesis::{
 };
 use tokio::runtime::{Builder, Runtime};
 
-use crate::api::{
+use crate::client::api::{
     ClusterHandle, Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing,
     StatusResult, TIMEOUT,
 };
-use crate::faults::has_affected_traffic;
+use crate::cluster::faults::has_affected_traffic;
 
 /// An error from starting a node.
 pub type StartError = Box<dyn std::error::Error + Send + Sync>;

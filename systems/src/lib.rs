@@ -14,66 +14,16 @@
 // Some of the shared code is unused unless all databases are enabled.
 #![cfg_attr(not(feature = "databases"), allow(dead_code, unused_imports))]
 
-#[cfg(target_os = "linux")]
-mod after_restart;
-mod api;
 pub mod builtin;
-mod command_line;
-#[cfg(target_os = "linux")]
-mod configuration;
+mod client;
+mod cluster;
+mod databases;
 mod deprecated;
 pub mod embedded;
-#[cfg(all(target_os = "linux", feature = "etcd"))]
-mod etcd;
-mod faults;
-#[cfg(target_os = "linux")]
-mod first_start_crash;
-#[cfg(all(target_os = "linux", feature = "galera"))]
-mod galera;
-mod leader_claims;
 #[doc(hidden)]
 pub mod maelstrom;
-#[cfg(target_os = "linux")]
-mod managed_cluster;
-mod message_limits;
-mod monitor;
-#[cfg(all(target_os = "linux", feature = "nats"))]
-mod nats;
-#[cfg(target_os = "linux")]
-mod optimistic_transaction;
-#[cfg(all(target_os = "linux", feature = "patroni"))]
-mod patroni;
-#[cfg(target_os = "linux")]
-mod pending_connections;
-#[cfg(all(target_os = "linux", feature = "postgres"))]
-mod postgres;
-mod process_group;
-#[cfg(target_os = "linux")]
-mod program;
-#[cfg(all(target_os = "linux", feature = "rabbitmq"))]
-mod rabbitmq;
-#[cfg(all(target_os = "linux", feature = "redis"))]
-mod redis;
-#[cfg(target_os = "linux")]
-mod server_version;
-#[cfg(target_os = "linux")]
-mod sql;
+mod programs;
 mod store_file;
-#[cfg(target_os = "linux")]
-mod stress;
-#[cfg(target_os = "linux")]
-mod supervision;
-mod supporting_files;
-#[cfg_attr(not(feature = "tls"), path = "tls/disabled.rs")]
-mod tls;
-mod tls_failure;
-mod tool;
-#[cfg(target_os = "linux")]
-mod tuning;
-#[cfg(target_os = "linux")]
-mod upgrade;
-#[cfg(all(target_os = "linux", feature = "zookeeper"))]
-mod zookeeper;
 
 use std::sync::Arc;
 
@@ -81,9 +31,9 @@ use rashomon_harness::system::System;
 
 pub use crate::deprecated::root::*;
 #[doc(hidden)]
-pub use store_file::compose::starter::store_file_for_compose;
+pub use store_file::containers::compose::starter::store_file_for_compose;
 #[cfg(feature = "schema")]
-pub use store_file::schema::store_file_schema;
+pub use store_file::format::schema::store_file_schema;
 #[doc(hidden)]
 pub use store_file::{NO_NODES, is_file as is_store_file};
 
@@ -109,23 +59,23 @@ pub static ALL: &[SystemEntry] = &[
     builtin::SINGLE,
     builtin::EVENTUAL,
     #[cfg(all(target_os = "linux", feature = "etcd"))]
-    etcd::ETCD,
+    databases::etcd::ETCD,
     #[cfg(all(target_os = "linux", feature = "nats"))]
-    nats::NATS,
+    databases::nats::NATS,
     #[cfg(all(target_os = "linux", feature = "postgres"))]
-    postgres::POSTGRES,
+    databases::postgres::POSTGRES,
     #[cfg(all(target_os = "linux", feature = "patroni"))]
-    patroni::PATRONI,
+    databases::patroni::PATRONI,
     #[cfg(all(target_os = "linux", feature = "galera"))]
-    galera::GALERA,
+    databases::galera::GALERA,
     #[cfg(all(target_os = "linux", feature = "rabbitmq"))]
-    rabbitmq::RABBITMQ,
+    databases::rabbitmq::RABBITMQ,
     #[cfg(all(target_os = "linux", feature = "redis"))]
-    redis::REDIS,
+    databases::redis::REDIS,
     #[cfg(all(target_os = "linux", feature = "redis"))]
-    redis::REDIS_CLUSTER,
+    databases::redis::REDIS_CLUSTER,
     #[cfg(all(target_os = "linux", feature = "zookeeper"))]
-    zookeeper::ZOOKEEPER,
+    databases::zookeeper::ZOOKEEPER,
     maelstrom::MAELSTROM,
 ];
 

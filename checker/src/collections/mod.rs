@@ -27,11 +27,11 @@ use std::str::FromStr;
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
+use crate::common::vocabulary;
 use crate::consistency::{Finding, Guarantee, Violation};
 use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
 use crate::linearizability::Budget;
 use crate::model::FunctionUsage;
-use crate::vocabulary;
 
 /// A workload-specific checker, such as Jepsen's `bank` or `set-full`, with its options.
 ///

@@ -44,8 +44,8 @@ pub(super) fn check(history: &History, session: bool) -> Result<Vec<Property>, C
             last.insert(operation.process(), (operation, result));
         }
         let mut completed = results.clone();
-        crate::sort::by_key(&mut completed, |(operation, _)| operation.ret());
-        crate::sort::by_key(&mut results, |(operation, _)| operation.call());
+        crate::common::sort::by_key(&mut completed, |(operation, _)| operation.ret());
+        crate::common::sort::by_key(&mut results, |(operation, _)| operation.call());
         let mut completed = completed.into_iter().peekable();
         let mut highest: Option<(Operation<'_>, i128)> = None;
         for result in results {

@@ -173,8 +173,8 @@ fn group_by_value<'h>(
         }
     }
     for messages in all.values_mut() {
-        crate::sort::by_key(&mut messages.enqueues, |put| put.call());
-        crate::sort::by_key(&mut messages.deliveries, |take| take.ret());
+        crate::common::sort::by_key(&mut messages.enqueues, |put| put.call());
+        crate::common::sort::by_key(&mut messages.deliveries, |take| take.ret());
     }
     Ok(all)
 }

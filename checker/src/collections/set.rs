@@ -52,7 +52,7 @@ pub(super) fn check(
         for read in operations.iter().filter(|it| it.f() == "read" && succeeded(it)) {
             reads.push((*read, returned_elements(history, *read)?));
         }
-        crate::sort::by_key(&mut reads, |(read, _)| read.call());
+        crate::common::sort::by_key(&mut reads, |(read, _)| read.call());
         for (read, elements) in &reads {
             duplicates.tested += 1;
             if let Some(element) = find_duplicate(elements) {

@@ -86,7 +86,7 @@ fn find_divergence(
 /// the node.
 fn node_name(objects: &ObjectsByKey<'_>, read: &Read<'_>) -> String {
     let client = || objects.history.operation(read.span.id).client();
-    read.node.map_or_else(client, crate::text::one_line)
+    read.node.map_or_else(client, crate::common::text::one_line)
 }
 
 /// Describes one set element that some nodes returned and others did not. The whole sets would be

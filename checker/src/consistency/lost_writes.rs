@@ -292,7 +292,7 @@ impl LostWriteCheck<'_, '_> {
             let values = read.seen.iter().map(|value| self.objects.format_value(*value));
             let values = values.collect::<Vec<_>>().join(" and ");
             let values = if values.is_empty() { "nothing".to_owned() } else { values };
-            let node = crate::text::one_line(read.node.unwrap_or("the store"));
+            let node = crate::common::text::one_line(read.node.unwrap_or("the store"));
             match groups.iter_mut().find(|(known, _)| *known == values) {
                 Some((_, nodes)) => nodes.push(node),
                 None => groups.push((values, vec![node])),

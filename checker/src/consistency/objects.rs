@@ -226,8 +226,8 @@ impl<'h> Object<'h> {
                 object.add_operation(history, operation, options, is_final(operation));
             }
         }
-        crate::sort::by_key(&mut object.writes, |write| write.span.call);
-        crate::sort::by_key(&mut object.reads, |read| read.span.call);
+        crate::common::sort::by_key(&mut object.writes, |write| write.span.call);
+        crate::common::sort::by_key(&mut object.reads, |read| read.span.call);
         for (index, write) in object.writes.iter().enumerate() {
             object.writers.entry(write.value).or_default().push(index);
         }

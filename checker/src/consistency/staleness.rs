@@ -48,7 +48,7 @@ pub fn staleness(history: &History, options: &Options) -> Staleness {
     for object in objects.all.iter().filter(|object| object.kind == DataType::Register) {
         measure_key(history, object, &mut all);
     }
-    crate::sort::by_key(&mut all.stale, |stale| history.operation(stale.op).call());
+    crate::common::sort::by_key(&mut all.stale, |stale| history.operation(stale.op).call());
     let successful =
         history.operations().filter(|it| is_read(it.f()) && it.outcome() == Outcome::Ok);
     all.unjudged = successful.count() as u64 - all.reads;

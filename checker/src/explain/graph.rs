@@ -101,7 +101,7 @@ impl ConflictGraph {
         let mut graph = DiGraph::new();
         let mut nodes = FxHashMap::default();
         let mut by_call = operations.to_vec();
-        crate::sort::by_key(&mut by_call, |&id| history.operation(id).call());
+        crate::common::sort::by_key(&mut by_call, |&id| history.operation(id).call());
         by_call.dedup();
         for &id in &by_call {
             let operation = OperationRecord::new(history.operation(id));

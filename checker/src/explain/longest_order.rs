@@ -124,7 +124,7 @@ impl<S: Specification> LongestOrderSearch<'_, S> {
         let can_be_next = |&index: &usize| first_return.is_some_and(|ret| calls[index].call < ret);
         let mut next: Vec<usize> =
             (0..calls.len()).filter(is_remaining).filter(can_be_next).collect();
-        crate::sort::by_key(&mut next, |&index| calls[index].ret == NEVER);
+        crate::common::sort::by_key(&mut next, |&index| calls[index].ret == NEVER);
         next.into_iter().map(|index| self.evaluate_candidate(remaining, state, index)).collect()
     }
 

@@ -45,7 +45,7 @@ pub(crate) use set::diagnose as diagnose_set;
 /// garble the output, such as newlines or bidirectional controls.
 pub(crate) fn key_name(key: &Value) -> String {
     match key.as_text() {
-        Some(text) if !text.contains(crate::text::is_unsafe) => text.to_owned(),
+        Some(text) if !text.contains(crate::common::text::is_unsafe) => text.to_owned(),
         _ => key.to_string(),
     }
 }
@@ -205,7 +205,7 @@ pub(crate) fn explain<S: Specification>(
     let abbreviate = |words: &String| {
         abbreviate_value(
             seen.as_ref()
-                .and_then(|seen| crate::text::difference_in_pieces(seen, words, is_written))
+                .and_then(|seen| crate::common::text::difference_in_pieces(seen, words, is_written))
                 .as_ref()
                 .unwrap_or(words),
         )
@@ -316,7 +316,7 @@ fn operation_records<S: Specification>(
 fn mentioned_operations(history: &History, minimal: &[OpId], proof: &[Evidence]) -> Vec<OpId> {
     let mut mentioned: Vec<OpId> = minimal.to_vec();
     mentioned.extend(proof.iter().map(|evidence| evidence.operation));
-    crate::sort::by_key(&mut mentioned, |&id| history.operation(id).call());
+    crate::common::sort::by_key(&mut mentioned, |&id| history.operation(id).call());
     mentioned.dedup();
     mentioned
 }

@@ -3,8 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::common::text::SHOWN_MAX;
 use crate::history::{OpId, Operation, Outcome, Place};
-use crate::text::SHOWN_MAX;
 
 /// An operation in displayable form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ impl OperationRecord {
     pub(super) fn client_label(&self) -> String {
         self.client
             .as_ref()
-            .map_or_else(|| format!("process {}", self.process), crate::text::one_line)
+            .map_or_else(|| format!("process {}", self.process), crate::common::text::one_line)
     }
 }
 

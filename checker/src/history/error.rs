@@ -7,7 +7,7 @@ use std::fmt;
 use std::io;
 
 use super::event::Process;
-use super::format::Format;
+use super::formats::detect::Format;
 
 /// A position in a file. Line and column are 1-based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,7 +141,7 @@ impl fmt::Display for FileLocation<'_> {
 
 /// Summary of the lines that were skipped because they are not events.
 #[derive(Clone, Debug, Default)]
-pub(super) struct SkippedLines {
+pub(crate) struct SkippedLines {
     lines: u32,
     first: u32,
     /// Excerpt of the first skipped line.

@@ -4,7 +4,7 @@
 //! in segments with a common base. The real-time order usually needs no storage, because it
 //! includes nearly all events and usually equals the order of the file.
 
-use crate::threads;
+use crate::common::threads;
 
 /// The source line number of each event. Consecutive events whose line numbers increase by a
 /// constant step share one entry, to save memory.

@@ -8,7 +8,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::intern::ValueId;
+use super::value::intern::ValueId;
 
 /// One of several disjoint subsets (shards) of a history's keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

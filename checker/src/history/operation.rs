@@ -16,10 +16,10 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::batch::InternTables;
 use super::event_columns::{EventLineNumbers, EventTimestamps, RealTimeOrder};
-use super::intern::{ValueId, ValueTable};
+use super::loading::batch::InternTables;
 use super::pairing::{HistoryBuilder, HistoryError};
+use super::value::intern::{ValueId, ValueTable};
 use super::{Event, Value};
 
 /// Sentinel for the completion position of an indeterminate (`info`) operation, which may take
@@ -225,7 +225,7 @@ impl History {
     /// `process 3`.
     pub fn client(&self, process: u64) -> String {
         self.client_name(process)
-            .map_or_else(|| format!("process {process}"), crate::text::one_line)
+            .map_or_else(|| format!("process {process}"), crate::common::text::one_line)
     }
 
     /// Returns the client name of `process`, if one was recorded.

@@ -8,18 +8,18 @@
 use std::io::BufRead;
 use std::sync::Arc;
 
-use super::batch::{EventRow, InternTables, InternedProcess};
-use super::edn::EdnParser;
 use super::event::{Event, EventType, Process};
-use super::format::{Format, HEAD_BYTES};
-use super::intern::{NameId, ValueId};
-use super::json::JsonParser;
-use super::mapping::Mapping;
+use super::formats::detect::{Format, HEAD_BYTES};
+use super::formats::mapping::Mapping;
+use super::loading::batch::{EventRow, InternTables, InternedProcess};
 use super::operation::{History, OpId, Outcome};
 use super::pairing::HistoryBuilder;
+use super::parsing::edn::EdnParser;
+use super::parsing::json::JsonParser;
+use super::parsing::syntax::{MAX_ITEMS, ParserBuffers};
 use super::read::{Loaded, can_stream_by_line};
-use super::syntax::{MAX_ITEMS, ParserBuffers};
 use super::value::Value;
+use super::value::intern::{NameId, ValueId};
 
 /// Maximum length of a line, in bytes. A line of this length cannot exceed the general reader's
 /// limits.

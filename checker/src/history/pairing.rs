@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::batch::{EventRow, InternTables};
 use super::event::EventType;
-use super::intern::{NameId, ValueId};
 use super::key_shard::KeyShardAssigner;
+use super::loading::batch::{EventRow, InternTables};
 use super::operation::{History, NEVER, NO_NODE, OpId, Outcome, Place};
 use super::value::Value;
+use super::value::intern::{NameId, ValueId};
 
 /// Error for events that do not form a well-formed history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

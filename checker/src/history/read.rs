@@ -4,27 +4,27 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::batch::EventBatch;
-use super::batch_assembler::{
-    AssembledFile, BatchAssembler, CallbackSink, EventSink, MissingIndexDetector, PairingSink,
-};
-use super::blocks::FileBlock;
-use super::completion_only::CompletionOnlyDetector;
-use super::csv_table::CsvLayout;
-use super::decode::{TruncationFlags, decode_stream, read_into_memory};
 use super::error::{LocatedProblem, Position, Problem, ReadError, Warning};
 use super::event::Event;
-use super::format::{Format, HEAD_BYTES};
-use super::independent_keys::KeyAndErrorExtractor;
+use super::formats::completion_only::CompletionOnlyDetector;
+use super::formats::detect::{Format, HEAD_BYTES};
+use super::formats::independent_keys::KeyAndErrorExtractor;
+use super::formats::mapping::{Mapping, RecordField};
+use super::formats::{etcd, jepsen, jepsen_log, jsonl, mapped_reader, rash};
 use super::key_shard::Share;
-use super::mapping::{Mapping, RecordField};
+use super::loading::batch::EventBatch;
+use super::loading::batch_assembler::{
+    AssembledFile, BatchAssembler, CallbackSink, EventSink, MissingIndexDetector, PairingSink,
+};
+use super::loading::blocks::FileBlock;
+use super::loading::decode::{TruncationFlags, decode_stream, read_into_memory};
+use super::loading::rotated::Rotated;
 use super::operation::History;
 use super::pairing::HistoryError;
-use super::records::{self, ParsedRecord, RecordSyntax};
-use super::rotated::Rotated;
-use super::syntax::{Cursor, ParseError, ParseErrorKind};
+use super::parsing::csv_table::CsvLayout;
+use super::parsing::records::{self, ParsedRecord, RecordSyntax};
+use super::parsing::syntax::{Cursor, ParseError, ParseErrorKind};
 use super::value::Value;
-use super::{etcd, jepsen, jepsen_log, jsonl, mapped_reader, rash};
 
 /// The raw events that were read from a history file, with the file's format and any warnings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -374,7 +374,9 @@ fn read_into_sink<S: EventSink>(
     }
     warnings.append(&mut assembled.warnings);
     // Put the warning about skipped lines first.
-    crate::sort::by_key(&mut warnings, |warning| !matches!(warning, Warning::Skipped { .. }));
+    crate::common::sort::by_key(&mut warnings, |warning| {
+        !matches!(warning, Warning::Skipped { .. })
+    });
     assembled.warnings = warnings;
     let format = match (options.format, format) {
         (None, Format::Edn) if assembled.is_keyed => Format::PorcupineKv,
@@ -511,7 +513,8 @@ fn read_records(
     let is_unterminated = table.is_some() && !text.ends_with('\n') && records.cut_off.is_none();
     let last = records.all.last().filter(|_| is_unterminated).map(|record| record.line);
     let is_porcupine = format == Format::Operations && !is_user_mapping;
-    let versioned = is_porcupine.then(|| super::versioned_kv::rewrite(&mut records.all)).flatten();
+    let versioned =
+        is_porcupine.then(|| super::formats::versioned_kv::rewrite(&mut records.all)).flatten();
     let mapping = versioned.as_ref().unwrap_or(mapping);
     let (batch, mut warnings) =
         mapped_reader::convert_with_mapping(records, mapping, is_user_mapping)?;

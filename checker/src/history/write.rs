@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 
 use super::event::Event;
-use super::format::Format;
-use super::{edn_writer, jsonl, rash};
+use super::formats::detect::Format;
+use super::formats::{edn_writer, jsonl, rash};
 
 impl Format {
     /// The formats that histories can be written in. The other formats cannot store times and keys,

@@ -26,10 +26,10 @@ mod zones;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use crate::common::threads;
 use crate::explain::{ViolatedObject, explain};
 use crate::history::{History, Value};
 use crate::model::{Model, ModelError, Part, Specification, Visitor};
-use crate::threads;
 
 pub use budget::{Limit, Resource};
 pub use engine::{Engine, UnknownEngine};

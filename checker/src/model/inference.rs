@@ -4,7 +4,7 @@
 //! write and a read of scalar values, and a counter needs a read of an integer. This module also
 //! detects histories in which no result depends on the state, and which therefore test nothing.
 
-use super::counter::returns_sum;
+use super::objects::counter::returns_sum;
 use super::{Model, NilRead};
 use crate::history::{History, Operation, Outcome, Value, ValueId};
 

@@ -10,25 +10,13 @@
 //! [`Part`]s, which are checked independently.
 
 mod built_in;
-mod cas_register;
-mod container;
-mod counter;
 mod deprecated;
 mod etcd;
-mod fencing_token;
-mod grow_only_set;
 mod inference;
-mod kv;
-mod multi_register;
-mod mutex;
-mod owner_lock;
-mod priority_queue;
+pub(crate) mod objects;
 #[cfg(feature = "program")]
 mod program;
-mod queue;
 mod sequential;
-mod set;
-mod stack;
 mod user_model_adapter;
 
 use std::collections::BTreeSet;
@@ -38,35 +26,35 @@ use std::hash::Hash;
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
+use crate::common::vocabulary::{COLLECTIONS, collection_operations};
 use crate::explain::{Case, Finding, OperationRecord};
 use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem};
-use crate::vocabulary::{COLLECTIONS, collection_operations};
 
 pub use built_in::{Model, NilRead, ParseModelError};
-pub(crate) use cas_register::RegisterDecoder;
-pub use cas_register::{CasRegister, RegisterOperation};
-pub use container::{Container, ContainerOperation, Discipline};
-pub use counter::{Counter, CounterOperation, ReturnedSum, Sum};
 #[doc(hidden)]
 pub use deprecated::*;
 pub(crate) use etcd::{EtcdWrite, etcd_writes};
-pub use fencing_token::{Acquired, FencingToken};
-pub use grow_only_set::{GrowOnlySet, GrowOnlySetOperation};
 pub(crate) use inference::FunctionUsage;
-pub use kv::{Content, Kv, KvOperation};
-pub use multi_register::{MicroOperation, MultiRegister};
-pub use mutex::{Mutex, MutexOperation};
-pub use owner_lock::{OwnerLock, OwnerLockOperation};
-pub use priority_queue::Priority;
+pub(crate) use objects::cas_register::RegisterDecoder;
+pub use objects::cas_register::{CasRegister, RegisterOperation};
+pub use objects::container::{Container, ContainerOperation, Discipline};
+pub use objects::counter::{Counter, CounterOperation, ReturnedSum, Sum};
+pub use objects::fencing_token::{Acquired, FencingToken};
+pub use objects::grow_only_set::{GrowOnlySet, GrowOnlySetOperation};
+pub use objects::kv::{Content, Kv, KvOperation};
+pub use objects::multi_register::{MicroOperation, MultiRegister};
+pub use objects::mutex::{Mutex, MutexOperation};
+pub use objects::owner_lock::{OwnerLock, OwnerLockOperation};
+pub use objects::priority_queue::Priority;
+pub use objects::queue::Fifo;
+pub use objects::set::{Set, SetOperation};
+pub use objects::stack::Lifo;
 #[cfg(feature = "program")]
 pub use program::ModelProgram;
 #[cfg(feature = "program")]
 pub(crate) use program::ProgramCheck;
-pub use queue::Fifo;
 pub use sequential::SequentialModel;
-pub use set::{Set, SetOperation};
-pub use stack::Lifo;
 pub(crate) use user_model_adapter::{Machine, OpWithResult};
 
 /// A sequential specification of an object.
@@ -351,27 +339,29 @@ impl Model {
         match self {
             Model::Register { initial, nil } => {
                 let model = CasRegister::new(history, initial, *nil, false);
-                Ok(visitor.visit(cas_register::decode_parts(history, &model)?))
+                Ok(visitor.visit(objects::cas_register::decode_parts(history, &model)?))
             }
             Model::CasRegister { initial, nil } => {
                 let model = CasRegister::new(history, initial, *nil, true);
-                Ok(visitor.visit(cas_register::decode_parts(history, &model)?))
+                Ok(visitor.visit(objects::cas_register::decode_parts(history, &model)?))
             }
             Model::MultiRegister { initial, nil } => {
-                Ok(visitor.visit(multi_register::decode_parts(history, initial, *nil)?))
+                Ok(visitor.visit(objects::multi_register::decode_parts(history, initial, *nil)?))
             }
-            Model::Kv => Ok(visitor.visit(kv::decode_parts(history)?)),
-            Model::Mutex => Ok(visitor.visit(mutex::decode_parts(history)?)),
-            Model::Set => Ok(visitor.visit(set::decode_parts(history)?)),
-            Model::GrowOnlySet => Ok(visitor.visit(grow_only_set::decode_parts(history)?)),
-            Model::Counter => Ok(visitor.visit(counter::decode_parts(history)?)),
-            Model::Queue => Ok(visitor.visit(container::decode_parts(history, &Fifo)?)),
-            Model::Stack => Ok(visitor.visit(container::decode_parts(history, &Lifo)?)),
+            Model::Kv => Ok(visitor.visit(objects::kv::decode_parts(history)?)),
+            Model::Mutex => Ok(visitor.visit(objects::mutex::decode_parts(history)?)),
+            Model::Set => Ok(visitor.visit(objects::set::decode_parts(history)?)),
+            Model::GrowOnlySet => Ok(visitor.visit(objects::grow_only_set::decode_parts(history)?)),
+            Model::Counter => Ok(visitor.visit(objects::counter::decode_parts(history)?)),
+            Model::Queue => Ok(visitor.visit(objects::container::decode_parts(history, &Fifo)?)),
+            Model::Stack => Ok(visitor.visit(objects::container::decode_parts(history, &Lifo)?)),
             Model::PriorityQueue { first } => {
-                Ok(visitor.visit(container::decode_parts(history, first)?))
+                Ok(visitor.visit(objects::container::decode_parts(history, first)?))
             }
-            Model::OwnerLock => Ok(visitor.visit(owner_lock::decode_parts(history)?)),
-            Model::FencingToken => Ok(visitor.visit(fencing_token::decode_parts(history)?)),
+            Model::OwnerLock => Ok(visitor.visit(objects::owner_lock::decode_parts(history)?)),
+            Model::FencingToken => {
+                Ok(visitor.visit(objects::fencing_token::decode_parts(history)?))
+            }
             Model::Etcd => Ok(visitor.visit(etcd::decode_parts(history)?)),
         }
     }
@@ -453,7 +443,7 @@ impl<S: Specification> Part<S> {
 
     /// Sorts the operations in order of invocation.
     fn sort_by_invocation(&mut self) {
-        crate::sort::by_key(&mut self.calls, |call| call.call);
+        crate::common::sort::by_key(&mut self.calls, |call| call.call);
     }
 }
 

@@ -554,7 +554,7 @@ impl<'a> ProgramCheck<'a> {
                 ret,
             });
         }
-        crate::sort::by_key(&mut calls, |call| call.call);
+        crate::common::sort::by_key(&mut calls, |call| call.call);
         let batched =
             |(index, (step, operation)): (usize, (&InternedOperation, &Operation<'_>))| {
                 let near = index.saturating_sub(PREFETCH_WINDOW.0)

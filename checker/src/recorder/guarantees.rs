@@ -43,7 +43,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
                 push(completed_at.event, kind, completion);
             }
         }
-        crate::sort::by_key(&mut events, |event| event.index);
+        crate::common::sort::by_key(&mut events, |event| event.index);
         History::from_events(&events).expect("the recorder produces well-formed histories")
     }
 

@@ -16,9 +16,10 @@ use serde_json::Value as Json;
 
 use super::TypedHistory;
 use super::typed::event;
+use crate::history::formats::jsonl;
 use crate::history::{
     Event, EventType, History, LoadError, Operation, Outcome, Place, Process, ReadOptions, Value,
-    jsonl, load_file,
+    load_file,
 };
 
 /// The `f` field written for an operation that serialises as neither an enum variant nor a string.
@@ -69,7 +70,7 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
                 events.push(event(completed_at.event, process(), kind, &f, output));
             }
         }
-        crate::sort::by_key(&mut events, |event| event.index);
+        crate::common::sort::by_key(&mut events, |event| event.index);
         for (index, event) in (0..).zip(&mut events) {
             event.index = index;
         }

@@ -253,7 +253,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         }
         let part = |(key, object): (Option<String>, InternedOperations<M>)| {
             let mut calls = object.calls;
-            crate::sort::by_key(&mut calls, |call| call.call);
+            crate::common::sort::by_key(&mut calls, |call| call.call);
             let specification = Machine::new(start, object.operations, one_state, several);
             Part { key: key.map(Value::text), specification, calls, failed: Vec::new() }
         };

@@ -4,15 +4,16 @@
 use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
 
-use super::ambiguous_reads::{Assumptions, Guess, describe_assumptions, guess_versions};
-use super::dependency_graph::{DependencyGraph, EdgeReason};
-use super::graph_algorithms::{strongly_connected_components, topological_sort};
-use super::indexed_history::{IndexedHistory, NonCycleAnomaly, ReadMode};
-use super::jagged_array::JaggedArray;
-use super::order_search::{SearchOutcome, StopReason, WINDOW_RADII, search_for_order};
+use super::graph::dependency_graph::{DependencyGraph, EdgeReason};
+use super::graph::graph_algorithms::{strongly_connected_components, topological_sort};
+use super::graph::jagged_array::JaggedArray;
+use super::order::order_search::{SearchOutcome, StopReason, WINDOW_RADII, search_for_order};
+use super::order::weak_isolation;
+use super::versions::ambiguous_reads::{Assumptions, Guess, describe_assumptions, guess_versions};
+use super::versions::indexed_history::{IndexedHistory, NonCycleAnomaly, ReadMode};
 use super::{
     Anomaly, Answer, History, Inference, Isolation, Level, Limit, Options, Order, Report,
-    Violation, Witness, weak_isolation,
+    Violation, Witness,
 };
 use crate::linearizability::{Budget, Resource};
 
@@ -258,7 +259,7 @@ impl<'a> LevelChecker<'a> {
     }
 
     /// Decides whether `level` holds for some choice of versions for the
-    /// [ambiguous reads](super::ambiguous_reads) that extends `assumed`. Gives up after `cases`
+    /// [ambiguous reads](super::versions::ambiguous_reads) that extends `assumed`. Gives up after `cases`
     /// choices.
     fn check_cases(
         &self,

@@ -7,7 +7,7 @@
 use std::fmt;
 
 use super::forbidden_anomalies::{self, ForbiddenAnomalies};
-use super::predicate_reads::Source;
+use super::versions::predicate_reads::Source;
 use super::{Decided, History, Isolation, Level, Order, Violation};
 use crate::linearizability::Budget;
 

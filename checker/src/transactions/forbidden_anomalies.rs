@@ -7,14 +7,14 @@
 
 use std::collections::VecDeque;
 
-use super::ambiguous_reads::Assumptions;
 use super::check::GRACE_WORK_FACTOR;
-use super::dependency_graph::{DependencyGraph, EdgeReason, LostUpdate};
-use super::graph_algorithms::{
+use super::graph::dependency_graph::{DependencyGraph, EdgeReason, LostUpdate};
+use super::graph::graph_algorithms::{
     strongly_connected_components, topological_sort, topological_sort_preferring,
 };
-use super::indexed_history::{IndexedHistory, NONE, ReadMode};
-use super::jagged_array::JaggedArray;
+use super::graph::jagged_array::JaggedArray;
+use super::versions::ambiguous_reads::Assumptions;
+use super::versions::indexed_history::{IndexedHistory, NONE, ReadMode};
 use super::{Anomaly, Dependency, History, Isolation, Level, Order, Violation};
 use crate::linearizability::{Budget, Resource};
 

@@ -21,37 +21,18 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod ambiguous_reads;
 mod anomaly;
-mod causal_repair;
 mod check;
-mod dependency_graph;
 mod deprecated;
 mod elle_models;
-mod error;
-mod fast_parser;
 mod forbidden_anomalies;
-mod graph_algorithms;
-mod greedy_replay;
-mod history;
-mod history_builder;
-mod indexed_history;
-mod jagged_array;
+pub(crate) mod graph;
+pub(crate) mod input;
 mod level;
-mod order_search;
-mod predicate_reads;
-mod reachability;
-mod read;
+pub(crate) mod order;
 mod report;
-mod reported_versions;
-mod saturation;
-mod set_rewrite;
-mod time_estimates;
-mod verify;
-mod version_groups;
+pub(crate) mod versions;
 mod violation;
-mod weak_isolation;
-mod write_index;
 
 pub use anomaly::Anomaly;
 pub use check::check;
@@ -60,14 +41,14 @@ pub(crate) use check::{Decided, check_within};
 pub use deprecated::*;
 pub(crate) use elle_models::ElleAnswer;
 pub use elle_models::ElleLevel;
-pub use error::{InvalidHistory, TransactionsError};
-pub(crate) use fast_parser::Scanned;
-pub use history::{History, MicroOp, Transaction};
-pub use level::{Isolation, Level, Order, UnknownLevel};
-pub(crate) use read::{
+pub use input::error::{InvalidHistory, TransactionsError};
+pub(crate) use input::fast_parser::Scanned;
+pub use input::history::{History, MicroOp, Transaction};
+pub(crate) use input::read::{
     is_compact_text, operation_of, operations_sharing_keys, read_compact_text, scan,
 };
-pub use read::{operation_at, read_bytes, read_file, scan_file};
+pub use input::read::{operation_at, read_bytes, read_file, scan_file};
+pub use level::{Isolation, Level, Order, UnknownLevel};
+pub use order::verify::{Contradiction, verify};
 pub use report::{Answer, Limit, Options, Report, Witness};
-pub use verify::{Contradiction, verify};
 pub use violation::{Dependency, Inference, Participant, Step, Violation};

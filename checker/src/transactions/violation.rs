@@ -5,12 +5,15 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::anomaly::Anomaly;
-use super::dependency_graph::{DependencyGraph, EdgeReason, LostUpdate, VersionOrderEvidence};
-use super::graph_algorithms::{shortest_cycle, shortest_path, topological_sort};
-use super::history::{History, MicroOp, Op, OpKind, abbreviate_value};
-use super::indexed_history::{IndexedHistory, NONE, NonCycleAnomaly};
-use super::jagged_array::JaggedArray;
-use super::{Isolation, Level, Order, weak_isolation};
+use super::graph::dependency_graph::{
+    DependencyGraph, EdgeReason, LostUpdate, VersionOrderEvidence,
+};
+use super::graph::graph_algorithms::{shortest_cycle, shortest_path, topological_sort};
+use super::graph::jagged_array::JaggedArray;
+use super::input::history::{History, MicroOp, Op, OpKind, abbreviate_value};
+use super::order::weak_isolation;
+use super::versions::indexed_history::{IndexedHistory, NONE, NonCycleAnomaly};
+use super::{Isolation, Level, Order};
 use crate::history::Value;
 use crate::linearizability::Budget;
 

@@ -35,7 +35,7 @@ impl Counterexample {
     /// Returns all operations to display, in invocation order.
     pub fn shown(&self) -> Vec<&OperationLine> {
         let mut lines: Vec<&OperationLine> = self.minimal.iter().chain(&self.beside).collect();
-        crate::sort::by_key(&mut lines, |line| line.call);
+        crate::common::sort::by_key(&mut lines, |line| line.call);
         lines
     }
 

@@ -2,8 +2,8 @@
 
 use std::error::Error as _;
 
-use super::subject::{ParseSubjectError, Subject};
-use super::{hints, unknown_functions};
+use super::advice::{hints, unknown_functions};
+use super::input::subject::{ParseSubjectError, Subject};
 use crate::collections::CollectionError;
 use crate::history::{HistoryError, LoadError, Problem, ReadError};
 use crate::linearizability::{CertificateError, Engine};

@@ -20,45 +20,36 @@
 //!
 //! With the feature `stream`, `Spec::follow_file` checks a history while it is being written.
 
-mod caveats;
+pub(crate) mod advice;
 mod check;
 mod counterexample;
 mod deprecated;
-mod detect;
-mod durability;
 mod error;
-mod etcd_report;
 mod finding;
 mod finding_rows;
 pub mod guarantees;
-mod hints;
-#[doc(hidden)]
-pub mod isolation;
-mod merge;
+pub(crate) mod input;
 mod outcomes;
-#[cfg(feature = "program")]
-mod program;
 mod report;
-mod results;
-mod self_checked;
 mod spec;
 #[cfg(feature = "stream")]
 pub mod stream;
-#[doc(hidden)]
-pub mod subject;
-mod unknown_functions;
-mod visibility;
 
+#[doc(hidden)]
+pub use check::isolation;
+#[doc(hidden)]
+pub use input::subject;
+
+#[doc(hidden)]
+pub use check::etcd_report::etcd_report_files;
+#[doc(hidden)]
+pub use check::self_checked::SELF_CHECKED;
 pub use counterexample::{Counterexample, OperationLine};
 #[doc(hidden)]
 pub use deprecated::*;
-pub use detect::{ModelChoice, ignores_nil_reads};
 pub use error::{CheckError, EvaluationError};
-#[doc(hidden)]
-pub use etcd_report::etcd_report_files;
 pub use finding::{Finding, FindingKind, Findings, VerdictKind};
+pub use input::detect::{ModelChoice, ignores_nil_reads};
 pub use outcomes::{OutcomeCounter, Outcomes};
 pub use report::{Memory, Milliseconds, Report};
-#[doc(hidden)]
-pub use self_checked::SELF_CHECKED;
 pub use spec::{Extra, Spec};

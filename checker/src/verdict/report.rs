@@ -6,9 +6,9 @@ use std::mem;
 
 use serde::{Deserialize, Serialize};
 
+use super::check::isolation::LevelOrder;
 use super::guarantees::{self, LINEARIZABLE, Row, Status};
-use super::isolation::LevelOrder;
-use super::subject::Subject;
+use super::input::subject::Subject;
 use super::{Counterexample, Finding, FindingKind, Findings, Outcomes, SELF_CHECKED, VerdictKind};
 use crate::history::History;
 use crate::linearizability::{Bound, Engine, Witness};

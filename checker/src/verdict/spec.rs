@@ -4,10 +4,12 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::Instant;
 
+use super::check::etcd_report;
+use super::check::visibility::Visibility;
 use super::guarantees::Guarantees;
-use super::subject::{Subject, Transactions};
-use super::visibility::Visibility;
-use super::{CheckError, ModelChoice, Report, detect, etcd_report, merge};
+use super::input::subject::{Subject, Transactions};
+use super::input::{detect, merge};
+use super::{CheckError, ModelChoice, Report};
 use crate::consistency::{self, Clocks};
 use crate::history::{
     Format, History, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions, Rotated, Share,

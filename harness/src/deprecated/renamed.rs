@@ -5,16 +5,16 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{Node, Schedule, Step};
 
-use crate::cause::Cause;
-use crate::comparison::hierarchy::{GuaranteeSummary, Hierarchy};
-use crate::comparison::plan::SharedPlan;
-use crate::comparison::tradeoff::Tradeoff;
 use crate::guarantees::{Row, Status};
+use crate::judge::cause::Cause;
 use crate::results::Results;
 use crate::retry::RetryState;
 use crate::run::{Run, Verbosity};
-use crate::script::Script;
+use crate::search::comparison::hierarchy::{GuaranteeSummary, Hierarchy};
+use crate::search::comparison::plan::SharedPlan;
+use crate::search::comparison::tradeoff::Tradeoff;
 use crate::workload::WorkloadName;
+use crate::workload::script::Script;
 
 pub(crate) mod root {
     #[doc(hidden)]
@@ -101,7 +101,7 @@ pub(crate) mod operation {
 }
 
 pub(crate) mod cause_nodes {
-    use crate::cause::nodes::Condition;
+    use crate::judge::cause::nodes::Condition;
     use crate::run::fault_log::FaultSpan;
 
     #[doc(hidden)]
@@ -110,7 +110,7 @@ pub(crate) mod cause_nodes {
         fault: &FaultSpan,
         nodes: &'n [String],
     ) -> Vec<(&'n String, Condition, String)> {
-        crate::cause::nodes::affected_nodes(fault, nodes)
+        crate::judge::cause::nodes::affected_nodes(fault, nodes)
     }
 }
 
@@ -145,7 +145,7 @@ pub(crate) mod results {
 pub(crate) mod campaign {
     #[doc(hidden)]
     #[deprecated(note = "use `InconclusiveRuns`")]
-    pub type Doubt = crate::campaign::InconclusiveRuns;
+    pub type Doubt = crate::search::campaign::InconclusiveRuns;
 }
 
 pub(crate) mod workload {
@@ -158,62 +158,62 @@ pub(crate) mod comparison {
     #[doc(hidden)]
     #[deprecated(note = "use `hierarchy`")]
     pub mod ladder {
-        pub use crate::comparison::hierarchy::*;
+        pub use crate::search::comparison::hierarchy::*;
 
         #[doc(hidden)]
         #[deprecated(note = "use `Hierarchy`")]
-        pub use crate::comparison::hierarchy::Hierarchy as Ladder;
+        pub use crate::search::comparison::hierarchy::Hierarchy as Ladder;
 
         #[doc(hidden)]
         #[deprecated(note = "use `GuaranteeSummary`")]
-        pub type Rung = crate::comparison::hierarchy::GuaranteeSummary;
+        pub type Rung = crate::search::comparison::hierarchy::GuaranteeSummary;
     }
 
     #[doc(hidden)]
     #[deprecated(note = "use `tradeoff`")]
     pub mod reading {
-        pub use crate::comparison::tradeoff::*;
+        pub use crate::search::comparison::tradeoff::*;
 
         #[doc(hidden)]
         #[deprecated(note = "use `Tradeoff`")]
-        pub type Reading = crate::comparison::tradeoff::Tradeoff;
+        pub type Reading = crate::search::comparison::tradeoff::Tradeoff;
     }
 
     #[doc(hidden)]
     #[deprecated(note = "use `summary`")]
     pub mod standing {
-        pub use crate::comparison::summary::*;
+        pub use crate::search::comparison::summary::*;
 
         #[doc(hidden)]
         #[deprecated(note = "use `MeasuredRun`")]
-        pub type Round = crate::comparison::summary::MeasuredRun;
+        pub type Round = crate::search::comparison::summary::MeasuredRun;
 
         #[doc(hidden)]
         #[deprecated(note = "use `StoreSummary`")]
-        pub type Standing = crate::comparison::summary::StoreSummary;
+        pub type Standing = crate::search::comparison::summary::StoreSummary;
 
         #[doc(hidden)]
         #[deprecated(note = "use `RequestStats`")]
-        pub type Share = crate::comparison::summary::RequestStats;
+        pub type Share = crate::search::comparison::summary::RequestStats;
 
         #[doc(hidden)]
         #[deprecated(note = "use `Staleness`")]
-        pub type Age = crate::comparison::summary::Staleness;
+        pub type Age = crate::search::comparison::summary::Staleness;
 
         #[doc(hidden)]
         #[deprecated(note = "use `Timeline`")]
-        pub type Pace = crate::comparison::summary::Timeline;
+        pub type Pace = crate::search::comparison::summary::Timeline;
     }
 }
 
 pub(crate) mod comparison_plan {
     #[doc(hidden)]
     #[deprecated(note = "use `Mode`")]
-    pub use crate::comparison::plan::Mode as Manner;
+    pub use crate::search::comparison::plan::Mode as Manner;
 
     #[doc(hidden)]
     #[deprecated(note = "use `SharedPlan`")]
-    pub type Common = crate::comparison::plan::SharedPlan;
+    pub type Common = crate::search::comparison::plan::SharedPlan;
 }
 
 impl RetryState {

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use rashomon_checker::history::Value;
 
 use crate::operation::Operation;
-use crate::script::Script;
+use crate::workload::script::Script;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request {

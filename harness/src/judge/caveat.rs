@@ -5,10 +5,10 @@ use std::{fs, io};
 use rashomon_checker::history::History;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::Record;
 use crate::results::{Results, VerdictKind};
 use crate::run::run_dir::RunDir;
-use crate::triage::{Evidence, KnownIssue, Violation, Waiver, fault_kinds, symptoms};
+use crate::search::campaign::Record;
+use crate::search::triage::{Evidence, KnownIssue, Violation, Waiver, fault_kinds, symptoms};
 
 /// An anomaly that the system's documentation describes. It is shown to the user only if a run has
 /// a violation of the same kind.

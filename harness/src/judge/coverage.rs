@@ -6,12 +6,12 @@ use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{History, Outcome};
 use rashomon_nemesis::{Action, Cluster, LinkFault, Node};
 
-use crate::figures::{many, span};
 use crate::operation::observes_state;
 use crate::plan::Plan;
 use crate::results::{Coverage, FunctionSummary, Latency};
 use crate::run::fault_log::{self, FaultSpan};
 use crate::run::{NodeNames, jepsen, nanoseconds};
+use crate::text::figures::{many, span};
 
 /// Returns the faults and leaders that a history records, and how many operations the faults overlapped.
 #[doc(hidden)]

@@ -15,11 +15,11 @@ use rashomon_checker::verdict::{Findings, Report};
 use super::coverage::{coverage, fault_intervals, overlaps_any};
 use super::evidence::Evidence;
 use super::{End, EvaluationError, Judged, Scope, StreamResult, assemble_results};
-use crate::figures::count;
 use crate::operation::is_read;
 use crate::plan::Plan;
 use crate::results::{Coverage, FunctionSummary, Latency};
 use crate::run::{Recovery, fault_log};
+use crate::text::figures::count;
 
 /// A streaming summary of a history: statistics and the most recent events.
 #[derive(Debug, Default)]

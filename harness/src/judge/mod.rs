@@ -4,6 +4,8 @@
 //! A live run is checked from its history file, so `rashomon check` on that file gives the same
 //! verdict. A simulated run is checked from its events.
 
+#[doc(hidden)]
+pub mod cause;
 mod caveat;
 mod coverage;
 pub(crate) mod evidence;
@@ -26,12 +28,12 @@ pub use rashomon_checker::verdict::guarantees::collection_rows as judge_collecti
 pub use rashomon_checker::verdict::stream::{ByKey, StreamResult};
 use rashomon_checker::verdict::{Extra, Finding, FindingKind, Findings, Outcomes, Report, Spec};
 
-use crate::cause::{Case, Cause};
-use crate::commands::Properties;
 use crate::plan::{Plan, models};
 use crate::results::{Coverage, FunctionSummary, Remarks, Results, VerdictKind};
 use crate::run::run_dir::RunDir;
 use crate::run::{NodeNames, Recovery};
+use crate::workload::commands::Properties;
+use cause::{Case, Cause};
 
 pub(crate) use caveat::matching_caveats;
 pub use caveat::{Caveat, Trigger};

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use rashomon_checker::history::{History, Outcome};
 use rashomon_nemesis::{FaultPlan, FileFault, verbs};
 
-use crate::commands::Properties;
-use crate::figures::{count, span};
 use crate::results::Results;
+use crate::text::figures::{count, span};
+use crate::workload::commands::Properties;
 
 /// A period without a successful operation is an outage if it lasts this many nanoseconds, and
 /// [`OUTAGE_OPERATIONS`] operations were due in it.

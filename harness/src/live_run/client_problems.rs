@@ -8,13 +8,13 @@ use std::time::Instant;
 use rashomon_checker::verdict::{Finding, FindingKind};
 
 use super::driver::FindingLog;
-use crate::figures::many;
 use crate::plan::Plan;
 use crate::results::Remarks;
 use crate::run::{FINAL_READERS, Worker, nanoseconds};
 use crate::run_files::retraction::Retraction;
 use crate::run_files::run_dir::RunDir;
 use crate::system::{ClientProblem, ProblemEffect};
+use crate::text::figures::many;
 
 /// The name of the finding that some outcomes were removed from the history.
 pub(super) const DISCARDED_OUTCOMES: &str = "discarded-outcomes";

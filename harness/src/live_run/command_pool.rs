@@ -16,14 +16,14 @@ use rashomon_nemesis::{ChangeNotifier, Exchange, Guest, GuestCommand, Node, Outb
 use super::driver::SharedCluster;
 use super::live::Tally;
 use super::property_log::{PropertyLog, quote};
-use crate::commands::assertion_stream::{AssertionStream, Writer};
-use crate::commands::operations::{CommandOperations, unix_time};
-use crate::commands::output::Output;
-use crate::commands::{CommandKind, Commands, LOG_FILE, TestCommand};
 use crate::plan::Plan;
 use crate::run::NodeNames;
 use crate::run::run_dir::RunDir;
 use crate::system::{CommandEnvironment, Excuse};
+use crate::workload::commands::assertion_stream::{AssertionStream, Writer};
+use crate::workload::commands::operations::{CommandOperations, unix_time};
+use crate::workload::commands::output::Output;
+use crate::workload::commands::{CommandKind, Commands, LOG_FILE, TestCommand};
 
 /// Interval at which running commands are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

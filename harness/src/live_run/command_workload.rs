@@ -17,14 +17,14 @@ use tokio::sync::{mpsc, watch};
 use super::command_pool::{CommandPool, Completion};
 use super::driver::FindingLog;
 use super::live::Watcher;
-use crate::commands::operations::unix_time;
-use crate::commands::schedule::{CommandSchedule, of_kind};
-use crate::commands::{CommandKind, Commands, PropertyKind, TestCommand};
 use crate::judge::warnings;
 use crate::plan::Plan;
+use crate::plan::streams::{Stream, stream};
 use crate::run::run_dir::RunDir;
 use crate::run::{Run, RunStatus, fault_log, nanoseconds};
-use crate::streams::{Stream, stream};
+use crate::workload::commands::operations::unix_time;
+use crate::workload::commands::schedule::{CommandSchedule, of_kind};
+use crate::workload::commands::{CommandKind, Commands, PropertyKind, TestCommand};
 
 /// Maximum time to wait for a service to report that its setup is complete.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);

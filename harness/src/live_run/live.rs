@@ -14,7 +14,6 @@ use super::command_pool::CommandPool;
 use super::command_workload::{CommandWorkload, CommandsOutcome};
 use super::driver::{FindingLog, LiveDriver};
 use super::timeouts::{CallTimeouts, with_timeout};
-use crate::commands::Commands;
 use crate::judge::remarks;
 use crate::operation::Outcome;
 use crate::plan::{Capabilities, Plan};
@@ -25,6 +24,7 @@ use crate::run_files::recorder::{HistoryLost, Recorder};
 use crate::run_files::redaction::redact;
 use crate::run_files::run_dir::RunDir;
 use crate::system::{System, SystemError};
+use crate::workload::commands::Commands;
 
 /// Time allowed for the cluster to shut down after a stop request, before it is killed.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(2_500);

@@ -6,9 +6,9 @@ use std::time::Instant;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 
-use crate::commands::output::Output;
-use crate::commands::{Assertion, Failure, Message, Properties, PropertyKind};
 use crate::run::nanoseconds;
+use crate::workload::commands::output::Output;
+use crate::workload::commands::{Assertion, Failure, Message, Properties, PropertyKind};
 
 /// Number of lines of a command's output that a finding quotes.
 const QUOTED_LINES: usize = 12;

@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Plan, models};
-use crate::format1;
 use crate::guarantees::Guarantees;
 use crate::run::run_dir::RunDir;
+use crate::run_files::format1;
 use crate::workload::WorkloadName;
 
 /// The valid keys of the TOML table `faults.drawn`, which configures random faults.
@@ -130,8 +130,8 @@ impl Claims {
 }
 
 fn read_plan_toml<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> {
-    let text =
-        crate::text_file::read(path).map_err(|error| PlanFileError::Io(path.into(), error))?;
+    let text = crate::text::text_file::read(path)
+        .map_err(|error| PlanFileError::Io(path.into(), error))?;
     let syntax = |message: String| PlanFileError::Syntax(path.into(), message);
     let mut fields: Value = toml::from_str(&text).map_err(|error| syntax(error.to_string()))?;
     match format1::upgrade_plan(&mut fields) || move_unknown_fault_keys_to_top_level(&mut fields) {

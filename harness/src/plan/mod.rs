@@ -5,6 +5,8 @@ mod file;
 pub(crate) mod models;
 mod request;
 mod roles;
+#[doc(hidden)]
+pub mod streams;
 
 use std::time::Duration;
 
@@ -15,10 +17,10 @@ use serde::{Deserialize, Serialize};
 use crate::guarantees::Guarantees;
 use crate::judge::ByKey;
 use crate::run::run_dir::RunDir;
-use crate::script::Script;
-use crate::shell::quote;
 use crate::subject::Subject;
 use crate::system::Profile;
+use crate::text::shell::quote;
+use crate::workload::script::Script;
 use crate::workload::{Reads, WorkloadName};
 
 #[doc(hidden)]
@@ -86,7 +88,7 @@ pub struct Plan {
 /// Splits a store string such as `store.toml:@name=orders` into the part that the user gave and the
 /// store's name. Returns `None` unless the string refers to a store file and ends with such a name.
 fn split_store_name(store: &str) -> Option<(&str, &str)> {
-    let is_file = store.split(':').any(crate::text_file::is_toml);
+    let is_file = store.split(':').any(crate::text::text_file::is_toml);
     let (store, name) = store.rsplit_once(Plan::NAME_SETTING)?;
     let store = store.strip_suffix([':', ','])?;
     (is_file && RunDir::file_name(name) == name).then_some((store, name))
@@ -122,7 +124,7 @@ impl Plan {
     pub fn new(profile: Profile, nodes: u16, seed: u64, time: Duration) -> Self {
         let Profile { name, guarantees, faults: kinds, .. } = profile;
         Plan {
-            version: crate::version::current().into(),
+            version: crate::run_files::version::current().into(),
             store: name,
             bug: None,
             guarantees,

@@ -8,9 +8,9 @@ use std::time::Duration;
 use rashomon_nemesis::{Fault, FaultKind, FaultKinds, FaultPlan, ParseError, Schedule};
 
 use super::{Capabilities, Hosting, Plan};
-use crate::commands::{self, Commands};
 use crate::guarantees::Guarantees;
 use crate::system::{Profile, System, Unsuitable};
+use crate::workload::commands::{self, Commands};
 use crate::workload::{Custom, WorkloadName};
 
 /// Maximum length of a run: one year.

@@ -13,10 +13,10 @@ use rustc_hash::FxHashSet;
 use super::entry::Entry;
 use super::{Alarm, Effect, EffectQueue, FINAL_READERS, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
+use crate::plan::streams::{Stream, stream};
 use crate::plan::{MissingOperation, Plan};
-use crate::script::Script;
-use crate::streams::{Stream, stream};
 use crate::system::SessionId;
+use crate::workload::script::Script;
 use crate::workload::{Generator, WorkloadName};
 
 /// Hands out operations to clients.

@@ -10,6 +10,8 @@
 //! | `redaction` | keeping the values of environment variables out of these files |
 
 mod compressed;
+#[doc(hidden)]
+pub mod format1;
 pub mod inputs;
 pub mod logs;
 pub mod messages;
@@ -19,3 +21,5 @@ pub mod redaction;
 pub(crate) mod retraction;
 pub mod run_dir;
 pub mod transcript;
+#[doc(hidden)]
+pub mod version;

@@ -7,8 +7,8 @@ use rashomon_checker::history::Value;
 use rashomon_checker::model::ModelProgram;
 
 use super::{Generator, Reads, Workload, nil};
-use crate::commands::Commands;
 use crate::operation::Operation;
+use crate::workload::commands::Commands;
 
 /// Model name that a plan stores if the model is an external program. A plan never contains the
 /// program's command, so checking an untrusted run executes nothing.

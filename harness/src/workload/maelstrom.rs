@@ -9,9 +9,9 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use super::kafka::KafkaGenerator;
 use super::key_pool::{KeyOptions, KeyPool};
 use super::keys::key_name;
+use super::messaging::kafka::KafkaGenerator;
 use super::{Generator, ONE_OBJECT, Reads, Workload, nil};
 use crate::operation::{Operation, Outcome, Step};
 use crate::plan::Plan;

@@ -5,29 +5,22 @@
 //! after a few hundred operations. Only a few keys are active at a time, so that clients contend
 //! for them. To add a workload, define a [`Workload`] in a new file and list it in [`ALL`].
 
-mod append;
 #[doc(hidden)]
-pub mod bank;
-mod counter;
+pub mod commands;
 mod custom;
-mod delete;
-mod kafka;
 mod key_pool;
 mod keys;
-mod lease;
-mod list_append;
-mod lock;
-mod log;
-mod long_fork;
 mod maelstrom;
+pub(crate) mod messaging;
 mod name;
-mod queue;
-mod register;
+pub(crate) mod objects;
 mod result_shape;
-mod rw_register;
-mod set;
-mod watch;
-mod write_skew;
+#[doc(hidden)]
+pub mod script;
+pub(crate) mod transactions;
+
+#[doc(hidden)]
+pub use transactions::bank;
 
 use std::fmt;
 
@@ -49,22 +42,22 @@ pub use crate::deprecated::renamed::workload::*;
 /// All built-in workloads, except those in [`MAELSTROM_ONLY`].
 #[doc(hidden)]
 pub static ALL: &[Workload] = &[
-    register::WORKLOAD,
-    delete::WORKLOAD,
-    append::WORKLOAD,
-    set::WORKLOAD,
-    counter::WORKLOAD,
-    list_append::WORKLOAD,
-    rw_register::WORKLOAD,
-    write_skew::WORKLOAD,
-    long_fork::WORKLOAD,
-    bank::WORKLOAD,
-    queue::WORKLOAD,
-    log::WORKLOAD,
-    lock::WORKLOAD,
-    lease::WORKLOAD,
-    watch::WORKLOAD,
-    watch::LONG_WATCH_WORKLOAD,
+    objects::register::WORKLOAD,
+    objects::delete::WORKLOAD,
+    objects::append::WORKLOAD,
+    objects::set::WORKLOAD,
+    objects::counter::WORKLOAD,
+    transactions::list_append::WORKLOAD,
+    transactions::rw_register::WORKLOAD,
+    transactions::write_skew::WORKLOAD,
+    transactions::long_fork::WORKLOAD,
+    transactions::bank::WORKLOAD,
+    messaging::queue::WORKLOAD,
+    messaging::log::WORKLOAD,
+    objects::lock::WORKLOAD,
+    objects::lease::WORKLOAD,
+    messaging::watch::WORKLOAD,
+    messaging::watch::LONG_WATCH_WORKLOAD,
 ];
 
 /// Capability of systems whose clients can update values under a lock.
@@ -88,7 +81,7 @@ pub static MAELSTROM_ONLY: &[Workload] = &[
     maelstrom::G_SET,
     maelstrom::G_COUNTER,
     maelstrom::PN_COUNTER,
-    kafka::WORKLOAD,
+    messaging::kafka::WORKLOAD,
 ];
 
 /// The definition of a workload.

@@ -9,8 +9,8 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{ALL, Custom, Generator, MAELSTROM_ONLY, Reads, Workload};
-use crate::commands::{Commands, SELF_CHECKED};
 use crate::operation::Operation;
+use crate::workload::commands::{Commands, SELF_CHECKED};
 
 /// Separates a custom workload's name from its model in a plan.
 const MODEL_SEPARATOR: &str = ":model=";

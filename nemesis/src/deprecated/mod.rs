@@ -1,6 +1,10 @@
 //! Deprecated aliases that keep code written for release 0.1.0 (commit 92e839f) compiling. See
 //! `docs/upgrading.md`.
 
+#[deprecated(
+    note = "unused by Rashomon; use `Schedule::generate` or `Mixture` for random schedules"
+)]
+pub(crate) mod mutate;
 pub(crate) mod renamed;
 
 use std::collections::BTreeSet;

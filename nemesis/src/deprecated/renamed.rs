@@ -1,7 +1,7 @@
 //! Former names of renamed items. See `docs/upgrading.md`.
 
 #[cfg(target_os = "linux")]
-use crate::hosts::{Hosts, HostsError};
+use crate::inject::hosts::{Hosts, HostsError};
 use crate::{
     CleanupJournal, Cluster, Fault, FaultKind, FaultKinds, FileFault, Grudge, Identity,
     InjectError, Injector, JournalEntry, JournalError, Launch, LinkError, LinkFault, LinkImpact,
@@ -46,12 +46,12 @@ pub(crate) mod hosts {
     use std::path::Path;
     use std::process::Command;
 
-    use crate::hosts::HostsError;
+    use crate::inject::hosts::HostsError;
 
     #[doc(hidden)]
     #[deprecated(note = "use `privileged_sandbox`")]
     pub fn sandbox_of_root(program: &Path) -> Result<Command, HostsError> {
-        crate::hosts::privileged_sandbox(program)
+        crate::inject::hosts::privileged_sandbox(program)
     }
 }
 

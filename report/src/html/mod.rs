@@ -7,37 +7,20 @@
 //! output of `script_data` and `encode` only as text nodes, and the Content Security Policy in
 //! `assets` forbids any other script.
 
-mod allowed_anomaly;
 mod assets;
-mod axis;
-mod axis_unit;
 pub mod campaign;
 pub mod comparison;
-mod counterexample_svg;
-mod cycle;
-mod diagnosis;
-mod displayed_operations;
-mod encode;
-mod fault_bands;
+pub(crate) mod counterexample;
 pub mod home;
 #[doc(hidden)]
 pub mod hunt;
-mod log_ranking;
 mod logs;
 mod markup;
-mod memory;
-mod message_diagram;
-mod message_excerpts;
-mod message_record;
-mod nonlinear_axis;
-mod operations;
-mod plot;
-mod process_stride;
+pub(crate) mod messages;
+pub(crate) mod plots;
 mod properties;
-mod script_data;
-mod simulated_messages;
-mod step_table;
 mod tables;
+pub(crate) mod timeline;
 
 #[cfg(test)]
 mod tests;
@@ -45,11 +28,11 @@ mod tests;
 use std::cmp::Ordering;
 use std::fmt::Write;
 
-use allowed_anomaly::AllowedAnomaly;
-use displayed_operations::DisplayedOperation;
+use counterexample::allowed_anomaly::AllowedAnomaly;
+use counterexample::displayed_operations::DisplayedOperation;
 use markup::{escape_html, with_glossary_tooltip};
-pub use operations::Operations;
-pub use process_stride::stride;
+pub use timeline::operations::Operations;
+pub use timeline::process_stride::stride;
 
 use crate::unclaimed;
 use rashomon_harness::cause::Cause;
@@ -153,13 +136,15 @@ pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
         ..page.clone()
     };
     let shown = match (page.finding, guarantees::first_violated(page.guarantees)) {
-        (Some(finding), _) => displayed_operations::from_linearizability_finding(finding),
-        (None, Some(row)) => displayed_operations::from_guarantee_row(row),
+        (Some(finding), _) => {
+            counterexample::displayed_operations::from_linearizability_finding(finding)
+        }
+        (None, Some(row)) => counterexample::displayed_operations::from_guarantee_row(row),
         (None, None) => Vec::new(),
     };
     let mut html = String::new();
     write_report_start(&mut html, page);
-    html += &fault_bands::svg_definitions();
+    html += &plots::fault_bands::svg_definitions();
     write_header(&mut html, page);
     html += "<main>";
     let is_violation = page.verdict == VerdictKind::Violation;
@@ -181,7 +166,7 @@ pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
     html += if is_violation { "" } else { &facts };
     write_timeline_container(&mut html, operations);
     html += &logs.as_ref().map_or(String::new(), logs::SelectedLogs::render_section);
-    html += &message_excerpts::render_recorded_messages(page, &shown, operations);
+    html += &messages::message_excerpts::render_recorded_messages(page, &shown, operations);
     html += if is_violation { &facts } else { "" };
     html += &tables::render_guarantees(page);
     html.extend(allowed.map(|anomaly| anomaly.render_section(page)));
@@ -272,7 +257,7 @@ fn write_explanation(
     if let Some(hint) = page.hint {
         let _ = write!(html, "<p>Hint: {}.</p>", escape_html(hint));
     }
-    *html += &diagnosis::render_diagnosis(page.cause);
+    *html += &counterexample::diagnosis::render_diagnosis(page.cause);
     *html += log_lines;
     write_transactions(html, page);
     if let Some(signal) = page.run.and_then(|run| run.stopped_by.as_ref()) {
@@ -285,9 +270,9 @@ fn write_explanation(
     if page.verdict != VerdictKind::Valid {
         write_reproduce_command(html, page);
     }
-    *html += &page.finding.map_or(String::new(), step_table::render_step_table);
+    *html += &page.finding.map_or(String::new(), counterexample::step_table::render_step_table);
     *html += &page.run.map_or(String::new(), |run| {
-        simulated_messages::render_simulated_messages(&run.messages, shown)
+        messages::simulated_messages::render_simulated_messages(&run.messages, shown)
     });
 }
 
@@ -313,7 +298,7 @@ fn write_crash_points(html: &mut String, page: &Page<'_>, shown: &[DisplayedOper
 fn write_transactions(html: &mut String, page: &Page<'_>) {
     let mut claimed = page.guarantees.iter().filter(|row| row.given);
     if let Some(violation) = claimed.find_map(|row| row.transactions.as_ref()) {
-        *html += &cycle::render_cycle_figure(violation);
+        *html += &counterexample::cycle::render_cycle_figure(violation);
     }
     if !page.proof.is_empty() {
         let proof = escape_html(page.proof);
@@ -347,7 +332,7 @@ fn render_counterexample_figure(
     format!(
         "<figure class=\"wide\"><div class=\"scroll\">{}</div>\
          <figcaption>{caption}</figcaption></figure>",
-        counterexample_svg::draw_counterexample(shown, page.coverage),
+        counterexample::counterexample_svg::draw_counterexample(shown, page.coverage),
     )
 }
 
@@ -473,7 +458,9 @@ fn write_details(
             "<section><h2>Operations in the counterexample</h2><div class=\"scroll\">{table}</div></section>"
         );
     }
-    if let Some(plot) = plot::draw_latency_and_throughput(operations.buckets(), page.coverage) {
+    if let Some(plot) =
+        plots::plot::draw_latency_and_throughput(operations.buckets(), page.coverage)
+    {
         let _ = write!(
             html,
             "<section id=\"plot\"><h2>Latency and throughput</h2><figure><div class=\"scroll\">{plot}</div><figcaption>\
@@ -482,7 +469,7 @@ fn write_details(
              Shaded bands are faults, and dashed vertical lines are leader changes.</figcaption></figure></section>"
         );
     }
-    if let Some(plot) = memory::draw_memory_plot(&page.coverage.memory) {
+    if let Some(plot) = plots::memory::draw_memory_plot(&page.coverage.memory) {
         let _ = write!(
             html,
             "<section id=\"memory\"><h2>Memory</h2><figure><div class=\"scroll\">{plot}</div><figcaption>\
@@ -527,8 +514,10 @@ fn write_scripts(
         "<script type=\"application/json\" id=\"report\">{}</script>\n\
          <script type=\"text/plain\" id=\"operations\">{}</script>\n\
          <script type=\"module\">{}</script>\n",
-        markup::script_safe_json(&script_data::ScriptData::new(page, shown, lines, clock)),
-        encode::encode_operations(lines.iter(), clock),
+        markup::script_safe_json(&timeline::script_data::ScriptData::new(
+            page, shown, lines, clock
+        )),
+        timeline::encode::encode_operations(lines.iter(), clock),
         assets::report_script(),
     );
 }

@@ -6,7 +6,7 @@ use rashomon_checker::history::Outcome;
 use rashomon_checker::verdict::Finding;
 
 use super::Page;
-use super::displayed_operations::DisplayedOperation;
+use super::counterexample::displayed_operations::DisplayedOperation;
 use super::markup::{escape_html, truncate_with_ellipsis, with_glossary_tooltip};
 use crate::properties::outcome_words;
 use crate::{client_name, unclaimed};

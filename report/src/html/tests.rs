@@ -18,8 +18,9 @@ use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
 use rashomon_nemesis::FaultPlan;
 use serde_json::json;
 
-use super::operations::centred_window;
-use super::{Operations, displayed_operations};
+use super::Operations;
+use super::counterexample::displayed_operations;
+use super::timeline::operations::centred_window;
 
 const INJECTED_MARKUP: &str = "</script><img src=x onerror=alert(1)>\"'&\u{202e}\u{0}{{";
 const NANOS_PER_MS: u64 = 1_000_000;

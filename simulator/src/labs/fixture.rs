@@ -26,7 +26,7 @@ use super::apply_checker::ApplyChecker;
 use super::executor::{Scheduler, TaskId};
 use super::network::{LabDeliveryPolicy, NetworkState};
 use super::{Bound, Failure, Outcome};
-use crate::environment::Environment;
+use crate::scenario::environment::Environment;
 use crate::world::{Response, World, WorldEvent};
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_stores::invariants::RaftInvariants;

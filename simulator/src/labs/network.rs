@@ -13,8 +13,8 @@ use rashomon_stores::raft::message::{Body, Message};
 use rashomon_stores::replica::NodeId;
 
 use super::MILLISECOND;
-use crate::environment::Environment;
-use crate::network::{Delivery, DeliveryPolicy};
+use crate::scenario::environment::Environment;
+use crate::world::network::{Delivery, DeliveryPolicy};
 
 /// The network's settings and counters.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ pub(super) fn any_settings(store: &str, bug: Option<&str>) -> Settings {
     let defaults = settings(WorkloadName::default(), "all", bug);
     Settings {
         choices: Choices::new(store, None, None, None),
-        nemesis: crate::environment::supported_kinds(defaults.nemesis.clone(), &profile)
+        nemesis: crate::scenario::environment::supported_kinds(defaults.nemesis.clone(), &profile)
             .expect("the store supports some faults"),
         time_limit: Duration::from_secs(3),
         profile,
@@ -107,7 +107,7 @@ fn shrinking_resets_the_parameters_that_a_bug_does_not_need() {
         small_limits: true,
         ..Scenario::generate(1, &settings)
     };
-    let shrunk = crate::shrink::shrink(&Stores, scenario, 100)
+    let shrunk = crate::search::shrink::shrink(&Stores, scenario, 100)
         .expect("the run completes")
         .expect("a violation");
     let Scenario { store, values, sessionless, small_limits, .. } = shrunk.run.scenario;

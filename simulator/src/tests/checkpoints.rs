@@ -7,7 +7,7 @@ use rashomon_nemesis::{Schedule, Step};
 
 use super::any_workload::any_settings;
 use super::*;
-use crate::checkpoints::Checkpoints;
+use crate::search::checkpoints::Checkpoints;
 
 /// Returns the scenario with some steps or operations removed, or with an earlier time limit.
 fn randomly_reduced(scenario: &Scenario, rng: &mut ChaCha8Rng) -> Scenario {

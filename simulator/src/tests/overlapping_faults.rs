@@ -5,7 +5,7 @@ use std::time::Duration;
 use rashomon_checker::history::{Event, EventType};
 
 use super::{settings, workload};
-use crate::environment::Environment;
+use crate::scenario::environment::Environment;
 use crate::verdict::run_scenario;
 use crate::{RecordOptions, Scenario, Stores};
 

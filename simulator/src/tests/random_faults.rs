@@ -9,9 +9,9 @@ use rashomon_stores::replica::{
 };
 
 use super::{IdleReplica, history, settings, workload};
-use crate::environment::{Environment, Latency};
-use crate::random_faults::{RandomFault, RandomFaults};
+use crate::faults::random_faults::{RandomFault, RandomFaults};
 use crate::scenario::InvalidScenario;
+use crate::scenario::environment::{Environment, Latency};
 use crate::verdict::{CheckedRun, run_scenario};
 use crate::world::{World, WorldEvent};
 use crate::{RecordOptions, Scenario, Stores};

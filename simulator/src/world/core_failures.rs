@@ -125,10 +125,11 @@ mod tests {
     use rashomon_stores::witness::NoInvariants;
 
     use super::*;
-    use crate::environment::Environment;
+    use crate::run::panic_guard;
+    use crate::scenario::environment::Environment;
     use crate::verdict::run_scenario;
     use crate::world::{World, WorldEvent};
-    use crate::{RecordOptions, Subject, panic_guard};
+    use crate::{RecordOptions, Subject};
 
     /// The way in which a test node loops after a client request.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use rashomon_stores::observe::snapshot::Marker;
 use rashomon_stores::replica::{NodeId, Replica, Request, RequestId, Ticket};
 
 use super::Response;
-use crate::network::Packet;
-use crate::random_faults::RandomFault;
+use crate::faults::random_faults::RandomFault;
+use crate::world::network::Packet;
 
 // A word-sized enum discriminant makes matching and moving events faster.
 #[repr(u64)]

@@ -5,8 +5,8 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_stores::replica::{NodeId, Replica};
 
 use super::{DiskCorruption, Event, World, WorldEvent, node_index};
-use crate::environment::{Chance, Environment};
-use crate::random_faults::RandomFault;
+use crate::faults::random_faults::RandomFault;
+use crate::scenario::environment::{Chance, Environment};
 use rashomon_stores::witness::InvariantViolation;
 
 const MILLISECOND: u64 = 1_000_000;

@@ -34,8 +34,8 @@ use tokio::sync::watch;
 use super::jobs::{Job, JobKind, build_live_run_plan};
 use super::progress::Progress;
 use super::{CampaignArguments, Failure};
-use crate::cli::live_run::print_new_warnings;
-use crate::cli::signals::Signals;
+use crate::cli::shared::live_run::print_new_warnings;
+use crate::cli::shared::signals::Signals;
 use crate::exit::Exit;
 
 /// Interval at which a run is checked for a reason to stop it.

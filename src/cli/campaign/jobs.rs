@@ -14,8 +14,8 @@ use rashomon_simulator::Settings;
 use rashomon_systems::NO_NODES;
 
 use super::{CampaignArguments, Failure};
+use crate::cli::shared::system::SelectedStore;
 use crate::cli::sim::SettingsArguments;
-use crate::cli::system::SelectedStore;
 use crate::exit::Exit;
 
 /// One combination of store, workload and faults, which is run once per seed.

@@ -15,7 +15,7 @@ use super::arguments::SpecArguments;
 use super::format_results;
 use super::history_check::{CheckError, CheckedHistory, HistoryCheck};
 use super::sources::HistorySource;
-use crate::cli::signals::Signals;
+use crate::cli::shared::signals::Signals;
 use crate::cli::{look, print, print_error, print_file_error, print_results};
 use crate::exit::Exit;
 

@@ -16,7 +16,7 @@ use super::arguments::SpecArguments;
 use super::format_results::{self, HistoryResult, JsonOutput};
 use super::history_check::{CheckError, CheckedHistory, HistoryCheck};
 use super::sources::{HistorySource, HistorySources};
-use crate::cli::shards::{self, ShardResult, Work};
+use crate::cli::shared::shards::{self, ShardResult, Work};
 use crate::cli::{look, print, print_error, print_results};
 use crate::exit::Exit;
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use crate::cli::serve;
+use crate::cli::results::serve;
 use crate::exit::Exit;
 
 #[derive(Debug, Subcommand)]

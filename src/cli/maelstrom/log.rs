@@ -4,8 +4,8 @@ use clap::Args;
 use rashomon_report::terminal::printable;
 use rashomon_systems::maelstrom::Console;
 
-use crate::cli::progress;
-use crate::cli::system::SelectedStore;
+use crate::cli::shared::progress;
+use crate::cli::shared::system::SelectedStore;
 
 #[derive(Debug, Args)]
 pub(super) struct LogArguments {

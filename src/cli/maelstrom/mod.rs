@@ -21,9 +21,9 @@ use rashomon_systems::maelstrom::{
     parse_availability, parse_name,
 };
 
-use super::live_run::{LiveRunOptions, execute_plan};
 use super::print_error;
-use super::system::SelectedStore;
+use super::shared::live_run::{LiveRunOptions, execute_plan};
+use super::shared::system::SelectedStore;
 use super::test;
 use crate::exit::Exit;
 use log::LogArguments;

@@ -21,7 +21,7 @@ use rashomon_harness::comparison::summary::MeasuredRun;
 use rashomon_harness::shell::quote;
 use rashomon_stores::replica::NodeId;
 
-use super::signals::Signals;
+use super::shared::signals::Signals;
 use super::test::parse_seed;
 use super::{look, print, print_error, print_results, print_text};
 use crate::exit::Exit;

@@ -13,7 +13,7 @@ use rashomon_stores::catalogue::{Store, UnknownName};
 use rashomon_stores::raft::ReadMode;
 
 use crate::cli::campaign::RunSizeOptions;
-use crate::cli::system;
+use crate::cli::shared::system;
 use crate::cli::test::parse_rate;
 use rashomon_nemesis::{FaultKind, FaultKinds, ParseError};
 use rashomon_simulator::Settings;

@@ -11,7 +11,7 @@ use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::summary::{Summary, print_summary};
-use crate::cli::shards::{self, ShardResult, Work};
+use crate::cli::shared::shards::{self, ShardResult, Work};
 use crate::exit::Exit;
 
 /// The full seed range and the settings that all shards share.

@@ -15,7 +15,7 @@ use super::progress::Progress;
 use super::settings::SettingsArguments;
 use super::summary::SCHEMA;
 use super::{cpus, read_scenario, seeds};
-use crate::cli::signals::Signals;
+use crate::cli::shared::signals::Signals;
 use crate::cli::test::parse_seed;
 use crate::cli::{hunt, print_error, print_results, print_text};
 use crate::exit::Exit;

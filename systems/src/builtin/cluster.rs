@@ -35,8 +35,8 @@ use serde_json::{Value as Json, json};
 
 use super::agree::{agree, member};
 use super::http::{HttpClient, NodeAddresses};
-use crate::faults::FaultTracker;
-use crate::monitor::{ExpectedExit, FaultCondition, Monitor, Rules, fatal_report, log};
+use crate::cluster::faults::FaultTracker;
+use crate::cluster::monitor::{ExpectedExit, FaultCondition, Monitor, Rules, fatal_report, log};
 
 /// Timeout for a node to start. It is long, so that a busy machine does not cause a spurious
 /// failure.

@@ -25,24 +25,13 @@
 //! name in `src` counts as a client message: it has no latency and crosses partitions. A single
 //! node has no network faults and is not checked for convergence.
 
-mod acknowledged_writes;
 mod client;
-mod console;
-mod event_queue;
-mod exact_json;
-mod exchange;
-mod kafka;
 mod network;
-mod node_arguments;
-mod node_names;
+pub(crate) mod nodes;
 mod options;
-mod process_faults;
-mod processes;
 mod protocol;
-mod services;
 mod setup;
 mod success_rules;
-mod topology;
 mod violation_advice;
 
 use std::collections::BTreeSet;
@@ -72,23 +61,24 @@ use rashomon_nemesis::{Action, FaultKind, FaultKinds, Injector, KeptFaults, Node
 use serde_json::json;
 use tokio::task::JoinSet;
 
-pub use console::Console;
+pub use network::topology::Topology;
+pub use nodes::console::Console;
 pub use options::WorkloadOptions;
 pub use protocol::Protocol;
 pub use setup::{Latency, LatencyDistribution, RECOVERY_S, Setup, parse_availability, parse_name};
-pub use topology::Topology;
 
-use crate::faults::FaultTracker;
-use crate::monitor::Monitor;
-use crate::store_file::settings;
-use crate::{SystemEntry, command_line, supporting_files};
-use acknowledged_writes::AcknowledgedWrites;
+use crate::SystemEntry;
+use crate::cluster::faults::FaultTracker;
+use crate::cluster::monitor::Monitor;
+use crate::programs::{command_line, supporting_files};
+use crate::store_file::format::settings;
+use client::acknowledged_writes::AcknowledgedWrites;
+use client::exchange::Session;
 use client::{NoResponse, NodeClient, RpcClient};
-use exchange::Session;
 use network::Router;
-use node_names::NodeNames;
-use process_faults::Outages;
-use processes::{NodeIncidents, NodeProcesses};
+use nodes::node_names::NodeNames;
+use nodes::process_faults::Outages;
+use nodes::processes::{NodeIncidents, NodeProcesses};
 
 pub use crate::deprecated::maelstrom::*;
 
@@ -293,7 +283,7 @@ impl MaelstromCluster {
     ) -> Result<Self, SystemError> {
         let router = Router::new(names.clone(), setup.latency, plan.seed);
         let (mut services, incidents) = (JoinSet::new(), NodeIncidents::default());
-        services::start(&router, &incidents, plan.seed, &mut services);
+        network::services::start(&router, &incidents, plan.seed, &mut services);
         let processes =
             NodeProcesses::start(setup, plan.nodes, directory, &router, &incidents, console)?;
         let mut cluster = MaelstromCluster {

@@ -10,7 +10,7 @@ use rashomon_harness::operation::{Operation, Outcome, Step};
 use rashomon_harness::workload::ONE_OBJECT;
 use serde_json::{Value as Json, json};
 
-use super::exact_json;
+use super::network::exact_json;
 use super::setup::name_of;
 
 /// A Maelstrom workload.

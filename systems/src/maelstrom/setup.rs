@@ -7,9 +7,9 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use super::network::topology::Topology;
 use super::protocol::Protocol;
-use super::topology::Topology;
-use crate::store_file::settings;
+use crate::store_file::format::settings;
 
 /// The default time to wait for recovery before the final reads, in seconds. Maelstrom has the same
 /// default.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_harness::operation::{Operation, Outcome};
 
-use super::process_faults::Unavailable;
+use super::nodes::process_faults::Unavailable;
 use super::protocol::Protocol;
 
 /// Counts of successful and failed operations, using Maelstrom's definition of an operation.

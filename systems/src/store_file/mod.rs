@@ -18,52 +18,10 @@
 //! | `external`, `faults` | external nodes, and fault injection into them |
 //! | `request_stats`, `crash_detection` | observing fault effects and crashes on external nodes |
 
-mod address;
-mod client_program;
-mod cluster;
-mod command;
-pub(crate) mod compose;
-#[cfg(target_os = "linux")]
-mod container;
-mod crash_detection;
-mod custom_faults;
-mod custom_workloads;
-#[cfg(target_os = "linux")]
-mod dependencies;
-mod environment;
-mod external;
-mod faults;
-mod file;
-mod generator;
-mod host_names;
-mod http_client;
-#[cfg(target_os = "linux")]
-mod image;
-#[cfg(target_os = "linux")]
-mod image_user;
-#[cfg(target_os = "linux")]
-mod launch;
-mod leader;
-mod outcome;
-mod placeholder_check;
-mod request_stats;
-mod response;
-mod roles;
-#[cfg(feature = "schema")]
-pub(crate) mod schema;
-mod server_command;
-mod services;
-pub(crate) mod settings;
-mod smoke_test;
-mod smoke_test_filter;
-#[cfg(target_os = "linux")]
-mod sql;
-mod steps;
-mod template;
-mod test_commands;
-mod tls;
-mod validation;
-mod vary;
+pub(crate) mod clients;
+pub(crate) mod containers;
+pub(crate) mod format;
+pub(crate) mod nodes;
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -81,13 +39,14 @@ use rashomon_harness::system::{
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
-use crate::api::{ClusterHandle, DatabaseApi, Endpoint, Endpoints, NotServing};
-use crate::{command_line, supporting_files};
-use cluster::StoreFileCluster;
-use external::ExternalCluster;
-use faults::CommandFaultInjector;
-use file::File;
-use steps::PROBE_TIMEOUT;
+use crate::client::api::{ClusterHandle, DatabaseApi, Endpoint, Endpoints, NotServing};
+use crate::programs::{command_line, supporting_files};
+use clients::smoke_test::{self, Survey};
+use format::file::File;
+use nodes::cluster::StoreFileCluster;
+use nodes::external::ExternalCluster;
+use nodes::faults::CommandFaultInjector;
+use nodes::steps::PROBE_TIMEOUT;
 
 /// The name of the store without nodes, whose commands contain the database.
 pub const NO_NODES: &str = "none";
@@ -169,7 +128,7 @@ impl StoreFileDefinition {
         let named =
             settings.rsplit_once(Plan::NAME_SETTING).filter(|(_, name)| !name.contains(','));
         let mut settings =
-            settings::read(named.map_or(settings, |(rest, _)| rest.trim_end_matches(',')))?;
+            format::settings::read(named.map_or(settings, |(rest, _)| rest.trim_end_matches(',')))?;
         let name_setting = Plan::NAME_SETTING.trim_end_matches('=');
         settings.retain(|(name, _)| name != name_setting);
         let absolute_path =
@@ -191,12 +150,15 @@ impl StoreFileDefinition {
         // Leaking is fine: there are few systems, and each lives until the process exits.
         let functions = file.functions().into_iter().map(|f| &*f.to_owned().leak());
         let functions = functions.collect::<Vec<_>>().leak();
-        for (name, workload) in custom_workloads::in_file_order(&file.workloads) {
+        for (name, workload) in clients::custom_workloads::in_file_order(&file.workloads) {
             workloads.push(workload.get_ref().definition(name, &file, directory).into());
         }
         settings.extend(file.name.clone().map(|name| (name_setting.to_owned(), name)));
-        let format =
-            if file.vary.is_empty() { settings::format } else { settings::format_extensible };
+        let format = if file.vary.is_empty() {
+            format::settings::format
+        } else {
+            format::settings::format_extensible
+        };
         let name = path.to_owned() + &format(&settings);
         Ok(StoreFileDefinition {
             name,
@@ -263,7 +225,7 @@ impl System for StoreFileDefinition {
 
     #[cfg(target_os = "linux")]
     fn prepare(&self) -> Result<(), SystemError> {
-        let unpack = |name| image::unpack_cached(name, &self.directory).map(drop);
+        let unpack = |name| containers::image::unpack_cached(name, &self.directory).map(drop);
         for (_, service) in self.file.numbered_services() {
             let remedy = service.build_command.iter().map(|it| format!("\n  build it first: {it}"));
             let explain =
@@ -364,7 +326,7 @@ impl System for StoreFileDefinition {
         // Runs record these texts and paths, so they must not hold the values of variables.
         inputs.commands.extend(self.file.command_texts().iter().map(|it| redact(it)));
         if self.file.command_setup.is_embedded {
-            inputs.commands.retain(|it| it != test_commands::EMBEDDED_START);
+            inputs.commands.retain(|it| it != clients::test_commands::EMBEDDED_START);
         }
         inputs.programs.extend(inputs.commands.iter().cloned().flat_map(programs));
         for command in self.file.faults.command_texts().map(|it| redact(&it)) {
@@ -390,7 +352,9 @@ impl System for StoreFileDefinition {
             .retain(|it| !it.canonicalize().is_ok_and(|it| secrets.contains(&it)));
         #[cfg(target_os = "linux")]
         for name in self.file.images() {
-            inputs.supporting_files.extend(image::identifying_file(name, &self.directory));
+            inputs
+                .supporting_files
+                .extend(containers::image::identifying_file(name, &self.directory));
         }
         inputs.supporting_files.extend(self.file.tls.iter().flat_map(|it| it.files()).map(path));
         let template = self.file.commands.iter().map(|it| Commands::Directory(path(it)));
@@ -424,7 +388,7 @@ impl System for StoreFileDefinition {
             // Skip the smoke test if the schedule crashes a node during its first start. An
             // unresponsive store then indicates a bug in the store, not in the store file.
             #[cfg(target_os = "linux")]
-            if crate::first_start_crash::FirstStartCrash::of(plan).is_some() {
+            if crate::cluster::first_start_crash::FirstStartCrash::of(plan).is_some() {
                 return Ok(cluster);
             }
             if plan.workload.commands().is_some() {
@@ -483,7 +447,9 @@ async fn start_nodes(
     plan: &Plan,
     directory: &RunDir,
 ) -> Result<Box<dyn Cluster>, SystemError> {
-    Ok(Box::new(crate::managed_cluster::ManagedCluster::start(store, plan, directory).await?))
+    Ok(Box::new(
+        crate::cluster::managed_cluster::ManagedCluster::start(store, plan, directory).await?,
+    ))
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -500,11 +466,11 @@ async fn start_nodes(
 impl StoreFileDefinition {
     /// Returns the survey for the smoke test of `plan`. Only a client program can lack operations:
     /// a request that is always rejected is a mistake in the store file.
-    fn survey(&self, plan: &Plan) -> Result<smoke_test::Survey, Unsuitable> {
+    fn survey(&self, plan: &Plan) -> Result<Survey, Unsuitable> {
         let profile = self.profile(plan.nodes)?;
         let workloads = WorkloadName::all()
             .filter(|it| self.file.client.is_some() && profile.check_workload(*it).is_ok());
-        Ok(smoke_test::Survey::new(workloads, Duration::from_millis(plan.operation_timeout_ms)))
+        Ok(Survey::new(workloads, Duration::from_millis(plan.operation_timeout_ms)))
     }
 
     fn declares_cas(&self) -> bool {
@@ -521,7 +487,7 @@ impl StoreFileDefinition {
     fn supported_faults(&self, nodes: u16) -> FaultKinds {
         let mut faults = match self.file.starts_nodes() {
             #[cfg(target_os = "linux")]
-            true => crate::managed_cluster::supported_faults(),
+            true => crate::cluster::managed_cluster::supported_faults(),
             _ => self.file.faults.kinds(),
         };
         if !self.file.members.add.is_empty() {
@@ -556,7 +522,7 @@ impl StoreFileDefinition {
                         format!("{} does not answer at {}", endpoint.node, endpoint.address);
                     let rejection = store.check_tls(*endpoint).await.err();
                     let why = rejection.map_or(why, NotServing::Silent);
-                    return Err(SystemError::Missing(message + &steps::tls_detail(&why)));
+                    return Err(SystemError::Missing(message + &nodes::steps::tls_detail(&why)));
                 }
                 tokio::time::sleep(PROBE_TIMEOUT).await;
             }

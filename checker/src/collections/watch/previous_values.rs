@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::{ChangeId, CompletedWatch, KnownChange, map_field};
 use crate::collections::{PropertyTally, describe_operation};
+use crate::common::text::one_line;
 use crate::history::Value;
-use crate::text::one_line;
 
 /// The value of each known change, by key and revision.
 type ChangesByKey<'a> = BTreeMap<(&'a str, i64), &'a Value>;

@@ -39,7 +39,7 @@ pub(super) fn check<'h>(
     }
     let mut indeterminate: Vec<_> =
         puts.iter().filter(|it| it.outcome() == Outcome::Info).collect();
-    crate::sort::by_key(&mut indeterminate, |put| put.call());
+    crate::common::sort::by_key(&mut indeterminate, |put| put.call());
     for put in indeterminate.into_iter().rev() {
         if let Some(key) = put.key() {
             sources.entry((key.name(), put.input())).or_default().unused.push(*put);
@@ -49,7 +49,7 @@ pub(super) fn check<'h>(
     // Match the watches in completion order, because the watch that ends first has the fewest puts
     // that could explain its events.
     let mut watches: Vec<_> = watches.iter().collect();
-    crate::sort::by_key(&mut watches, |watch| watch.operation.ret());
+    crate::common::sort::by_key(&mut watches, |watch| watch.operation.ret());
     let mut tally = PropertyTally::new("no-events-from-nowhere", true);
     for watch in watches {
         let reader = watch.operation;

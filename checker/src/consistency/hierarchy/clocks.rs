@@ -57,7 +57,7 @@ pub(super) fn for_each_session_batch(
 ) -> Result<(), Resource> {
     let mut retained_bytes = 0;
     let mut by_target: Vec<InferredEdge> = inferred.to_vec();
-    crate::sort::by_key(&mut by_target, |edge| edge.to);
+    crate::common::sort::by_key(&mut by_target, |edge| edge.to);
     let into = |node: u32| {
         let from = by_target.partition_point(|edge| edge.to < node);
         by_target[from..].iter().take_while(move |edge| edge.to == node).map(|edge| edge.from)

@@ -72,7 +72,7 @@ fn collect_observations(object: &Object<'_>) -> Vec<Observation> {
             observations.push(Observation { span: write.span, value, own: Some(at) });
         }
     }
-    crate::sort::by_key(&mut observations, |observation| observation.span.call);
+    crate::common::sort::by_key(&mut observations, |observation| observation.span.call);
     observations
 }
 

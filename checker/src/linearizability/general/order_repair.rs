@@ -120,7 +120,7 @@ impl<'a> OrderRepair<'a> {
             all.partition(|&op| metadata.is_indeterminate(op));
         // Sort by the midpoint between invocation and completion. This respects real time: an
         // operation that precedes another also has the earlier midpoint.
-        crate::sort::by_key(&mut order, |&op| {
+        crate::common::sort::by_key(&mut order, |&op| {
             u64::from(metadata.call(op)) + u64::from(metadata.ret(op))
         });
         unused_indeterminate.retain(|&op| !metadata.is_read(op));

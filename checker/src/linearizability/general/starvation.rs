@@ -27,7 +27,7 @@ impl ValueUses {
         metadata.places.as_ref()?;
         let mut ops =
             Vec::from_iter((0..metadata.len() as u32).filter(|&op| !metadata.skip[op as usize]));
-        crate::sort::by_key(&mut ops, |&op| metadata.ret(op));
+        crate::common::sort::by_key(&mut ops, |&op| metadata.ret(op));
         let (mut uses, mut accesses) = (FxHashMap::<u64, Uses>::default(), Accesses::default());
         for op in ops {
             model.accesses(START_STATE, metadata.class(op), &mut accesses);

@@ -18,7 +18,7 @@ use indexmap::IndexMap;
 use super::StreamResult;
 use super::key_file::{BlockLocation, EventsByKeyFile};
 use crate::verdict::guarantees::{self, Guarantees, Row};
-use crate::verdict::subject::Subject;
+use crate::verdict::input::subject::Subject;
 use crate::verdict::{EvaluationError, Finding, Report, Spec};
 
 /// Rate limit for rechecking keys, in events: each new event and each call of `add` allow this many

@@ -9,7 +9,8 @@ use std::fs::File;
 use std::io::{self, BufRead, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
-use crate::history::{Event, Format, ReadOptions, jsonl, read_bytes_with};
+use crate::history::formats::jsonl;
+use crate::history::{Event, Format, ReadOptions, read_bytes_with};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;

@@ -38,8 +38,8 @@ pub use tail::Tail;
 use reorder::MAX_BUFFERING_TIME;
 use spool::Spool;
 
+use super::input::subject::Subject;
 use super::spec::unreadable;
-use super::subject::Subject;
 use super::{CheckError, Finding, Findings, OutcomeCounter, Report, Spec, VerdictKind};
 use crate::history::{
     Event, EventType, Format, History, LoadError, Loaded, Problem, ReadError, Value,

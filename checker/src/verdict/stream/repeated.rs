@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::INTERVAL;
+use crate::common::threads;
 use crate::history::Rotated;
-use crate::threads;
 
 /// A file that is rechecked as a whole whenever it has grown. Checks use one core for at most a
 /// quarter of the time, to leave CPU for the clients.

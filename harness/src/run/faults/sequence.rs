@@ -9,11 +9,11 @@ use std::collections::{BTreeSet, VecDeque};
 use rashomon_nemesis::{Directive, Event, Fault, FaultPlan, Node, Pick, Role, Wait};
 
 use super::{FaultCommand, FaultScheduler};
-use crate::figures::many;
 use crate::run::clients::Completion;
 use crate::run::fault_log::SEQUENCE;
 use crate::run::{Alarm, EffectQueue, fault_log, nanoseconds};
 use crate::system::Profile;
+use crate::text::figures::many;
 
 /// The progress of the sequence.
 #[derive(Clone, Debug, Default)]

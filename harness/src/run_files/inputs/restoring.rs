@@ -53,7 +53,7 @@ pub fn restore_with(
     check_replacements(saved.as_ref().map_or(&[], |it| &it.manifest.programs), options)?;
     let Some(saved) = saved else {
         let settings = ["config=", "program=", "bin="].iter().any(|it| store.contains(it));
-        if settings || store.split(':').any(crate::text_file::is_toml) {
+        if settings || store.split(':').any(crate::text::text_file::is_toml) {
             let warning = format!("the run has no copies or checksums of the files in `{store}`");
             restored.warnings.push(format!("{warning}; the current files are used"));
         }

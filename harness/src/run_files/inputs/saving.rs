@@ -96,7 +96,7 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
     };
     fs::write(
         inputs_dir.join(MANIFEST),
-        serde_json::to_vec_pretty(&crate::version::Versioned::new(manifest))?,
+        serde_json::to_vec_pretty(&crate::run_files::version::Versioned::new(manifest))?,
     )?;
     let unsearched = inputs.supporting_files.get(MAX_FILES).cloned();
     Ok(over_limit.or(unsearched).map(|path| {

@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use crate::html::fault_bands::fault_band;
 use crate::html::markup::escape_html;
+use crate::html::plots::fault_bands::fault_band;
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::figures::span;

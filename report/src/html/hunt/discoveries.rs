@@ -7,8 +7,8 @@ use std::fmt::Write;
 use rashomon_harness::figures::many;
 use rashomon_harness::hunt::Finding;
 
-use crate::html::axis::{round_tick_interval, time_ticks};
 use crate::html::markup::escape_html;
+use crate::html::plots::axis::{round_tick_interval, time_ticks};
 use crate::hunt::elapsed;
 
 /// Height of the plot above the time axis, in pixels.

@@ -3,7 +3,7 @@
 use rashomon_stores::single::{Options, Single};
 
 use super::*;
-use crate::environment::Environment;
+use crate::scenario::environment::Environment;
 
 const NODE: NodeId = NodeId(1);
 const MILLISECOND: u64 = 1_000_000;

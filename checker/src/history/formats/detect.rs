@@ -1,0 +1,212 @@
+//! History file formats and format detection.
+
+use std::fmt;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+use std::str::FromStr;
+
+use super::mapping::{Mapping, RecordField};
+use super::{etcd, jepsen, jepsen_log, rash};
+use crate::history::error::{LocatedProblem, Position, Problem, excerpt};
+use crate::history::loading::compression::decompressed_name;
+use crate::history::parsing::csv_table::CsvLayout;
+use crate::history::parsing::records::{self, RecordSyntax};
+
+/// A history file format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Format {
+    /// Rashomon's native format: one JSON object per line.
+    Jsonl,
+    /// One JSON array of event objects, as accepted by elle-cli.
+    Json,
+    /// EDN maps, as written by Jepsen and Knossos, in a stream, a vector or a list.
+    Edn,
+    /// Porcupine's key-value recordings: EDN maps that have a `:key`.
+    PorcupineKv,
+    /// Porcupine's etcd recordings, which are logs of an old Jepsen version.
+    PorcupineEtcd,
+    /// Jepsen's `history.txt` and `jepsen.log`.
+    JepsenLog,
+    /// Rashomon's compact binary format.
+    Rash,
+    /// Porcupine's `Operation` structs, serialised to JSON by Go.
+    Operations,
+    /// Watch responses recorded by etcd's robustness tests.
+    EtcdWatch,
+}
+
+impl Format {
+    /// All formats.
+    pub const ALL: [Format; 9] = [
+        Format::Jsonl,
+        Format::Json,
+        Format::Edn,
+        Format::PorcupineKv,
+        Format::PorcupineEtcd,
+        Format::JepsenLog,
+        Format::Rash,
+        Format::Operations,
+        Format::EtcdWatch,
+    ];
+
+    /// Returns the name used on the command line and in output.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Format::Jsonl => "jsonl",
+            Format::Json => "json",
+            Format::Edn => "edn",
+            Format::PorcupineKv => "porcupine-kv",
+            Format::PorcupineEtcd => "porcupine-etcd",
+            Format::JepsenLog => "jepsen-log",
+            Format::Rash => "rash",
+            Format::Operations => "operations",
+            Format::EtcdWatch => "etcd-watch",
+        }
+    }
+
+    /// Returns all format names, separated by commas.
+    pub(crate) fn names() -> String {
+        Self::ALL.map(Format::as_str).join(", ")
+    }
+
+    /// Detects the format from the first bytes of a file, falling back to its `name`.
+    pub(crate) fn detect(
+        head: &[u8],
+        name: &str,
+        mapping: &Mapping,
+    ) -> Result<Self, LocatedProblem> {
+        let path = decompressed_name(Path::new(name));
+        let found = Self::detect_from_content(head, mapping).or_else(|| Self::of_path(path));
+        let has_extension =
+            |table| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(table));
+        found.ok_or_else(|| match unknown_format_problem(head) {
+            Problem::UnknownFormat if has_extension("csv") || has_extension("tsv") => {
+                let [kind, call, f, process] =
+                    [RecordField::Type, RecordField::Call, RecordField::F, RecordField::Process]
+                        .map(|field| mapping.field_name(field));
+                let message = format!(
+                    "a table needs a header with the columns `{kind}` (or `{call}`) and `{f}` (or \
+                     `{process}`), but this file begins with {:?}",
+                    excerpt(&String::from_utf8_lossy(head))
+                );
+                (Some(Position { line: 1, column: None }), Problem::Event(message))
+            }
+            problem => (None, problem),
+        })
+    }
+
+    /// Returns whether the format follows Jepsen's conventions.
+    pub(crate) fn is_jepsen_style(self) -> bool {
+        match self {
+            Format::Jsonl | Format::Json | Format::Rash => false,
+            Format::Operations | Format::EtcdWatch => false,
+            Format::Edn | Format::PorcupineKv | Format::PorcupineEtcd | Format::JepsenLog => true,
+        }
+    }
+
+    fn detect_from_content(head: &[u8], mapping: &Mapping) -> Option<Self> {
+        if head.starts_with(&rash::MAGIC) {
+            return Some(Format::Rash);
+        }
+        let head = String::from_utf8_lossy(head);
+        // CSV and TSV have the same fields and semantics as JSON Lines.
+        if CsvLayout::detect(&head, mapping).is_some() {
+            return Some(Format::Jsonl);
+        }
+        if !head.starts_with("{\"")
+            && let Some(is_porcupine) = jepsen_log::detect_log(&head)
+        {
+            return Some(if is_porcupine { Format::PorcupineEtcd } else { Format::JepsenLog });
+        }
+        let opening: String = jepsen::chars_without_space_or_comments(&head).take(3).collect();
+        let has_events = |notation| {
+            let sample = records::sample_records(&head, notation, mapping);
+            sample.all.iter().any(|record| records::is_event(&record.value, mapping))
+        };
+        match opening.as_bytes() {
+            [b'{', b'"', ..] | [b'[', b'{', b'"'] if has_porcupine_fields(&head) => {
+                Some(Format::Operations)
+            }
+            [b'{', b'"', ..] if etcd::is_watch_file(&head) => Some(Format::EtcdWatch),
+            [b'{', b'"', ..] => Some(Format::Jsonl),
+            [b'[', b'{', b'"'] => Some(Format::Json),
+            [b'{', b':', ..] | [b'(' | b'[', b'{', b':'] => Some(Format::Edn),
+            // Detect a JSON array even if a comment precedes it.
+            _ if has_events(RecordSyntax::Json) => {
+                let is_list = records::sample_records(&head, RecordSyntax::Json, mapping).has_list;
+                Some(if is_list { Format::Json } else { Format::Jsonl })
+            }
+            _ if has_events(RecordSyntax::Edn) => Some(Format::Edn),
+            _ if has_porcupine_fields(&head) => Some(Format::Operations),
+            [b'{' | b'(' | b'[' | b'#', ..] => Some(Format::Edn),
+            _ => None,
+        }
+    }
+
+    /// Detects the format of the file at `path` from its first bytes or its name.
+    pub fn of_file(path: &Path) -> Option<Self> {
+        let mut head = Vec::new();
+        File::open(path).ok()?.take(HEAD_BYTES as u64).read_to_end(&mut head).ok()?;
+        Self::detect(&head, path.to_str()?, &Mapping::default()).ok()
+    }
+
+    /// Returns the format that the file extension suggests.
+    pub fn of_path(path: &Path) -> Option<Self> {
+        match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
+            "jsonl" | "ndjson" => Some(Format::Jsonl),
+            "json" => Some(Format::Json),
+            "edn" => Some(Format::Edn),
+            "rash" => Some(Format::Rash),
+            _ => None,
+        }
+    }
+}
+
+/// Returns whether `head`, the start of a file, contains the field names of Porcupine's `Operation`
+/// struct.
+fn has_porcupine_fields(head: &str) -> bool {
+    [r#""ClientId""#, r#""Call""#, r#""Return""#].iter().all(|name| head.contains(name))
+}
+
+/// Number of bytes at the start of a file that are used to detect its format.
+pub(crate) const HEAD_BYTES: usize = 64 << 10;
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// Error from parsing an unknown format name.
+#[derive(Debug, thiserror::Error)]
+#[error("unknown format {name:?}; the formats are {}", Format::names())]
+#[doc(hidden)]
+pub struct UnknownFormat {
+    name: String,
+}
+
+impl FromStr for Format {
+    type Err = UnknownFormat;
+
+    fn from_str(name: &str) -> Result<Self, UnknownFormat> {
+        let named = Self::ALL.into_iter().find(|format| format.as_str() == name);
+        named.ok_or_else(|| UnknownFormat { name: name.to_owned() })
+    }
+}
+
+/// Returns the error for a file whose first bytes match no format: it is binary, empty, or
+/// unrecognised text.
+fn unknown_format_problem(head: &[u8]) -> Problem {
+    let is_text = match std::str::from_utf8(head) {
+        Ok(_) => true,
+        Err(error) => error.error_len().is_none(),
+    };
+    if !is_text || head.iter().any(|byte| *byte < 0x07) {
+        Problem::Binary
+    } else if head.trim_ascii().is_empty() {
+        Problem::Empty
+    } else {
+        Problem::UnknownFormat
+    }
+}

@@ -1,0 +1,12 @@
+//! The stages between a file and its events, whatever the format: decompression, parallel parsing
+//! in blocks, and merging the blocks.
+
+pub(crate) mod batch;
+pub(crate) mod batch_assembler;
+pub(crate) mod blocks;
+pub(crate) mod compression;
+pub(crate) mod decode;
+pub(crate) mod decompression_limits;
+pub(crate) mod event_builder;
+pub(crate) mod process_allocator;
+pub(crate) mod rotated;

@@ -1,0 +1,309 @@
+//! Splits JSON or EDN text into records, and separates them from surrounding log lines.
+//!
+//! A record may span lines, be an element of a list, or follow a prefix such as that of
+//! `journalctl`. Other lines are skipped and counted. A line that looks like an event but cannot be
+//! parsed is an error.
+
+use super::edn::EdnParser;
+use super::json::JsonParser;
+use super::syntax::{Cursor, ParseError, ParseErrorKind, ParserBuffers};
+use crate::history::error::{SkippedLines, count_newlines};
+use crate::history::event::EventType;
+use crate::history::formats::mapping::{Mapping, RecordField, find_member};
+use crate::history::value::Value;
+
+/// The syntax in which records are written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecordSyntax {
+    Json,
+    Edn,
+}
+
+/// A parsed JSON object or EDN map, with its byte offset and line number.
+pub(crate) struct ParsedRecord {
+    pub(crate) value: Value,
+    pub(crate) at: usize,
+    pub(crate) line: u32,
+}
+
+/// The records that were parsed from a text, and what was skipped.
+#[derive(Default)]
+pub(crate) struct ParsedRecords {
+    pub(crate) all: Vec<ParsedRecord>,
+    pub(crate) skipped: SkippedLines,
+    /// The first record that was skipped because it is not an event.
+    pub(crate) first_skipped_record: Option<ParsedRecord>,
+    /// Line number of the last record, if the text ends in the middle of that record.
+    pub(crate) cut_off: Option<u32>,
+    /// Whether some record spans lines or is inside a list, which may span lines.
+    pub(crate) spans_lines: bool,
+    /// Whether some record is inside a list.
+    pub(crate) has_list: bool,
+}
+
+impl ParsedRecords {
+    /// Returns whether the file is probably not a history: some record was skipped, and none is
+    /// clearly an event.
+    pub(crate) fn is_probably_not_a_history(&self, mapping: &Mapping) -> bool {
+        self.first_skipped_record.is_some()
+            && !self.all.iter().any(|it| is_event(&it.value, mapping))
+    }
+}
+
+/// Splits `text` into records. If `mapping` is `None`, every record is kept, whether or not it is
+/// an event.
+pub(crate) fn split_records(
+    text: &str,
+    notation: RecordSyntax,
+    mapping: Option<&Mapping>,
+) -> Result<ParsedRecords, ParseError> {
+    let mut splitter = RecordSplitter::new(text, notation, mapping);
+    let result = splitter.parse_records(usize::MAX);
+    let records = splitter.records;
+    match result {
+        Err(error) if error.kind != ParseErrorKind::Event => Err(error),
+        // If no record is an event, ignore this parse error. The caller then reports why the first
+        // record is not an event, which is more helpful.
+        Err(error)
+            if !mapping.is_some_and(|mapping| records.is_probably_not_a_history(mapping)) =>
+        {
+            Err(error)
+        }
+        _ => Ok(records),
+    }
+}
+
+/// Returns the first few records of `head`, the start of a file, for format detection. Parsing
+/// stops at the first error.
+pub(crate) fn sample_records(
+    head: &str,
+    notation: RecordSyntax,
+    mapping: &Mapping,
+) -> ParsedRecords {
+    let mut splitter = RecordSplitter::new(head, notation, Some(mapping));
+    // Errors are reported later, when the whole file is parsed.
+    let _ = splitter.parse_records(16);
+    splitter.records
+}
+
+/// Returns whether `record` has fields that identify it as an event or an operation.
+pub(crate) fn is_event(record: &Value, mapping: &Mapping) -> bool {
+    let has = |field| mapping.get(record, field).is_some();
+    let kind = mapping.get(record, RecordField::Type).and_then(|kind| mapping.event_type(kind));
+    let is_typed = match kind {
+        Some(EventType::Invoke) => true,
+        Some(EventType::Info) => has(RecordField::F),
+        Some(_) => has(RecordField::F) || has(RecordField::Process) || has(RecordField::Value),
+        None => false,
+    };
+    is_typed || has(RecordField::Call) && has(RecordField::F)
+}
+
+/// Returns whether `record` was probably meant as an event, so that it must not be skipped.
+fn may_be_event(record: &Value, mapping: &Mapping) -> bool {
+    let has = |field| mapping.get(record, field).is_some();
+    let is_log =
+        || ["msg", "message", "level"].iter().any(|name| find_member(record, name).is_some());
+    has(RecordField::F)
+        || is_event(record, mapping)
+        || !is_log()
+            && [RecordField::Process, RecordField::Type, RecordField::Call].into_iter().any(has)
+}
+
+/// Returns whether `text` contains the field names of an event, or is the tail of a record whose
+/// start is missing.
+fn looks_like_event(text: &str, mapping: &Mapping) -> bool {
+    let text = text.trim_end().to_ascii_lowercase();
+    let names = |field| {
+        let name = mapping.field_name(field).to_ascii_lowercase();
+        let forms = ["\"_\"", "\"_\\\"", "'_'", ":_ ", " _="];
+        forms.iter().any(|form| text.contains(&form.replace('_', &name)))
+    };
+    let has_type = || {
+        let mut words = text.split(|character: char| !character.is_alphanumeric());
+        words.any(|word| matches!(word, "invoke" | "ok" | "fail"))
+    };
+    let fields = [RecordField::Process, RecordField::Type, RecordField::F, RecordField::Value];
+    let is_tail = text.ends_with('}') && !text.contains('{') && text.contains(':');
+    let is_row = crate::history::formats::jepsen_log::is_operation(&text)
+        && has_type()
+        && text.contains('\t');
+    is_tail
+        || is_row
+        || fields.into_iter().filter(|it| names(*it)).count() > 1
+            && (names(RecordField::F) || has_type())
+}
+
+struct RecordSplitter<'a> {
+    text: &'a str,
+    notation: RecordSyntax,
+    mapping: Option<&'a Mapping>,
+    scratch: ParserBuffers,
+    /// Byte offset up to which lines have been counted, and the line number there.
+    counted: (usize, u32),
+    records: ParsedRecords,
+}
+
+impl<'a> RecordSplitter<'a> {
+    fn new(text: &'a str, notation: RecordSyntax, mapping: Option<&'a Mapping>) -> Self {
+        let (scratch, records) = (ParserBuffers::new(), ParsedRecords::default());
+        RecordSplitter { text, notation, mapping, scratch, counted: (0, 1), records }
+    }
+
+    /// Parses until the text ends or `limit` records have been found.
+    fn parse_records(&mut self, limit: usize) -> Result<(), ParseError> {
+        let mut at = self.skip_space(0)?;
+        while at < self.text.len() && self.records.all.len() < limit {
+            let rest = &self.text[at..];
+            let end = if self.starts_record(rest) {
+                self.parse_record(at)?
+            } else if rest.starts_with(['[', '(']) && self.starts_list(at) {
+                self.parse_list(at, limit)?
+            } else {
+                self.parse_non_record_line(at)?
+            };
+            at = self.skip_space(end)?;
+        }
+        Ok(())
+    }
+
+    fn skip_space(&mut self, at: usize) -> Result<usize, ParseError> {
+        if self.notation == RecordSyntax::Json {
+            return Ok(self.text.len() - self.text[at..].trim_ascii_start().len());
+        }
+        let mut edn = EdnParser::new(self.text, &mut self.scratch);
+        edn.cursor.at = at;
+        edn.skip_ignored(0)?;
+        Ok(edn.cursor.at)
+    }
+
+    fn starts_record(&self, rest: &str) -> bool {
+        let is_tag = |it: char| it.is_ascii_alphanumeric() || matches!(it, '.' | '/' | '-' | '_');
+        let tagged = rest.strip_prefix('#').filter(|_| self.notation == RecordSyntax::Edn);
+        let tagged = tagged.filter(|tag| tag.starts_with(is_tag));
+        tagged.map_or(rest, |tag| tag.trim_start_matches(is_tag).trim_start()).starts_with('{')
+    }
+
+    fn starts_list(&mut self, at: usize) -> bool {
+        self.skip_space(at + 1).is_ok_and(|first| self.starts_record(&self.text[first..]))
+    }
+
+    /// Parses the value at byte offset `at`, reading no further than `end`. Also returns the offset
+    /// at which parsing stopped.
+    fn parse_value_at(&mut self, at: usize, end: usize) -> (Result<Value, ParseError>, usize) {
+        self.scratch.items.clear();
+        if self.notation == RecordSyntax::Json {
+            let mut json = JsonParser::new(&self.text[..end], &mut self.scratch);
+            json.cursor.at = at;
+            return (json.parse_value(0), json.cursor.at);
+        }
+        let mut edn = EdnParser::new(&self.text[..end], &mut self.scratch);
+        edn.cursor.at = at;
+        (edn.parse_form(0), edn.cursor.at)
+    }
+
+    fn line_number_at(&mut self, at: usize) -> u32 {
+        let (before, line) = self.counted;
+        self.counted = (at, line.saturating_add(count_newlines(&self.text.as_bytes()[before..at])));
+        self.counted.1
+    }
+
+    fn parse_record(&mut self, at: usize) -> Result<usize, ParseError> {
+        let rest = &self.text[at..];
+        match self.parse_value_at(at, self.text.len()) {
+            (Ok(value), end) => self.keep_or_skip_record(value, at, end).map(|()| end),
+            (Err(error), end) => {
+                let has_ended = error.kind == ParseErrorKind::End
+                    || self.notation == RecordSyntax::Edn && end == self.text.len();
+                let is_last =
+                    !rest.ends_with('\n') && !rest.contains("\n{") && !rest.contains("\n#");
+                if !has_ended || !is_last {
+                    return Err(error);
+                }
+                self.records.cut_off = Some(self.line_number_at(at));
+                Ok(self.text.len())
+            }
+        }
+    }
+
+    /// Keeps a record, or counts it as skipped if it is a log message.
+    fn keep_or_skip_record(
+        &mut self,
+        value: Value,
+        at: usize,
+        end: usize,
+    ) -> Result<(), ParseError> {
+        let record = ParsedRecord { value, at, line: self.line_number_at(at) };
+        let text = &self.text[at..end];
+        self.records.spans_lines |= text.contains('\n');
+        match self.mapping {
+            Some(mapping) if !may_be_event(&record.value, mapping) => {
+                if looks_like_event(text, mapping) {
+                    let message = "the event is nested inside a field of the record; extract the \
+                                   events, or name their fields, as in --map \
+                                   type=event.type,f=event.f";
+                    return Err(ParseError::invalid_event(at, message.to_owned()));
+                }
+                self.records.skipped.record_line(record.line, text);
+                self.records.first_skipped_record.get_or_insert(record);
+            }
+            _ => self.records.all.push(record),
+        }
+        Ok(())
+    }
+
+    /// Parses the list that starts at offset `open`, and returns its end offset.
+    fn parse_list(&mut self, open: usize, limit: usize) -> Result<usize, ParseError> {
+        let close = if self.text[open..].starts_with('[') { ']' } else { ')' };
+        (self.records.spans_lines, self.records.has_list) = (true, true);
+        let mut at = self.skip_space(open + 1)?;
+        while !self.text[at..].starts_with(close) {
+            let (value, end) = self.parse_value_at(at, self.text.len());
+            self.keep_or_skip_record(value?, at, end)?;
+            if self.records.all.len() >= limit {
+                return Ok(self.text.len());
+            }
+            at = self.skip_space(end)?;
+            if self.text[at..].starts_with(',') {
+                at = self.skip_space(at + 1)?;
+            }
+        }
+        Ok(at + 1)
+    }
+
+    /// Handles a line that does not start with a record, and returns the offset at which to
+    /// continue.
+    fn parse_non_record_line(&mut self, at: usize) -> Result<usize, ParseError> {
+        let rest = &self.text[at..];
+        let text = &rest[..rest.find('\n').unwrap_or(rest.len())];
+        let end = at + text.len();
+        let unexpected = |at| Cursor { text: self.text, at }.expected_error("`{`");
+        let Some(mapping) = self.mapping else { return Err(unexpected(at)) };
+        if let Some(zero) = text.find('\0') {
+            return Err(unexpected(at + zero));
+        }
+        let is_comment = text.starts_with("# ") || text.starts_with("#{") || text.starts_with("//");
+        // A log prefix before the event may itself contain braces, so try each of the first few
+        // opening braces.
+        for (start, _) in text.match_indices('{').take(if is_comment { 0 } else { 4 }) {
+            if let (Ok(value), stop) = self.parse_value_at(at + start, end)
+                && is_event(&value, mapping)
+                && !text[..start].contains("{\"")
+                && !text[..start].contains("{:")
+                && !looks_like_event(&text[..start], mapping)
+            {
+                return self.keep_or_skip_record(value, at + start, stop).map(|()| stop);
+            }
+        }
+        let line = self.line_number_at(at);
+        if !looks_like_event(text, mapping) {
+            self.records.skipped.record_line(line, text);
+        } else if end == self.text.len() && text.contains('{') && !text.trim_end().ends_with('}') {
+            self.records.cut_off = Some(line);
+        } else {
+            let message = "this line looks like an event but cannot be read; repair or delete it";
+            return Err(Cursor::syntax_error(at, message));
+        }
+        Ok(end)
+    }
+}

@@ -1,0 +1,170 @@
+//! Parsing of recorded timestamps: nanoseconds, fractional seconds or ISO 8601 dates.
+
+use crate::history::value::Value;
+use crate::history::value::number::Decimal;
+
+const NANOS_PER_SECOND: i128 = 1_000_000_000;
+
+/// Smallest integer timestamp that is never read as seconds, because it would overflow 64 bits when
+/// converted to nanoseconds.
+const SECONDS_LIMIT: i128 = 100_000_000_000;
+/// Number of significant digits that a spreadsheet keeps in scientific notation.
+const SPREADSHEET_SIGNIFICANT_DIGITS: usize = 6;
+
+/// A unit of time, as the power of ten that converts it to nanoseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TimeUnit(u8);
+
+impl TimeUnit {
+    pub(crate) const NANOSECONDS: TimeUnit = TimeUnit(0);
+    pub(crate) const SECONDS: TimeUnit = TimeUnit(9);
+
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        match name {
+            "ns" => Some(TimeUnit::NANOSECONDS),
+            "us" | "µs" => Some(TimeUnit(3)),
+            "ms" => Some(TimeUnit(6)),
+            "s" => Some(TimeUnit::SECONDS),
+            _ => None,
+        }
+    }
+}
+
+/// Returns whether `number` is an integer that is too large to be seconds.
+fn is_too_large_for_seconds(number: &Decimal) -> bool {
+    number.is_integer()
+        && number.scaled_by_power_of_ten(0).is_none_or(|whole| whole >= SECONDS_LIMIT)
+}
+
+/// Returns whether `time` has a fractional part, in which case all times in its file are read as
+/// seconds.
+pub(crate) fn has_fraction(time: &Value) -> bool {
+    let (Value::Number(spelling) | Value::Text(spelling)) = time else { return false };
+    Decimal::parse(spelling.trim()).is_some_and(|it| {
+        !it.is_integer() || spelling.contains('.') && !is_too_large_for_seconds(&it)
+    })
+}
+
+/// Converts a time, which may be written as text, to nanoseconds.
+pub(crate) fn to_nanoseconds(time: &Value, TimeUnit(power): TimeUnit) -> Result<i128, String> {
+    let parsed = match time {
+        Value::Int(number) => Some(i128::from(*number) * 10i128.pow(power.into())),
+        Value::Number(spelling) | Value::Text(spelling) => {
+            let spelling = spelling.trim();
+            reject_spreadsheet_formatting(spelling)?;
+            match Decimal::parse(spelling).or_else(|| parse_space_separated_number(spelling)) {
+                Some(number) => number.scaled_by_power_of_ten(power.into()),
+                None => parse_date(spelling),
+            }
+        }
+        _ => None,
+    };
+    // Limit the magnitude, so that subtracting one time from another cannot overflow.
+    parsed.filter(|time| time.unsigned_abs() < 1 << 126).ok_or_else(|| {
+        format!(
+            "the time is {time}, which is not nanoseconds, seconds such as 1.5, or an ISO 8601 \
+             date; to use the order of the lines instead: --map time=none"
+        )
+    })
+}
+
+/// Rejects a timestamp that was damaged by number formatting: rounded to scientific notation by a
+/// spreadsheet, or written with an ambiguous comma.
+fn reject_spreadsheet_formatting(spelling: &str) -> Result<(), String> {
+    let is_numeric =
+        |text: &str| text.bytes().all(|byte| byte.is_ascii_digit() || b".,".contains(&byte));
+    let is_short = |(digits, _): (&str, &str)| {
+        is_numeric(digits)
+            && digits.bytes().filter(u8::is_ascii_digit).count() <= SPREADSHEET_SIGNIFICANT_DIGITS
+    };
+    let problem = if spelling.split_once("E+").is_some_and(is_short)
+        && Decimal::parse(&spelling.replace(',', "."))
+            .is_some_and(|it| is_too_large_for_seconds(&it))
+    {
+        "which has lost its last digits, probably in a spreadsheet; use the original file"
+    } else if spelling.contains(',') && is_numeric(spelling) {
+        "where the comma may separate thousands or decimals; save the times as plain numbers, such \
+         as 1500 or 1.5"
+    } else {
+        return Ok(());
+    };
+    Err(format!(
+        "the time is {spelling}, {problem}, or ignore timestamps and use the order of the lines: \
+         --map time=none"
+    ))
+}
+
+/// Parses a whole number whose thousands are separated by spaces, such as `1 500 000`.
+fn parse_space_separated_number(spelling: &str) -> Option<Decimal> {
+    let groups = || spelling.split([' ', '\u{A0}', '\u{202F}']);
+    let is_grouped = groups().skip(1).all(|group| group.len() == 3) && !spelling.contains('.');
+    is_grouped.then(|| Decimal::parse(&groups().collect::<String>()))?
+}
+
+/// Parses `2026-12-25T10:00:01.5+01:00` as nanoseconds since 1970. Without an offset it is UTC.
+fn parse_date(text: &str) -> Option<i128> {
+    let (day, rest) = text.split_once(['T', 't', ' '])?;
+    let (clock, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-', ' ']).unwrap_or(rest.len()));
+    let (clock, fraction) = clock.split_once(['.', ',']).unwrap_or((clock, "0"));
+    // Go's logger writes `2026/12/25`.
+    let [year, month, day] =
+        parse_three_numbers(day, '-').or_else(|| parse_three_numbers(day, '/'))?;
+    let [hour, minute, second] = parse_three_numbers(clock, ':')?;
+    let is_valid = (1..=12).contains(&month) && (1..=31).contains(&day) && year >= 1970;
+    if !is_valid || hour > 24 || minute > 59 || second > 60 {
+        return None;
+    }
+    // Count years from March, so that the leap day is the last day of its year.
+    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
+    let days = year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
+    let seconds =
+        (((days - 719_469) * 24 + hour) * 60 + minute - parse_utc_offset(zone.trim())?) * 60;
+    ((seconds + second) * NANOS_PER_SECOND)
+        .checked_add(Decimal::parse(&format!("0.{fraction}"))?.scaled_by_power_of_ten(9)?)
+}
+
+fn parse_three_numbers(text: &str, separator: char) -> Option<[i128; 3]> {
+    let mut parts = text.split(separator).map(|part| part.parse::<u16>().ok().map(i128::from));
+    let numbers = [parts.next()??, parts.next()??, parts.next()??];
+    parts.next().is_none().then_some(numbers)
+}
+
+/// Parses `Z`, `+01`, `+0100` or `+01:00` as minutes east of UTC.
+fn parse_utc_offset(zone: &str) -> Option<i128> {
+    if matches!(zone, "" | "Z" | "z" | "UTC") {
+        return Some(0);
+    }
+    let digits = zone.strip_prefix(['+', '-'])?.replace(':', "");
+    let number = i128::from(digits.parse::<u16>().ok()?);
+    let minutes = match digits.len() {
+        2 => number * 60,
+        4 => number / 100 * 60 + number % 100,
+        _ => return None,
+    };
+    Some(if zone.starts_with('-') { -minutes } else { minutes })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_nanoseconds_seconds_or_dates() {
+        let time = |time: Value, in_seconds| {
+            to_nanoseconds(
+                &time,
+                if in_seconds { TimeUnit::SECONDS } else { TimeUnit::NANOSECONDS },
+            )
+            .ok()
+        };
+        for text in ["1.5", " 1.5 ", "1.50000000099", "15e-1"] {
+            assert_eq!(time(text.into(), true), Some(1_500_000_000), "{text}");
+        }
+        assert_eq!(time("-0.25".into(), true), Some(-250_000_000));
+        assert_eq!([time(7.into(), false), time("7".into(), false)], [Some(7); 2]);
+        assert_eq!([time(7.into(), true), time("7".into(), true)], [Some(7 * NANOS_PER_SECOND); 2]);
+        for text in ["", ".", ".5", "noon", "1.5s", "2026-13-17T17:53:00.5Z", "1.-5", "+1"] {
+            assert_eq!(time(text.into(), true), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Grow-only set model: `add` inserts one element, and `read` returns all elements.
+//!
+//! ```json
+//! {"process":0,"type":"invoke","f":"add","value":7}
+//! {"process":0,"type":"ok","f":"add","value":7}
+//! {"process":1,"type":"invoke","f":"read","value":null}
+//! {"process":1,"type":"ok","f":"read","value":[3,7]}
+//! ```
+//!
+//! A `read` lists the elements in any order, each once; `nil` is the empty set. The function names
+//! are those of Jepsen's set tests.
+
+use std::sync::Arc;
+
+use crate::explain::{self, Case, Finding};
+use crate::history::{History, NEVER, Operation, Outcome, ValueId};
+use crate::linearizability::{self, Budget, Engine, Problem, decide_grow_only_set};
+use crate::model::{
+    Call, ModelError, Part, Specification, decode_part, group_by_key, malformed_result_error,
+    unknown_function_error,
+};
+
+/// Specification of a grow-only set.
+#[derive(Clone, Copy, Debug, Default)]
+#[doc(hidden)]
+pub struct GrowOnlySet;
+
+/// An operation on the set.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
+pub enum GrowOnlySetOperation {
+    /// Added this element if it was not already present.
+    Add(ValueId),
+    /// A read that returned exactly these elements, sorted. A read with duplicates is never legal.
+    Read(Arc<[ValueId]>),
+}
+
+use GrowOnlySetOperation::{Add, Read};
+
+pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<GrowOnlySet>>, ModelError> {
+    group_by_key(history)
+        .into_iter()
+        .map(|(key, ids)| {
+            decode_part(history, key, &ids, GrowOnlySet, |_, operation| {
+                decode_operation(history, operation)
+            })
+        })
+        .collect()
+}
+
+fn decode_operation(
+    history: &History,
+    operation: Operation<'_>,
+) -> Result<Option<GrowOnlySetOperation>, ModelError> {
+    match (operation.f(), operation.outcome()) {
+        ("add", _) => Ok(Some(Add(operation.input_id()))),
+        ("read", Outcome::Info | Outcome::Fail) => Ok(None),
+        ("read", Outcome::Ok) => {
+            let elements = match operation.output_id() {
+                ValueId::NIL => Some(&[][..]),
+                output => history.values().items(output),
+            };
+            let mut elements: Vec<ValueId> = elements
+                .ok_or_else(|| malformed_result_error(operation, "a list of all elements"))?
+                .to_vec();
+            elements.sort_unstable();
+            Ok(Some(Read(elements.into())))
+        }
+        _ => Err(unknown_function_error(operation, "grow-only-set")),
+    }
+}
+
+impl Specification for GrowOnlySet {
+    type Operation = GrowOnlySetOperation;
+    /// The elements, sorted.
+    type State = Arc<[ValueId]>;
+
+    fn init(&self) -> Self::State {
+        Arc::from([])
+    }
+
+    fn step(&self, elements: &Self::State, operation: &Self::Operation) -> Option<Self::State> {
+        match operation {
+            Add(element) => match elements.binary_search(element) {
+                Ok(_) => Some(Arc::clone(elements)),
+                Err(index) => {
+                    let (before, after) = elements.split_at(index);
+                    Some([before, &[*element], after].concat().into())
+                }
+            },
+            Read(returned) => (elements == returned).then(|| Arc::clone(elements)),
+        }
+    }
+
+    fn is_read(&self, operation: &Self::Operation) -> bool {
+        matches!(operation, Read(_))
+    }
+
+    fn observes(&self, observer: &Self::Operation, mutator: &Self::Operation) -> bool {
+        match (observer, mutator) {
+            (Read(elements), Add(element)) => elements.binary_search(element).is_ok(),
+            _ => false,
+        }
+    }
+
+    /// An indeterminate `add` can be dropped if no read returned its element.
+    fn unneeded(&self, calls: &[Call<Self::Operation>]) -> Vec<bool> {
+        let seen =
+            |add: &Self::Operation| calls.iter().any(|call| self.observes(&call.operation, add));
+        let unneeded = |call: &Call<_>| call.ret == NEVER && !seen(&call.operation);
+        calls.iter().map(unneeded).collect()
+    }
+
+    const ENGINES: &'static [Engine] = &[Engine::Elements];
+
+    fn decide_with(
+        _engine: Engine,
+        problem: &Problem<'_, Self>,
+        budget: &Budget,
+    ) -> Option<linearizability::Outcome<Self::State>> {
+        decide_grow_only_set(problem, budget)
+    }
+
+    fn diagnose(&self, case: &Case<'_, Self::Operation>) -> Option<Finding> {
+        explain::diagnose_set(case)
+    }
+
+    fn size(&self, elements: &Self::State) -> usize {
+        size_of_val(elements) + size_of_val::<[ValueId]>(elements)
+    }
+
+    fn describe(&self, history: &History, elements: &Self::State) -> String {
+        let element = |&element: &ValueId| history.values().get(element).to_string();
+        format!("{{{}}}", elements.iter().map(element).collect::<Vec<_>>().join(" "))
+    }
+}

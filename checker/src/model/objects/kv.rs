@@ -1,0 +1,348 @@
+//! Key-value store model with `get`, `put` and `append`, checked one key at a time. It covers the
+//! MIT 6.824 labs and append-only lists.
+//!
+//! Stores differ in what `append` does to an empty key, so this is inferred per key. If a get
+//! returned a list or a put wrote one, the key holds lists, and a single value `x` means `[x]`.
+//! Otherwise appends concatenate text, and a number stands for its digits. If a key is never
+//! appended to, its values are compared as they are. `nil`, `""` and `[]` all denote an empty key.
+
+use std::sync::Arc;
+
+use crate::explain::{self, Case, Finding};
+use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
+use crate::linearizability::{self, Budget, Engine, Problem};
+use crate::model::{
+    Call, ModelError, Part, RegisterOperation, Specification, decode_part, group_by_key,
+    unknown_function_error,
+};
+
+/// Specification of one key of a key-value store.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct Kv {
+    content_type: ContentType,
+    /// The results of all gets, sorted, without any that is a prefix of another. `None` until
+    /// [`Specification::focus`] sets it.
+    seen: Option<Arc<[Content]>>,
+}
+
+/// The type of a key's content, which determines how appends work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ContentType {
+    Whole,
+    Text,
+    List,
+}
+
+/// The content of a key. An empty key holds empty text, the empty list or `nil`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[doc(hidden)]
+pub enum Content {
+    /// An opaque value, for keys that are never appended to.
+    Whole(ValueId),
+    /// Concatenated text.
+    Text(Arc<str>),
+    /// A list of values.
+    List(Arc<[ValueId]>),
+    /// Stands for all contents that are not a prefix of any get's result. No get can observe them,
+    /// so the search treats them as one state.
+    Unseen,
+}
+
+/// An operation on a key.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
+pub enum KvOperation {
+    /// A get that returned this content.
+    Get(Content),
+    /// A put that replaced the content.
+    Put(Content),
+    /// An append of this suffix.
+    Append(Content),
+}
+
+use KvOperation::{Append, Get, Put};
+
+pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<Kv>>, ModelError> {
+    group_by_key(history)
+        .into_iter()
+        .map(|(key, ids)| {
+            let specification = Kv { content_type: infer_content_type(history, &ids), seen: None };
+            decode_part(history, key, &ids, specification, |kv, operation| {
+                kv.decode_operation(history, operation)
+            })
+        })
+        .collect()
+}
+
+fn is_get(operation: Operation<'_>) -> bool {
+    matches!(operation.f(), "get" | "read" | "r")
+}
+
+fn infer_content_type(history: &History, ids: &[OpId]) -> ContentType {
+    let operations = || ids.iter().map(|&id| history.operation(id));
+    if !operations().any(|operation| operation.f() == "append") {
+        return ContentType::Whole;
+    }
+    let is_list = |operation: Operation<'_>| {
+        let value = match is_get(operation) {
+            true => operation.output_id(),
+            false if operation.f() == "append" => return false,
+            false => operation.input_id(),
+        };
+        history.values().items(value).is_some()
+    };
+    if operations().any(is_list) { ContentType::List } else { ContentType::Text }
+}
+
+impl Kv {
+    fn decode_operation(
+        &self,
+        history: &History,
+        operation: Operation<'_>,
+    ) -> Result<Option<KvOperation>, ModelError> {
+        let input = || operation.input_id();
+        match operation.f() {
+            _ if is_get(operation) => Ok(match operation.outcome() {
+                Outcome::Info => None,
+                Outcome::Ok | Outcome::Fail => {
+                    Some(Get(self.decode_content(history, operation.output_id())))
+                }
+            }),
+            "put" | "write" | "w" => Ok(Some(Put(self.decode_content(history, input())))),
+            "append" => Ok(Some(Append(match self.content_type {
+                // The appended value is one item, even if it is itself a list.
+                ContentType::List => Content::List(Arc::from([input()])),
+                ContentType::Text | ContentType::Whole => self.decode_content(history, input()),
+            }))),
+            _ => Err(unknown_function_error(operation, "kv")),
+        }
+    }
+
+    fn decode_content(&self, history: &History, value: ValueId) -> Content {
+        let values = history.values();
+        let empty = match values.atom(value) {
+            Some(Value::Nil) => true,
+            Some(Value::Text(text)) => text.is_empty(),
+            Some(_) => false,
+            None => values.items(value).is_some_and(<[ValueId]>::is_empty),
+        };
+        match self.content_type {
+            _ if empty => self.init(),
+            ContentType::Whole => Content::Whole(value),
+            ContentType::Text => Content::Text(match values.get(value) {
+                Value::Text(text) => text,
+                other => Arc::from(other.to_string()),
+            }),
+            ContentType::List => Content::List(match values.items(value) {
+                Some(items) => Arc::from(items),
+                None => Arc::from([value]),
+            }),
+        }
+    }
+}
+
+/// Returns the results of completed gets, sorted, without those that are a prefix of another.
+fn longest_get_results(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
+    let got = |call: &Call<KvOperation>| match &call.operation {
+        Get(content) if call.ret != NEVER => Some(content.clone()),
+        Get(_) | Put(_) | Append(_) => None,
+    };
+    let mut gets: Vec<Content> = calls.iter().filter_map(got).collect();
+    gets.sort_unstable();
+    // In sorted order, a prefix is directly followed by its extensions.
+    gets.dedup_by(|later, earlier| {
+        let continues = later.starts_with(earlier);
+        if continues {
+            std::mem::swap(later, earlier);
+        }
+        continues
+    });
+    gets.into()
+}
+
+impl Kv {
+    /// Returns whether `start` followed by `suffix` is a prefix of some get's result. Always
+    /// returns `true` until [`Specification::focus`] has collected those results.
+    fn is_prefix_of_some_get_result(&self, start: &Content, suffix: &Content) -> bool {
+        let Some(seen) = &self.seen else { return true };
+        let first = seen.partition_point(|content| content < start);
+        let mut extensions = seen[first..].iter().take_while(|content| content.starts_with(start));
+        extensions.any(|content| content.continues_with(start, suffix))
+    }
+}
+
+impl KvOperation {
+    /// Converts a get or put of an opaque value to the equivalent register operation.
+    fn as_register(&self) -> Option<RegisterOperation> {
+        match *self {
+            Get(Content::Whole(value)) => Some(RegisterOperation::Read(value)),
+            Put(Content::Whole(value)) => Some(RegisterOperation::Write(value)),
+            _ => None,
+        }
+    }
+}
+
+impl Content {
+    /// Returns whether `self` begins with `start` followed by `suffix`. The caller must ensure that
+    /// it begins with `start`.
+    fn continues_with(&self, start: &Content, suffix: &Content) -> bool {
+        match (self, start, suffix) {
+            (Content::Text(text), Content::Text(start), Content::Text(suffix)) => {
+                text[start.len()..].starts_with(&**suffix)
+            }
+            (Content::List(list), Content::List(start), Content::List(suffix)) => {
+                list[start.len()..].starts_with(suffix)
+            }
+            _ => false,
+        }
+    }
+
+    fn concatenate(&self, suffix: &Content) -> Content {
+        match (self, suffix) {
+            (Content::Text(text), Content::Text(suffix)) => {
+                Content::Text([&**text, suffix].concat().into())
+            }
+            (Content::List(list), Content::List(suffix)) => {
+                Content::List([&**list, suffix].concat().into())
+            }
+            (Content::Unseen, _) => Content::Unseen,
+            // All contents of a key have the same type, and opaque values are never concatenated.
+            (_, suffix) => suffix.clone(),
+        }
+    }
+
+    pub(crate) fn starts_with(&self, start: &Content) -> bool {
+        match (self, start) {
+            (Content::Text(text), Content::Text(start)) => text.starts_with(&**start),
+            (Content::List(list), Content::List(start)) => list.starts_with(start),
+            (whole, start) => whole == start,
+        }
+    }
+
+    pub(crate) fn contains(&self, part: &Content) -> bool {
+        match (self, part) {
+            (Content::Text(text), Content::Text(part)) => text.contains(&**part),
+            (Content::List(list), Content::List(part)) => {
+                part.iter().all(|item| list.contains(item))
+            }
+            (whole, part) => whole == part,
+        }
+    }
+}
+
+impl Specification for Kv {
+    type Operation = KvOperation;
+    type State = Content;
+
+    fn init(&self) -> Content {
+        match self.content_type {
+            ContentType::Whole => Content::Whole(ValueId::NIL),
+            ContentType::Text => Content::Text(Arc::from("")),
+            ContentType::List => Content::List(Arc::from([])),
+        }
+    }
+
+    fn step(&self, state: &Content, operation: &KvOperation) -> Option<Content> {
+        let empty = self.init();
+        match operation {
+            Get(content) => (state == content).then(|| state.clone()),
+            Put(content) if !self.is_prefix_of_some_get_result(&empty, content) => {
+                Some(Content::Unseen)
+            }
+            Put(content) => Some(content.clone()),
+            Append(content) if !self.is_prefix_of_some_get_result(state, content) => {
+                Some(Content::Unseen)
+            }
+            Append(content) => Some(state.concatenate(content)),
+        }
+    }
+
+    /// Shrinks the state space by merging all contents that no get can observe, even after appends,
+    /// into the single state `Unseen`.
+    fn focus(&self, calls: &[Call<KvOperation>]) -> Option<Self> {
+        let seen = (self.content_type != ContentType::Whole).then(|| longest_get_results(calls))?;
+        Some(Kv { content_type: self.content_type, seen: Some(seen) })
+    }
+
+    fn lost(&self, state: &Content) -> usize {
+        usize::from(*state == Content::Unseen)
+    }
+
+    fn is_read(&self, operation: &KvOperation) -> bool {
+        matches!(operation, Get(_))
+    }
+
+    fn overwrites(&self, operation: &KvOperation) -> bool {
+        matches!(operation, Put(_))
+    }
+
+    /// A get after a put starts with the put's value, and a get after an append contains the
+    /// appended value.
+    fn observes(&self, observer: &KvOperation, mutator: &KvOperation) -> bool {
+        match (observer, mutator) {
+            (Get(got), Put(put)) => got.starts_with(put),
+            (Get(got), Append(appended)) => got.contains(appended),
+            _ => false,
+        }
+    }
+
+    /// An indeterminate put or append can be dropped if no get result shows its value. In that case
+    /// no get can lie between that operation and the next put, so no result depends on it.
+    fn unneeded(&self, calls: &[Call<KvOperation>]) -> Vec<bool> {
+        let gets: Vec<KvOperation> = match self.content_type {
+            ContentType::Whole => calls.iter().map(|call| call.operation.clone()).collect(),
+            // Gets whose result is a prefix of another result can be skipped, because the longer
+            // result contains everything that they contain.
+            ContentType::Text | ContentType::List => {
+                longest_get_results(calls).iter().cloned().map(Get).collect()
+            }
+        };
+        let seen = |operation| gets.iter().any(|get| self.observes(get, operation));
+        calls.iter().map(|call| call.ret == NEVER && !seen(&call.operation)).collect()
+    }
+
+    const ENGINES: &'static [Engine] = &[Engine::Zones, Engine::Lazy];
+
+    fn decide_with(
+        engine: Engine,
+        problem: &Problem<'_, Self>,
+        budget: &Budget,
+    ) -> Option<linearizability::Outcome<Content>> {
+        match engine {
+            Engine::Zones => linearizability::decide_kv(problem, budget),
+            Engine::Lazy => {
+                let &Content::Whole(start) = problem.start else { return None };
+                let as_register = KvOperation::as_register;
+                let decided =
+                    linearizability::decide_lazily(start, problem.calls, as_register, budget)?;
+                Some(decided.map_states(Content::Whole))
+            }
+            Engine::Elements | Engine::General => None,
+        }
+    }
+
+    fn diagnose(&self, case: &Case<'_, KvOperation>) -> Option<Finding> {
+        explain::diagnose_kv(case)
+    }
+
+    fn size(&self, state: &Content) -> usize {
+        let owned = match state {
+            Content::Whole(_) | Content::Unseen => 0,
+            Content::Text(text) => text.len(),
+            Content::List(items) => size_of_val::<[ValueId]>(items),
+        };
+        size_of::<Content>() + owned
+    }
+
+    fn describe(&self, history: &History, state: &Content) -> String {
+        match state {
+            Content::Whole(value) => history.values().get(*value).to_string(),
+            Content::Text(text) => format!("{text:?}"),
+            Content::List(items) => {
+                Value::list(items.iter().map(|&item| history.values().get(item))).to_string()
+            }
+            Content::Unseen => "a value that no get returned".to_owned(),
+        }
+    }
+}

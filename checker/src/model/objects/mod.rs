@@ -1,0 +1,15 @@
+//! The sequential specifications of the built-in data types.
+
+pub(crate) mod cas_register;
+pub(crate) mod container;
+pub(crate) mod counter;
+pub(crate) mod fencing_token;
+pub(crate) mod grow_only_set;
+pub(crate) mod kv;
+pub(crate) mod multi_register;
+pub(crate) mod mutex;
+pub(crate) mod owner_lock;
+pub(crate) mod priority_queue;
+pub(crate) mod queue;
+pub(crate) mod set;
+pub(crate) mod stack;

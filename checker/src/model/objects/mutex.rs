@@ -1,0 +1,81 @@
+//! Mutex model with `acquire` and `release`. As in Knossos, the holder is not tracked: any process
+//! may release a held mutex.
+
+use crate::explain::{self, Case, Finding};
+use crate::history::History;
+use crate::linearizability::{self, Budget, Engine, Problem, decide_mutex};
+use crate::model::{
+    ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
+};
+
+/// Specification of a mutex without an owner.
+#[derive(Clone, Copy, Debug, Default)]
+#[doc(hidden)]
+pub struct Mutex;
+
+/// An operation on a mutex.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
+pub enum MutexOperation {
+    /// Acquired the mutex, which must have been free.
+    Acquire,
+    /// Released the mutex, which must have been held.
+    Release,
+}
+
+pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<Mutex>>, ModelError> {
+    group_by_key(history)
+        .into_iter()
+        .map(|(key, ids)| {
+            decode_part(history, key, &ids, Mutex, |_, operation| match operation.f() {
+                "acquire" => Ok(Some(MutexOperation::Acquire)),
+                "release" => Ok(Some(MutexOperation::Release)),
+                _ => Err(unknown_function_error(operation, "mutex")),
+            })
+        })
+        .collect()
+}
+
+impl Specification for Mutex {
+    type Operation = MutexOperation;
+    /// Whether the mutex is held.
+    type State = bool;
+
+    fn init(&self) -> bool {
+        false
+    }
+
+    fn step(&self, held: &bool, operation: &MutexOperation) -> Option<bool> {
+        match operation {
+            MutexOperation::Acquire => (!held).then_some(true),
+            MutexOperation::Release => held.then_some(false),
+        }
+    }
+
+    fn overwrites(&self, _operation: &MutexOperation) -> bool {
+        true
+    }
+
+    fn observes(&self, observer: &MutexOperation, mutator: &MutexOperation) -> bool {
+        // Acquires and releases must alternate, so each depends only on the other kind.
+        observer != mutator
+    }
+
+    const ENGINES: &'static [Engine] = &[Engine::Elements];
+
+    fn decide_with(
+        _engine: Engine,
+        problem: &Problem<'_, Self>,
+        budget: &Budget,
+    ) -> Option<linearizability::Outcome<bool>> {
+        decide_mutex(problem, budget)
+    }
+
+    fn diagnose(&self, case: &Case<'_, MutexOperation>) -> Option<Finding> {
+        explain::diagnose_mutex(case)
+    }
+
+    fn describe(&self, _history: &History, held: &bool) -> String {
+        if *held { "held" } else { "free" }.to_owned()
+    }
+}

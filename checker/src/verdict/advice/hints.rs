@@ -1,0 +1,364 @@
+//! Hints about the assumptions that a verdict may depend on: the initial state, the meaning of
+//! `nil`, and keys inside values. They apply to every model and to every guarantee.
+
+use rustc_hash::FxHashSet;
+
+use crate::explain::Cause;
+use crate::history::{History, Operation, Outcome, Value, ValueId};
+use crate::linearizability::{Budget, Limit, Options};
+use crate::model::{Model, NilRead};
+use crate::transactions::Anomaly;
+use crate::verdict::guarantees::{first_violated, undecided};
+use crate::verdict::input::subject::{Subject, Transactions};
+use crate::verdict::{Extra, Report, Spec, VerdictKind};
+
+const KEYED: &str = "if these are [key value] pairs, use --keyed true";
+
+/// The hint for a lock whose fencing tokens increase, but which had two holders.
+pub(crate) const EXPIRING_LOCK: &str =
+    "if the lock may expire, so that only its tokens must increase, use --model fencing-token";
+
+/// Returns an assumption about `history` on which the verdict in `report` may depend.
+pub(crate) fn hint(
+    spec: &Spec,
+    report: &Report,
+    history: &History,
+    budget: &Budget,
+) -> Option<String> {
+    let checked = Checked { spec, report, history, budget };
+    match (&report.subject, report.verdict()) {
+        (Some(Subject::Transactions(kind)), VerdictKind::Violation) => {
+            let anomaly = first_violated(&report.guarantees)?.transactions.as_ref()?.anomaly;
+            let hint = "if that is the key's initial value, begin the history with an operation \
+                        `init` whose value maps each key to its initial value";
+            (anomaly == Anomaly::ThinAirRead && *kind != Transactions::ListAppend)
+                .then(|| hint.to_owned())
+        }
+        (_, VerdictKind::Violation) => keyed_hint(history).or_else(|| checked.violation_hint()),
+        (Some(Subject::Object(model)), verdict)
+            if verdict == VerdictKind::Valid || report.witness.is_some() =>
+        {
+            checked.ignored_nil_reads_hint(model)
+        }
+        _ => None,
+    }
+}
+
+/// Extends the error `message` if the values of `history` may be `[key value]` pairs.
+pub(crate) fn with_keyed_hint(message: String, history: &History) -> String {
+    keyed_hint(history).map(|hint| format!("{message}; {hint}")).unwrap_or(message)
+}
+
+/// Returns a hint for a `value` that the model rejects, if it may be a `[key value]` pair.
+pub(crate) fn malformed_value_hint(value: &Value) -> Option<String> {
+    matches!(value.as_list(), Some([Value::Int(_) | Value::Text(_), _]))
+        .then(|| format!("the value is a pair; {KEYED}"))
+}
+
+/// Returns a hint if every argument is a pair, although its operation does not need one.
+fn keyed_hint(history: &History) -> Option<String> {
+    let values = history.values();
+    let is_pair = |it: Operation<'_>| match (it.f(), values.items(it.input_id())) {
+        _ if it.key_id().is_some() => false,
+        ("cas", Some(&[_, value])) => values.items(value).is_some(),
+        (_, Some(&[key, _])) => values.items(key).is_none(),
+        _ => false,
+    };
+    (!history.is_empty() && history.operations().all(is_pair))
+        .then(|| format!("every argument is a pair; {KEYED}"))
+}
+
+/// A finished check.
+struct Checked<'a> {
+    spec: &'a Spec,
+    report: &'a Report,
+    history: &'a History,
+    budget: &'a Budget,
+}
+
+impl Checked<'_> {
+    /// Checks the history again as `model`, without explaining the result.
+    fn check_as(&self, model: Model, limit: Limit) -> Option<Report> {
+        let limits = Options { limit, explanation_limit: Limit::Steps(0), ..self.spec.limits };
+        let spec = self.spec.clone().limits(limits).certify(false).extra(Extra::Nothing);
+        spec.check_as(&Subject::Object(model), self.history).ok()
+    }
+
+    /// Returns a hint if the history is valid only because its reads of `nil` are ignored.
+    fn ignored_nil_reads_hint(&self, model: &Model) -> Option<String> {
+        let mut strict = model.clone();
+        let (Model::Register { nil, .. }
+        | Model::CasRegister { nil, .. }
+        | Model::MultiRegister { nil, .. }) = &mut strict
+        else {
+            return None;
+        };
+        if std::mem::replace(nil, NilRead::Absent) == NilRead::Absent {
+            return None;
+        }
+        let reads: usize = self.history.operations().map(count_nil_reads).sum();
+        if reads == 0 {
+            return None;
+        }
+        let depends = match self.check_as(strict, self.budget.remaining())?.verdict() {
+            verdict if verdict == self.report.verdict() => return None,
+            VerdictKind::Valid => return None,
+            VerdictKind::Violation => "depends",
+            VerdictKind::Unknown => "may depend",
+        };
+        let (noun, name) = (if reads == 1 { "read" } else { "reads" }, model.name());
+        Some(format!(
+            "this verdict {depends} on ignoring {reads} {noun} of nil, as Knossos does; if nil means \
+             that there was no value, use --model '{name}(nil=absent)'"
+        ))
+    }
+
+    /// Suggests a cause of the violation other than a bug in the store.
+    fn violation_hint(&self) -> Option<String> {
+        let Checked { report, history, .. } = *self;
+        let row = first_violated(&report.guarantees)?;
+        let suspect = match &report.counterexample {
+            Some(found) => history.operation(found.explanation.operation),
+            None => {
+                let mut proof = row.operations.iter().map(|it| history.operation(it.id));
+                proof.rfind(|it| is_read(it.f()) || matches!(it.f(), "cas" | "drain"))?
+            }
+        };
+        let (name, model) = match &report.subject {
+            Some(Subject::Object(model)) => (model.name(), Some(model)),
+            Some(Subject::Collection(collection)) => (collection.name(), None),
+            _ => (&*report.model, None),
+        };
+        let initial = || match model {
+            Some(model @ (Model::Register { .. } | Model::CasRegister { .. })) => {
+                self.initial_value_hint(model, suspect)
+            }
+            Some(Model::MultiRegister { initial, .. }) => {
+                let cause = report.counterexample.as_ref()?.explanation.cause;
+                (cause == Cause::ValueFromNowhere && initial.is_empty())
+                    .then(|| initial_values_hint(suspect))
+            }
+            _ => initial_state_hint(name, history, suspect),
+        };
+        key_type_hint(history, suspect).or_else(initial).or_else(|| nil_hint(model, suspect))
+    }
+
+    /// Suggests an initial value for a register.
+    fn initial_value_hint(&self, model: &Model, suspect: Operation<'_>) -> Option<String> {
+        let name = model.name();
+        if let Some(value) = self.find_initial_value(model, suspect) {
+            let holds = match self.report.counterexample {
+                Some(_) => "the history is linearizable",
+                None => "the guarantees hold",
+            };
+            return Some(format!(
+                "{holds} if {value} is the initial value; if so, use --model '{name}({value})'"
+            ));
+        }
+        let (Model::Register { initial, .. } | Model::CasRegister { initial, .. }) = model else {
+            return None;
+        };
+        let observed = observed_value(suspect);
+        let is_initial = initial.is_nil()
+            && is_unwritten(self.history, suspect, &observed)
+            && !earlier(self.history, suspect).any(is_overwrite);
+        is_initial.then(|| {
+            format!(
+                "nothing had been written yet; if {observed} is the initial value, \
+                 use --model '{name}({observed})'"
+            )
+        })
+    }
+
+    /// Returns an initial value with which a register satisfies the specification, if a short
+    /// search finds one. It tries the value that `suspect` observed, and the first few values that
+    /// other operations observed on the same key.
+    fn find_initial_value(&self, model: &Model, suspect: Operation<'_>) -> Option<Value> {
+        const MAX_EXTRA_CANDIDATES: usize = 8;
+        /// For a longer history, only one initial value is tried, because each costs a check of the
+        /// whole history.
+        const MAX_OPS_FOR_EXTRA_CANDIDATES: usize = 100_000;
+        let is_short = self.history.len() <= MAX_OPS_FOR_EXTRA_CANDIDATES;
+        let observers = on_same_key(self.history, suspect)
+            .filter(|it| it.outcome() == Outcome::Ok && !is_overwrite(*it))
+            .take(if is_short { MAX_EXTRA_CANDIDATES } else { 0 });
+        let mut candidates = vec![observed_value(suspect)];
+        for value in observers.map(observed_value) {
+            if !candidates.contains(&value) {
+                candidates.push(value);
+            }
+        }
+        let within_budget = candidates.into_iter().take_while(|_| !self.budget.is_exhausted());
+        within_budget.filter(|value| !value.is_nil()).find(|value| {
+            let mut other = model.clone();
+            if let Model::Register { initial, .. } | Model::CasRegister { initial, .. } = &mut other
+            {
+                *initial = value.clone();
+            }
+            let limit = match self.report.counterexample {
+                Some(_) => Limit::Steps(100_000),
+                None => self.budget.quarter().remaining(),
+            };
+            self.check_as(other, limit).is_some_and(|it| {
+                first_violated(&it.guarantees).or(undecided(&it.guarantees)).is_none()
+            })
+        })
+    }
+}
+
+/// Returns a hint if another key differs from that of `suspect` only in its type.
+fn key_type_hint(history: &History, suspect: Operation<'_>) -> Option<String> {
+    let key = suspect.key()?;
+    let name = key.name();
+    let mut keys = history.operations().filter_map(|it| it.key());
+    let other = keys.find(|it| *it != key && it.name() == name)?;
+    Some(format!(
+        "{key} and {other} are different keys; if they are meant to be the same, \
+         record them with the same type"
+    ))
+}
+
+/// Returns a hint if `suspect` read `nil`, which some clients record for an unknown result.
+fn nil_hint(model: Option<&Model>, suspect: Operation<'_>) -> Option<String> {
+    let advice = match model {
+        _ if count_nil_reads(suspect) == 0 => return None,
+        Some(
+            model @ (Model::Register { nil, .. }
+            | Model::CasRegister { nil, .. }
+            | Model::MultiRegister { nil, .. }),
+        ) => {
+            // With other options, the user has chosen the meaning of `nil`.
+            let has_defaults = *nil == NilRead::Absent && model.to_string() == model.name();
+            has_defaults.then(|| format!("use --model '{}(nil=unknown)'", model.name()))?
+        }
+        _ => "record such an operation as `info`".to_owned(),
+    };
+    Some(format!("if nil means that the result is unknown, {advice}"))
+}
+
+/// Returns a hint if `suspect` may have observed data from before the test, for a `model` that has
+/// no option for its initial state.
+fn initial_state_hint(model: &str, history: &History, suspect: Operation<'_>) -> Option<String> {
+    let result = suspect.output();
+    let invoked = || {
+        on_same_key(history, suspect)
+            .filter(|it| it.call() < suspect.ret() && it.id() != suspect.id())
+    };
+    // An equal operation that completed earlier would have observed that data too.
+    let same = || {
+        earlier(history, suspect)
+            .filter(|it| it.f() == suspect.f() && it.input_id() == suspect.input_id())
+    };
+    let is_first = || same().next().is_none();
+    let has_unwritten = || is_unwritten(history, suspect, &result);
+    let is_leftover = || has_unwritten() && !same().any(|it| it.output_id() == ValueId::NIL);
+    let (f, is_initial) = match model {
+        "kv" | "no model" => {
+            let is_initial = is_first() && has_unwritten();
+            ("write", is_initial && !earlier(history, suspect).any(is_overwrite))
+        }
+        "grow-only-set" | "set-full" => ("add", is_first() && has_unwritten()),
+        "queue" | "total-queue" => ("enqueue", is_leftover()),
+        "stack" => ("push", is_leftover()),
+        "priority-queue" => ("insert", is_leftover()),
+        "set" => {
+            let mut uses = invoked().filter(|it| it.input_id() == suspect.input_id());
+            ("add", is_first() && uses.all(|it| it.f() != "add"))
+        }
+        "mutex" | "owner-lock" => ("acquire", invoked().all(|it| it.f() != "acquire")),
+        "counter" => {
+            let additions = invoked().chain([suspect]).filter(|it| it.f() != "read");
+            let amounts = additions.map(|it| it.input().as_int().unwrap_or(1).unsigned_abs());
+            let reach = amounts.fold(0, u64::saturating_add);
+            ("add", is_first() && result.as_int().is_some_and(|it| it.unsigned_abs() > reach))
+        }
+        "etcd" => {
+            let hint = "the initial state is an empty store at revision 1; if the store had been \
+                        used before, record its earlier writes too";
+            return earlier(history, suspect).next().is_none().then(|| hint.to_owned());
+        }
+        _ => return None,
+    };
+    is_initial.then(|| {
+        format!(
+            "if the store held data before the test, begin the history with `{f}` operations that \
+             create that initial state"
+        )
+    })
+}
+
+/// Suggests a `--model` option that sets the registers' initial values to those that `transaction`
+/// read.
+fn initial_values_hint(transaction: Operation<'_>) -> String {
+    let read = |(register, value): (Value, Value)| format!("{register}={value}");
+    let read = Vec::from_iter(read_steps(transaction).into_iter().map(read)).join(", ");
+    format!("if the values read are the initial values, use --model 'multi-register({read})'")
+}
+
+/// Returns the register and the result of each read in `transaction`.
+fn read_steps(transaction: Operation<'_>) -> Vec<(Value, Value)> {
+    let read = |step: &Value| match step.as_list()? {
+        [f, register, value] if is_read(f.as_text()?) => Some((register.clone(), value.clone())),
+        _ => None,
+    };
+    transaction.output().as_list().unwrap_or_default().iter().filter_map(read).collect()
+}
+
+/// Counts the reads of `nil` in an operation, which may be a transaction.
+fn count_nil_reads(operation: Operation<'_>) -> usize {
+    match operation.f() {
+        _ if operation.outcome() != Outcome::Ok => 0,
+        "txn" => read_steps(operation).iter().filter(|(_, value)| value.is_nil()).count(),
+        f => usize::from(is_read(f) && operation.output_id() == ValueId::NIL),
+    }
+}
+
+fn is_read(f: &str) -> bool {
+    matches!(f, "read" | "r" | "get" | "dequeue" | "pop" | "poll")
+}
+
+fn is_overwrite(operation: Operation<'_>) -> bool {
+    matches!(operation.f(), "write" | "w" | "put")
+}
+
+/// Returns the value that a read returned, or that a compare-and-set expected.
+fn observed_value(operation: Operation<'_>) -> Value {
+    match (operation.f(), operation.input().as_list()) {
+        ("cas", Some([expected, _])) => expected.clone(),
+        _ => operation.output(),
+    }
+}
+
+fn on_same_key<'h>(
+    history: &'h History,
+    operation: Operation<'h>,
+) -> impl Iterator<Item = Operation<'h>> {
+    history.operations().filter(move |it| it.key_id() == operation.key_id())
+}
+
+/// Returns the operations on the key of `operation` that succeeded before it was invoked.
+fn earlier<'h>(
+    history: &'h History,
+    operation: Operation<'h>,
+) -> impl Iterator<Item = Operation<'h>> {
+    on_same_key(history, operation)
+        .filter(move |it| it.outcome() == Outcome::Ok && it.ret() < operation.call())
+}
+
+/// Returns whether no operation on the key of `observer` tried to write `observed`, one of its
+/// items, or the start of its text.
+fn is_unwritten(history: &History, observer: Operation<'_>, observed: &Value) -> bool {
+    let written = on_same_key(history, observer).map(|it| match (it.f(), it.input()) {
+        ("cas", Value::List(pair)) => pair.last().cloned().unwrap_or_default(),
+        (_, argument) => argument,
+    });
+    let written: FxHashSet<Value> = written.chain([Value::Nil, Value::text("")]).collect();
+    let begins = |text: &str, it: &Value| *it != Value::text("") && text.starts_with(&it.name());
+    let appends = history.functions().any(|f| f == "append");
+    match observed {
+        _ if written.contains(observed) => false,
+        Value::List(items) => items.iter().any(|item| !written.contains(item)),
+        Value::Text(text) if appends => !written.iter().any(|it| begins(text, it)),
+        _ => true,
+    }
+}

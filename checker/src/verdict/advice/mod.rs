@@ -1,0 +1,5 @@
+//! Warnings and hints that accompany a verdict or an error.
+
+pub(crate) mod caveats;
+pub(crate) mod hints;
+pub(crate) mod unknown_functions;

@@ -1,0 +1,88 @@
+//! Checks a report of etcd's robustness tests as one run: the operations of all clients against the
+//! `etcd` model, and their watches against each other and the writes.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::collections::Collection;
+use crate::history::{Event, EventType, History, LoadError, Process, Value};
+use crate::linearizability::Budget;
+use crate::model::{EtcdWrite, etcd_writes};
+use crate::verdict::guarantees::{Guarantees, Row, collection_rows_within};
+use crate::verdict::{CheckError, EvaluationError};
+
+/// Returns the `operations.json` and `watch.json` of each `client-*` directory in `report`. The list
+/// is empty unless `report` is a report of etcd's robustness tests.
+#[doc(hidden)]
+pub fn etcd_report_files(report: &Path) -> Vec<PathBuf> {
+    let entries = report.read_dir().into_iter().flatten().flatten();
+    let clients = entries.filter(|it| it.file_name().as_encoded_bytes().starts_with(b"client-"));
+    let files =
+        clients.flat_map(|it| ["operations.json", "watch.json"].map(|name| it.path().join(name)));
+    let mut files = Vec::from_iter(files.filter(|file| file.is_file()));
+    files.sort();
+    let is_etcd = |file: &PathBuf| crate::history::is_etcd_report_file(file);
+    if files.iter().any(is_etcd) { files } else { Vec::new() }
+}
+
+/// The events of one `watch.json`, with the name of that file.
+pub(crate) type WatchFile = (String, Vec<Event>);
+
+/// Returns a history of the `writes` of `operations` as puts, followed by the watches of `files`.
+/// Watches have no times, so any put may be the source of any event.
+pub(crate) fn watch_history(
+    operations: &History,
+    writes: Vec<EtcdWrite>,
+    files: Vec<WatchFile>,
+) -> Result<History, CheckError> {
+    let (mut events, mut clients) = (Vec::new(), Vec::<Arc<str>>::new());
+    for EtcdWrite { by, key, value, revision } in writes {
+        let by = operations.operation(by);
+        let put = Event {
+            index: 0,
+            time: None,
+            process: Process::Client(clients.len() as u64),
+            kind: EventType::Invoke,
+            f: "put".into(),
+            key: Some(Value::Text(key)),
+            value: value.clone(),
+            node: None,
+            error: None,
+            line: by.call_place().line,
+        };
+        let result = revision.map(|revision| Value::list([revision.into(), value]));
+        let completion = result.map(|value| Event { kind: EventType::Ok, value, ..put.clone() });
+        events.extend([put].into_iter().chain(completion));
+        clients.push(by.client().into());
+    }
+    let first_file = files.first().map(|it| it.0.clone()).unwrap_or_default();
+    for (file, watches) in files {
+        for event in watches {
+            if event.kind == EventType::Invoke {
+                clients.push(format!("a watch in {file}").into());
+            }
+            let process = Process::Client(clients.len().saturating_sub(1) as u64);
+            events.push(Event { process, ..event });
+        }
+    }
+    let history = History::from_events(&events);
+    let mut history = history.map_err(|error| LoadError::History { file: first_file, error })?;
+    history.clients = (0..).zip(clients).collect();
+    Ok(history)
+}
+
+/// Checks the watches of `files` against the writes in `operations`, the history called `name`.
+pub(crate) fn watch_rows(
+    (name, operations): (&str, &History),
+    files: Vec<WatchFile>,
+    (required, budget): (&Guarantees, &Budget),
+) -> Result<Vec<Row>, CheckError> {
+    let failed = |error: EvaluationError| CheckError::of(name.to_owned(), error);
+    let writes = etcd_writes(operations).map_err(|error| failed(error.into()))?;
+    let history = watch_history(operations, writes, files)?;
+    let rows = collection_rows_within(&history, &Collection::Watch, required, budget);
+    let mut rows = rows.map_err(|error| failed(error.into()))?;
+    // Their ids do not refer to the report's history.
+    rows.iter_mut().for_each(|row| row.operations.clear());
+    Ok(rows)
+}

@@ -1,0 +1,286 @@
+//! Checks transactions against isolation levels, and reports the results as guarantee rows.
+
+mod deprecated;
+
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use crate::history::{self, Outcome};
+use crate::linearizability::{Budget, Limit};
+use crate::transactions::{
+    self, Answer, Contradiction, Decided, ElleAnswer, ElleLevel, History, InvalidHistory,
+    Isolation, Level, MicroOp, Options, Order, Report, Violation, Witness,
+};
+
+use crate::verdict::OperationLine;
+use crate::verdict::guarantees::{Row, Status};
+
+#[doc(hidden)]
+pub use deprecated::*;
+
+/// The result of checking a history of transactions.
+#[derive(Debug)]
+pub struct IsolationResult {
+    /// The result for each requested isolation level.
+    pub rows: Vec<Row>,
+    /// The detailed results for all isolation levels up to the strongest requested one.
+    pub report: Report,
+    /// The line on which each transaction completed, indexed by its position in the history.
+    pub lines: Vec<u32>,
+    /// Number of transactions.
+    pub transactions: usize,
+    /// The result and duration of verifying the witnesses, if verification was requested.
+    pub verified: Option<(Result<(), Contradiction>, Duration)>,
+}
+
+/// An order of the transactions that proves that the history satisfies an isolation level.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LevelOrder {
+    /// The isolation level that the order satisfies.
+    pub level: Level,
+    /// The transactions in order, each identified by the line of its completion in the history
+    /// file. A transaction that reads from a snapshot appears twice: where it takes its snapshot,
+    /// and where it commits.
+    pub lines: Vec<u32>,
+}
+
+impl IsolationResult {
+    /// Returns a witness for each of the strongest isolation levels that the history satisfies. A
+    /// witness is an order of the transactions that is valid at that level.
+    pub(crate) fn witness_orders(&self) -> Vec<LevelOrder> {
+        let line = |position: &u32| self.lines[*position as usize];
+        let order = |it: &Witness| LevelOrder {
+            level: it.level,
+            lines: it.order.iter().map(line).collect(),
+        };
+        self.report.witnesses.iter().map(order).collect()
+    }
+
+    /// Returns the text that explains the result. If the user requested isolation levels, it
+    /// describes the violation of the weakest required level. Otherwise it lists the results for
+    /// all levels.
+    pub(crate) fn explanation_text(&self, has_named_levels: bool) -> String {
+        let report = &self.report;
+        if !has_named_levels {
+            return format!("\n{report}");
+        }
+        let required = self.rows.iter().filter(|row| row.given);
+        let violations = required.filter_map(|row| row.transactions.as_deref());
+        let proof = violations.min_by_key(|violation| violation.level.isolation).map(|violation| {
+            let holds: Vec<String> = report.strongest().iter().map(Level::to_string).collect();
+            let holds = if holds.is_empty() { "none".to_owned() } else { holds.join(", ") };
+            format!("{violation}strongest levels that hold: {holds}\n")
+        });
+        proof.unwrap_or_default()
+    }
+}
+
+/// Returns the weakest isolation level that forbids an anomaly, given Elle's name for the anomaly.
+///
+/// # Errors
+/// If the name is unknown. The message lists the known names.
+pub fn weakest_level_forbidding(anomaly: &str) -> Result<Level, String> {
+    if let Some(level) = anomaly.strip_suffix("-cycle-exists").and_then(|it| it.parse().ok()) {
+        return Ok(level);
+    }
+    let (name, order) = Order::split_anomaly(anomaly);
+    let isolation = match name {
+        "G0" | "internal" | "future-read" | "duplicate-elements" | "cyclic-versions" => {
+            Isolation::ReadUncommitted
+        }
+        "G1" | "G1a" | "G1b" | "G1c" | "dirty-update" | "incompatible-order" | "G-monotonic"
+        | "G-MSR" => Isolation::ReadCommitted,
+        "G-single" | "G-single-item" | "G-nonadjacent" | "G-nonadjacent-item" | "GSI" | "G-SI"
+        | "GSIa" | "GSIb" | "G-SIb" | "lost-update" | "G-cursor" => Isolation::SnapshotIsolation,
+        "G2-item" | "write-skew" => Isolation::RepeatableRead,
+        "G2" | "G-update" | "predicate-read-miss" => Isolation::Serializable,
+        _ => {
+            return Err(
+                "expected G0, G1a, G1b, G1c, G-single, G-nonadjacent, lost-update, G2-item, \
+                 write-skew, G2 or another Elle anomaly, \
+                 optionally followed by -process or -realtime"
+                    .to_owned(),
+            );
+        }
+    };
+    Ok(Level::new(isolation, order))
+}
+
+/// Checks the operations of `history` as transactions. `given` lists the levels that the system
+/// claims, and `others` the levels that are checked for information.
+///
+/// # Errors
+/// If an operation is not a transaction, or if two transactions write the same value.
+pub fn check(
+    history: &history::History,
+    (given, others): (&[Level], &[Level]),
+    certify: bool,
+) -> Result<IsolationResult, InvalidHistory> {
+    let transactions = History::from_operations(history)?;
+    let mut checked = check_transactions(&transactions, (given, others), certify);
+    attach_violating_operations(&mut checked.rows, history, &transactions);
+    Ok(checked)
+}
+
+/// Adds to each violation the operations of `history` that take part in it.
+pub(crate) fn attach_violating_operations(
+    rows: &mut [Row],
+    history: &history::History,
+    transactions: &History,
+) {
+    for row in rows {
+        let Some(violation) = &row.transactions else { continue };
+        row.operations = violation
+            .transactions
+            .iter()
+            .filter_map(|participant| {
+                transactions::operation_of(history, transactions, participant.index)
+            })
+            .map(|id| OperationLine::of(history, id))
+            .collect();
+    }
+}
+
+/// Like [`check`], for a history that is already in the form of transactions.
+pub fn check_transactions(
+    history: &History,
+    (given, others): (&[Level], &[Level]),
+    certify: bool,
+) -> IsolationResult {
+    let budget = Budget::new(Limit::Steps(u64::MAX), Options::default().memory);
+    check_within(history, (given, others), &[], certify, &budget).0
+}
+
+/// Like [`check_transactions`], but limited by `budget`, and also requires Elle's consistency
+/// models in `elle`. Also returns notes to print with the result.
+pub(crate) fn check_within(
+    history: &History,
+    (given, others): (&[Level], &[Level]),
+    elle: &[ElleLevel],
+    certify: bool,
+    budget: &Budget,
+) -> (IsolationResult, Vec<String>) {
+    let requested = || given.iter().chain(others);
+    // The required levels may use the whole time limit. Levels that do not affect the verdict get
+    // only a part of it.
+    let for_elle =
+        elle.iter().flat_map(|it| it.needed_level(history).into_iter().chain([it.basis()]));
+    let required: Vec<Level> = given.iter().copied().chain(for_elle).collect();
+    let up_to = required.iter().chain(others).map(|level| level.isolation).max();
+    let up_to = up_to.unwrap_or(Isolation::Serializable);
+    // Do not use the step limit of `budget`. It is meant for the linearizability search, whose
+    // steps cost much more than those of the isolation search.
+    let steps = match budget.remaining() {
+        Limit::Time(_) => u64::MAX,
+        Limit::Steps(_) => Options::default().steps,
+    };
+    let options = Options { up_to, steps, memory: budget.memory() };
+    let decided = transactions::check_within(history, &options, &required, budget);
+    let verified = certify.then(|| {
+        let mut witnesses = decided.report.witnesses.iter();
+        let began = Instant::now();
+        let verified = witnesses.try_for_each(|witness| transactions::verify(history, witness));
+        (verified, began.elapsed())
+    });
+    // If no committed transaction read anything, no isolation level could have been violated.
+    let is_tested = history.has_predicate_reads()
+        || history.transactions().any(|transaction| {
+            transaction.outcome() == Outcome::Ok
+                && transaction.operations().iter().any(|it| matches!(it, MicroOp::Read(..)))
+        });
+    let tested = if is_tested { history.len() } else { 0 };
+    let mut rows: Vec<Row> =
+        requested().map(|level| row(*level, given.contains(level), &decided, tested)).collect();
+    rows.extend(elle.iter().map(|level| {
+        let row =
+            |verdict| Row { guarantee: level.to_string().into(), ..Row::new("", true, verdict) };
+        match level.decide(history, &decided, &budget.extended()) {
+            ElleAnswer::Valid => Row { tested: Some(tested as u64), ..row(Status::Held) },
+            ElleAnswer::Unknown(why) => Row { why: Some(why), ..row(Status::Unknown) },
+            ElleAnswer::Violated(violation) => Row {
+                why: Some(violation.name().to_owned()),
+                transactions: Some(violation),
+                ..row(Status::Violated)
+            },
+        }
+    }));
+    let no_order = history.lacks_invocations.then(|| transactions::Limit::NoTimes.to_string());
+    for row in rows.iter_mut().filter(|row| no_order.is_some() && row.why == no_order) {
+        let why = "the history has no invocation events, so the order of transactions that this \
+                   level needs cannot be checked; try a weaker order, as in -c serializable";
+        row.why = Some(why.to_owned());
+    }
+    let lines = history.transactions().map(|transaction| transaction.line()).collect();
+    let late: Vec<String> = decided.late.iter().map(|(level, _)| level.to_string()).collect();
+    let mut notes: Vec<String> = elle.iter().map(|level| level.note()).collect();
+    if !late.is_empty() {
+        notes.push(format!("undecided within --time-limit: {}", late.join(", ")));
+    }
+    if !decided.skipped.is_empty() {
+        let skipped = Vec::from_iter(decided.skipped.iter().map(Level::to_string)).join(", ");
+        notes.push(format!("undecided by a short search: {skipped}; for a full one, use -c"));
+    }
+    let permits_phantoms = |level: &Level| {
+        level.isolation == Isolation::RepeatableRead
+            && decided.report.answer(*level) == Answer::Valid
+    };
+    if history.has_predicate_reads() && given.iter().any(permits_phantoms) {
+        let note = "repeatable-read lets other transactions change the result of a predicate read; \
+                    to protect a returned key, also record an `r` step for it";
+        notes.push(note.to_owned());
+    }
+    (
+        IsolationResult {
+            rows,
+            report: decided.report,
+            lines,
+            transactions: history.len(),
+            verified,
+        },
+        notes,
+    )
+}
+
+/// Returns the best-known isolation levels, weakest first. Reports list them in addition to the
+/// claimed ones.
+pub fn well_known() -> [Level; 4] {
+    let isolations =
+        [Isolation::ReadCommitted, Isolation::SnapshotIsolation, Isolation::Serializable];
+    let [committed, snapshot, serializable] =
+        isolations.map(|isolation| Level::new(isolation, Order::Free));
+    [committed, snapshot, serializable, Level::STRICT_SERIALIZABLE]
+}
+
+fn row(level: Level, given: bool, decided: &Decided, transactions: usize) -> Row {
+    let report = &decided.report;
+    let row = |verdict| Row { guarantee: level.to_string().into(), ..Row::new("", given, verdict) };
+    match report.answer(level) {
+        Answer::Valid => Row { tested: Some(transactions as u64), ..row(Status::Held) },
+        Answer::Unknown(_) => Row { why: decided.why_unknown(level), ..row(Status::Unknown) },
+        Answer::Violation(_) => {
+            let violation = report.violation(level);
+            let why = violation.map(|violation| violation.name().to_owned());
+            Row { why, transactions: violation.map(clone_boxed), ..row(Status::Violated) }
+        }
+    }
+}
+
+fn clone_boxed(violation: &Violation) -> Box<Violation> {
+    Box::new(violation.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn anomalies_map_to_the_weakest_level_that_forbids_them() {
+        let level = |name: &str| weakest_level_forbidding(name).map(|level| level.to_string());
+        assert_eq!(level("G1c").as_deref(), Ok("read-committed"));
+        assert_eq!(level("G0-realtime").as_deref(), Ok("strict-read-uncommitted"));
+        assert_eq!(level("G2-item-process").as_deref(), Ok("session-repeatable-read"));
+        assert!(level("G7").unwrap_err().contains("G-single"));
+    }
+}

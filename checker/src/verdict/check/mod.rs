@@ -1,0 +1,441 @@
+//! Runs the checks that a [`Spec`] asks for, and collects their results in a report.
+
+pub(crate) mod durability;
+pub(crate) mod etcd_report;
+#[doc(hidden)]
+pub mod isolation;
+#[cfg(feature = "program")]
+pub(crate) mod program;
+pub(crate) mod self_checked;
+pub(crate) mod visibility;
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use super::advice::{caveats, hints};
+use super::guarantees::{
+    GuaranteeCheck, Guarantees, LINEARIZABLE, Row, Status, collection_rows_within,
+};
+use super::input::subject::{Subject, Transactions};
+use super::input::{detect, results};
+use super::{
+    CheckError, Counterexample, EvaluationError, Extra, Findings, OperationLine, Outcomes, Report,
+    Spec, VerdictKind,
+};
+use crate::history::{Event, EventType, Format, History, Loaded, Process};
+use crate::linearizability::{self, Budget, Examined, Resource, Verdict};
+use crate::model::Model;
+use crate::transactions::{self, Level, Scanned};
+
+impl Spec {
+    /// Checks a history against the model `subject`, ignoring any model set on this `Spec`. Reads
+    /// no clock unless there is a time limit, so it is safe inside a simulator.
+    ///
+    /// # Errors
+    /// If the operations do not match `subject`.
+    pub fn check_as(
+        &self,
+        subject: &Subject,
+        history: &History,
+    ) -> Result<Report, EvaluationError> {
+        self.run_checks(Some(subject), (history, None), None, &self.new_budget())
+    }
+
+    /// Checks a history loaded from `file`. `began` is the time at which loading started.
+    pub(super) fn check_loaded(
+        &self,
+        file: String,
+        loaded: Loaded,
+        began: Instant,
+    ) -> Result<Report, CheckError> {
+        self.check_history(file, loaded, None, began)
+    }
+
+    /// Checks the file at `path`, which the fast reader has scanned. Returns `None` if the values
+    /// that a counterexample shows cannot be read again.
+    pub(super) fn check_scanned(
+        &self,
+        path: &Path,
+        Scanned { transactions, outline }: Scanned,
+        began: Instant,
+    ) -> Result<Option<Report>, CheckError> {
+        let (file, format) = (path.display().to_string(), outline.format);
+        let mut report = self.check_history(file, outline, Some(&transactions), began)?;
+        let Report { history, guarantees, .. } = &mut report;
+        let shown: Vec<_> =
+            guarantees.iter().flat_map(|row| &row.operations).map(|it| it.id).collect();
+        if !shown.is_empty() {
+            let related = transactions::operations_sharing_keys(history, &transactions, &shown);
+            let file = File::open(path).ok().map(BufReader::new);
+            if file.and_then(|file| history.restore_values(&related, file, format)).is_none() {
+                return Ok(None);
+            }
+            for line in guarantees.iter_mut().flat_map(|row| &mut row.operations) {
+                *line = OperationLine::of(history, line.id);
+            }
+        }
+        if !self.keeps_outline {
+            *history = History::default();
+        }
+        Ok(Some(report))
+    }
+
+    /// Checks a history of any reader. If it is only an outline, `scanned` holds its transactions.
+    fn check_history(
+        &self,
+        file: String,
+        Loaded { mut history, format, warnings }: Loaded,
+        scanned: Option<&transactions::History>,
+        began: Instant,
+    ) -> Result<Report, CheckError> {
+        let (read, began) = (milliseconds(began.elapsed()), Instant::now());
+        if let Some(event) =
+            history.named_events().iter().find(|it| is_operation_of_named_process(it))
+        {
+            let name = crate::common::text::one_line(&event.process);
+            return Err(CheckError::NamedClient { file, line: event.line, name });
+        }
+        if let Some(mut report) = Report::of_self_checked(&history).filter(|_| !self.is_explicit())
+        {
+            report.attach_history(file, Loaded { history, format, warnings });
+            report.record_durations(read, began);
+            return Ok(report);
+        }
+        if let Some(why) = self.why_not_shardable(&history, format) {
+            return Err(CheckError::NotShardable { file, why });
+        }
+        #[cfg(feature = "program")]
+        if let Some(program) = &self.program {
+            let mut report = match self.check_by_program(program, &history) {
+                Ok(report) => report,
+                Err(error) => return Err(CheckError::of(file, error)),
+            };
+            report.attach_history(file, Loaded { history, format, warnings });
+            report.record_durations(read, began);
+            return Ok(report);
+        }
+        if let Err(error) = results::take_written_values(&mut history) {
+            return Err(CheckError::of(file, error.into()));
+        }
+        let visibility = self.visibility().filter(|_| !self.has_requested_levels());
+        let subject = match scanned {
+            Some(scanned) => {
+                let detected = || Subject::Transactions(Transactions::new(scanned.appends()));
+                Some(self.configured_subject(&history, format).unwrap_or_else(detected))
+            }
+            None => self.subject(&history, format).filter(|_| visibility.is_none()),
+        };
+        match subject {
+            Some(subject @ (Subject::Collection(_) | Subject::Transactions(_)))
+                if self.guarantees.as_ref().is_some_and(Guarantees::are_only_for_objects) =>
+            {
+                return Err(CheckError::NotAnObject { file, subject });
+            }
+            None if self.required().linearizable && visibility.is_none() => {
+                if let Some(why) = detect::why_undetected(&history) {
+                    return Err(CheckError::NoModel {
+                        file,
+                        why: hints::with_keyed_hint(why, &history),
+                    });
+                }
+            }
+            _ => {}
+        }
+        let budget = self.new_budget();
+        let check = |subject: Option<&Subject>, history: &History| {
+            self.run_checks(subject, (history, scanned), Some(began), &budget)
+        };
+        let checked = check(subject.as_ref(), &history).or_else(|error| {
+            results::violation_despite(error, &mut history, |it| check(subject.as_ref(), it))
+        });
+        let mut report = match checked {
+            Ok(report) => report,
+            Err(EvaluationError::Collection(mut error)) => {
+                error.what = hints::with_keyed_hint(error.what, &history);
+                return Err(CheckError::of(file, error.into()));
+            }
+            Err(error) => return Err(CheckError::of(file, error)),
+        };
+        // A lock that returns tokens fits two models. Unless the user chose one, check both.
+        let is_lock = subject == Some(Subject::Object(Model::FencingToken))
+            && self.configured_subject(&history, format).is_none()
+            && history.functions().any(|f| f == "release");
+        if is_lock
+            && report.verdict() != VerdictKind::Violation
+            && let Ok(exclusion) = check(Some(&Subject::Object(Model::Mutex)), &history)
+            && exclusion.verdict() != VerdictKind::Valid
+        {
+            report = exclusion;
+            report.hint = Some(hints::EXPIRING_LOCK.to_owned());
+        }
+        if history.lacks_invocations && matches!(subject, Some(Subject::Object(_))) {
+            caveats::mark_unordered(&mut report.guarantees);
+            report.update_verdict();
+        }
+        // Choosing an engine that does not support the history is a usage error. Hitting any other
+        // limit gives an UNKNOWN verdict.
+        if let Some(bound) = &report.bound
+            && let Resource::Engine(engine) = bound.resource
+        {
+            let what =
+                bound.key.as_ref().map_or("this history".to_owned(), |key| format!("key {key}"));
+            return Err(CheckError::Engine { file, engine, what, model: report.model });
+        }
+        // Look for hints that the model is misconfigured, which takes further searches. `check_as`
+        // skips this, because a test run knows its workload's model.
+        let hint = hints::hint(self, &report, &history, &budget.extended());
+        report.hint = hint.or(report.hint);
+        if let Some(subject) = subject.filter(|_| report.verdict() == VerdictKind::Valid) {
+            let unchecked = caveats::unchecked_fields_warning(&history, &subject, is_lock);
+            let timeouts = caveats::timeouts_warning(&history, &subject);
+            history.file_warnings.extend(unchecked.into_iter().chain(timeouts));
+        }
+        report.attach_history(file, Loaded { history, format, warnings });
+        report.record_durations(read, began);
+        Ok(report)
+    }
+
+    /// Checks `text` in the compact format, which has no events and so no general [`History`].
+    /// `began` is the time at which loading started.
+    pub(super) fn check_compact_text(
+        &self,
+        file: String,
+        text: &[u8],
+        began: Instant,
+    ) -> Result<Report, CheckError> {
+        let history = &match transactions::read_compact_text(text) {
+            Ok(history) => history,
+            Err(error) => return Err(CheckError::of(file, error.into())),
+        };
+        let (read, began) = (milliseconds(began.elapsed()), Instant::now());
+        let subject = Subject::Transactions(Transactions::new(history.appends()));
+        let mut report = Report::new(Some(subject), history.len());
+        if let Err(error) = self.add_transaction_results(&mut report, history, &self.new_budget()) {
+            return Err(CheckError::of(file, error));
+        }
+        (report.file, report.format) = (file, "transactions".to_owned());
+        report.record_durations(read, began);
+        report.update_verdict();
+        Ok(report)
+    }
+
+    /// Returns the reason why the requested shard of the keys cannot be checked on its own, if
+    /// there is one.
+    fn why_not_shardable(&self, history: &History, format: Format) -> Option<String> {
+        self.read.share.filter(|_| !self.has_model_program())?;
+        if let Some(guarantee) = self.required().others.iter().find(|it| !it.is_local()) {
+            return Some(format!("{guarantee} needs the whole history"));
+        }
+        Some(match self.configured_subject(history, format) {
+            _ if self.visibility().is_some() => "this model needs the whole history".to_owned(),
+            _ if self.has_requested_levels() => "transactions span several keys".to_owned(),
+            None => "the model cannot be detected from one shard; use --model".to_owned(),
+            Some(Subject::Object(Model::Etcd)) => "etcd requests span several keys".to_owned(),
+            Some(Subject::Object(_)) => return None,
+            Some(other) => format!("{other} needs the whole history"),
+        })
+    }
+
+    /// Creates the budget, which starts the clock if there is a time limit.
+    pub(super) fn new_budget(&self) -> Budget {
+        Budget::new(self.limits.limit, self.limits.memory)
+    }
+
+    /// Runs the checks that apply to `subject`, and returns the report. Their durations are
+    /// measured only if `clock` is set.
+    fn run_checks(
+        &self,
+        subject: Option<&Subject>,
+        (history, scanned): (&History, Option<&transactions::History>),
+        clock: Option<Instant>,
+        budget: &Budget,
+    ) -> Result<Report, EvaluationError> {
+        let history = &*results::with_refusals_as_failures(history);
+        let mut report = Report::new(subject.cloned(), history.len());
+        report.memory.history = history.bytes();
+        match subject {
+            // A short run may end before its first operation. It tested nothing, which is not an
+            // error.
+            _ if history.is_empty() => {}
+            Some(Subject::Collection(collection)) => {
+                report.guarantees =
+                    collection_rows_within(history, collection, &self.required(), budget)?;
+            }
+            Some(Subject::Transactions(_)) => {
+                let transactions = match scanned {
+                    Some(scanned) => scanned,
+                    None => &transactions::History::from_operations(history)?,
+                };
+                self.add_transaction_results(&mut report, transactions, budget)?;
+                isolation::attach_violating_operations(
+                    &mut report.guarantees,
+                    history,
+                    transactions,
+                );
+                if !self.has_requested_levels() {
+                    let row =
+                        durability::check_no_lost_writes(history, transactions, &self.required());
+                    report.guarantees.extend(row);
+                }
+            }
+            Some(Subject::Object(model)) => {
+                self.add_object_results(&mut report, history, Some(model), clock, budget)?;
+            }
+            None => match self.visibility() {
+                Some(visibility) => {
+                    visibility.name().clone_into(&mut report.model);
+                    report.guarantees = vec![visibility.row(history)?];
+                }
+                None => self.add_object_results(&mut report, history, None, clock, budget)?,
+            },
+        }
+        report.add_outcomes_and_findings(
+            Outcomes::of(history),
+            Findings::of_events(history.named_events()),
+        );
+        Ok(report)
+    }
+
+    /// Returns the isolation levels that decide the verdict, and those that are only reported and
+    /// do not affect it.
+    fn required_and_extra_levels(&self) -> (Vec<Level>, Vec<Level>) {
+        let required = self.required_levels();
+        let mut others = isolation::well_known().to_vec();
+        others.retain(|level| self.extra == Extra::Everything && !required.contains(level));
+        (required, others)
+    }
+
+    fn add_transaction_results(
+        &self,
+        report: &mut Report,
+        history: &transactions::History,
+        budget: &Budget,
+    ) -> Result<(), EvaluationError> {
+        let (required, others) = self.required_and_extra_levels();
+        let (checked, notes) = isolation::check_within(
+            history,
+            (&required, &others),
+            &self.elle_levels,
+            self.certify,
+            budget,
+        );
+        report.proof = checked.explanation_text(self.has_requested_levels());
+        for note in notes {
+            let needs_newline = !report.proof.is_empty() && !report.proof.ends_with('\n');
+            report.proof += &format!("{}note: {note}\n", if needs_newline { "\n" } else { "" });
+        }
+        report.hint = caveats::session_causal_warning(&required, &checked.report);
+        report.orders = checked.witness_orders();
+        report.guarantees = checked.rows;
+        if let Some((verified, took)) = checked.verified {
+            verified?;
+            let is_proved = self.elle_levels.iter().all(|level| level.has_witness());
+            if is_proved && report.guarantees.iter().all(|row| row.verdict == Status::Held) {
+                report.certified = Some(true);
+                report.milliseconds.certify = Some(milliseconds(took));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a history of single objects, such as registers, and adds the results to `report`.
+    /// `model` is `None` if no operation observed any state, so that no model was detected.
+    fn add_object_results(
+        &self,
+        report: &mut Report,
+        history: &History,
+        model: Option<&Model>,
+        clock: Option<Instant>,
+        budget: &Budget,
+    ) -> Result<(), EvaluationError> {
+        let required = self.required();
+        let searched = model.filter(|_| required.linearizable || self.extra != Extra::Nothing);
+        let verdict =
+            searched.map(|model| self.check_linearizability(report, history, model, clock));
+        let verdict = verdict.transpose()?;
+        let options = &Spec::consistency(model, required.clocks);
+        let all = self.extra == Extra::Everything;
+        let mut rows = GuaranteeCheck { guarantees: &required, all, options }.rows_within(
+            history,
+            verdict.as_ref(),
+            &budget.extended(),
+        );
+        match verdict {
+            Some(Verdict::Valid(witness)) => {
+                if searched.is_some_and(|model| !model.is_tested_by(history)) {
+                    rows[0].tested = Some(0);
+                }
+                report.witness = Some(witness);
+            }
+            Some(Verdict::Unknown(bound)) => report.bound = Some(bound),
+            None if required.linearizable => {
+                rows.insert(
+                    0,
+                    Row { tested: Some(0), ..Row::new(LINEARIZABLE, true, Status::Held) },
+                );
+            }
+            Some(Verdict::Invalid(_)) | None => {}
+        }
+        report.guarantees = rows;
+        Ok(())
+    }
+
+    /// Searches for a linearization. Adds the counterexample to `report` if there is none, and
+    /// verifies the linearization if that was requested.
+    fn check_linearizability(
+        &self,
+        report: &mut Report,
+        history: &History,
+        model: &Model,
+        clock: Option<Instant>,
+    ) -> Result<Verdict, EvaluationError> {
+        let Examined { verdict, parts, engines, memory } =
+            linearizability::examine(history, model, &self.limits)?;
+        (report.keys, report.engines, report.memory.engines) = (parts, engines, memory);
+        match &verdict {
+            Verdict::Invalid(explanation) => {
+                report.counterexample = Some(Counterexample::of(history, explanation));
+            }
+            Verdict::Valid(witness) if self.certify => {
+                let began = clock.map(|_| Instant::now());
+                linearizability::certify(history, model, witness)?;
+                report.milliseconds.certify = began.map(|began| milliseconds(began.elapsed()));
+                report.certified = Some(true);
+            }
+            Verdict::Valid(_) | Verdict::Unknown(_) => {}
+        }
+        Ok(verdict)
+    }
+}
+
+impl Report {
+    /// Attaches the checked history to the report, with warnings about its `file`.
+    fn attach_history(&mut self, file: String, Loaded { history, format, warnings }: Loaded) {
+        self.warnings =
+            warnings.iter().map(|it| it.message_with_excerpt(&history.first_skipped)).collect();
+        self.warnings.extend_from_slice(&history.file_warnings);
+        if self.verdict() == VerdictKind::Valid {
+            self.warnings.extend(caveats::coarse_clock_warning(&history));
+        }
+        (self.file, self.format, self.history) = (file, format.to_string(), history);
+    }
+
+    /// Records the time for reading, and the time for checking since `began`.
+    fn record_durations(&mut self, read: f64, began: Instant) {
+        let times = &mut self.milliseconds;
+        (times.read, times.check) =
+            (read, milliseconds(began.elapsed()) - times.certify.unwrap_or(0.0));
+    }
+}
+
+/// Returns `true` if `event` is an operation by a process that has a name instead of a number.
+/// Jepsen's nemesis is exempt, because it is not a client.
+pub(super) fn is_operation_of_named_process(event: &Event) -> bool {
+    matches!(&event.process, Process::Named(name) if event.kind != EventType::Info && &**name != "nemesis")
+}
+
+fn milliseconds(time: Duration) -> f64 {
+    time.as_secs_f64() * 1e3
+}

@@ -1,0 +1,7 @@
+//! Prepares a history for checking: merges its files, selects its model and interprets its results.
+
+pub(crate) mod detect;
+pub(crate) mod merge;
+pub(crate) mod results;
+#[doc(hidden)]
+pub mod subject;

@@ -1,0 +1,4 @@
+//! Interprets the lines of a node's log.
+
+#[doc(hidden)]
+pub mod fatal;

@@ -1,0 +1,84 @@
+//! A campaign's summary with its violations grouped by their evidence. [`Summary`] alone sees only
+//! each run's [`Record`](super::Record), and cannot gain fields.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::plan::{Plan, Shard};
+use super::record::Ending;
+use super::summary::{Summary, group_violations, shard_records_by_slot};
+use crate::search::triage::{Identity, KnownIssues, Leftovers, Line, Run, Severity};
+
+/// What identifies one kind of violation.
+#[derive(Clone, Debug, Serialize)]
+pub struct Identified {
+    /// The symptom and its evidence, in one line.
+    pub title: String,
+    /// The harm done by the worst symptom.
+    pub severity: Severity,
+    /// The log lines that identify the bug.
+    pub evidence: Vec<String>,
+    /// The kinds of fault that preceded the violation in every run.
+    pub faults: BTreeSet<String>,
+    /// An entry for a file of known issues that matches these violations, as TOML.
+    pub known_issue: String,
+    #[serde(skip)]
+    identity: Identity,
+}
+
+/// The result of a campaign, as the commands print it.
+#[derive(Clone, Debug, Serialize)]
+pub struct Triaged {
+    /// The summary. Known issues count as valid runs.
+    #[serde(flatten)]
+    pub summary: Summary,
+    /// One element for each of the summary's `kinds`, or none if the evidence was not read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Identified>,
+    /// What did not affect the verdict.
+    #[serde(flatten)]
+    pub leftovers: Leftovers,
+}
+
+impl Triaged {
+    /// Regroups the violations in `summary` by the evidence of its `runs`.
+    pub fn of(mut summary: Summary, runs: &[Run<'_>], known: &KnownIssues) -> Self {
+        let describe = |identity: Identity| Identified {
+            title: identity.title(None),
+            severity: identity.severity(),
+            evidence: identity.lines().to_vec(),
+            faults: identity.common_faults(),
+            known_issue: identity.known_issue(),
+            identity,
+        };
+        let groups = group_violations(runs, &summary.cells).into_iter();
+        let findings;
+        (summary.kinds, findings) = groups.map(|(kind, it)| (kind, describe(it))).unzip();
+        // A hunt's reruns are not among its runs, but their violations count.
+        if !summary.kinds.is_empty() {
+            summary.verdict = Ending::Violation;
+        }
+        Triaged { summary, findings, leftovers: Leftovers::of(runs, known) }
+    }
+
+    /// Marks each kind of violation as new, ongoing or gone since the campaign `before`.
+    #[must_use]
+    pub fn against(self, before: &Triaged) -> Self {
+        let Triaged { summary, findings, leftovers } = self;
+        let is_same =
+            |now: usize, old: usize| findings[now].identity.is_same(&before.findings[old].identity);
+        Triaged { summary: summary.against_by(&before.summary, is_same), findings, leftovers }
+    }
+}
+
+impl From<&Summary> for Triaged {
+    fn from(summary: &Summary) -> Self {
+        Triaged { summary: summary.clone(), findings: Vec::new(), leftovers: Leftovers::default() }
+    }
+}
+
+/// Returns the line of each run of `shard` that has one, in the order of the plan.
+pub fn lines_of_shard<'a>(plan: &Plan, shard: Shard, lines: &'a [Line]) -> Vec<&'a Line> {
+    shard_records_by_slot(plan, shard, lines).into_values().collect()
+}

@@ -1,0 +1,70 @@
+//! One run of a comparison: its verdict and its measurements.
+
+use rashomon_checker::consistency::Options;
+use rashomon_checker::history::Event;
+use rashomon_checker::verdict::FindingKind;
+
+use super::measure::Measures;
+use crate::judge::{EvaluationError, Judged, Scope, judge_events};
+use crate::plan::{Capabilities, Plan};
+use crate::run::Recovery;
+use crate::system::Profile;
+use crate::workload::script::Script;
+
+/// One checked and measured run.
+#[derive(Debug)]
+pub struct MeasuredRun {
+    /// The verdict and the history.
+    pub judged: Judged,
+    /// Availability, latency and staleness.
+    pub measures: Measures,
+}
+
+impl MeasuredRun {
+    /// Checks and measures a run of the operations in `script`. A run without faults would normally
+    /// be UNKNOWN. That rule is waived here, so that the store can still be compared.
+    ///
+    /// # Errors
+    /// Fails if the events do not form a history.
+    pub fn of(
+        plan: &Plan,
+        script: &Script,
+        events: &[Event],
+        recovery: Recovery,
+        scope: &Scope,
+    ) -> Result<Self, EvaluationError> {
+        let mut judged = judge_events(plan, events, recovery, scope)?;
+        if judged.results.coverage.actual_faults().next().is_none() {
+            judged.results.waive(FindingKind::NoEffectiveFault);
+        }
+        Ok(MeasuredRun::with_measurements(judged, script))
+    }
+
+    /// Measures a run that has been checked.
+    pub fn new(judged: Judged) -> Self {
+        let script = script_of(&judged.results.plan);
+        MeasuredRun::with_measurements(judged, &script)
+    }
+
+    fn with_measurements(judged: Judged, script: &Script) -> Self {
+        let Judged { results, history } = &judged;
+        let plan = &results.plan;
+        let options = Options { clocks: plan.guarantees.clocks, ..Options::default() };
+        let of = (script, plan.nodes, plan.client_links);
+        let measures =
+            Measures::of(history, &results.coverage.faults, of, &results.recovery, &options);
+        MeasuredRun { judged, measures }
+    }
+
+    /// Returns the kind of finding that must not affect this run's verdict, if any. A store may
+    /// support none of the requested faults, as with a single node under partitions. It is then
+    /// compared without faults, and "no fault took effect" is ignored.
+    pub fn waiver(plan: &Plan, profile: &Profile) -> Option<FindingKind> {
+        Capabilities::of_profile(profile.clone(), plan.nodes).comparison_waiver(plan)
+    }
+}
+
+/// Returns the planned operations of a run. Without any, the script has only the number of clients.
+pub(super) fn script_of(plan: &Plan) -> Script {
+    plan.operations.clone().unwrap_or_else(|| Script::default().with_pool(plan.concurrency))
+}

@@ -1,0 +1,229 @@
+//! Classifies a store's measured trade-off, and describes it in sentences.
+//!
+//! During a partition, a store either serves both sides and lets them diverge, or rejects requests
+//! on one side (Gilbert and Lynch, "Brewer's Conjecture and the Feasibility of Consistent,
+//! Available, Partition-Tolerant Web Services", 2002). Without a partition, it either responds from
+//! a local replica or coordinates first (Abadi, "Consistency Tradeoffs in Modern Distributed
+//! Database System Design", 2012).
+
+use rashomon_checker::consistency::Bounds;
+use serde::Serialize;
+
+use super::plan::Mode;
+use super::summary::{RequestStats, StoreSummary};
+use crate::guarantees::{LINEARIZABLE, Status};
+use crate::text::figures::{count, many, span};
+
+/// The side of the CAP or PACELC trade-off that a store favoured in the measured runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum Choice {
+    /// The store rejected or delayed requests to stay consistent.
+    Consistency,
+    /// The store served the minority side, and was not linearizable.
+    Availability,
+    /// The store returned stale reads even without faults.
+    Latency,
+    /// The store was both available and linearizable.
+    Both,
+    /// The store was neither available nor linearizable.
+    Neither,
+    /// Undecided, because too few requests succeeded before the first fault. In a live run, this
+    /// means that the machine was overloaded.
+    Busy,
+    /// The runs did not test this trade-off.
+    #[default]
+    Untested,
+}
+
+/// A store's PACELC classification.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Tradeoff {
+    /// The trade-off during partitions.
+    pub partition: Choice,
+    /// The trade-off while no fault was active.
+    pub calm: Choice,
+}
+
+/// Minimum number of requests needed to classify a store under PACELC.
+const MIN_REQUESTS: u64 = 20;
+/// A side of a partition counts as available if its availability is at least this fraction of the
+/// availability without faults.
+const AVAILABLE_FRACTION: f64 = 0.95;
+/// Minimum availability before the first fault. Below it, the effect of faults cannot be measured.
+const MIN_BASELINE_AVAILABILITY: f64 = 0.5;
+
+impl Tradeoff {
+    /// Classifies a store by the results of its runs.
+    pub fn of(summary: &StoreSummary) -> Self {
+        let linearizable =
+            summary.ladder.get(LINEARIZABLE).map_or(Status::Unknown, |entry| entry.status());
+        let minority = &summary.cost.minority;
+        let before = &summary.cost.before;
+        let baseline = before.availability.filter(|_| before.due >= MIN_REQUESTS).unwrap_or(1.0);
+        let available =
+            minority.availability.is_some_and(|share| share >= AVAILABLE_FRACTION * baseline);
+        let partition = match (linearizable, available) {
+            _ if baseline < MIN_BASELINE_AVAILABILITY => Choice::Busy,
+            _ if minority.due < MIN_REQUESTS => Choice::Untested,
+            (Status::Unknown, _) => Choice::Untested,
+            (Status::Held, true) => Choice::Both,
+            (Status::Held, false) => Choice::Consistency,
+            (Status::Violated, true) => Choice::Availability,
+            (Status::Violated, false) => Choice::Neither,
+        };
+        let age = &summary.age;
+        let calm = match linearizable {
+            // Do not classify if there are too few reads, or if the staleness of most reads is
+            // unknown, as when they return concurrent versions (siblings).
+            _ if age.reads < MIN_REQUESTS || age.reads < age.unjudged => Choice::Untested,
+            Status::Unknown => Choice::Untested,
+            _ if age.stale_in_calm > 0 => Choice::Latency,
+            // A single node needs no coordination, so it has no trade-off between latency and
+            // consistency.
+            _ if summary.nodes == 1 => Choice::Both,
+            _ => Choice::Consistency,
+        };
+        Tradeoff { partition, calm }
+    }
+
+    /// Returns the PACELC notation, such as `PC/EC` or `PA/EL`. A dash marks an unclassified half.
+    pub fn pacelc(self) -> String {
+        let partition = match self.partition {
+            Choice::Consistency => "PC",
+            Choice::Availability => "PA",
+            _ => "P–",
+        };
+        let calm = match self.calm {
+            Choice::Consistency => "EC",
+            Choice::Latency => "EL",
+            _ => "E–",
+        };
+        format!("{partition}/{calm}")
+    }
+}
+
+/// Returns a few summary sentences for each store, then one about convergence.
+pub fn sentences(standings: &[StoreSummary], manner: Mode) -> Vec<String> {
+    let time = if manner == Mode::Sim { " (in virtual time)" } else { "" };
+    let mut sentences: Vec<String> = standings
+        .iter()
+        .map(|it| {
+            let mut parts = vec![
+                availability_sentence(it),
+                staleness_sentence(it),
+                partition_sentence(it, manner),
+            ];
+            parts.retain(|sentence| !sentence.is_empty());
+            format!("{}: {}", it.name, parts.join(" "))
+        })
+        .collect();
+    let agreed: Vec<String> = standings.iter().map(convergence_clause).collect();
+    sentences.push(format!(
+        "After all faults were healed, the replicas converged{time}: {}.",
+        agreed.join("; ")
+    ));
+    sentences
+}
+
+fn availability_sentence(summary: &StoreSummary) -> String {
+    let during = &summary.cost.during;
+    match during.due {
+        0 => "no fault was injected, so availability during faults is unknown.".into(),
+        due => {
+            let due = count(due as usize);
+            format!("served {} of {due} requests during faults.", percent(during))
+        }
+    }
+}
+
+fn staleness_sentence(summary: &StoreSummary) -> String {
+    let age = &summary.age;
+    let reads = match age.unjudged {
+        0 => format!("{} reads", count(age.reads as usize)),
+        _ => format!("{} measurable reads", count(age.reads as usize)),
+    };
+    let worst = || {
+        let versions = many(age.versions[2] as usize, "write");
+        format!("lagging by up to {} and {versions}", span(age.behind.max_ns))
+    };
+    match age.stale {
+        // Staleness is not measured for transactions.
+        _ if age.reads == 0 => String::new(),
+        0 => format!("None of {reads} was stale."),
+        1 => format!("One of {reads} was stale, {}.", worst()),
+        stale => format!("{} of {reads} were stale, {}.", count(stale as usize), worst()),
+    }
+}
+
+fn partition_sentence(summary: &StoreSummary, manner: Mode) -> String {
+    let cost = &summary.cost;
+    let choice = match summary.reading.partition {
+        Choice::Untested => return String::new(),
+        Choice::Consistency => "it favoured consistency",
+        Choice::Availability => "it favoured availability",
+        Choice::Both | Choice::Latency => "it stayed both consistent and available in these runs",
+        Choice::Neither => "it was neither linearizable nor fully available",
+        Choice::Busy if manner == Mode::Sim => {
+            "it cannot be classified, because it served too few requests before the first fault"
+        }
+        Choice::Busy => "it cannot be classified, because this machine was overloaded",
+    };
+    format!(
+        "During partitions it served {} on the minority side and {} on the majority side: {choice}.",
+        percent(&cost.minority),
+        percent(&cost.majority),
+    )
+}
+
+fn convergence_clause(summary: &StoreSummary) -> String {
+    let (name, cost) = (&summary.name, &summary.cost);
+    let runs = summary.runs.len() as u64;
+    match (&cost.convergence, cost.not_converged) {
+        (Some(took), 0) if runs == 1 => format!("{name} in {}", span(took.max_ns)),
+        (Some(took), 0) => {
+            format!("{name} in {} (median), at most {}", span(took.p50_ns), span(took.max_ns))
+        }
+        (_, never) => format!("{name} did not converge in {never} of {runs} runs"),
+    }
+}
+
+/// Formats the bounds on k-atomicity: `1`, `3–5` or `9 or more`.
+pub fn writes(k: Option<Bounds<u32>>) -> String {
+    match k {
+        None => "–".into(),
+        Some(Bounds { at_least, at_most: Some(most) }) if at_least == most => most.to_string(),
+        Some(Bounds { at_least, at_most: Some(most) }) => format!("{at_least}–{most}"),
+        Some(Bounds { at_least, at_most: None }) => format!("{at_least} or more"),
+    }
+}
+
+/// Formats availability as `99.8 %`, or `–` if there were no requests.
+pub fn percent(share: &RequestStats) -> String {
+    match share.availability {
+        None => "–".into(),
+        // Round down, so that only full availability prints as 100 %.
+        Some(part) if part < 1.0 => format!("{:.1} %", (part * 1000.0).floor() / 10.0),
+        Some(_) => "100 %".into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::search::comparison::plan::tests::candidate;
+    use crate::workload::WorkloadName;
+
+    #[test]
+    fn simulated_run_is_not_reported_as_machine_overload() {
+        let mut summary = StoreSummary::new(&candidate(), WorkloadName::default());
+        (summary.cost.before.due, summary.cost.before.availability) = (100, Some(0.3));
+        summary.reading = Tradeoff::of(&summary);
+        assert!(partition_sentence(&summary, Mode::Live).contains("machine was overloaded"));
+        let simulated = partition_sentence(&summary, Mode::Sim);
+        assert!(simulated.contains("served too few requests before the first fault"));
+        assert!(!simulated.contains("machine"), "{simulated}");
+    }
+}

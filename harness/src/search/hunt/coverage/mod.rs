@@ -1,0 +1,5 @@
+//! Counts what the runs of a hunt have tested.
+
+pub(crate) mod point_coverage;
+pub(crate) mod properties;
+pub(crate) mod tally;

@@ -1,0 +1,107 @@
+//! Counts the results of assertions and commands across a hunt's runs, and remembers the runs that
+//! reached a new situation.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::point_coverage::Needs;
+use crate::search::hunt::trial::Trial;
+use crate::workload::commands::{Properties, PropertyKind, PropertyStatus};
+
+/// Number of runs for which a run that has satisfied a `sometimes` assertion first is imitated.
+const IMITATION_RUNS: usize = 8;
+
+/// The result of one property in one run.
+pub(crate) type PropertyResult = (PropertyKind, String, PropertyStatus);
+
+pub(crate) fn results_of(properties: &Properties) -> Vec<PropertyResult> {
+    properties.sorted().into_iter().map(|it| (it.kind, it.name.clone(), it.status())).collect()
+}
+
+/// An assertion or command, with its results in the runs of a hunt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PropertyRuns {
+    /// The rule by which the property holds.
+    pub kind: PropertyKind,
+    /// The assertion's message, or the command's name.
+    pub name: String,
+    /// The result over all runs.
+    pub status: PropertyStatus,
+    /// Number of runs in which the property held.
+    pub held: usize,
+    /// Number of runs in which the property failed.
+    pub failed: usize,
+    /// Number of runs that never reached the property, or in which its condition was never true.
+    pub untested: usize,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PropertyTally {
+    properties: BTreeMap<(PropertyKind, String), PropertyRuns>,
+    runs: usize,
+    /// The conditions of the runs that were first to satisfy an assertion, each with the run's number.
+    pioneers: Vec<(usize, Needs)>,
+}
+
+impl PropertyTally {
+    pub(crate) fn add(&mut self, trial: &Trial, results: &[PropertyResult]) {
+        self.runs += 1;
+        let mut is_pioneer = false;
+        for &(kind, ref name, status) in results {
+            let new = || PropertyRuns {
+                kind,
+                name: name.clone(),
+                status,
+                held: 0,
+                failed: 0,
+                untested: 0,
+            };
+            let property = self.properties.entry((kind, name.clone())).or_insert_with(new);
+            is_pioneer |= kind.is_goal() && status == PropertyStatus::Held && property.held == 0;
+            property.held += usize::from(status == PropertyStatus::Held);
+            property.failed += usize::from(status == PropertyStatus::Failed);
+            property.status = if property.failed > 0 {
+                PropertyStatus::Failed
+            } else {
+                status.max(property.status)
+            };
+        }
+        self.pioneers.retain(|(run, _)| self.runs < run + IMITATION_RUNS);
+        let needs = is_pioneer.then(|| Needs::of(trial)).filter(|it| !it.kinds.is_empty());
+        self.pioneers.extend(needs.map(|needs| (self.runs, needs)));
+    }
+
+    /// Returns the conditions of the recent runs that were first to satisfy a `sometimes` or
+    /// `reachable` assertion. Similar runs are the most likely to get further.
+    pub(crate) fn promising(&self) -> Vec<&Needs> {
+        self.pioneers.iter().map(|(_, needs)| needs).collect()
+    }
+
+    /// Returns the properties, with the worst status first.
+    pub(crate) fn summary(&self) -> Vec<PropertyRuns> {
+        // Most SDKs report an assertion only in the runs that reach it.
+        let complete = |it: &PropertyRuns| PropertyRuns {
+            untested: self.runs - it.held - it.failed,
+            ..it.clone()
+        };
+        let mut properties = Vec::from_iter(self.properties.values().map(complete));
+        properties.sort_by_key(|it| it.status);
+        properties
+    }
+}
+
+impl PropertyRuns {
+    /// Describes the counts, as in `failed in 2 runs, held in 9`.
+    pub fn describe_counts(&self) -> String {
+        let untested = if self.kind.is_goal() { "not satisfied" } else { "not reached" };
+        let counts = [("failed", self.failed), ("held", self.held), (untested, self.untested)];
+        let describe = |(index, (word, runs)): (usize, (&str, usize))| match index {
+            0 => format!("{word} in {}", crate::text::figures::many(runs, "run")),
+            _ => format!("{word} in {}", crate::text::figures::count(runs)),
+        };
+        Vec::from_iter(counts.into_iter().filter(|it| it.1 > 0).enumerate().map(describe))
+            .join(", ")
+    }
+}

@@ -1,0 +1,407 @@
+//! Chooses the settings of a hunt's next run (a [`Trial`]), and the kinds of fault that its
+//! [walk](super::walk) may use.
+//!
+//! Each run enables only some settings and faults, because one can mask the effect of another
+//! (Groce et al., "Swarm Testing", ISSTA 2012). Numbers come from wide logarithmic ranges.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rashomon_nemesis::{CrashPoint, Directive, Fault, FaultKind, NodeSet, Shutdown, Then, When};
+
+use super::coverage::point_coverage::{Needs, PointQueues};
+use super::search_space::{Space, StoreConfig, UPGRADE, workload_weight};
+use super::state::Hunt;
+use super::timeline::step::{Step, StepExt};
+use super::timeline::{Timeline, WARM_UP};
+use super::trial::{Setup, Trial};
+use super::walk::{self, Walk};
+use crate::plan::Plan;
+use crate::search::triage::fault_kinds::{KILL, POWER_LOSS};
+use crate::system::log_uniform;
+use crate::workload::commands::Commands;
+use crate::workload::{LOCKS, WorkloadName};
+
+pub(super) const NO_FAULTS: &str = "no faults";
+pub(super) const RANDOM_WALK: &str = "random walk";
+
+/// ID of the random number stream used to generate runs. It differs from every
+/// [`Stream`](crate::streams::Stream).
+const RNG_STREAM_ID: u64 = 300;
+/// Maximum number of attempts to generate a run that avoids reproducing a violation already found.
+const GENERATION_ATTEMPTS_MAX: usize = 24;
+/// Share of the runs that may repeat a violation that always recurs, whose cause is only a guess.
+const REPEATING_SHARE: f64 = 0.1;
+/// Number of latest runs from which the rate of a violation is estimated.
+const RATE_WINDOW: usize = 200;
+/// Share of the runs that have crash points, if the store allows them.
+const CRASH_POINT_SHARE: f64 = 0.5;
+/// Share of the other runs of a single node that get crash points too. Without peers, few bugs
+/// depend on anything but the moment of a crash.
+const SINGLE_NODE_CRASH_POINT_SHARE: f64 = 0.7;
+/// Share of the runs with crash points that recreate the conditions of a rarely reached one.
+const FOCUSED_SHARE: f64 = 0.5;
+/// Share of the runs that imitate one that has just satisfied a `sometimes` assertion first.
+const IMITATING_SHARE: f64 = 0.6;
+/// The range of the number of commands that start per second.
+const COMMAND_RATES: (u64, u64) = (20, 200);
+/// Maximum number of a template's drivers that run at a time.
+const COMMAND_CONCURRENCY_MAX: u64 = 8;
+/// Share of the runs that crash a node during its first start, if the store can survive that.
+const FIRST_START_SHARE: f64 = 0.04;
+/// Share of the runs that record which crash points the nodes reach, which slows every restart.
+const LISTING_SHARE: f64 = 0.2;
+/// Number of runs at the start of a hunt that record crash points.
+const LISTING_RUNS: u64 = 4;
+/// The shortest client timeout that a run accepts, in milliseconds.
+const TIMEOUT_MIN: u64 = 100;
+/// Lower and upper limit on a run's length, in milliseconds.
+const LENGTH_RANGE: (u64, u64) = (1_000, 45_000);
+/// The upper limit rises to twice the time for starting and checking, up to this length.
+const SLOW_STORE_LENGTH_MAX: u64 = 120_000;
+/// A short run's workload lasts at least this many times as long as the rest of the run.
+const LENGTH_PER_OVERHEAD: u64 = 3;
+/// The length above which a workload need only last as long as the rest of the run, in milliseconds.
+/// Otherwise a hunt of a slow store would make too few runs to try its workloads and settings.
+const LONG_ENOUGH: u64 = 5_000;
+/// Minimum length of a run in which a node may miss a slow admin action, in milliseconds. Clients
+/// should also see the node catch up afterwards.
+const SLOW_ACTION_LENGTH_MIN: u64 = 12_000;
+/// The highest rate, in operations per second.
+const RATE_MAX: u64 = 10_000;
+/// Share of the runs with faults whose clients saturate the store. Only then do their requests
+/// race, but every restart and election is slower.
+const SATURATED_SHARE: f64 = 0.3;
+/// A rate of this many times the best throughput so far saturates the store.
+const RATE_PER_THROUGHPUT: u64 = 3;
+/// The ratio of that rate to the lowest one.
+const RATE_SPREAD: u64 = 25;
+/// A run gets one more of the least-tested kinds of fault for this much of its length, in milliseconds.
+const LENGTH_PER_KIND: u64 = 4_000;
+/// The assumed time for starting and checking a traced cluster, until one has run.
+const TRACED_OVERHEAD: u64 = 2_000;
+
+impl Hunt {
+    /// Generates the settings and faults of the run for `seed`. Avoids the conditions of each
+    /// violation already found as often as they reproduce it, because other bugs may need them too.
+    pub fn trial(&self, space: &Space, seed: u64) -> Trial {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        rng.set_stream(RNG_STREAM_ID);
+        let sample: f64 = rng.random();
+        let avoids = sample >= REPEATING_SHARE;
+        let mut known = self.known_triggers();
+        let excluded = known.iter().filter_map(|it| it.point.clone()).collect();
+        let latest = || self.entries().skip(self.entries().count().saturating_sub(RATE_WINDOW));
+        known.retain(|it| sample >= 1.0 - it.rate(latest()));
+        let mut generator = Generator { space, hunt: self, excluded, seed, rng };
+        let is_new = |trial: &Trial| {
+            let (store, own) = (&trial.setup.store, &space.targets[0].store);
+            !self.known.is_triggered_by(store, &trial.timeline.fault_kinds(), own)
+                && !known.iter().any(|it| it.is_met_by(trial))
+        };
+        let first = generator.trial();
+        if !avoids || is_new(&first) {
+            return first;
+        }
+        (1..GENERATION_ATTEMPTS_MAX).map(|_| generator.trial()).find(is_new).unwrap_or(first)
+    }
+}
+
+struct Generator<'a> {
+    space: &'a Space,
+    hunt: &'a Hunt,
+    /// The crash points at which violations have been found.
+    excluded: BTreeSet<CrashPoint>,
+    seed: u64,
+    rng: ChaCha8Rng,
+}
+
+impl<'a> Generator<'a> {
+    fn trial(&mut self) -> Trial {
+        let (points, number) =
+            (self.hunt.crash_point_coverage(), self.seed % super::SEEDS_PER_HUNT);
+        let can_trace = self.space.targets.iter().any(|it| it.can_trace);
+        if can_trace
+            && self.rng.random_bool(FIRST_START_SHARE)
+            && let Some(trial) = self.first_start_trial()
+        {
+            return trial;
+        }
+        let has_points = can_trace && self.rng.random_bool(CRASH_POINT_SHARE);
+        let is_focused = has_points && self.rng.random_bool(FOCUSED_SHARE);
+        let variations = &self.space.targets[0].variations;
+        let focus = is_focused
+            .then(|| points.needs_of_rare_point(variations, &self.excluded, &mut self.rng))
+            .flatten();
+        let promising = self.hunt.tally().properties.promising();
+        let promising =
+            promising.choose(&mut self.rng).filter(|_| self.rng.random_bool(IMITATING_SHARE));
+        let focus = promising.copied().or(focus);
+        let workload = self.choose_workload(focus);
+        let (target, mut setup) = self.choose_setup(workload, focus);
+        let target = target.for_workload(workload);
+        let has_points = has_points
+            || can_trace
+                && target.nodes == 1
+                && self.rng.random_bool(SINGLE_NODE_CRASH_POINT_SHARE);
+        let is_listing =
+            can_trace && (number < LISTING_RUNS || self.hunt.entries().next().is_none());
+        // The first run shows what is normal: the throughput, and crash points that need no fault.
+        let is_first = number == 0;
+        let fault_free_share = if target.nodes == 1 { 0.25 } else { 0.05 };
+        let is_fault_free = is_first || focus.is_none() && self.rng.random_bool(fault_free_share);
+        setup.rate = self.choose_rate(is_fault_free) as u32;
+        if let Some(commands) = workload.commands() {
+            self.choose_command_load(commands, &mut setup);
+        }
+        let mut length = self.choose_length(&target, is_listing);
+        let (mut kinds, due) = self.choose_kinds(&target, workload, focus, length);
+        kinds.retain(|it| !is_fault_free || it.admin_action().is_some() && !is_first);
+        let is_missed = |it: &Step| kinds.contains(it) && target.is_slow(it) && target.can_miss(it);
+        if kinds.iter().any(walk::takes_out_of_service) && due.iter().any(is_missed) {
+            length = length.max(SLOW_ACTION_LENGTH_MIN);
+        }
+        let queues = match has_points && target.can_trace && !is_fault_free {
+            true => points.queues(&setup, variations, &kinds, &self.excluded, &mut self.rng),
+            false => PointQueues::default(),
+        };
+        let has_faults = kinds.iter().any(|it| it.admin_action().is_none());
+        let start_time = if target.can_trace { self.overhead(&target).min(length / 2) } else { 0 };
+        let walk = Walk::new(&target, &setup, &kinds, queues, &mut self.rng);
+        let steps = walk.with_start_time(start_time).steps(length, due);
+        let mut timeline = Timeline::new(self.seed, steps).with_length(length);
+        timeline.lists_points =
+            target.can_trace && (is_listing || self.rng.random_bool(LISTING_SHARE));
+        Trial { setup, pattern: if has_faults { RANDOM_WALK } else { NO_FAULTS }.into(), timeline }
+    }
+
+    /// Chooses the workload that has had the fewest runs for its weight, give or take.
+    fn choose_workload(&mut self, focus: Option<&Needs>) -> WorkloadName {
+        let (workloads, rng) = (&self.space.workloads, &mut self.rng);
+        // All runs that reached a crash point may have had the same workload by chance.
+        let needed = focus.map(|it| it.example.workload_name()).filter(|_| rng.random_bool(0.5));
+        let scored = workloads.iter().map(|it| {
+            let runs = self.hunt.tally().runs_of(it.name) + rng.random_range(0.3..0.6);
+            (runs / f64::from(workload_weight(*it)), *it)
+        });
+        let least =
+            scored.min_by(|one, other| one.0.total_cmp(&other.0)).expect("there are workloads");
+        workloads.iter().copied().find(|it| Some(it.name) == needed).unwrap_or(least.1)
+    }
+
+    fn choose_rate(&mut self, is_fault_free: bool) -> u64 {
+        let best = self.hunt.tally().throughput();
+        let saturating = best.map_or(RATE_MAX, |it| RATE_PER_THROUGHPUT * it).clamp(500, RATE_MAX);
+        let range = match is_fault_free || self.rng.random_bool(SATURATED_SHARE) {
+            true => saturating..=RATE_MAX,
+            false => saturating / RATE_SPREAD..=saturating,
+        };
+        round(log_uniform(range, &mut self.rng))
+    }
+
+    /// Replaces the settings of clients in `setup` by those of `commands`.
+    fn choose_command_load(&mut self, commands: &Commands, setup: &mut Setup) {
+        let most = if commands.default_concurrency() > 1 { COMMAND_CONCURRENCY_MAX } else { 1 };
+        setup.concurrency = log_uniform(1..=most, &mut self.rng) as u16;
+        setup.rate = round(log_uniform(COMMAND_RATES.0..=COMMAND_RATES.1, &mut self.rng)) as u32;
+        (setup.roam, setup.operation_timeout_ms) = (false, self.space.command_timeout_ms);
+    }
+
+    /// Chooses the store's settings and size, and the clients except for their rate.
+    fn choose_setup(
+        &mut self,
+        workload: WorkloadName,
+        focus: Option<&Needs>,
+    ) -> (StoreConfig, Setup) {
+        let rng = &mut self.rng;
+        let example = focus.map(|it| &it.example).filter(|_| rng.random_bool(0.6));
+        let targets = Vec::from_iter(self.space.targets.iter().filter(|it| it.supports(workload)));
+        let weight = |it: &&StoreConfig| {
+            let fits = example.is_none_or(|setup| setup.fixed_store() == it.store)
+                && (it.nodes > 1 || !focus.is_some_and(|needs| needs.has_peers));
+            it.weight * u32::from(fits)
+        };
+        let base = *targets.choose_weighted(rng, weight).unwrap_or(&targets[0]);
+        let share = *[0.0, 0.15, 0.3, 0.3, 0.6].choose(rng).expect("there are shares");
+        let offered = |name: &str| base.variations.iter().any(|it| it.name() == name);
+        let settings = match example.filter(|it| it.varied_names().all(offered)) {
+            Some(example) => example.varied_settings().to_vec(),
+            None => (base.variations.iter())
+                .filter_map(|it| {
+                    rng.random_bool(it.probability(share)).then(|| it.generate(rng))?
+                })
+                .collect(),
+        };
+        let clients_max = if base.has_client_processes { 10 } else { 40 };
+        let fixed = Setup {
+            store: base.store.clone(),
+            workload: with_random_options(workload, base, rng),
+            nodes: base.nodes,
+            // Enough that some are not waiting for a failed node.
+            concurrency: log_uniform(
+                u64::from(base.nodes).clamp(clients_max / 5, clients_max)..=clients_max,
+                rng,
+            ) as u16,
+            rate: RATE_MAX as u32,
+            roam: base.nodes > 1 && rng.random_bool(0.65),
+            operation_timeout_ms: None,
+            varied: None,
+        };
+        let varied = fixed.with_varied_settings(settings);
+        let (target, mut setup) = match self.space.finder.filter(|_| varied.varied.is_some()) {
+            // If the store rejects the settings, so does the run, which reports the error.
+            Some(find) => {
+                (find(&varied.store).and_then(|it| base.with_settings_of(&*it)).ok(), varied)
+            }
+            None => (None, fixed),
+        };
+        let target = target.unwrap_or_else(|| base.clone());
+        // A store with a longer timeout than the default is slow.
+        if target.operation_timeout <= Plan::OPERATION_TIMEOUT_MS && rng.random_bool(0.6) {
+            let longest = (target.operation_timeout - 1).max(TIMEOUT_MIN);
+            let timeout = round(log_uniform(TIMEOUT_MIN..=longest, rng));
+            let is_too_short = target.can_trace && self.hunt.tally().is_too_short(timeout);
+            setup.operation_timeout_ms = Some(timeout).filter(|_| !is_too_short);
+        }
+        (target, setup)
+    }
+
+    /// Chooses the kinds of step that a run may have: a random subset, those that the crash point in
+    /// `focus` needs, and those that have taken effect least often, which are also returned apart.
+    fn choose_kinds(
+        &mut self,
+        target: &StoreConfig,
+        workload: WorkloadName,
+        focus: Option<&Needs>,
+        length: u64,
+    ) -> (Vec<Step>, Vec<Step>) {
+        let (rng, tally) = (&mut self.rng, self.hunt.tally());
+        let mut offered = target.steps.clone();
+        // A lease rightly ends early or late on a wrong clock.
+        let has_leases = workload.functions.contains(&LOCKS)
+            || ["lease", "lock"].iter().any(|it| workload.model.contains(it));
+        offered.retain(|it| !has_leases || FaultKind::of(&it.step.fault) != Some(FaultKind::Clock));
+        offered.shuffle(rng);
+        let mut least_tested = offered.clone();
+        least_tested.sort_by_cached_key(|it| it.kind().map_or(0, |kind| tally.faults_of(&kind)));
+        least_tested.truncate(1 + (length / LENGTH_PER_KIND).min(3) as usize);
+        let is_needed = |it: &&Step| {
+            focus.zip(it.kind()).is_some_and(|(needs, kind)| needs.kinds.contains(&kind))
+        };
+        // Of two incompatible kinds, the earlier one stays.
+        let mut kinds = Vec::from_iter(offered.iter().filter(is_needed).cloned());
+        kinds.extend(least_tested.iter().cloned());
+        let breadth = *[0.5, 1.0, 1.0, 2.0].choose(rng).expect("there are breadths");
+        let chance = |step: &Step| match (walk::takes_out_of_service(step), step.admin_action()) {
+            (true, _) => 0.35,
+            (_, Some(_)) if !target.is_disruptive(step) => 0.25,
+            (_, Some(_)) => 0.12,
+            _ if matches!(step.step.fault, Fault::File(..)) => 0.02,
+            _ => 0.04,
+        };
+        kinds.extend(offered.iter().filter(|it| rng.random_bool(breadth * chance(it))).cloned());
+        let mut chosen: Vec<Step> = Vec::new();
+        let fits = |step: &Step, chosen: &[Step]| {
+            !chosen.iter().any(|it| it == step || is_incompatible(it, step, target))
+        };
+        for step in kinds {
+            if fits(&step, &chosen) {
+                chosen.push(step);
+            }
+        }
+        let is_shutdown = |it: &Step| matches!(it.step.fault, Fault::Shutdown(..));
+        let needs_restart = |it: &Step| harms_disk(it) || it.admin_action() == Some(UPGRADE);
+        let is_wanted =
+            if chosen.iter().any(needs_restart) { is_shutdown } else { walk::takes_out_of_service };
+        if !chosen.iter().any(is_wanted) {
+            chosen.extend(offered.iter().find(|it| is_wanted(it) && fits(it, &chosen)).cloned());
+        }
+        (chosen, least_tested)
+    }
+
+    /// Returns the time that a run is expected to spend outside its workload, in milliseconds.
+    fn overhead(&self, target: &StoreConfig) -> u64 {
+        self.hunt.tally().overhead().unwrap_or(if target.can_trace { TRACED_OVERHEAD } else { 0 })
+    }
+
+    /// Chooses a length that is worth the time for starting, recovering and checking.
+    fn choose_length(&mut self, target: &StoreConfig, is_listing: bool) -> u64 {
+        let overhead = self.overhead(target);
+        let worthwhile = (LENGTH_PER_OVERHEAD * overhead).min(LONG_ENOUGH).max(overhead);
+        let shortest = worthwhile.max(target.election_time);
+        let factor = *[2, 2, 2, 2, 2, 2, 8].choose(&mut self.rng).expect("there are factors");
+        let longest = if is_listing { shortest } else { factor * shortest };
+        let limit = LENGTH_RANGE.1.max((2 * overhead).min(SLOW_STORE_LENGTH_MAX));
+        round(log_uniform(shortest..=longest, &mut self.rng).clamp(LENGTH_RANGE.0, limit))
+    }
+
+    /// Generates a run that crashes a node while it starts for the first time.
+    fn first_start_trial(&mut self) -> Option<Trial> {
+        let (rng, points) = (&mut self.rng, self.hunt.crash_point_coverage());
+        let (point, known) = points.least_tried_disk_call_at_first_start(&self.excluded, rng)?;
+        let fits = |it: &&StoreConfig| it.store == known.fixed_store() && it.nodes == known.nodes;
+        let target = self.space.targets.iter().find(fits).filter(|it| it.resumes_first_start)?;
+        let is_crash = |it: &&Step| {
+            matches!(it.step.fault, Fault::Shutdown(Shutdown::Kill | Shutdown::Unplug, _))
+        };
+        let mut step = (*Vec::from_iter(target.steps.iter().filter(is_crash)).choose(rng)?).clone();
+        let node = NodeSet::nodes([target.random_node(rng)]);
+        step.step.fault.sets_mut().into_iter().for_each(|set| set.clone_from(&node));
+        let mut when = When::new(node, point.clone(), Then::Fault);
+        (when.is_first_start, when.hold) = (true, Duration::from_millis(walk::hold_time(rng)));
+        (step.follows, step.directive) = (false, Some(Directive::When(when)));
+        let timeline = Timeline::new(self.seed, vec![step]).with_length(WARM_UP);
+        let trial = Trial { setup: known.clone(), pattern: RANDOM_WALK.into(), timeline };
+        self.space.has_workload(&known.workload).then_some(trial)
+    }
+}
+
+/// Returns whether `step` damages files, or makes a disk call fail.
+fn harms_disk(step: &Step) -> bool {
+    matches!(step.step.fault, Fault::File(..)) || step.crash_point().is_some()
+}
+
+/// Returns whether one run must not have both kinds of step, because one would excuse the damage
+/// done by the other or keep it from being healed, or they could lose a quorum's data together.
+fn is_incompatible(one: &Step, other: &Step, target: &StoreConfig) -> bool {
+    let changes_cluster =
+        |step: &Step| step.step.fault.is_reconfiguration() || target.is_disruptive(step);
+    let conflicts = |one: &Step, other: &Step| match (&one.step.fault, &one.directive) {
+        (Fault::File(..), _) => changes_cluster(other) || other.verb() == POWER_LOSS,
+        (_, Some(Directive::Inject { .. })) => {
+            changes_cluster(other) || harms_disk(other) || walk::takes_out_of_service(other)
+        }
+        _ => one.verb() == POWER_LOSS && other.verb() == KILL,
+    };
+    conflicts(one, other) || conflicts(other, one)
+}
+
+/// Returns `workload` with random values for some of the options that the user has not set.
+fn with_random_options(
+    workload: WorkloadName,
+    target: &StoreConfig,
+    rng: &mut ChaCha8Rng,
+) -> String {
+    let mut text = workload.to_string();
+    for name in workload.option_names() {
+        let value = match name {
+            _ if text.contains(&format!("{name}=")) || !rng.random_bool(0.4) => continue,
+            "keys" => log_uniform(1..=30, rng).to_string(),
+            "txn-length" => log_uniform(2..=12, rng).to_string(),
+            "value-size" if target.pads_values => round(log_uniform(10..=100_000, rng)).to_string(),
+            "key-dist" if rng.random_bool(0.5) => "zipf".into(),
+            _ => continue,
+        };
+        text += &format!("{}{name}={value}", if text.contains(':') { ',' } else { ':' });
+    }
+    text
+}
+
+/// Rounds `number` down to two significant digits, to keep commands readable.
+pub(super) fn round(number: u64) -> u64 {
+    let unit = 10_u64.pow(number.max(10).ilog10() - 1);
+    number / unit * unit
+}

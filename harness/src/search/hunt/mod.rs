@@ -1,0 +1,89 @@
+//! Hunts: campaigns that choose their own runs in order to find bugs without guidance.
+//!
+//! This module chooses runs and summarises results; it starts no processes. A hunt is stored as a
+//! [campaign](crate::campaign) of one store. Each line of its log is an [`Entry`]: the usual run
+//! record plus hunt-specific data (a [`Note`]). The hunt's whole state is rebuilt from the log, so
+//! it can be resumed, sharded and merged.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `search_space` | the settings, workloads and faults that a store supports |
+//! | `trial`, `timeline`, `step` | the settings and fault schedule of one run |
+//! | `generate`, `walk` | random settings, and faults as a random walk over the cluster's state |
+//! | `tally`, `point_coverage` | how often each fault and crash point was tested, and which to try next |
+//! | `outcome` | classifies a run's result as a finding or a documented weakness |
+//! | `state`, `violation_group` | the log entries, grouped into findings |
+//! | `minimise`, `shrinker` | simplifies the run of a finding, and measures how often it reproduces |
+//! | `scheduler` | divides the time between searching, measuring and minimising |
+//! | `summary` | the result |
+
+pub(crate) mod coverage;
+mod generate;
+mod minimise;
+mod outcome;
+#[doc(hidden)]
+pub mod scheduler;
+mod search_space;
+mod shrinker;
+mod state;
+mod summary;
+#[cfg(test)]
+mod tests;
+mod timeline;
+mod trial;
+mod violation_group;
+mod walk;
+
+#[doc(hidden)]
+pub use coverage::properties::PropertyRuns;
+pub use minimise::{Attempts, Minimised, Phase, minimise};
+#[doc(hidden)]
+pub use minimise::{Simplification, measure};
+pub use outcome::{Outcome, Weakness};
+#[doc(hidden)]
+pub use search_space::Finder;
+pub use search_space::{Choices, Space};
+pub use state::{Entry, Hunt, Note, Reproduction};
+pub use summary::{Covered, Finding, PointCounts, Summary, WeaknessSeen};
+pub use timeline::Timeline;
+pub use trial::{Setup, Trial};
+
+use crate::search::campaign::{Cell, Part, Plan, Shard};
+use crate::search::comparison::plan::Mode;
+pub use crate::search::triage::{FatalLine, Severity, WaivedFinding};
+use crate::text::shell::quote;
+
+/// Number of consecutive run seeds reserved for one hunt, so that hunts with different seeds share
+/// no runs.
+const SEEDS_PER_HUNT: u64 = 1_000_000;
+
+/// Returns the campaign plan for a hunt. The plan lists more runs than can finish, so the time
+/// budget ends the hunt.
+pub fn plan(store: &str, bug: Option<&str>, seed: u32, shard: Shard) -> Plan {
+    let planted = bug.map_or(String::new(), |bug| format!(" --bug {bug}"));
+    let given = quote(crate::plan::as_given(store));
+    let command = format!("rashomon hunt --store {given}{planted} --seed {seed}");
+    let (store, bug) = (store.to_owned(), bug.map(str::to_owned));
+    let cell = Cell { store, bug, workload: "all".into(), faults: Cell::HUNT.into() };
+    let first = u64::from(seed) * SEEDS_PER_HUNT;
+    Plan {
+        schema: Plan::SCHEMA,
+        manner: Mode::Live,
+        parts: vec![Part { cell, command }],
+        first,
+        last: first + SEEDS_PER_HUNT - 1,
+        repeat: 1,
+        shards: shard.count,
+    }
+}
+
+/// Returns the seed of the hunt `plan`.
+#[doc(hidden)]
+pub fn seed_of(plan: &Plan) -> Option<u32> {
+    u32::try_from(plan.first / SEEDS_PER_HUNT).ok().filter(|_| is_hunt(plan))
+}
+
+/// Returns whether a campaign is a hunt.
+pub fn is_hunt(plan: &Plan) -> bool {
+    plan.parts.iter().any(|part| part.cell.is_hunt())
+}

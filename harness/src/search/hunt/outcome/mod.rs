@@ -1,0 +1,349 @@
+//! Classifies a run's result as a new violation, an anomaly that the store documents, or neither.
+//! Also determines which steps of the fault schedule took effect.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use rashomon_checker::verdict::FindingKind;
+use rashomon_nemesis::{Directive, Fault, FaultPlan};
+use serde::{Deserialize, Serialize};
+
+use super::coverage::properties::{self, PropertyResult};
+use super::timeline::Timeline;
+use super::timeline::step::{Step, StepExt};
+use crate::guarantees::{Row, Status};
+use crate::judge::{Caveat, Judged, matching_caveats};
+use crate::results::{Results, VerdictKind};
+use crate::run::crash_points::DISK_ERROR;
+use crate::run::fault_log::FaultSpan;
+use crate::run::run_dir::RunDir;
+use crate::search::campaign::{Ending, Record, Signature};
+use crate::search::triage::fault_kinds::{self, Kinds};
+use crate::search::triage::{Evidence, Ordinary, Severity, Violation, Waiver};
+use crate::system::System;
+use crate::workload::commands::Properties;
+
+/// Schedule verbs that damage files.
+const FLIP: &str = "flip";
+const TRUNCATE: &str = "truncate";
+
+/// An anomaly that the store's documentation describes, or that its guarantees allow.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Weakness {
+    /// The anomaly's name.
+    pub anomaly: String,
+    /// One sentence that describes the anomaly in this run.
+    pub why: String,
+    /// Statements from the store's documentation, with their sources. Empty if the store simply
+    /// does not claim the guarantee.
+    pub sources: Vec<String>,
+}
+
+/// The parts of a run's results that the automatic bug search (hunt) uses to choose later runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// The documented or permitted anomalies that were observed in the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub weaknesses: Vec<Weakness>,
+    /// Whether the run had a violation that the store's documentation describes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_excused: bool,
+    /// Indices of the fault schedule's steps that took effect, in chronological order.
+    pub effective: Vec<usize>,
+    /// Start time of the last fault in milliseconds, if the run was stopped early.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_after: Option<u64>,
+    /// For a run with a violation, the time in milliseconds at which each of these steps took
+    /// effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) effective_at: Vec<u64>,
+    /// Number of steps at the end of the sequence that did not begin. The log omits these steps.
+    #[serde(skip)]
+    pub(super) steps_left: usize,
+    /// The run's violations and unusual log lines. Early releases stored none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) evidence: Option<Evidence>,
+    /// The results of the run's assertions and commands.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) properties: Vec<PropertyResult>,
+}
+
+impl Outcome {
+    /// Extracts the outcome from the `results` of a run of `timeline`. A violation that the store's
+    /// documentation describes is waived. `record` then reports another violation from the run if
+    /// there is one, and is valid otherwise.
+    pub fn of(
+        timeline: &Timeline,
+        directory: &RunDir,
+        results: &Results,
+        record: &mut Record,
+    ) -> Self {
+        let mut outcome = Outcome::without_excuses(timeline, directory, results);
+        if results.verdict == VerdictKind::Valid {
+            let documented = matching_caveats(directory, results, None);
+            outcome.weaknesses = permitted_anomalies(results, &documented);
+        }
+        let evidence = outcome.evidence(record);
+        Caveat::waive(directory, evidence, record);
+        let weakness = |violation: &Violation| {
+            let waiver = violation
+                .waiver
+                .as_ref()
+                .filter(|it| it.is_documented && !violation.follows_loss)?;
+            let (anomaly, why) = (violation.signature.to_string(), violation.why.clone());
+            Some(Weakness { anomaly, why, sources: vec![waiver.reason.clone()] })
+        };
+        let documented = Vec::from_iter(evidence.violations.iter().filter_map(weakness));
+        outcome.is_excused = !documented.is_empty();
+        outcome.weaknesses.extend(documented);
+        outcome
+    }
+
+    /// Like [`of`](Self::of), but waives nothing.
+    #[doc(hidden)]
+    pub fn without_excuses(timeline: &Timeline, directory: &RunDir, results: &Results) -> Self {
+        Outcome {
+            properties: properties::results_of(&Properties::read(directory)),
+            ..Outcome::with_evidence(timeline, results, Evidence::of_run(results, directory))
+        }
+    }
+
+    /// Like [`without_excuses`](Self::without_excuses), for a simulated run, which has no files.
+    #[doc(hidden)]
+    pub fn of_simulation(timeline: &Timeline, judged: &Judged) -> Self {
+        let Judged { results, history } = judged;
+        Outcome::with_evidence(timeline, results, Evidence::of(results, Some(history)))
+    }
+
+    fn with_evidence(timeline: &Timeline, results: &Results, evidence: Evidence) -> Self {
+        let faults = &results.coverage.faults;
+        let last = faults.iter().map(|fault| fault.from_ns / 1_000_000).max().unwrap_or(0);
+        let steps_left = faults.iter().find_map(FaultSpan::steps_left).unwrap_or(0);
+        let begun = &timeline.steps[..timeline.steps.len().saturating_sub(steps_left)];
+        let (effective, times) = effective_steps(begun, &results.plan.faults, faults);
+        Outcome {
+            steps_left,
+            effective,
+            effective_at: if results.verdict == VerdictKind::Violation {
+                times
+            } else {
+                Vec::new()
+            },
+            stopped_after: results.stopped_by.is_some().then_some(last),
+            evidence: Some(evidence),
+            ..Outcome::default()
+        }
+    }
+
+    /// Returns the run's evidence. If none was stored, it is derived from `record`.
+    pub(super) fn evidence(&mut self, record: &Record) -> &mut Evidence {
+        self.evidence.get_or_insert_with(|| Evidence::of_record(record, Kinds::new()))
+    }
+
+    /// Adds the unusual lines in the logs of `run`. See [`Evidence::add_logs`].
+    #[doc(hidden)]
+    pub fn add_logs(&mut self, run: &RunDir, record: &Record, ordinary: &Ordinary) {
+        self.evidence(record).add_logs(run, record, ordinary);
+    }
+
+    /// Waives the violations in `record` if they followed file corruption that `system` does not
+    /// claim to survive. After a bit flip, a store with checksums may stop the damaged node, but
+    /// its guarantees must hold and its replicas must stay equal.
+    pub fn excuse_damage(&mut self, timeline: &Timeline, system: &dyn System, record: &mut Record) {
+        let verbs = self.effective_steps(timeline).map(Step::verb);
+        let blames: Kinds =
+            verbs.filter(|it| [FLIP, TRUNCATE].contains(it)).map(str::to_owned).collect();
+        let must_be_correct = system.detects_corruption() && !blames.contains(TRUNCATE);
+        let reason = "only after file corruption, which the store does not claim to survive";
+        self.evidence(record).waive(record, |violation, _| {
+            let is_wrong = violation.kind == FindingKind::Guarantee
+                || violation.severity == Severity::WrongResult;
+            let is_excused = !(blames.is_empty() || is_wrong && must_be_correct);
+            is_excused.then(|| Waiver { blames: blames.clone(), ..Waiver::because(reason) })
+        });
+    }
+
+    /// Makes `record` inconclusive if the store only failed to recover in time, on a machine that
+    /// was overloaded with a load average of `load` per CPU.
+    #[doc(hidden)]
+    pub fn excuse_overload(&mut self, load: f64, record: &mut Record) {
+        let reason = format!("the machine was overloaded (load average {load:.0} per CPU)");
+        self.evidence(record).waive(record, |violation, _| {
+            let is_timeout =
+                violation.signature.is_recovery_timeout() && violation.fatal.is_empty();
+            is_timeout.then(|| Waiver { leaves_doubt: true, ..Waiver::because(&reason) })
+        });
+    }
+
+    /// Returns `timeline` without the faults that the run's waivers blame, or `None` if they blame
+    /// none. A kill takes the place of a power loss. A run of that timeline is the *control*.
+    #[doc(hidden)]
+    pub fn control(&self, timeline: &Timeline) -> Option<Timeline> {
+        let blamed =
+            Kinds::from_iter(self.evidence.as_ref()?.waivers().flat_map(|it| it.blames.clone()));
+        let replace = |step: &Step| match step.kind().filter(|kind| blamed.contains(kind)) {
+            None => Some(step.clone()),
+            Some(kind) => (kind == fault_kinds::POWER_LOSS).then(|| step.as_kill()),
+        };
+        let timeline = self.trimmed(timeline);
+        (!blamed.is_empty()).then(|| timeline.with_steps(timeline.steps.iter().filter_map(replace)))
+    }
+
+    /// Checks the waivers that blame a fault against the [control](Self::control) run. A waiver is
+    /// revoked if the control has the same problem, and leaves the run UNKNOWN if the control has
+    /// no verdict. Returns whether one was revoked.
+    #[doc(hidden)]
+    pub fn check_excuses(&mut self, record: &mut Record, control: (&Record, &Outcome)) -> bool {
+        let (ending, again) =
+            (control.0, Vec::from_iter(control.1.evidence.iter().flat_map(Evidence::counted)));
+        let is_decided =
+            matches!(ending.ending, Ending::Valid | Ending::Violation) || ending.untested;
+        let (evidence, mut is_revoked) = (self.evidence(record), false);
+        for violation in &mut evidence.violations {
+            let recurs = again.iter().any(|it| it.repeats(violation));
+            match violation.waiver.as_mut().filter(|it| !it.blames.is_empty()) {
+                Some(_) if recurs => (violation.waiver, is_revoked) = (None, true),
+                Some(waiver) if !is_decided => {
+                    let reason =
+                        "a fault may be the cause, but the rerun without it had no verdict";
+                    *waiver = Waiver { leaves_doubt: true, ..Waiver::because(reason) };
+                    record.why = format!("{reason}: {}", violation.why);
+                }
+                _ => {}
+            }
+        }
+        evidence.update(record);
+        if !evidence.has_known_issue() {
+            self.weaknesses.clear();
+            self.is_excused = false;
+        }
+        is_revoked
+    }
+
+    /// Returns `timeline` without the steps that cannot have mattered: steps after the end of the
+    /// run, and crash point steps that never fired.
+    pub fn trimmed(&self, timeline: &Timeline) -> Timeline {
+        let may_miss = |step: &Step| step.follows || timeline.spacing.is_some();
+        let matters = |(index, step): &(usize, &Step)| match step.crash_point() {
+            Some(_) if may_miss(step) => self.effective.contains(index),
+            _ => self.stopped_after.is_none_or(|last| step.at() <= last + 1),
+        };
+        let begun = &timeline.steps[..timeline.steps.len().saturating_sub(self.steps_left)];
+        let steps =
+            Vec::from_iter(begun.iter().enumerate().filter(matters).map(|(_, it)| it.clone()));
+        // A step's random choices depend on its index, so keep the steps as they are if possible.
+        match steps.len() == begun.len() {
+            true => Timeline { steps, ..timeline.clone() },
+            false => timeline.with_steps(steps),
+        }
+    }
+
+    /// Removes from `timeline` the steps of its sequence that the run had no time for.
+    pub(super) fn drop_steps_left(&mut self, timeline: &mut Timeline) {
+        let left = std::mem::take(&mut self.steps_left);
+        timeline.steps.truncate(timeline.steps.len().saturating_sub(left));
+    }
+
+    /// Returns the steps of `timeline` that took effect.
+    pub(super) fn effective_steps<'a>(
+        &'a self,
+        timeline: &'a Timeline,
+    ) -> impl Iterator<Item = &'a Step> {
+        self.effective.iter().filter_map(|index| timeline.steps.get(*index))
+    }
+}
+
+/// Returns the indices of the steps that took effect or reached their crash point, in chronological
+/// order, and their times in milliseconds.
+fn effective_steps(
+    steps: &[Step],
+    plan: &FaultPlan,
+    faults: &[FaultSpan],
+) -> (Vec<usize>, Vec<u64>) {
+    let request = |step: &Step| Some(Request::of(&step.step.fault, step.directive.as_ref()));
+    let mut unused: Vec<Option<Request>> = steps.iter().map(request).collect();
+    let (mut indices, mut times) = (Vec::new(), Vec::new());
+    // A failed disk call is recorded after its crash point, which stands for the step.
+    for fault in faults.iter().filter(|it| it.kind != DISK_ERROR) {
+        let Some(request) = Request::behind(fault, plan) else { continue };
+        let is_fulfilled = match request {
+            Request::Directive(Directive::When(_)) => fault.stack().is_some(),
+            _ => fault.took_effect,
+        };
+        // A step can be delayed by earlier steps, but never runs early. A step of the sequence has
+        // only one try.
+        let matches_fault = |index: &usize| {
+            unused[*index].as_ref() == Some(&request)
+                && fault.from_ns / 1_000_000 + 1 >= steps[*index].at()
+                && (is_fulfilled || steps[*index].follows)
+        };
+        let Some(index) = (0..steps.len()).find(matches_fault) else { continue };
+        unused[index] = None;
+        if is_fulfilled {
+            indices.push(index);
+            times.push(fault.from_ns / 1_000_000);
+        }
+    }
+    (indices, times)
+}
+
+/// What a step asks for, without its times. A timeline that was read from a plan has merged times.
+#[derive(Debug, PartialEq)]
+enum Request {
+    Fault(Fault),
+    Directive(Directive),
+}
+
+impl Request {
+    fn of(fault: &Fault, directive: Option<&Directive>) -> Self {
+        let Some(mut directive) = directive.cloned() else { return Request::Fault(fault.clone()) };
+        match &mut directive {
+            Directive::When(when) => (when.window, when.lasts) = (None, None),
+            Directive::Inject { lasts, .. } => *lasts = None,
+            _ => {}
+        }
+        Request::Directive(directive)
+    }
+
+    /// Returns the request in `plan` that `fault` records.
+    fn behind(fault: &FaultSpan, plan: &FaultPlan) -> Option<Self> {
+        if let Some(requested) = fault.requested_fault() {
+            return Some(Request::Fault(requested));
+        }
+        let schedule = plan.explicit_schedule().filter(|_| fault.steps_left().is_none())?;
+        let index = fault.step_in(schedule)?;
+        Some(Request::of(&schedule.steps()[index].fault, schedule.directive(index)))
+    }
+}
+
+fn is_data_loss(row: &Row) -> bool {
+    row.guarantee.starts_with("no-lost-") && row.verdict == Status::Violated
+}
+
+fn signature_of(row: &Row, results: &Results) -> Signature {
+    Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
+}
+
+/// Returns the anomalies in a VALID run, which violate only guarantees that the store does not
+/// claim: the one that the report explains, and any data loss.
+fn permitted_anomalies(results: &Results, documented: &[String]) -> Vec<Weakness> {
+    let explained = results.explained().map(|row| &row.guarantee);
+    let mut listed = BTreeSet::new();
+    let rows = results.guarantees.iter().filter(|row| {
+        let matters = Some(&row.guarantee) == explained || is_data_loss(row);
+        matters && !row.given && row.verdict == Status::Violated && listed.insert(&row.guarantee)
+    });
+    let weakness = |row: &Row| {
+        let is_explained = Some(&row.guarantee) == explained;
+        Weakness {
+            anomaly: signature_of(row, results).to_string(),
+            why: row.why.clone().unwrap_or_default(),
+            sources: if is_explained { documented.to_vec() } else { Vec::new() },
+        }
+    };
+    rows.map(weakness).collect()
+}

@@ -1,0 +1,103 @@
+use rashomon_checker::verdict::Finding;
+use rashomon_nemesis::Schedule;
+
+use super::*;
+use crate::search::triage::tests::run;
+
+const PANIC: &str = "panic: bad checksum";
+
+/// Returns the outcome and the record of a run with `violations`.
+fn run_with(violations: &[&str]) -> (Outcome, Record) {
+    let line = run(1, violations, "flip");
+    (Outcome { evidence: line.evidence, effective: vec![0, 1], ..Outcome::default() }, line.record)
+}
+
+#[test]
+fn overload_excuses_only_a_recovery_timeout() {
+    for other in ["stale", "lost", "duplicate", PANIC] {
+        let (mut outcome, mut record) = run_with(&["outage", other]);
+        outcome.excuse_overload(20.0, &mut record);
+        assert_eq!(record.kind, run_with(&[other]).1.kind);
+    }
+    let (mut outcome, mut record) = run_with(&["outage"]);
+    outcome.excuse_overload(20.0, &mut record);
+    let why = "the machine was overloaded (load average 20 per CPU): outage";
+    assert_eq!((record.ending, &*record.why), (Ending::Unknown, why));
+}
+
+#[test]
+fn an_excuse_stands_only_if_the_run_without_the_blamed_fault_lacks_the_problem() {
+    use Ending::{Infrastructure, Unknown, Valid, Violation};
+    let timeline =
+        Timeline::new(1, crate::search::hunt::tests::steps("at 1s kill n1; at 1s flip n1"));
+    for (violation, again, ending, expected) in [
+        ("stale", &[][..], Valid, Valid),
+        ("stale", &["stale"], Violation, Violation),
+        ("stale", &["lost"], Violation, Violation),
+        ("lost", &["lost"], Violation, Violation),
+        ("lost", &["stale"], Violation, Valid),
+        (PANIC, &["outage"], Violation, Valid),
+        ("stale", &[PANIC], Violation, Valid),
+        ("outage", &[PANIC], Violation, Violation),
+        (PANIC, &[PANIC], Violation, Violation),
+        (PANIC, &["panic: another"], Violation, Valid),
+        ("stale", &[], Unknown, Unknown),
+        ("stale", &[], Infrastructure, Unknown),
+    ] {
+        let (mut outcome, mut record) = run_with(&[violation]);
+        assert_eq!(outcome.control(&timeline), None);
+        outcome.excuse_damage(
+            &timeline,
+            &crate::search::hunt::tests::store_without_checksums(),
+            &mut record,
+        );
+        assert_eq!(outcome.control(&timeline).unwrap().lines(), ["at 1s kill n1"]);
+        let (control, result) = run_with(again);
+        let is_revoked =
+            outcome.check_excuses(&mut record, (&Record { ending, ..result }, &control));
+        assert_eq!(
+            (record.ending, is_revoked),
+            (expected, expected == Violation),
+            "{violation}, {again:?}"
+        );
+        assert_eq!(outcome.evidence.unwrap().violations.len(), 1, "the evidence is kept");
+    }
+}
+
+#[test]
+fn a_signature_survives_the_conversion_to_a_finding() {
+    for kind in FindingKind::all().filter(|kind| kind.verdict() == VerdictKind::Violation) {
+        let named = Finding::new(kind, "why").named("name");
+        for finding in [named, Finding::new(FindingKind::NotRecovered, "why")] {
+            assert_eq!(Signature::of_finding(&finding).to_finding("why"), finding);
+        }
+    }
+}
+
+#[test]
+fn each_fault_is_attributed_to_its_own_step() {
+    let text = "at 1s power-loss n1; at 2s kill n1; at 3s kill n1; at 4s admin compact on n2
+        at 5s inject fill on n1 for 50ms; at 6s when n1 enters f hold 5ms then kill n1 for 1s
+        at 6s when n1 enters g then kill n1";
+    let schedule: Schedule = text.parse().unwrap();
+    let (steps, plan) = (schedule.typed_lines(), FaultPlan::Given(schedule.clone()));
+    assert_eq!(steps.len(), 7);
+    let kinds = ["unplug", "kill", "kill", "admin", "custom", "crash-point", "crash-point"];
+    let span = |(index, kind): (usize, &str)| {
+        let (step, text) = (&schedule.steps()[index], schedule.step_text(index).unwrap());
+        let asked = if schedule.directive(index).is_some() { text } else { step.fault.to_string() };
+        serde_json::from_value(serde_json::json!({
+            "id": index, "kind": kind, "asked": asked, "done": "", "sentence": "",
+            "from_ns": step.at.as_nanos() as u64, "took_effect": true, "observed": "stack: f",
+        }))
+        .unwrap()
+    };
+    let faults: Vec<FaultSpan> = kinds.into_iter().enumerate().map(span).collect();
+    assert_eq!(effective_steps(&steps, &plan, &faults).0, [0, 1, 2, 3, 4, 5, 6]);
+    for index in [0, 1, 3, 4, 5, 6] {
+        assert_eq!(effective_steps(&steps, &plan, &faults[index..=index]).0, [index]);
+        let idle =
+            FaultSpan { took_effect: false, observed: String::new(), ..faults[index].clone() };
+        assert!(effective_steps(&steps, &plan, &[idle]).0.is_empty());
+    }
+}

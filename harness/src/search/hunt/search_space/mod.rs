@@ -1,0 +1,279 @@
+//! The search space of a hunt: the settings, sizes, workloads and faults that a store supports.
+
+mod narrow;
+mod store_config;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use rashomon_nemesis::{FaultKind, FaultKinds};
+use serde::{Deserialize, Serialize};
+
+use super::generate::{NO_FAULTS, RANDOM_WALK};
+use super::timeline::step::StepExt;
+use crate::plan::{as_given, profile};
+use crate::search::triage::fault_kinds::POWER_LOSS;
+use crate::system::{System, Unsuitable};
+use crate::workload::WorkloadName;
+pub(super) use store_config::{Restriction, StoreConfig, UPGRADE};
+
+/// Cluster sizes to try if the store allows them, each with its weight for random selection.
+const CLUSTER_SIZE_WEIGHTS: [(u16, u32); 3] = [(1, 1), (3, 7), (5, 3)];
+/// The same for a store with crash points. They test a single node's recovery at a fraction of a
+/// cluster's cost, and no replica hides what it loses.
+const TRACED_SIZE_WEIGHTS: [(u16, u32); 3] = [(1, 3), (3, 7), (5, 2)];
+/// Selection weight of a store's default cluster size, if that size is not in
+/// [`CLUSTER_SIZE_WEIGHTS`].
+const DEFAULT_SIZE_WEIGHT: u32 = 4;
+
+/// Selection weights of workloads; the others have weight 1. Those whose histories reveal the most
+/// weigh the most, and those that send the same requests are weighted as a group.
+const WORKLOAD_WEIGHTS: [(&str, u32); 9] = [
+    ("list-append", 12),
+    ("long-watch", 6),
+    ("log", 6),
+    ("append", 4),
+    ("set", 4),
+    ("queue", 4),
+    ("delete", 3),
+    ("register", 3),
+    ("lease", 2),
+];
+/// Selection weight of a system's custom workloads.
+const CUSTOM_WEIGHT: u32 = 6;
+
+pub(super) fn workload_weight(workload: WorkloadName) -> u32 {
+    let listed = WORKLOAD_WEIGHTS.iter().find(|(name, _)| *name == workload.name);
+    if workload.custom().is_some() { CUSTOM_WEIGHT } else { listed.map_or(1, |it| it.1) }
+}
+
+/// Returns the name under which the fault `verb` is stored in [`Choices::faults`]. This is the
+/// verb's name in the first release, except that `power-loss` is stored unchanged.
+pub(super) fn stored_fault_name(verb: &str) -> String {
+    if verb == POWER_LOSS { verb } else { rashomon_nemesis::verbs::original(verb) }.to_owned()
+}
+
+/// Returns the system with a given name and settings.
+pub type Finder = fn(&str) -> Result<Arc<dyn System>, Unsuitable>;
+
+/// All configurations in which a hunt can run a store.
+#[derive(Clone, Debug)]
+pub struct Space {
+    pub(super) targets: Vec<StoreConfig>,
+    pub(super) workloads: Vec<WorkloadName>,
+    /// Without a finder, the hunt cannot vary the store's settings.
+    pub(super) finder: Option<Finder>,
+    /// The timeout of the user's commands in milliseconds, unless it is the default.
+    pub(super) command_timeout_ms: Option<u64>,
+}
+
+impl Space {
+    /// Builds the search space for a store. `systems[0]` has the user's settings, and the others
+    /// are the same store with stress settings.
+    ///
+    /// # Errors
+    /// Fails if there is no usable cluster size or workload.
+    pub fn of(systems: &[&dyn System]) -> Result<Self, Unsuitable> {
+        Self::of_size(systems, None)
+    }
+
+    /// Like [`Space::of`], but restricted to one cluster size if `nodes` is given.
+    ///
+    /// # Errors
+    /// Fails if the store does not support that size or has no usable workload.
+    pub fn of_size(systems: &[&dyn System], nodes: Option<u16>) -> Result<Self, Unsuitable> {
+        Self::of_workloads(systems, nodes, Vec::new())
+    }
+
+    /// Like [`Space::of_size`], but restricted to the `given` workloads, unless there are none.
+    pub(super) fn of_workloads(
+        systems: &[&dyn System],
+        nodes: Option<u16>,
+        given: Vec<WorkloadName>,
+    ) -> Result<Self, Unsuitable> {
+        let mut targets = Vec::new();
+        for (index, system) in systems.iter().enumerate() {
+            let usual = profile(*system, nodes)?.0;
+            let mut sizes = match StoreConfig::of(*system, usual, 0) {
+                _ if nodes.is_some() => Vec::new(),
+                Ok(config) if config.can_trace => TRACED_SIZE_WEIGHTS.to_vec(),
+                _ => CLUSTER_SIZE_WEIGHTS.to_vec(),
+            };
+            if sizes.iter().all(|(nodes, _)| *nodes != usual) {
+                sizes.push((usual, DEFAULT_SIZE_WEIGHT));
+            }
+            // Favour the user's own settings and the variant that combines all stress settings.
+            let favour = if index == 0 || index + 1 == systems.len() { 3 } else { 1 };
+            let config = |(nodes, weight)| {
+                let mut config = StoreConfig::of(*system, nodes, favour * weight).ok()?;
+                config.has_usual_size = nodes == usual;
+                Some(config)
+            };
+            targets.extend(sizes.into_iter().filter_map(config));
+        }
+        let is_supported = |it: &WorkloadName| {
+            targets.iter().any(|target| target.supports(*it)) && !systems[0].is_unsuited_to(it.name)
+        };
+        let mut workloads = systems[0].own_workloads();
+        let is_shadowed = |it: &WorkloadName| workloads.iter().any(|own| own.name == it.name);
+        let built_in: Vec<_> =
+            WorkloadName::all().filter(|it| is_supported(it) && !is_shadowed(it)).collect();
+        workloads.extend(built_in);
+        if workloads.is_empty() && given.is_empty() || targets.is_empty() {
+            profile(systems[0], nodes)?.1.workload(None)?;
+            return Err(Unsuitable("the store supports no workload".into()));
+        }
+        Space { targets, workloads, finder: None, command_timeout_ms: None }.with_workloads(given)
+    }
+
+    /// Lets runs add [random settings](System::variations) to the store's name, for which `finder`
+    /// returns the system.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_variations(self, finder: Finder) -> Self {
+        Space { finder: Some(finder), ..self }
+    }
+
+    /// Sets the time that one of the user's commands may take.
+    ///
+    /// # Errors
+    /// Fails if no workload has commands, or the time is out of range.
+    #[doc(hidden)]
+    pub fn with_command_timeout(self, timeout: std::time::Duration) -> Result<Self, Unsuitable> {
+        if self.workloads.iter().all(|it| it.commands().is_none()) {
+            let why = "--operation-timeout needs `-- COMMAND` or --commands; a hunt varies the timeout of clients";
+            return Err(Unsuitable(why.into()));
+        }
+        let command_timeout_ms = Some(crate::plan::checked_timeout_ms(timeout)?);
+        Ok(Space { command_timeout_ms, ..self })
+    }
+
+    /// Restricts the space to `workloads`, unless there are none. Their options stay fixed.
+    ///
+    /// # Errors
+    /// Fails if the store does not support one of them.
+    #[doc(hidden)]
+    pub fn with_workloads(mut self, workloads: Vec<WorkloadName>) -> Result<Self, Unsuitable> {
+        for workload in
+            workloads.iter().filter(|it| !self.targets.iter().any(|target| target.supports(**it)))
+        {
+            self.targets[0].profile.check_workload(*workload)?;
+        }
+        let StoreConfig { store, pads_values, .. } = &self.targets[0];
+        if let Some(padded) = workloads.iter().find(|it| it.value_size().is_some() && !pads_values)
+        {
+            let store = as_given(store);
+            return Err(Unsuitable(format!(
+                "--workload {padded}: the clients of {store} cannot pad values; leave out `value-size`"
+            )));
+        }
+        if !workloads.is_empty() {
+            self.workloads = workloads;
+        }
+        Ok(self)
+    }
+
+    /// Restricts the space to faults of these `kinds`. Admin actions and custom faults have no kind,
+    /// so they remain unless `kinds` is empty.
+    ///
+    /// # Errors
+    /// Fails if no cluster size can have one of the kinds, unless they are all kinds.
+    #[doc(hidden)]
+    pub fn with_fault_kinds(mut self, kinds: &FaultKinds) -> Result<Self, Unsuitable> {
+        let possible = FaultKinds(self.targets.iter().flat_map(StoreConfig::fault_kinds).collect());
+        let lacking = FaultKinds(&kinds.0 - &possible.0);
+        if !lacking.0.is_empty() && kinds.0.len() < FaultKind::ALL.len() {
+            let name = as_given(&self.targets[0].store);
+            return Err(Unsuitable(format!(
+                "--nemesis {lacking}: a hunt of {name} cannot inject that; it can inject {possible}"
+            )));
+        }
+        let only = Restriction::Only(kinds.clone());
+        self.targets.iter_mut().for_each(|target| target.restrict(&only));
+        let has_faults = |target: &StoreConfig| target.fault_kinds().next().is_some();
+        let can_run =
+            |it: &StoreConfig| self.workloads.iter().any(|workload| it.supports(*workload));
+        if self.targets.iter().any(|it| has_faults(it) && can_run(it))
+            && kinds.0.len() < FaultKind::ALL.len()
+        {
+            self.targets.retain(has_faults);
+        }
+        Ok(self)
+    }
+
+    /// Returns the names of all settings, workloads, cluster sizes and faults in this search space.
+    pub fn choices(&self) -> Choices {
+        let mut choices = Choices {
+            workloads: self.workloads.iter().map(|it| it.name.to_owned()).collect(),
+            patterns: BTreeSet::from([NO_FAULTS.to_owned()]),
+            ..Choices::default()
+        };
+        let pairs = self
+            .targets
+            .iter()
+            .flat_map(|it| self.workloads.iter().map(move |workload| (it, *workload)));
+        for (target, workload) in pairs.filter(|(target, workload)| target.supports(*workload)) {
+            let target = target.clone().for_workload(workload);
+            choices.stores.insert(target.store.clone());
+            choices.sizes.insert(target.nodes.to_string());
+            let varied = target.variations.iter().filter(|_| self.finder.is_some());
+            choices.varied.extend(varied.map(|it| it.name().to_owned()));
+            choices.patterns.extend(target.steps.first().map(|_| RANDOM_WALK.to_owned()));
+            for step in &target.steps {
+                match step.admin_action() {
+                    Some(action) => choices.admin_actions.insert(action.to_owned()),
+                    None => choices.faults.insert(stored_fault_name(step.verb())),
+                };
+            }
+        }
+        choices
+    }
+}
+
+/// Names of store settings, workloads, cluster sizes and faults: either all that a store supports,
+/// or those that were tested.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Choices {
+    /// The store with the user's settings, and with each set of stress settings.
+    pub stores: BTreeSet<String>,
+    /// The names of the settings that runs choose at random.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub varied: BTreeSet<String>,
+    /// Workloads.
+    pub workloads: BTreeSet<String>,
+    /// Cluster sizes.
+    pub sizes: BTreeSet<String>,
+    /// The ways of choosing faults: `random walk` and `no faults`.
+    pub patterns: BTreeSet<String>,
+    /// Fault verbs, such as `kill`.
+    pub faults: BTreeSet<String>,
+    /// Administrative actions.
+    pub admin_actions: BTreeSet<String>,
+}
+
+impl Choices {
+    /// Returns each list of names with its title for reports.
+    pub fn lists(&self) -> [(&'static str, &BTreeSet<String>); 6] {
+        [
+            ("settings", &self.stores),
+            ("workloads", &self.workloads),
+            ("sizes", &self.sizes),
+            ("patterns", &self.patterns),
+            ("faults", &self.faults),
+            ("admin", &self.admin_actions),
+        ]
+    }
+
+    pub(super) fn without(&self, other: &Choices) -> Choices {
+        Choices {
+            stores: &self.stores - &other.stores,
+            varied: &self.varied - &other.varied,
+            workloads: &self.workloads - &other.workloads,
+            sizes: &self.sizes - &other.sizes,
+            patterns: &self.patterns - &other.patterns,
+            faults: &self.faults - &other.faults,
+            admin_actions: &self.admin_actions - &other.admin_actions,
+        }
+    }
+}

@@ -1,0 +1,266 @@
+//! A store with fixed settings at one cluster size, and the kinds of step that a run of it can have.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use rashomon_nemesis::{
+    CallError, Directive, Fault, FaultKind, FaultKinds, FileFault, LinkFault, Node, NodeFault,
+    NodeSet, Partition, Percent, Pick, Rate, Shutdown, Then, When,
+};
+
+use crate::plan::Capabilities;
+use crate::search::hunt::coverage::point_coverage::write_to_any_file;
+use crate::search::hunt::timeline::step::{Step, StepExt, millis};
+use crate::search::triage::fault_kinds::POWER_LOSS;
+use crate::system::{Profile, System, Unsuitable, Variation};
+use crate::workload::WorkloadName;
+
+/// The admin action that makes a node use the upgraded binary at its next start.
+pub(in crate::search::hunt) const UPGRADE: &str = "upgrade";
+/// The admin action that transfers leadership to the node it runs on. A store may call it unsuited
+/// to running in the background, but a walk can use it.
+const TRANSFER_LEADER: &str = "transfer-leader";
+
+#[derive(Clone, Debug)]
+pub(in crate::search::hunt) struct StoreConfig {
+    pub(in crate::search::hunt) store: String,
+    pub(in crate::search::hunt) nodes: u16,
+    /// The nodes that are not spared.
+    exposed: Vec<Node>,
+    pub(in crate::search::hunt) weight: u32,
+    pub(in crate::search::hunt) profile: Profile,
+    /// One step for each fault, admin action and custom fault, with placeholders for its nodes and
+    /// parameters.
+    pub(in crate::search::hunt) steps: Vec<Step>,
+    /// The restrictions that have been applied to `steps`.
+    restrictions: Vec<Restriction>,
+    /// The admin actions that are too slow or risky to repeat often.
+    disruptive_actions: Vec<String>,
+    pub(in crate::search::hunt) variations: Vec<Variation>,
+    pub(in crate::search::hunt) resumes_first_start: bool,
+    /// Time to allow for an election, in milliseconds.
+    pub(in crate::search::hunt) election_time: u64,
+    /// The default client timeout, in milliseconds.
+    pub(in crate::search::hunt) operation_timeout: u64,
+    /// Whether the nodes can be held at crash points.
+    pub(in crate::search::hunt) can_trace: bool,
+    pub(in crate::search::hunt) has_client_processes: bool,
+    pub(in crate::search::hunt) pads_values: bool,
+    claims_durability: bool,
+    /// Whether the cluster has its default size, or the size that the user has asked for.
+    pub(super) has_usual_size: bool,
+}
+
+/// A limit on the steps of a hunt's runs.
+#[derive(Clone, Debug)]
+pub(in crate::search::hunt) enum Restriction {
+    /// Only these kinds of fault, as `--nemesis` names them.
+    Only(FaultKinds),
+    /// No step of this [kind](StepExt::kind).
+    Without(String),
+    /// No fault that needs the nodes to be traced.
+    Untraced,
+}
+
+/// Returns one fault of each kind. `squeeze` and `rollback` are left out, because no store claims
+/// to keep running without memory, or to notice that its files were replaced.
+fn all_faults() -> impl Iterator<Item = Fault> {
+    let (time, share, nodes) = (Duration::ZERO, Percent::WHOLE, || NodeSet::from(Pick::Leader));
+    let rate = Rate::new(1).expect("the rate is positive");
+    let links = [
+        LinkFault::Cut,
+        LinkFault::Hold,
+        LinkFault::Slow(time),
+        LinkFault::Lose(share),
+        LinkFault::Limit(rate),
+        LinkFault::Reset,
+        LinkFault::Strand,
+    ];
+    let of_nodes = [
+        NodeFault::Pause,
+        NodeFault::Throttle(share),
+        NodeFault::Leap(time),
+        NodeFault::Drift(share),
+        NodeFault::Strobe(time),
+        NodeFault::Stall(time),
+        NodeFault::Fill,
+        NodeFault::Balk,
+    ];
+    (Shutdown::ALL.map(|it| Fault::Shutdown(it, nodes())).into_iter())
+        .chain(links.map(|it| Fault::Link(it, Partition::Ring)))
+        .chain(of_nodes.map(|it| Fault::Node(it, nodes())))
+        .chain([FileFault::Flip, FileFault::Truncate].map(|it| Fault::File(it, nodes())))
+        .chain([Fault::Add(None), Fault::Remove(nodes()), Fault::Retire(nodes())])
+        .chain([Fault::Transfer(nodes())])
+}
+
+/// Returns whether a hunt injects `fault` into a store with these `capabilities`.
+fn is_worth_injecting(fault: &Fault, capabilities: &Capabilities) -> bool {
+    let (profile, nodes) = (&capabilities.profile, capabilities.exposed.len());
+    let has = |kind| profile.mixed_faults().0.contains(&kind);
+    let can_crash_at_points = capabilities.can_trace() && has(FaultKind::Kill);
+    let fits = match fault {
+        // Only if the store claims that acknowledged writes are durable.
+        Fault::Shutdown(Shutdown::Unplug, _) => {
+            let guarantees = &profile.guarantees;
+            let is_durable = guarantees.linearizable
+                || guarantees.isolation.is_some()
+                || guarantees.names().contains("no-lost-");
+            is_durable && (can_crash_at_points || has(FaultKind::Disk))
+        }
+        // Only if a majority keeps the data.
+        Fault::File(..) => can_crash_at_points && nodes >= 3,
+        Fault::Transfer(_) => profile.hands_over && nodes > 1,
+        _ if fault.is_reconfiguration() => profile.changes_members && nodes >= 3,
+        Fault::Link(..) if capabilities.nodes == 1 => false,
+        _ => FaultKind::of(fault).is_some_and(has),
+    };
+    fits && capabilities.why_unsupported(fault).is_none()
+}
+
+impl StoreConfig {
+    pub(super) fn of(system: &dyn System, nodes: u16, weight: u32) -> Result<Self, Unsuitable> {
+        let capabilities = Capabilities::of(system, Some(nodes))?;
+        let faults = all_faults().filter(|fault| is_worth_injecting(fault, &capabilities));
+        let mut steps = Vec::from_iter(faults.map(Step::then));
+        let can_trace = capabilities.can_trace() && steps.iter().any(|it| it.verb() == "kill");
+        let anyone = || NodeSet::from(Pick::Leader);
+        if can_trace {
+            let when = When::new(anyone(), write_to_any_file(), Then::Fail(CallError::Io));
+            steps.push(Step::then_directive(Directive::When(when)));
+        }
+        let mut actions = system.admin_actions();
+        actions.retain(|it| !system.is_unsuited_to(it) || it == TRANSFER_LEADER);
+        let is_disruptive = |it: &String| {
+            system.is_disruptive(it) || [TRANSFER_LEADER, UPGRADE].contains(&it.as_str())
+        };
+        // Disruptive actions concern replication, except that any node can be upgraded.
+        actions.retain(|it| nodes > 1 || it == UPGRADE || !is_disruptive(it));
+        let admin =
+            actions.iter().map(|it| Directive::Admin { action: it.clone(), nodes: anyone() });
+        let custom =
+            system.custom_faults().into_iter().map(|it| Directive::inject(it, anyone(), None));
+        steps.extend(admin.chain(custom).map(Step::then_directive));
+        // A single node only has to restart.
+        let longest_election = if nodes == 1 { 3_000 } else { u64::MAX };
+        Ok(StoreConfig {
+            store: system.name(),
+            nodes,
+            exposed: capabilities.exposed,
+            weight,
+            profile: capabilities.profile,
+            steps,
+            restrictions: Vec::new(),
+            disruptive_actions: actions.into_iter().filter(is_disruptive).collect(),
+            variations: system.variations(),
+            resumes_first_start: system.resumes_first_start(),
+            election_time: millis(system.election_time()).clamp(100, longest_election),
+            operation_timeout: millis(system.operation_timeout()),
+            can_trace,
+            has_client_processes: system.has_client_processes(),
+            pads_values: system.pads_values(),
+            claims_durability: system.claims_durability(),
+            has_usual_size: true,
+        })
+    }
+
+    /// Returns the number of nodes that faults may target.
+    pub(in crate::search::hunt) fn exposed_count(&self) -> u16 {
+        self.exposed.len() as u16
+    }
+
+    /// Returns a random node that faults may target.
+    pub(in crate::search::hunt) fn random_node(&self, rng: &mut ChaCha8Rng) -> Node {
+        self.exposed[usize::from(rng.random_range(1..=self.exposed_count()) - 1)]
+    }
+
+    /// Returns the configuration of `system`, which is the same store with more settings. They may
+    /// change its timers, add admin actions, and promise to survive more faults.
+    pub(in crate::search::hunt) fn with_settings_of(
+        &self,
+        system: &dyn System,
+    ) -> Result<Self, Unsuitable> {
+        let mut config = StoreConfig::of(system, self.nodes, self.weight)?;
+        self.restrictions.iter().for_each(|it| config.restrict(it));
+        Ok(config)
+    }
+
+    /// Removes steps, also from the configurations that are derived from this one.
+    pub(in crate::search::hunt) fn restrict(&mut self, restriction: &Restriction) {
+        match restriction {
+            Restriction::Only(kinds) => self.keep_fault_kinds(kinds),
+            Restriction::Without(kind) => self.steps.retain(|it| it.kind().as_ref() != Some(kind)),
+            Restriction::Untraced => self.forbid_tracing(),
+        }
+        self.restrictions.push(restriction.clone());
+    }
+
+    /// Returns whether `step` is an admin action that is too slow or risky to repeat often.
+    pub(in crate::search::hunt) fn is_disruptive(&self, step: &Step) -> bool {
+        self.disruptive_actions.iter().any(|it| step.admin_action() == Some(it))
+    }
+
+    /// Returns whether `step` is an admin action that may take several seconds.
+    pub(in crate::search::hunt) fn is_slow(&self, step: &Step) -> bool {
+        self.is_disruptive(step) && !matches!(step.admin_action(), Some(TRANSFER_LEADER | UPGRADE))
+    }
+
+    /// Returns whether one node can be out of service throughout the admin action `step`. Without a
+    /// leader, no selector picks one node that is certain to be in service for a disruptive action.
+    pub(in crate::search::hunt) fn can_miss(&self, step: &Step) -> bool {
+        self.exposed.len() > 2 && (self.profile.has_leader || !self.is_disruptive(step))
+    }
+
+    /// Returns whether runs may use `workload`. The user's commands may assume the cluster's size.
+    pub(in crate::search::hunt) fn supports(&self, workload: WorkloadName) -> bool {
+        self.profile.check_workload(workload).is_ok()
+            && (self.has_usual_size || workload.commands().is_none())
+    }
+
+    /// Returns the configuration for runs of `workload`. The user's commands may not have been
+    /// written for disk faults, so they meet those only if the store claims durability, or on request.
+    pub(in crate::search::hunt) fn for_workload(mut self, workload: WorkloadName) -> Self {
+        let names_disk = |it: &Restriction| matches!(it, Restriction::Only(kinds) if kinds.0.contains(&FaultKind::Disk));
+        let wants_disk_faults = self.claims_durability || self.restrictions.iter().any(names_disk);
+        if workload.commands().is_some() && !wants_disk_faults {
+            self.steps.retain(|step| fault_kind(step) != Some(FaultKind::Disk));
+        }
+        self
+    }
+
+    /// Returns whether power can be cut without tracing the nodes.
+    pub(super) fn has_disk_faults(&self) -> bool {
+        self.profile.faults.0.contains(&FaultKind::Disk)
+    }
+
+    /// Returns the kind of each fault, as `--nemesis` names them.
+    pub(super) fn fault_kinds(&self) -> impl Iterator<Item = FaultKind> {
+        self.steps.iter().filter_map(fault_kind)
+    }
+
+    fn keep_fault_kinds(&mut self, kinds: &FaultKinds) {
+        let keeps =
+            |step: &Step| fault_kind(step).map_or(!kinds.0.is_empty(), |it| kinds.0.contains(&it));
+        self.steps.retain(keeps);
+        let has = |kind| kinds.0.contains(&kind);
+        // Only the files of a node that is down can be damaged, and not after a power loss.
+        if !has(FaultKind::Kill) && !has(FaultKind::Restart) {
+            self.steps.retain(|step| !matches!(step.step.fault, Fault::File(..)));
+        }
+        self.can_trace &= has(FaultKind::Kill) || has(FaultKind::Disk) || has(FaultKind::Restart);
+    }
+
+    fn forbid_tracing(&mut self) {
+        let has_disk_faults = self.has_disk_faults();
+        self.can_trace = false;
+        self.steps.retain(|it| {
+            it.crash_point().is_none() && (has_disk_faults || it.verb() != POWER_LOSS)
+        });
+    }
+}
+
+fn fault_kind(step: &Step) -> Option<FaultKind> {
+    let is_disk = matches!(step.step.fault, Fault::File(..)) || step.crash_point().is_some();
+    is_disk.then_some(FaultKind::Disk).or(FaultKind::of(&step.step.fault))
+}

@@ -1,0 +1,309 @@
+//! Searches for a simpler run that still reproduces a violation.
+//!
+//! Live runs are slow and nondeterministic, so only a few candidates are tried, those that tell an
+//! engineer most first. Steps are removed in *moves*: a fault with the waits that follow it.
+
+mod timed;
+
+use rashomon_nemesis::{CrashPoint, Event};
+
+use super::minimise::{Attempts, Phase, Simplification};
+use super::outcome::Outcome;
+use super::timeline::step::{self, Step, StepExt};
+use super::timeline::{COOL_DOWN, Timeline, WARM_UP};
+use crate::search::triage::fault_kinds::{Kinds, POWER_LOSS};
+
+/// Maximum number of candidates for each way of removing steps.
+const CANDIDATES_MAX: usize = 40;
+/// Number of runs that must agree before a change is accepted that may only make the violation
+/// rarer, or before a crash point counts as needed.
+const CONFIRMATIONS: u32 = 2;
+/// The shortest run that is tried, in milliseconds.
+const LENGTH_MIN: u64 = 2_000;
+/// The numbers of moves before the violation that are tried alone.
+const LAST_MOVES: [usize; 3] = [3, 8, 20];
+
+/// The state of the search. Its methods return `None` once the time is used up.
+pub(super) struct ScheduleShrinker<'a> {
+    attempts: &'a mut dyn Attempts,
+    /// The latest fault schedule that reproduced the violation.
+    pub(super) best: Timeline,
+    /// Whether each kind of fault in `best` was shown to be needed.
+    has_needed_kinds: bool,
+    /// The crash point of `best`, if it was shown to be needed.
+    pub(super) point: Option<CrashPoint>,
+    /// The steps that `best` was built from. Those with a time keep their original one.
+    steps: Vec<Step>,
+    /// The steps with a time that took effect in the original run, in order, each with that time.
+    fired: Vec<(Step, u64)>,
+    tried: Vec<Timeline>,
+    candidates_left: usize,
+}
+
+impl<'a> ScheduleShrinker<'a> {
+    /// Prepares to shrink `original`, a schedule that caused a violation in a run with `outcome`.
+    pub(super) fn new(
+        original: &Timeline,
+        outcome: &Outcome,
+        attempts: &'a mut dyn Attempts,
+    ) -> Self {
+        let best = Timeline { lists_points: false, ..outcome.trimmed(original) };
+        let timed = |(index, step): (usize, &Step)| {
+            (step.clone(), outcome.effective_at.get(index).copied().unwrap_or(step.at()))
+        };
+        let mut fired = Vec::from_iter(outcome.effective_steps(original).enumerate().map(timed));
+        fired.retain(|(step, _)| !step.is_background() && !step.follows);
+        let mut steps = best.steps.clone();
+        if best.spacing.is_some() {
+            steps.retain(|step| step.crash_point().is_none());
+            let points = fired.extract_if(.., |(step, _)| step.crash_point().is_some());
+            steps.extend(in_sequence(points.map(|(step, _)| step), best.length));
+        }
+        ScheduleShrinker {
+            attempts,
+            has_needed_kinds: best.steps.is_empty(),
+            best,
+            point: None,
+            steps,
+            fired,
+            tried: Vec::new(),
+            candidates_left: CANDIDATES_MAX,
+        }
+    }
+
+    /// Returns the kinds of fault that the violation was shown to need.
+    pub(super) fn needs(&self) -> Option<Kinds> {
+        self.has_needed_kinds.then(|| self.best.fault_kinds())
+    }
+
+    pub(super) fn shrink(&mut self) -> Option<()> {
+        if !self.try_without_faults()? {
+            if self.best.crashes_during_first_start() {
+                self.point = self.best.targeted_crash_points().next().cloned();
+                self.has_needed_kinds = true;
+                return Some(());
+            }
+            self.try_plain_faults()?;
+            self.try_last_moves()?;
+            self.try_removing_kinds()?;
+            self.has_needed_kinds = true;
+            self.try_removing_moves()?;
+            self.check_crash_point()?;
+        }
+        self.attempts.simplify(Simplification::DefaultSettings, &self.best, CONFIRMATIONS)?;
+        while self.try_half_the_length()? {}
+        while self.attempts.simplify(Simplification::LowerLoad, &self.best, CONFIRMATIONS)? {}
+        self.attempts.simplify(Simplification::DefaultClients, &self.best, CONFIRMATIONS)?;
+        Some(())
+    }
+
+    pub(super) fn try_without_faults(&mut self) -> Option<bool> {
+        self.has_needed_kinds |= self.try_schedule(self.best.with_steps([]), Vec::new())?;
+        Some(self.has_needed_kinds)
+    }
+
+    /// Replaces the crash point steps with plain faults, at the times when they fired.
+    fn try_plain_faults(&mut self) -> Option<()> {
+        let replace = |step: &Step| match (
+            self.fired.iter().find(|it| it.0 == *step),
+            step.without_crash_point(),
+        ) {
+            (Some((_, at)), Some(plain)) => Some(plain.with_start_time(*at)),
+            (None, Some(_)) if !step.follows => None,
+            (_, plain) => Some(plain.unwrap_or_else(|| step.clone())),
+        };
+        if self.steps.iter().any(|step| step.without_crash_point().is_some()) {
+            let steps =
+                without_waits_for_crash_points(self.steps.iter().filter_map(replace).collect());
+            let candidate = Timeline { spacing: None, ..self.best.with_steps(steps.clone()) };
+            if self.try_schedule(candidate, steps)? {
+                for (step, at) in &mut self.fired {
+                    *step = step
+                        .without_crash_point()
+                        .map_or(step.clone(), |it| it.with_start_time(*at));
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// Tries only the steps just before the violation.
+    fn try_last_moves(&mut self) -> Option<()> {
+        if let Some((last, _)) =
+            self.fired.last().filter(|_| !self.steps.iter().any(|it| it.follows))
+        {
+            // Keep the faults that were still active at the last step.
+            let overlaps = |it: &&Step| it.at() <= last.at() && it.end() > last.at() || *it == last;
+            let steps = self.steps.iter().filter(|it| overlaps(it) || it.is_background());
+            self.try_candidate(steps.cloned().collect())?;
+            return Some(());
+        }
+        for count in LAST_MOVES {
+            let (mut kept, sequence): (Vec<_>, Vec<_>) =
+                moves(&self.steps).into_iter().partition(|it| !it[0].follows);
+            // The first move waits for the cluster to serve.
+            if let Some((first, rest)) =
+                sequence.split_first().filter(|(_, rest)| rest.len() > count)
+            {
+                kept.extend([first].into_iter().chain(&rest[rest.len() - count..]).cloned());
+                if self.try_candidate(kept.concat())? {
+                    break;
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// Tries removing each kind of fault, the least frequent first. A kill is tried in place of the
+    /// other shutdowns.
+    fn try_removing_kinds(&mut self) -> Option<()> {
+        let mut kinds = Vec::from_iter(self.best.fault_kinds());
+        kinds.sort_by_cached_key(|kind| {
+            self.steps.iter().filter(|it| it.kind().as_ref() == Some(kind)).count()
+        });
+        for kind in kinds {
+            self.candidates_left = CANDIDATES_MAX;
+            let is_kind = |step: &Step| step.kind().as_ref() == Some(&kind);
+            let mut try_with = |change: &dyn Fn(&Step) -> Option<Step>| {
+                let apply =
+                    |step: &Step| if is_kind(step) { change(step) } else { Some(step.clone()) };
+                self.try_candidate(self.steps.iter().filter_map(apply).collect())
+            };
+            if !try_with(&|_| None)? && [POWER_LOSS, "stop"].contains(&&*kind) {
+                try_with(&|step| Some(step.as_kill()))?;
+            }
+        }
+        Some(())
+    }
+
+    /// Finds out whether the one remaining crash point is needed, by injecting its fault without it.
+    fn check_crash_point(&mut self) -> Option<()> {
+        let points = Vec::from_iter(self.best.targeted_crash_points().cloned());
+        let Some(point) = points.first().filter(|first| points.iter().all(|it| it == *first))
+        else {
+            return Some(());
+        };
+        let replace = |step: &Step| step.without_crash_point().unwrap_or_else(|| step.clone());
+        let plain = self.best.with_steps(without_waits_for_crash_points(
+            self.best.steps.iter().map(replace).collect(),
+        ));
+        for _ in (0..CONFIRMATIONS).filter(|_| plain.targeted_crash_points().next().is_none()) {
+            if self.attempts.attempt(&plain, Phase::Search)? {
+                self.best = plain.clone();
+                return Some(());
+            }
+        }
+        self.point = Some(point.clone());
+        Some(())
+    }
+
+    fn try_half_the_length(&mut self) -> Option<bool> {
+        let length = self.best.length / 2;
+        let fits = |step: &&Step| {
+            step.follows
+                || if step.is_background() { step.at() } else { step.end() } + COOL_DOWN <= length
+        };
+        let shorter =
+            self.best.with_steps(self.best.steps.iter().filter(fits).cloned()).with_length(length);
+        if length < LENGTH_MIN || shorter.fault_kinds() != self.best.fault_kinds() {
+            return Some(false);
+        }
+        for _ in 0..CONFIRMATIONS {
+            if !self.attempts.attempt(&shorter, Phase::Search)? {
+                return Some(false);
+            }
+        }
+        self.best = shorter;
+        Some(true)
+    }
+
+    /// Tries removing chunks of moves. Starts with the earliest chunk, and halves the chunk size each
+    /// round.
+    fn try_removing_moves(&mut self) -> Option<()> {
+        self.candidates_left = CANDIDATES_MAX;
+        let mut size = moves(&self.steps).len().div_ceil(2);
+        while size > 0 {
+            let mut start = 0;
+            loop {
+                let mut parts = moves(&self.steps);
+                if start >= parts.len() {
+                    break;
+                }
+                // The wait for the cluster to serve is kept.
+                let removed = Vec::from_iter(parts.drain(start..parts.len().min(start + size)));
+                let opening = removed.into_iter().find(|it| it[0].wait().is_some());
+                parts.splice(start..start, opening);
+                let steps = parts.concat();
+                if steps == self.steps || !self.try_candidate(steps)? {
+                    start += size;
+                }
+            }
+            size = if size == 1 { 0 } else { size.div_ceil(2) };
+        }
+        Some(())
+    }
+
+    /// Runs a schedule that is built from `steps`. See [`try_schedule`](Self::try_schedule).
+    fn try_candidate(&mut self, steps: Vec<Step>) -> Option<bool> {
+        // A run without faults has been tried first.
+        if steps.iter().all(|step| step.kind().is_none()) {
+            return Some(false);
+        }
+        let candidate = match steps.iter().any(|step| step.follows) {
+            false => timed::compact(&self.best, &steps),
+            true => {
+                let candidate = Timeline { spacing: None, ..self.best.with_steps(steps.clone()) };
+                let enough = Timeline::new(candidate.seed, candidate.steps.clone()).length;
+                candidate.with_length(self.best.length.min(enough.next_multiple_of(100)))
+            }
+        };
+        self.try_schedule(candidate, steps)
+    }
+
+    /// Runs `candidate`, which was built from `steps`, unless it was already tried. If the violation
+    /// recurs, it becomes the new best schedule.
+    fn try_schedule(&mut self, candidate: Timeline, steps: Vec<Step>) -> Option<bool> {
+        if candidate != self.best {
+            if self.tried.contains(&candidate) || self.candidates_left == 0 {
+                return Some(false);
+            }
+            self.candidates_left -= 1;
+            self.tried.push(candidate.clone());
+            if !self.attempts.attempt(&candidate, Phase::Search)? {
+                return Some(false);
+            }
+        }
+        self.steps = if candidate.has_sequence() { candidate.steps.clone() } else { steps };
+        self.best = candidate;
+        Some(true)
+    }
+}
+
+/// Splits `steps` before each one that is not a wait.
+fn moves(steps: &[Step]) -> Vec<Vec<Step>> {
+    steps
+        .chunk_by(|step, next| step.follows && next.wait().is_some())
+        .map(<[Step]>::to_vec)
+        .collect()
+}
+
+/// Drops the waits for crash points from `steps`, if no crash point is left.
+fn without_waits_for_crash_points(mut steps: Vec<Step>) -> Vec<Step> {
+    if steps.iter().all(|step| step.crash_point().is_none()) {
+        steps.retain(|step| !step.waits_for_crash_point());
+    }
+    steps
+}
+
+/// Returns a sequence in which the crash points of `steps` fire one after another, as they do with
+/// `space crash-points`.
+fn in_sequence(steps: impl Iterator<Item = Step>, length: u64) -> Vec<Step> {
+    let mut sequence = vec![step::wait(None, WARM_UP)];
+    for mut step in steps.map(|step| step.with_start_time(0)) {
+        (step.follows, step.repeats) = (true, None);
+        step.crash_point_mut().into_iter().for_each(|when| when.window = None);
+        let waits = [Event::CrashPoint, Event::Writes(1)].map(|it| step::wait(Some(it), length));
+        sequence.extend([step].into_iter().chain(waits));
+    }
+    sequence
+}

@@ -1,0 +1,284 @@
+//! The summary of a hunt, computed purely from its log.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::coverage::properties::PropertyRuns;
+use super::outcome::Weakness;
+use super::search_space::{Choices, stored_fault_name};
+use super::state::Hunt;
+use super::timeline::step::StepExt;
+use super::trial::Setup;
+use super::violation_group::ViolationGroup;
+use crate::search::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature};
+use crate::search::triage::{FatalLine, Leftovers, Severity, WaivedFinding};
+
+/// The result of a hunt.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Summary {
+    /// Version of the file format.
+    pub schema: u32,
+    /// The overall verdict. Anomalies that the store documents do not count as violations.
+    pub verdict: Ending,
+    /// Number of runs with each outcome, excluding the runs used for minimising.
+    #[serde(flatten)]
+    pub counts: Counts,
+    /// The distinct violations that were found, the most severe first.
+    pub findings: Vec<Finding>,
+    /// The anomalies that were seen but are documented or permitted by the store.
+    pub weaknesses: Vec<WeaknessSeen>,
+    /// The violations that do not affect the verdict: known issues, and those that a fault excuses.
+    pub waived: Vec<WaivedFinding>,
+    /// Log lines that look fatal, from runs without a violation. The rarest come first.
+    pub fatal_lines: Vec<FatalLine>,
+    /// The names of the known issues that matched nothing.
+    pub unmatched_known_issues: Vec<String>,
+    /// The hunt's elapsed time, in seconds.
+    pub seconds: f64,
+    /// Groups of inconclusive runs.
+    pub doubts: Vec<InconclusiveRuns>,
+    /// The tested and untested parts of the search space.
+    pub coverage: Covered,
+    /// The assertions and commands, with their results across the runs. The failed ones come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub properties: Vec<PropertyRuns>,
+    /// Shards that have not finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<Shard>,
+}
+
+/// A group of violations that the evidence attributes to one bug.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Finding {
+    /// One line that names the symptom, its evidence and the faults that it was shown to need.
+    pub title: String,
+    /// The harm done by the worst symptom.
+    pub severity: Severity,
+    /// The log lines that identify the bug, such as a panic message and its top frames.
+    pub evidence: Vec<String>,
+    /// Text diagram of the counterexample, if there is one.
+    pub proof: String,
+    /// Every symptom of the bug, each with its number of runs. The worst comes first.
+    pub symptoms: Vec<(Signature, usize)>,
+    /// Whether `schedule` has been minimised.
+    pub is_minimised: bool,
+    /// Mean duration of one run of `command`, in seconds.
+    pub seconds_per_run: f64,
+    /// An entry for a file of known issues that matches this finding, as TOML.
+    pub known_issue: String,
+    /// The violated guarantee and the anomaly.
+    #[serde(flatten)]
+    pub signature: Signature,
+    /// The crash point that minimisation showed to be needed, if there is one.
+    pub point: Option<String>,
+    /// One sentence that describes the violation.
+    pub why: String,
+    /// Number of runs that showed the violation, without the reruns of each.
+    pub seen: usize,
+    /// The hunt's elapsed time when the first run with this violation ended, in seconds.
+    pub found_after: f64,
+    /// The cluster and client settings used by `command`.
+    pub setup: Setup,
+    /// The shortest schedule that showed the violation.
+    pub schedule: Vec<String>,
+    /// The command that runs `schedule`.
+    pub command: String,
+    /// Number of reruns of `command` that reproduced the violation.
+    pub reproduced: u32,
+    /// Total number of reruns of `command`.
+    pub attempts: u32,
+    /// The directory of a run with the violation, relative to the hunt's directory.
+    pub run: Option<String>,
+    /// Other violations seen while minimising, each with the directory of its run.
+    pub others: Vec<(Signature, String)>,
+}
+
+/// An anomaly that the store documents or permits, and the runs that showed it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WeaknessSeen {
+    /// The anomaly as observed in the first run that showed it.
+    #[serde(flatten)]
+    pub weakness: Weakness,
+    /// Number of runs that showed the anomaly.
+    pub seen: usize,
+    /// The hunt's elapsed time when the first run with this anomaly ended, in seconds.
+    pub found_after: f64,
+    /// The cluster and client settings of the first run that showed the anomaly.
+    pub setup: Setup,
+    /// The fault schedule of the first run that showed the anomaly.
+    pub schedule: Vec<String>,
+    /// The command of the first run that showed the anomaly.
+    pub command: String,
+    /// The directory of a run that showed the anomaly, if one was kept.
+    #[serde(default)]
+    pub run: Option<String>,
+}
+
+/// The test coverage of a hunt. Only runs that ended VALID or VIOLATION count.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Covered {
+    /// The settings, workloads and faults that were tested. Faults and admin actions count only if
+    /// they took effect.
+    pub tested: Choices,
+    /// The supported settings, workloads and faults that were not tested.
+    pub untested: Choices,
+    /// Number of faults of each kind that took effect. An admin action that repeats throughout a
+    /// run counts once.
+    #[serde(default)]
+    pub effective_faults: BTreeMap<String, usize>,
+    /// Number of faults that were set to trigger at a crash point.
+    pub crashes_tried: usize,
+    /// Number of faults whose crash point was reached.
+    pub crashes_hit: usize,
+    /// Coverage of crash points at disk calls.
+    pub disk_calls: PointCounts,
+    /// Coverage of crash points at functions and log lines.
+    pub functions: PointCounts,
+}
+
+/// Numbers of distinct crash points.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PointCounts {
+    /// Number of crash points that a node reached.
+    pub seen: usize,
+    /// Number of crash points reached only before the cluster first served requests.
+    pub first_start_only: usize,
+    /// Number of crash points at which a fault was set to trigger.
+    pub tried: usize,
+    /// Number of crash points at which a fault was injected.
+    pub hit: usize,
+}
+
+impl Finding {
+    fn of(group: &ViolationGroup<'_>) -> Self {
+        let ViolationGroup { identity, entries, example, witness } = group;
+        let reproduction = example.note.reproduction.as_ref();
+        let minimised = reproduction.map(|it| &it.minimised);
+        let point = minimised.and_then(|it| it.point.as_ref()).map(ToString::to_string);
+        let why = witness.note.outcome.evidence.as_ref().and_then(|it| identity.why_in(it));
+        let seconds = reproduction.map(|it| it.seconds).filter(|it| *it > 0.0);
+        let setup = reproduction.and_then(|it| it.setup.as_ref());
+        // Early releases did not log the reruns.
+        let is_logged =
+            |run: &&String| entries.iter().any(|it| it.record.run.as_ref() == Some(run));
+        let rerun = reproduction.and_then(|it| it.run.as_ref()).filter(|run| !is_logged(run));
+        Finding {
+            title: identity.title(point.as_deref()),
+            severity: identity.severity(),
+            evidence: identity.lines().to_vec(),
+            proof: witness.record.proof.clone(),
+            symptoms: identity.symptoms(),
+            is_minimised: example.is_minimised(),
+            seconds_per_run: seconds.unwrap_or(example.record.seconds),
+            known_issue: identity.known_issue(),
+            signature: identity.worst().signature.clone(),
+            point,
+            why: why.unwrap_or(&witness.record.why).to_owned(),
+            seen: BTreeSet::from_iter(entries.iter().map(|it| it.record.seed)).len(),
+            found_after: entries.iter().map(|it| it.note.ended_after).fold(f64::MAX, f64::min),
+            setup: setup.unwrap_or(&example.note.trial.setup).clone(),
+            schedule: example.timeline().lines(),
+            command: reproduction.map_or(&example.record.command, |it| &it.command).clone(),
+            reproduced: minimised.map_or(0, |it| it.reproduced),
+            attempts: minimised.map_or(0, |it| it.runs),
+            run: rerun.or(witness.record.run.as_ref()).cloned(),
+            others: reproduction.map_or(Vec::new(), |it| it.others.clone()),
+        }
+    }
+}
+
+impl Hunt {
+    /// Summarises the hunt. `campaign` is the campaign summary of the same records.
+    pub fn summary(&self, campaign: &campaign::Summary) -> Summary {
+        let mut weaknesses: BTreeMap<(String, &Vec<String>), WeaknessSeen> = BTreeMap::new();
+        for entry in self.entries() {
+            for weakness in &entry.note.outcome.weaknesses {
+                let first = || WeaknessSeen {
+                    weakness: weakness.clone(),
+                    seen: 0,
+                    found_after: entry.note.ended_after,
+                    setup: entry.note.trial.setup.clone(),
+                    schedule: entry.timeline().lines(),
+                    command: entry.record.command.clone(),
+                    run: None,
+                };
+                // Runs stored by earlier releases call a violated guarantee "broken".
+                let key = (weakness.anomaly.replace(" broken", " violated"), &weakness.sources);
+                let listed = weaknesses.entry(key).or_insert_with(first);
+                listed.seen += 1;
+                listed.run = listed.run.take().or_else(|| entry.record.run.clone());
+            }
+        }
+        let groups = self.violation_groups();
+        let mut findings: Vec<Finding> = groups.iter().map(Finding::of).collect();
+        let titles = Vec::from_iter(findings.iter().map(|it| it.title.clone()));
+        for (finding, group) in findings.iter_mut().zip(&groups) {
+            let faults = Vec::from_iter(group.identity.common_faults()).join(", ");
+            if !faults.is_empty() && titles.iter().filter(|it| **it == finding.title).count() > 1 {
+                finding.title += &format!(" in runs with {faults}");
+            }
+        }
+        let Leftovers { waived, fatal_lines, unmatched_known_issues } =
+            Leftovers::of(&self.runs(), &self.known);
+        Summary {
+            schema: 1,
+            verdict: if findings.is_empty() { campaign.verdict } else { Ending::Violation },
+            counts: campaign.counts,
+            findings,
+            weaknesses: weaknesses.into_values().collect(),
+            waived,
+            fatal_lines,
+            unmatched_known_issues,
+            seconds: self.age(),
+            doubts: campaign.doubts.clone(),
+            coverage: self.coverage(),
+            properties: self.tally().properties.summary(),
+            missing: campaign.missing.clone(),
+        }
+    }
+
+    /// Returns the coverage so far.
+    pub fn coverage(&self) -> Covered {
+        let (mut tested, mut crashes_tried, mut crashes_hit) = (Choices::default(), 0, 0);
+        let mut effective_faults = BTreeMap::new();
+        for entry in self.entries() {
+            if !matches!(entry.record.ending, Ending::Valid | Ending::Violation) {
+                continue;
+            }
+            let trial = &entry.note.trial;
+            tested.stores.insert(trial.setup.fixed_store().to_owned());
+            tested.varied.extend(trial.setup.varied_names().map(str::to_owned));
+            tested.workloads.insert(trial.setup.workload_name().to_owned());
+            tested.sizes.insert(trial.setup.nodes.to_string());
+            tested.patterns.insert(trial.pattern.clone());
+            for step in entry.note.outcome.effective_steps(&trial.timeline) {
+                if let Some(kind) = step.kind() {
+                    *effective_faults.entry(kind).or_default() += 1;
+                }
+                match step.admin_action() {
+                    Some(action) => tested.admin_actions.insert(action.to_owned()),
+                    None => tested.faults.insert(stored_fault_name(step.verb())),
+                };
+            }
+            crashes_tried += trial.timeline.targeted_crash_points().count();
+            crashes_hit += entry.fired_crash_points().count();
+        }
+        let untested = self.choices().map(|all| all.without(&tested)).unwrap_or_default();
+        let [disk_calls, functions] = self.crash_point_coverage().coverage_counts();
+        Covered {
+            tested,
+            untested,
+            effective_faults,
+            crashes_tried,
+            crashes_hit,
+            disk_calls,
+            functions,
+        }
+    }
+}

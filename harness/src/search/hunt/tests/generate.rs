@@ -1,0 +1,418 @@
+//! The runs that a hunt chooses.
+
+use std::collections::BTreeMap;
+
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+use rashomon_nemesis::Fault;
+
+use super::*;
+use crate::search::hunt::coverage::point_coverage::{CrashPointCoverage, PointQueues};
+use crate::search::hunt::generate::NO_FAULTS;
+use crate::search::hunt::search_space::{Restriction, StoreConfig};
+use crate::search::hunt::walk::Walk;
+
+fn trials(log: &[Entry]) -> impl Iterator<Item = &Trial> {
+    log.iter().map(|entry| &entry.note.trial)
+}
+
+fn varied_space() -> Space {
+    Space::of(&[&store(true)]).unwrap().with_variations(find)
+}
+
+#[test]
+fn every_trial_is_valid_and_survives_printing_and_storing() {
+    let plain = run_fake_hunt_in(&Space::of(&[&store(false)]).unwrap(), 60, |_| false).1;
+    let varied = run_fake_hunt_in(&varied_space(), 200, |_| false).1;
+    let systems = trials(&plain).map(|it| (it, Arc::new(store(false)) as Arc<dyn System>));
+    for (trial, system) in
+        systems.chain(trials(&varied).map(|it| (it, find(&it.setup.store).unwrap())))
+    {
+        let plan = trial.plan(&*system, None).unwrap_or_else(|it| panic!("{it}: {trial:?}"));
+        plan.validate(&*system).unwrap_or_else(|it| panic!("{it}: {trial:?}"));
+        let text = format!("seed {}\n{}", trial.timeline.seed, trial.timeline.lines().join("\n"));
+        assert_eq!(
+            text.parse::<Schedule>().as_ref().ok(),
+            plan.faults.explicit_schedule(),
+            "{text}"
+        );
+        let stored = serde_json::to_string(trial).unwrap();
+        assert_eq!(&serde_json::from_str::<Trial>(&stored).unwrap(), trial);
+    }
+}
+
+#[test]
+fn every_choice_is_tested_early_and_every_kind_of_fault_gets_a_fair_share() {
+    for store in [store(false), store(true)] {
+        let (hunt, log) = hunt(&store, 120, |_| false);
+        let Covered { tested, untested, effective_faults, .. } = hunt.coverage();
+        assert_eq!(untested, Choices::default());
+        let early = trials(&log).take(6 * tested.workloads.len());
+        assert_eq!(
+            BTreeSet::from_iter(early.map(|it| it.setup.workload_name().to_owned())),
+            tested.workloads
+        );
+        let faults = effective_faults.iter().filter(|(kind, _)| !kind.starts_with("admin"));
+        assert_eq!(Vec::from_iter(faults.filter(|(_, count)| **count < 5)), []);
+        assert_eq!(log[0].note.trial.pattern, NO_FAULTS);
+    }
+}
+
+#[test]
+fn a_setting_that_promises_durability_brings_power_losses_unless_they_are_excluded() {
+    let has_power_loss = |it: &StoreConfig| it.steps.iter().any(|it| it.verb() == "power-loss");
+    let weak = Space::of(&[&store_without_checksums()]).unwrap().targets.remove(0);
+    assert!(!has_power_loss(&weak));
+    for (restriction, expected) in [
+        (Restriction::Only("kill,disk".parse().unwrap()), true),
+        (Restriction::Only("pause".parse().unwrap()), false),
+        (Restriction::Without("pause".into()), true),
+        (Restriction::Without("power-loss".into()), false),
+    ] {
+        let mut restricted = weak.clone();
+        restricted.restrict(&restriction);
+        let durable = restricted.with_settings_of(&store(true)).unwrap();
+        assert_eq!(has_power_loss(&durable), expected, "{restriction:?}");
+    }
+}
+
+#[test]
+fn rates_range_from_far_below_the_best_throughput_to_saturation() {
+    let (mut hunt, space) = (Hunt::default(), Space::of(&[&store(false)]).unwrap());
+    let mut entry = run_fake_hunt_in(&space, 1, |_| false).1.remove(0);
+    (entry.record.operations, entry.note.trial.timeline.length) = (2_000, 2_000);
+    hunt.add(entry);
+    let trials = Vec::from_iter((1..300).map(|seed| hunt.trial(&space, seed)));
+    let count = |rates: RangeInclusive<u32>| {
+        trials.iter().filter(|it| rates.contains(&it.setup.rate)).count()
+    };
+    assert_eq!(count(120..=10_000), trials.len());
+    assert!(count(120..=500) > 60 && count(3_000..=10_000) > 80);
+    assert!(trials.iter().all(|it| it.pattern != NO_FAULTS || it.setup.rate >= 3_000));
+}
+
+#[test]
+fn a_slow_store_gets_runs_about_as_long_as_its_overhead() {
+    let space = Space::of_size(&[&store(false)], Some(3)).unwrap();
+    for (overhead, shortest, longest) in [(1, 3, 24), (8, 8, 45), (50, 50, 100), (200, 120, 120)] {
+        let (mut hunt, mut entry) =
+            (Hunt::default(), hunt(&store(false), 1, |_| false).1.remove(0));
+        (entry.record.seconds, entry.note.trial.timeline.length) = (f64::from(overhead + 1), 1_000);
+        hunt.add(entry);
+        let lengths = (1..100).map(|seed| hunt.trial(&space, seed).timeline.length / 1_000);
+        let lengths = BTreeSet::from_iter(lengths);
+        assert_eq!(lengths.first(), Some(&shortest), "{overhead}");
+        assert!(lengths.last() <= Some(&longest), "{overhead}: {lengths:?}");
+    }
+}
+
+#[test]
+fn the_least_tested_kind_comes_early_and_no_fault_is_healed_at_once() {
+    let space = Space::of_size(&[&store(false)], Some(3)).unwrap();
+    let (target, setup) = (&space.targets[0], Hunt::default().trial(&space, 1).setup);
+    let of = |verb| target.steps.iter().find(|it| it.verb() == verb).unwrap().clone();
+    let kinds = ["kill", "cut", "pause", "reset", "lose", "slow"].map(of);
+    let mut early = 0;
+    for seed in 0..100 {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let walk = Walk::new(target, &setup, &kinds, PointQueues::default(), rng);
+        let steps = walk.steps(10_000, ["slow", "lose", "reset"].map(of).into());
+        let faults = steps.iter().filter(|it| kinds.iter().any(|kind| kind.verb() == it.verb()));
+        early += usize::from(faults.take(3).any(|it| it.verb() == "slow"));
+        for pair in steps.windows(2) {
+            let verbs = (pair[0].verb(), pair[1].verb());
+            assert!(!matches!(verbs, ("cut" | "slow", "heal") | ("pause", "resume")), "{seed}");
+        }
+    }
+    assert!(early >= 70, "{early}");
+}
+
+#[test]
+fn runs_that_start_together_have_different_workloads() {
+    let space = Space::of(&[&store(false)]).unwrap();
+    for first in (0..200).step_by(4) {
+        let mut hunt = Hunt::default();
+        let start = |seed| hunt.start_trial(&space, seed).setup.workload_name().into();
+        assert!(BTreeSet::<String>::from_iter((first..first + 4).map(start)).len() >= 3, "{first}");
+        let start = |seed| hunt.start_trial(&space, seed).setup.workload_name().into();
+        let later = BTreeSet::<String>::from_iter((first + 4..first + 20).map(start));
+        assert_eq!(later, space.choices().workloads);
+    }
+}
+
+#[test]
+fn each_basic_fault_follows_each_other_and_hits_every_role() {
+    let (_, log) = hunt(&store(false), 200, |_| false);
+    let (mut pairs, mut text) = (BTreeSet::new(), String::new());
+    for timeline in trials(&log).map(|it| &it.timeline) {
+        let kinds = Vec::from_iter(timeline.steps.iter().filter_map(Step::kind));
+        pairs.extend(kinds.windows(2).map(|it| it.join(", ")));
+        text += &(timeline.lines().join("\n") + "\n");
+    }
+    let basic = ["kill", "stop", "pause", "partition", "hold"];
+    for pair in basic.iter().flat_map(|one| basic.map(|other| format!("{one}, {other}"))) {
+        assert!(pairs.contains(&pair), "{pair}");
+    }
+    let roles = "leader follower followers victim others stalest majority minority everyone";
+    let aimed = roles.split(' ').flat_map(|it| [format!("kill {it}\n"), format!("pause {it}\n")]);
+    let waits = ["for election", "writes within", "for answer"].map(str::to_owned);
+    for part in aimed.chain(waits) {
+        assert!(text.contains(&part), "{part}");
+    }
+}
+
+#[test]
+fn no_run_has_faults_that_could_destroy_the_data_of_a_quorum() {
+    let (_, log) = hunt(&store(true), 300, |_| false);
+    let mut damaging = 0;
+    for Trial { setup, timeline, .. } in trials(&log) {
+        let damaged = |step: &Step| match &step.step.fault {
+            Fault::File(_, nodes) => Some(nodes.to_string()),
+            _ => {
+                step.crash_point().filter(|_| step.verb() == "fail").map(|it| it.nodes.to_string())
+            }
+        };
+        let nodes = Vec::from_iter(BTreeSet::from_iter(timeline.steps.iter().filter_map(damaged)));
+        assert!(nodes.len() < 2 && nodes.iter().all(|it| it.starts_with('n')), "{nodes:?}");
+        if has(timeline, "flip") || has(timeline, "truncate") {
+            damaging += 1;
+            assert!(setup.nodes >= 3);
+            for kind in ["power-loss", "add", "remove", "retire", "admin rescale"] {
+                assert!(!has(timeline, kind), "{timeline:?}");
+            }
+        }
+    }
+    assert!(damaging >= 5, "{damaging}");
+}
+
+#[test]
+fn custom_faults_are_never_mixed_with_outages() {
+    let (_, log) = hunt(&store(true), 100, |_| false);
+    let custom = Vec::from_iter(trials(&log).filter(|it| has(&it.timeline, "inject busy")));
+    assert!(!custom.is_empty());
+    for step in custom.iter().flat_map(|it| &it.timeline.steps) {
+        assert!(!crate::search::hunt::walk::takes_out_of_service(step), "{step}");
+    }
+}
+
+#[test]
+fn a_violation_in_every_cluster_does_not_drive_the_hunt_to_single_nodes() {
+    let (_, log) = hunt(&store(false), 60, |it| it.setup.nodes > 1);
+    assert!(trials(&log).filter(|it| it.setup.nodes == 1).count() < 20);
+}
+
+#[test]
+fn settings_vary_and_the_walk_follows_them() {
+    let (hunt, log) = run_fake_hunt_in(&varied_space(), 200, |_| false);
+    assert_eq!(Vec::from_iter(hunt.coverage().tested.varied), ["batch", "election", "mode"]);
+    let mut deadlines = BTreeMap::<bool, BTreeSet<String>>::new();
+    for Trial { setup, timeline, .. } in trials(&log) {
+        let waits = timeline.lines().into_iter().filter(|it| it.contains("for election"));
+        deadlines.entry(setup.store.contains("election=")).or_default().extend(waits);
+        assert!(!has(timeline, "admin flush") || setup.store.contains("mode=lazy"), "{setup:?}");
+    }
+    assert!(trials(&log).any(|it| has(&it.timeline, "admin flush")));
+    let waits = Vec::from_iter(deadlines.into_values().flatten());
+    assert_eq!(waits, ["3s", "200ms"].map(|it| format!("then wait for election within {it}")));
+}
+
+#[test]
+fn a_narrowed_hunt_has_only_the_given_size_workload_and_faults() {
+    let store = store(true);
+    for kind in FaultKind::ALL {
+        let kinds = FaultKinds([kind].into());
+        let space = Space::of_size(&[&store], Some(3)).unwrap().with_fault_kinds(&kinds).unwrap();
+        let space = space.with_workloads(vec!["set:keys=7".parse().unwrap()]).unwrap();
+        let (mut seen, log) = (BTreeSet::new(), run_fake_hunt_in(&space, 20, |_| false).1);
+        for Trial { setup, timeline, .. } in trials(&log) {
+            assert!(setup.nodes == 3 && setup.workload.starts_with("set:keys=7"), "{setup:?}");
+            let faults = timeline.steps.iter().filter(|it| it.directive.is_none());
+            let faults = faults.map(|it| &it.step.fault).filter(|it| it.is_injection());
+            seen.extend(faults.filter_map(FaultKind::of));
+        }
+        assert_eq!(seen, kinds.0);
+    }
+    assert!(Space::of_size(&[&store], Some(8)).is_err());
+    let single = Space::of_size(&[&store], Some(1)).unwrap();
+    let error = single.with_fault_kinds(&FaultKinds([FaultKind::Partition].into())).unwrap_err();
+    assert!(error.0.starts_with("--nemesis partition: a hunt of store cannot inject"), "{error}");
+}
+
+#[test]
+fn power_is_cut_only_for_stores_that_claim_durability() {
+    let (_, log) = hunt(&store_without_checksums(), 100, |_| false);
+    assert!(trials(&log).all(|it| !it.timeline.has_power_loss()));
+}
+
+#[test]
+fn every_crash_point_is_tried_under_conditions_that_reach_it() {
+    let (hunt, log) = hunt(&store(true), 240, |_| false);
+    let Covered { disk_calls, functions, .. } = hunt.coverage();
+    assert_eq!((disk_calls.seen, disk_calls.first_start_only, disk_calls.tried), (21, 1, 21));
+    assert_eq!((functions.seen, functions.tried), (2, 2));
+    let aiming_at = |point: CrashPoint| {
+        let timelines = trials(&log).map(|it| &it.timeline);
+        timelines.filter(move |it| it.targeted_crash_points().any(|it| *it == point))
+    };
+    assert!(aiming_at(function_point("defrag")).any(|it| has(it, "admin defrag")));
+    assert!(aiming_at(disk_call_point(99)).all(Timeline::crashes_during_first_start));
+    // A crash point can fire during recovery only if it is armed while its node is down.
+    let is_armed_for_restart = |timeline: &Timeline| {
+        let mut rest = timeline.lines().into_iter().skip_while(|it| !it.contains("enters replay"));
+        rest.find(|it| !it.starts_with("then when")).is_some_and(|it| it.contains("restart"))
+    };
+    assert!(aiming_at(function_point("replay")).any(is_armed_for_restart));
+    // A point is logged again only if it turns out to need less: no peers, or fewer settings.
+    let listings = trials(&log).filter(|it| it.timeline.lists_points).count();
+    let points = log.iter().flat_map(|entry| &entry.note.points);
+    let logged = points.filter(|it| it.point == disk_call_point(0)).count();
+    assert!(listings > 20 && (1..=5).contains(&logged), "{logged} of {listings}");
+}
+
+#[test]
+fn faults_that_reproduce_a_known_violation_are_chosen_less_often() {
+    let fails = |trial: &Trial| has(&trial.timeline, "partition");
+    let count = |log: Vec<Entry>| trials(&log).filter(|it| fails(it)).count();
+    let usual = count(hunt(&store(false), 150, |_| false).1);
+    let (hunt, log) = hunt(&store(false), 150, fails);
+    let avoided = count(log);
+    assert!(2 * avoided < usual, "{avoided} of {usual}");
+    assert_eq!(hunt.findings(), 1);
+}
+
+#[test]
+fn faults_that_rarely_reproduce_a_known_violation_are_still_chosen() {
+    let has_partition = |trial: &Trial| has(&trial.timeline, "partition");
+    let count = |log: Vec<Entry>| trials(&log).filter(|it| has_partition(it)).count();
+    let usual = count(hunt(&store(false), 300, |_| false).1);
+    let calls = std::cell::Cell::new(0);
+    let fails = |trial: &Trial| has_partition(trial) && calls.replace(calls.get() + 1) % 10 == 0;
+    let (hunt, log) = hunt(&store(false), 300, fails);
+    let chosen = count(log);
+    assert!(5 * chosen > 4 * usual, "{chosen} of {usual}");
+    assert_eq!(hunt.findings(), 1);
+}
+
+#[test]
+fn timeouts_that_leave_runs_undecided_are_dropped_and_longer_ones_are_not() {
+    let (space, mut hunt) = (Space::of(&[&store(true)]).unwrap(), Hunt::default());
+    for mut entry in run_fake_hunt_in(&space, 40, |_| false).1 {
+        if entry.note.trial.setup.operation_timeout_ms.is_some_and(|it| it < 250) {
+            entry.record.ending = Ending::Unknown;
+        }
+        hunt.add(entry);
+    }
+    let timeouts = (40..140).filter_map(|it| hunt.trial(&space, it).setup.operation_timeout_ms);
+    let shortest = timeouts.min().unwrap();
+    assert!((180..500).contains(&shortest), "{shortest}");
+}
+
+#[test]
+fn the_first_wait_for_writes_after_an_outage_allows_for_a_slow_start() {
+    let space = Space::of_size(&[&store(false)], Some(1)).unwrap();
+    let (target, setup) = (&space.targets[0], Hunt::default().trial(&space, 1).setup);
+    let kill = [target.steps.iter().find(|it| it.verb() == "kill").unwrap().clone()];
+    for seed in 0..20 {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let walk = Walk::new(target, &setup, &kill, PointQueues::default(), rng);
+        let mut is_starting = true;
+        for step in walk.with_start_time(77_000).steps(10_000, Vec::new()) {
+            is_starting |= step.verb() == "kill";
+            if step.to_string().contains(" write") {
+                assert_eq!(step.to_string().ends_with("77s"), is_starting, "{seed}: {step}");
+                is_starting = false;
+            }
+        }
+    }
+}
+
+#[test]
+fn one_node_misses_each_admin_action_through_each_kind_of_outage_and_then_returns() {
+    let space = Space::of_size(&[&store(true)], Some(3)).unwrap();
+    let (target, setup) = (&space.targets[0], Hunt::default().trial(&space, 1).setup);
+    let actions = target.steps.iter().filter(|it| it.admin_action().is_some());
+    let outages = [("kill", "restart"), ("stop", "restart"), ("pause", "resume"), ("cut", "heal")];
+    for (action, (outage, heal)) in actions.flat_map(|it| outages.map(|outage| (it, outage))) {
+        let fault = target.steps.iter().find(|it| it.verb() == outage).unwrap();
+        let (kinds, mut absences) = ([fault.clone(), action.clone()], 0);
+        for seed in 0..30 {
+            let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+            let walk = Walk::new(target, &setup, &kinds, PointQueues::default(), rng);
+            let mut steps = walk.steps(10_000, Vec::new());
+            steps.retain(|it| it.verb() != "wait" || it.to_string().contains("for admin"));
+            for around in steps.windows(4).filter(|it| it[2].verb() == "wait") {
+                let verbs = Vec::from_iter(around.iter().map(Step::verb));
+                assert_eq!(verbs, [outage, "admin", "wait", heal], "{seed}");
+                let fault = around[0].to_string();
+                assert!(outage != "cut" || fault.ends_with(" | rest"), "{seed}: {fault}");
+                absences += 1;
+            }
+        }
+        assert!(absences >= 10, "{action}, {outage}: {absences}");
+    }
+}
+
+#[test]
+fn a_crash_point_that_needs_a_setting_is_aimed_at_only_with_that_setting() {
+    let (rng, excluded) = (&mut ChaCha8Rng::seed_from_u64(1), BTreeSet::new());
+    let first = Hunt::default().trial(&Space::of(&[&store(true)]).unwrap(), 0);
+    let with = |settings: &str| {
+        let settings = settings.split_whitespace().map(str::to_owned).collect();
+        Trial { setup: first.setup.with_varied_settings(settings), ..first.clone() }
+    };
+    let mut seen = SeenPoint::new(disk_call_point(1));
+    seen.work = 9;
+    // The settings of the runs that reached the point, and of those that may aim at it.
+    let (runs, timers) = (["election=100ms", "a=2", "b=2", "a=2 b=2"], store(true).variations());
+    for (reached, aiming) in [
+        (&["a=1"][..], &["a=2", "a=2 b=2"][..]),
+        (&["election=100ms a=1"], &["a=2", "a=2 b=2"]),
+        (&["election=100ms"], &runs),
+        (&["a=1 b=1"], &runs[1..]),
+        (&["a=1 b=1", "b=3"], &runs[2..]),
+        (&["a=1", "b=1"], &runs),
+        (&["a=1", ""], &runs),
+    ] {
+        let mut points = CrashPointCoverage::default();
+        for settings in reached {
+            points.record_run(&with(settings), std::slice::from_ref(&seen), [].into_iter());
+        }
+        let aims =
+            |it: &&str| !points.queues(&with(it).setup, &timers, &[], &excluded, rng).is_empty();
+        assert_eq!(Vec::from_iter(runs.into_iter().filter(aims)), aiming, "{reached:?}");
+        let example =
+            points.needs_of_rare_point(&timers, &excluded, rng).map(|it| it.example.clone());
+        assert_eq!(example, (aiming != runs).then(|| with(reached[0]).setup), "{reached:?}");
+    }
+}
+
+#[test]
+fn no_trial_names_a_spared_node() {
+    let space = Space::of_size(&[&*find("store:spare").unwrap()], Some(4)).unwrap();
+    let log = run_fake_hunt_in(&space, 200, |_| false).1;
+    let text = Vec::from_iter(trials(&log).flat_map(|it| it.timeline.lines())).join(" ");
+    let words = BTreeSet::from_iter(text.split([' ', ',']));
+    assert_eq!(["n1", "n2", "n3", "n4"].map(|it| words.contains(it)), [true, false, true, true]);
+}
+
+#[test]
+fn the_runs_after_one_that_first_satisfies_an_assertion_get_its_faults_more_often() {
+    use crate::workload::commands::{PropertyKind, PropertyStatus};
+    let space = Space::of(&[&store(true)]).unwrap();
+    let log = run_fake_hunt_in(&space, 120, |_| false).1;
+    // Counts how many of the next runs share the faults of a run, with and without its assertion.
+    let mut imitations = [0, 0];
+    for (index, pioneer) in log.iter().enumerate().skip(60).step_by(3) {
+        let kinds = pioneer.note.trial.timeline.fault_kinds();
+        for (count, status) in
+            imitations.iter_mut().zip([PropertyStatus::Held, PropertyStatus::NeverTrue])
+        {
+            let (mut hunt, mut pioneer) = (Hunt::default(), pioneer.clone());
+            pioneer.note.outcome.properties = vec![(PropertyKind::Sometimes, "new".into(), status)];
+            log[..index].iter().cloned().chain([pioneer]).for_each(|entry| hunt.add(entry));
+            let next = (200..205).map(|seed| hunt.trial(&space, seed).timeline.fault_kinds());
+            *count += next.map(|it| it.intersection(&kinds).count()).sum::<usize>();
+        }
+    }
+    assert!(2 * imitations[0] > 3 * imitations[1], "{imitations:?}");
+}

@@ -1,0 +1,182 @@
+//! Tests of a hunt's logic, using fake run results instead of real processes.
+
+mod generate;
+mod minimise;
+mod state;
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rashomon_nemesis::{CrashPoint, FaultKind, FaultKinds, Node, Schedule, SeenPoint};
+
+use super::timeline::step::{Step, StepExt};
+use super::*;
+use crate::guarantees::Guarantees;
+use crate::run::run_dir::RunDir;
+use crate::search::campaign::{self, Ending, Record, Signature};
+use crate::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation};
+
+/// A fake store that supports planning but cannot be started.
+pub(super) struct FakeStore {
+    has_hosts: bool,
+    guarantees: Guarantees,
+    /// The settings that follow the store's name.
+    settings: String,
+}
+
+fn store(has_hosts: bool) -> FakeStore {
+    FakeStore { has_hosts, guarantees: Guarantees::linearizable(), settings: String::new() }
+}
+
+pub(super) fn store_without_checksums() -> FakeStore {
+    FakeStore { guarantees: "convergence".parse().unwrap(), ..store(true) }
+}
+
+impl System for FakeStore {
+    fn name(&self) -> String {
+        format!("store{}", self.settings)
+    }
+
+    fn nodes(&self) -> (RangeInclusive<u16>, u16) {
+        (1..=7, 3)
+    }
+
+    fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
+        Ok(Profile {
+            name: self.name(),
+            functions: &["read", "write", "cas", "append", "add"],
+            faults: FaultKinds(FaultKind::ALL.into_iter().collect()),
+            guarantees: self.guarantees.clone(),
+            has_leader: true,
+            changes_members: true,
+            hands_over: true,
+            retries_safe: false,
+            survives_disk_loss: false,
+            trusts_clocks: false,
+        })
+    }
+
+    fn needs_hosts(&self) -> bool {
+        self.has_hosts
+    }
+
+    fn spared_nodes(&self) -> BTreeSet<Node> {
+        BTreeSet::from_iter(self.settings.contains("spare").then_some(Node(2)))
+    }
+
+    fn admin_actions(&self) -> Vec<String> {
+        let flush = self.settings.contains("mode=lazy").then_some("flush");
+        let all = ["compact", "defrag", "rescale", "upgrade"].into_iter().chain(flush);
+        all.filter(|_| self.has_hosts).map(str::to_owned).collect()
+    }
+
+    fn custom_faults(&self) -> Vec<String> {
+        Vec::from_iter(self.has_hosts.then(|| "busy".to_owned()))
+    }
+
+    fn variations(&self) -> Vec<Variation> {
+        vec![
+            Variation::choice("election", ["100ms"]).speeding_up(),
+            Variation::range("batch", 1..=1_000, ""),
+            Variation::choice("mode", ["eager", "lazy"]),
+        ]
+    }
+
+    fn election_time(&self) -> Duration {
+        Duration::from_millis(if self.settings.contains("election=") { 200 } else { 3_000 })
+    }
+
+    fn is_disruptive(&self, action: &str) -> bool {
+        action == "rescale"
+    }
+
+    fn resumes_first_start(&self) -> bool {
+        true
+    }
+
+    fn detects_corruption(&self) -> bool {
+        self.guarantees.linearizable
+    }
+
+    fn start<'a>(
+        &'a self,
+        _: &'a crate::plan::Plan,
+        _: &'a RunDir,
+    ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
+        Box::pin(async { Err(SystemError::Missing("the fake store cannot be started".into())) })
+    }
+}
+
+fn find(name: &str) -> Result<Arc<dyn System>, Unsuitable> {
+    Ok(Arc::new(FakeStore { settings: name["store".len()..].into(), ..store(true) }))
+}
+
+pub(super) fn steps(text: &str) -> Vec<Step> {
+    text.parse::<Schedule>().unwrap().typed_lines()
+}
+
+/// Returns whether `timeline` has a step of this `kind`.
+fn has(timeline: &Timeline, kind: &str) -> bool {
+    timeline.fault_kinds().contains(kind)
+}
+
+fn disk_call_point(number: usize) -> CrashPoint {
+    CrashPoint::Call { call: "fsync".into(), files: format!("log{number}/*"), within: None }
+}
+
+fn function_point(name: &str) -> CrashPoint {
+    CrashPoint::Function(name.into())
+}
+
+/// Returns the crash points that a fake run of `trial` reaches.
+fn reached_crash_points(trial: &Trial) -> Vec<SeenPoint> {
+    let seen = |point, [first_start, recovery, work]: [u64; 3]| {
+        let mut seen = SeenPoint::new(point);
+        (seen.first_start, seen.recovery, seen.work) = (first_start, recovery, work);
+        seen
+    };
+    let mut points: Vec<_> =
+        (0..20).map(|number| seen(disk_call_point(number), [0, 0, 9])).collect();
+    points
+        .extend([seen(disk_call_point(99), [1, 0, 0]), seen(function_point("replay"), [0, 1, 0])]);
+    if has(&trial.timeline, "admin defrag") {
+        points.push(seen(function_point("defrag"), [0, 0, 1]));
+    }
+    if trial.timeline.lists_points { points } else { Vec::new() }
+}
+
+/// Runs a hunt with fake results, in which a trial has a violation if `fails`. Returns the state
+/// and the log.
+fn hunt(store: &FakeStore, runs: u64, fails: impl Fn(&Trial) -> bool) -> (Hunt, Vec<Entry>) {
+    run_fake_hunt_in(&Space::of(&[store]).unwrap(), runs, fails)
+}
+
+fn run_fake_hunt_in(
+    space: &Space,
+    runs: u64,
+    fails: impl Fn(&Trial) -> bool,
+) -> (Hunt, Vec<Entry>) {
+    let cell = &plan("store", None, 0, Shard::WHOLE).parts[0].cell;
+    let (mut hunt, mut log) = (Hunt::default(), Vec::new());
+    for seed in 0..runs {
+        let trial = hunt.trial(space, seed);
+        let mut record = Record::new(cell, seed, Ending::Valid, String::new(), String::new());
+        if fails(&trial) {
+            (record.ending, record.kind) = (Ending::Violation, Some(Signature::invariant("x")));
+        }
+        let effective = (0..trial.timeline.steps.len()).collect();
+        let (outcome, seen) =
+            (Outcome { effective, ..Outcome::default() }, reached_crash_points(&trial));
+        log.push(hunt.entry(record, (trial, outcome), seen, &space.choices()));
+        hunt.add(log[log.len() - 1].clone());
+    }
+    (hunt, log)
+}
+
+fn summary(hunt: &Hunt) -> Summary {
+    let records: Vec<Record> = hunt.entries().map(|entry| entry.record.clone()).collect();
+    let plan = plan("store", None, 0, Shard::WHOLE);
+    hunt.summary(&campaign::Summary::of(&plan, Shard::WHOLE, &records))
+}

@@ -1,0 +1,178 @@
+//! The fault schedule of one run of a hunt, as lines that can be moved, dropped or repeated, and
+//! the run's length. Times are in milliseconds.
+
+pub(crate) mod step;
+mod stored;
+
+use std::time::Duration;
+
+use rashomon_nemesis::{CrashPoint, Fault, FaultPlan, Schedule};
+use serde::{Deserialize, Serialize};
+
+use crate::plan::Plan;
+use crate::search::triage::fault_kinds::{Kinds, POWER_LOSS};
+use crate::system::Unsuitable;
+use crate::text::shell::quote;
+use step::{Step, StepExt, millis};
+
+/// Time that clients run before the first fault at a fixed time.
+pub(super) const WARM_UP: u64 = 1_000;
+/// Time that clients run after the last fault has ended.
+pub(super) const COOL_DOWN: u64 = 1_500;
+/// The length of a run without faults, if nothing else decides it.
+pub(super) const FAULT_FREE_LENGTH: u64 = 6_000;
+/// Time allowed for applying one step of the sequence.
+const STEP_TIME: u64 = 300;
+
+/// The faults of a run, and its length.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Timeline {
+    /// The seed of the schedule's random choices.
+    pub(super) seed: u64,
+    /// The steps with a time, followed by the sequence.
+    #[serde(with = "stored")]
+    pub(super) steps: Vec<Step>,
+    /// Time that the clients run.
+    pub(super) length: u64,
+    /// Whether the run records which crash points the nodes reach.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) lists_points: bool,
+    /// The time in `space crash-points by`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) spacing: Option<u64>,
+}
+
+impl Timeline {
+    /// Returns a timeline of these steps, which has time for all of them even if every wait lasts
+    /// until its deadline.
+    pub(super) fn new(seed: u64, mut steps: Vec<Step>) -> Self {
+        steps.sort_by_key(|step| step.follows);
+        let timed = steps.iter().filter(|step| !step.follows && !step.is_background());
+        let time = |step: &Step| step.wait().map_or(STEP_TIME + step.end(), |it| millis(it.time));
+        let sequence =
+            steps.iter().filter(|step| step.follows).map(time).reduce(u64::saturating_add);
+        let end = timed.map(Step::end).chain(sequence).max();
+        let length = end.map_or(FAULT_FREE_LENGTH, |end| end.saturating_add(COOL_DOWN));
+        Timeline { seed, steps, length, lists_points: false, spacing: None }.with_length(length)
+    }
+
+    /// Extracts the fault schedule of `plan`. An admin action that occurs three or more times at
+    /// fixed times is merged into one periodic step with the average period.
+    pub fn of(plan: &Plan) -> Self {
+        let schedule = match &plan.faults {
+            FaultPlan::Given(schedule) => schedule.clone(),
+            FaultPlan::Drawn { seed, .. } => {
+                Schedule::new(*seed, plan.faults.steps().map(|(_, step)| step).collect())
+            }
+        };
+        let (lines, mut steps) = (schedule.typed_lines(), Vec::<Step>::new());
+        for line in &lines {
+            let is_same = |it: &&Step| {
+                line.admin_action().is_some()
+                    && !line.follows
+                    && !it.follows
+                    && it.directive == line.directive
+            };
+            let mut step = line.clone();
+            if let [first, between @ .., _, last] = &*Vec::from_iter(lines.iter().filter(is_same)) {
+                if steps.iter().any(|it| is_same(&it)) {
+                    continue;
+                }
+                let period = (last.at() - first.at()) / (between.len() as u64 + 2);
+                step.repeats = Some((Duration::from_millis(period.max(1)), plan.time_limit()));
+            }
+            steps.push(step);
+        }
+        let (spacing, timeline) =
+            (schedule.spacing().map(millis), Timeline::new(schedule.seed(), steps));
+        Timeline { spacing, ..timeline }.with_length(millis(plan.time_limit()))
+    }
+
+    /// Returns the lines of the schedule, without its seed.
+    pub fn lines(&self) -> Vec<String> {
+        let list = self.lists_points.then(|| "list crash-points".to_owned());
+        let space = self.spacing.map(|it| format!("space crash-points by {it}ms"));
+        list.into_iter().chain(space).chain(self.steps.iter().map(Step::to_string)).collect()
+    }
+
+    pub(super) fn schedule(&self) -> Result<Schedule, Unsuitable> {
+        let settings = (self.lists_points, self.spacing.map(Duration::from_millis));
+        Schedule::of_lines(self.seed, &self.steps, settings)
+            .ok_or_else(|| Unsuitable("the schedule has too many steps".into()))
+    }
+
+    /// Returns `plan` with this timeline's faults and length.
+    ///
+    /// # Errors
+    /// Fails if the timeline is not a valid schedule.
+    pub fn apply_to(&self, plan: &Plan) -> Result<Plan, Unsuitable> {
+        let time_limit_s = Duration::from_millis(self.length).as_secs_f64();
+        Ok(Plan { faults: FaultPlan::Given(self.schedule()?), time_limit_s, ..plan.clone() })
+    }
+
+    /// Shortens `command`, which reproduces `plan`, by replacing its fault arguments with this
+    /// schedule's text. That text keeps `every` steps instead of listing each repetition.
+    pub fn shorten_command(&self, command: &str, plan: &Plan) -> String {
+        let lines: String = self.lines().into_iter().map(|line| format!("; {line}")).collect();
+        let text = quote(format!("seed {}{lines}", self.seed));
+        command.replace(&plan.faults.arguments(), &format!("--schedule {text}"))
+    }
+
+    /// Sets the run's length. Admin actions that repeat throughout the run are extended to match.
+    pub(super) fn with_length(mut self, length: u64) -> Self {
+        for step in self.steps.iter_mut().filter(|step| step.is_background()) {
+            step.repeats = step.repeats.map(|(period, _)| (period, Duration::from_millis(length)));
+        }
+        Timeline { length, ..self }
+    }
+
+    /// Returns the timeline with other steps, and the same length. Steps of the sequence that have
+    /// lost their purpose are dropped: those that heal nothing, and waits for no crash point.
+    pub(super) fn with_steps(&self, steps: impl IntoIterator<Item = Step>) -> Self {
+        let (mut kept, mut heals, mut is_armed) = (Vec::<Step>::new(), Vec::new(), false);
+        for mut step in steps {
+            if step.waits_for_crash_point() && !std::mem::take(&mut is_armed) {
+                step = step::wait(None, step.wait().map_or(0, |it| millis(it.time)));
+            }
+            is_armed =
+                step.wait().is_none() && (is_armed || step.follows && step.crash_point().is_some());
+            let fault = &step.step.fault;
+            heals.extend(fault.healing_step());
+            let heal =
+                if matches!(fault, Fault::Restart(_)) { &Fault::Restart(None) } else { fault };
+            let is_heal = step.follows && step.directive.is_none() && !fault.is_injection();
+            let delay =
+                |step: &Step| step.wait().filter(|it| it.event.is_none()).map(|it| millis(it.time));
+            if let Some((earlier, later)) = kept.last().and_then(delay).zip(delay(&step)) {
+                kept.pop();
+                kept.push(step::wait(None, earlier + later));
+            } else if !is_heal || heals.contains(heal) {
+                kept.push(step);
+            }
+        }
+        let spacing = self.spacing.filter(|_| kept.iter().any(|step| step.crash_point().is_some()));
+        let (lists_points, timeline) = (self.lists_points, Timeline::new(self.seed, kept));
+        Timeline { spacing, lists_points, ..timeline }.with_length(self.length)
+    }
+
+    pub(super) fn has_sequence(&self) -> bool {
+        self.steps.last().is_some_and(|step| step.follows)
+    }
+
+    /// Returns the kinds of fault in the timeline, as findings and known issues name them.
+    pub(super) fn fault_kinds(&self) -> Kinds {
+        self.steps.iter().filter_map(Step::kind).collect()
+    }
+
+    pub(super) fn targeted_crash_points(&self) -> impl Iterator<Item = &CrashPoint> {
+        self.steps.iter().filter_map(|step| Some(&step.crash_point()?.point))
+    }
+
+    pub(super) fn crashes_during_first_start(&self) -> bool {
+        self.steps.iter().filter_map(Step::crash_point).any(|it| it.is_first_start)
+    }
+
+    pub(super) fn has_power_loss(&self) -> bool {
+        self.steps.iter().any(|step| step.verb() == POWER_LOSS)
+    }
+}

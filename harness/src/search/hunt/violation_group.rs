@@ -1,0 +1,117 @@
+//! The runs of a hunt that show one bug, and which later runs would probably show it again.
+
+use std::collections::BTreeSet;
+
+use rashomon_nemesis::CrashPoint;
+
+use super::state::Entry;
+use super::trial::{Setup, Trial};
+use crate::search::campaign::Ending;
+use crate::search::triage::fault_kinds::{self, Kinds};
+use crate::search::triage::{Group, Identity};
+
+/// The runs and reruns of one finding.
+#[derive(Debug)]
+pub(super) struct ViolationGroup<'a> {
+    pub(super) identity: Identity,
+    pub(super) entries: Vec<&'a Entry>,
+    /// The run that is minimised, and whose command is printed.
+    pub(super) example: &'a Entry,
+    /// The run whose report is shown: one with the worst symptom, of that command if possible.
+    pub(super) witness: &'a Entry,
+}
+
+impl<'a> ViolationGroup<'a> {
+    /// Resolves `group`, whose indices refer to `all`.
+    pub(super) fn of(group: &Group, all: &[&'a Entry]) -> Self {
+        let entries = Vec::from_iter(group.runs.iter().map(|index| all[*index]));
+        let worst = || {
+            entries.iter().copied().filter(|it| it.severity() >= Some(group.identity.severity()))
+        };
+        let seeds = BTreeSet::from_iter(worst().map(|it| it.record.seed));
+        let rank = |it: &&Entry| {
+            let progress = (!it.is_minimised(), it.note.reproduction.is_none());
+            (!seeds.contains(&it.record.seed), progress, it.record.round)
+        };
+        let example = entries.iter().copied().min_by_key(rank).expect("a group has runs");
+        let rerun = example.note.reproduction.as_ref().and_then(|it| it.run.as_ref());
+        let witness = worst().min_by_key(|it| {
+            let run = it.record.run.as_ref();
+            (run.is_none(), run != rerun, it.record.seed != example.record.seed, it.record.round)
+        });
+        let (witness, mut identity) = (witness.unwrap_or(example), group.identity.clone());
+        witness.note.outcome.evidence.iter().for_each(|it| identity.quote_from(it));
+        ViolationGroup { identity, example, witness, entries }
+    }
+
+    /// Returns the runs, without the reruns.
+    pub(super) fn first_runs(&self) -> impl Iterator<Item = &'a Entry> {
+        self.entries.iter().copied().filter(|it| it.record.round == 0)
+    }
+
+    /// Returns the last crash point at which a fault was injected, among those that remain after
+    /// minimisation. It steers the search, but may have nothing to do with the bug.
+    fn suspected_crash_point(&self) -> Option<&'a CrashPoint> {
+        let timeline = self.example.timeline();
+        let is_kept = |hit: &&CrashPoint| timeline.targeted_crash_points().any(|kept| kept == *hit);
+        self.example.fired_crash_points().filter(is_kept).last()
+    }
+
+    /// Returns what the runs have in common.
+    pub(super) fn trigger(&self) -> Trigger {
+        let (point, faults) =
+            (self.suspected_crash_point().cloned(), self.identity.common_faults());
+        Trigger { point, ..Trigger::of(self.entries.iter().copied(), faults) }
+    }
+}
+
+/// The conditions under which a run would probably repeat a violation.
+#[derive(Debug)]
+pub(super) struct Trigger {
+    faults: Kinds,
+    /// The workload, the settings, and whether the cluster has one node, as far as all runs agree.
+    features: BTreeSet<String>,
+    pub(super) point: Option<CrashPoint>,
+    /// The seeds of the runs that had the violation.
+    seeds: BTreeSet<u64>,
+}
+
+fn features(setup: &Setup) -> BTreeSet<String> {
+    let size = if setup.nodes == 1 { "one node" } else { "several nodes" };
+    let settings = setup.store.split([':', ',']).skip(1);
+    settings.chain([size, setup.workload_name()]).map(str::to_owned).collect()
+}
+
+impl Trigger {
+    /// Returns the conditions of `entries`, which all had these `faults`.
+    pub(super) fn of<'a>(entries: impl Iterator<Item = &'a Entry>, faults: Kinds) -> Self {
+        let entries = Vec::from_iter(entries);
+        let all = entries.iter().map(|entry| features(&entry.note.trial.setup));
+        Trigger {
+            faults,
+            features: all.reduce(|one, other| &one & &other).unwrap_or_default(),
+            point: None,
+            seeds: entries.iter().map(|entry| entry.record.seed).collect(),
+        }
+    }
+
+    /// Returns the share of violations among the `runs` that meet these conditions. It counts at
+    /// least one violation.
+    pub(super) fn rate<'a>(&self, runs: impl Iterator<Item = &'a Entry>) -> f64 {
+        let (failed, others): (Vec<&Entry>, _) =
+            runs.partition(|it| self.seeds.contains(&it.record.seed));
+        let has_passed =
+            |it: &&Entry| it.record.ending == Ending::Valid && self.is_met_by(&it.note.trial);
+        let (failed, passed) = (failed.len().max(1), others.into_iter().filter(has_passed).count());
+        failed as f64 / (failed + passed) as f64
+    }
+
+    pub(super) fn is_met_by(&self, trial: &Trial) -> bool {
+        let present = trial.timeline.fault_kinds();
+        // Avoiding a cluster size alone would leave too little to search.
+        (!self.faults.is_empty() || self.point.is_some() || self.features.len() > 1)
+            && self.faults.iter().all(|kind| fault_kinds::contains(&present, kind))
+            && self.features.is_subset(&features(&trial.setup))
+            && (self.point.is_none() || trial.timeline.targeted_crash_points().next().is_some())
+    }
+}

@@ -1,0 +1,291 @@
+//! What a campaign or hunt keeps of one run in order to identify its violations later.
+
+use std::borrow::Borrow;
+use std::time::Duration;
+
+use rashomon_checker::history::{History, read_file};
+use rashomon_checker::linearizability::Options;
+use rashomon_checker::verdict::{Counterexample, Finding, FindingKind, Findings};
+use serde::{Deserialize, Serialize};
+
+use super::fault_kinds::{self, Kinds};
+use super::groups::Run;
+use super::templates::{self, Hash, Ordinary};
+use super::violation::{Violation, Waiver, symptoms, without_consequences};
+use crate::guarantees::LINEARIZABLE;
+use crate::judge::{Judged, Scope, judge_events, majority_was_down};
+use crate::logs::fatal::is_fatal_line;
+use crate::plan::as_given;
+use crate::results::{Results, VerdictKind};
+use crate::run::run_dir::RunDir;
+use crate::search::campaign::{Ending, Record, Signature};
+
+/// Number of log lines that are kept of a run with a violation.
+const LINES_MAX: usize = 24;
+/// Number of lines that look fatal that are kept of a run without a violation.
+const FATAL_LINES_MAX: usize = 4;
+/// Time limit for checking a history without its reads.
+const SECOND_CHECK_LIMIT: Duration = Duration::from_secs(10);
+/// Number of characters that are kept of a log line.
+const LINE_LENGTH_MAX: usize = 400;
+
+/// The violations, faults and unusual log lines of one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Evidence {
+    /// The store with its settings.
+    pub(crate) store: String,
+    /// The settings that a hunt chose at random, and that the violation is not known to need.
+    #[serde(skip)]
+    pub(crate) varied: Kinds,
+    pub(crate) workload: String,
+    /// The violations, the most severe first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) violations: Vec<Violation>,
+    /// The kinds of fault that took effect.
+    #[serde(skip_serializing_if = "Kinds::is_empty")]
+    pub(crate) faults: Kinds,
+    /// What the faults led to, such as a failover.
+    #[serde(skip_serializing_if = "Kinds::is_empty")]
+    pub(crate) events: Kinds,
+    /// The run's log templates, without those that an earlier valid run has.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) templates: Vec<Hash>,
+    /// For a run with a violation, lines with some of these templates. Warnings come first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) lines: Vec<(Hash, String)>,
+    /// For a run without a violation, the lines that look fatal.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fatal_lines: Vec<String>,
+}
+
+impl Evidence {
+    /// Extracts the violations and faults from the `results` of a run with `history`.
+    pub fn of(results: &Results, history: Option<&History>) -> Self {
+        let failover = (results.coverage.leaders.len() > 1).then_some(fault_kinds::FAILOVER);
+        let outage = history
+            .filter(|it| results.recovery.missing.is_some() && majority_was_down(results, it));
+        let events = failover.into_iter().chain(outage.map(|_| fault_kinds::MAJORITY_DOWN));
+        Evidence {
+            store: as_given(&results.plan.store).to_owned(),
+            workload: results.plan.workload.name.to_owned(),
+            violations: Violation::all(results, history),
+            faults: fault_kinds::of_run(&results.coverage.faults, u64::MAX),
+            events: events.map(str::to_owned).collect(),
+            ..Evidence::default()
+        }
+    }
+
+    /// Like [`of`](Self::of), but reads the history from `run` if it has a violation.
+    ///
+    /// The checker reports one counterexample for each guarantee. If that is a stale read, the
+    /// history is checked again without its reads, so that a second bug is not hidden.
+    pub fn of_run(results: &Results, run: &RunDir) -> Self {
+        let is_needed = results.verdict == VerdictKind::Violation && !results.plan.is_long();
+        let recording = is_needed.then(|| read_file(&run.history()).ok()).flatten();
+        let Some(mut events) = recording.map(|it| it.events) else {
+            return Self::of(results, None);
+        };
+        let mut evidence = Self::of(results, History::from_events(&events).ok().as_ref());
+        let is_stale = |it: &Violation| {
+            it.signature.guarantee == LINEARIZABLE && it.symptom() == symptoms::STALE_READ
+        };
+        if evidence.counted().any(is_stale) {
+            events.retain(|event| !matches!(&*event.f, "read" | "get" | "r"));
+            let scope = Scope { all: false, limits: Options::within(SECOND_CHECK_LIMIT) };
+            let again = judge_events(&results.plan, &events, results.recovery.clone(), &scope);
+            if let Ok(Judged { results, .. }) = again
+                && let Some(row) = results.first_violated()
+            {
+                let mut second = Violation::of_row(row, &results);
+                let is_cas = |it: &Counterexample| {
+                    it.minimal.iter().any(|op| it.is_stuck(op) && op.f == "cas")
+                };
+                if is_stale(&second) && results.finding.as_ref().is_some_and(is_cas) {
+                    second.signature.cause = "stale-update".into();
+                }
+                evidence.violations.push(second);
+            }
+            evidence.violations = without_consequences(evidence.violations);
+        }
+        evidence
+    }
+
+    /// Returns the evidence of a run of which only `record` is known.
+    pub(crate) fn of_record(record: &Record, faults: Kinds) -> Self {
+        let violation = |signature| Violation {
+            faults: faults.clone(),
+            ..Violation::of_signature(signature, &record.why)
+        };
+        let violations = record.kind.iter().map(violation).collect();
+        let (store, workload) = (as_given(&record.cell.store).into(), record.cell.workload.clone());
+        Evidence { store, workload, violations, faults, ..Evidence::default() }
+    }
+
+    /// Adds the violation of an internal invariant, which a simulation detects before any anomaly.
+    pub fn add_invariant(&mut self, signature: &Signature, why: &str) {
+        self.violations.retain(|it| it.kind != FindingKind::Invariant);
+        let faults = self.faults.clone();
+        self.violations.insert(
+            0,
+            Violation { faults, is_root_cause: true, ..Violation::of_signature(signature, why) },
+        );
+    }
+
+    /// Adds the unusual lines in the logs of `run`, whose result is `record`. The templates of a
+    /// valid run are added to `ordinary`.
+    pub fn add_logs(&mut self, run: &RunDir, record: &Record, ordinary: &Ordinary) {
+        let mut lines = templates::distinct_lines(run);
+        let shorten = |line: &str| -> String {
+            let is_long = line.len() > LINE_LENGTH_MAX;
+            let line = if is_long { templates::message(line) } else { line.to_owned() };
+            line.chars().take(LINE_LENGTH_MAX).collect()
+        };
+        if self.violations.is_empty() {
+            // The first line of a Python traceback says nothing. Its last line is tested too.
+            let is_fatal = |line: &str| is_fatal_line(line) && !line.starts_with("Traceback");
+            let fatal = lines.iter().filter(|(_, line)| is_fatal(line));
+            self.fatal_lines = fatal.take(FATAL_LINES_MAX).map(|it| shorten(&it.1)).collect();
+        }
+        let mut ordinary = ordinary.lock();
+        let ordinary = ordinary.entry(record.cell.system()).or_default();
+        lines.retain(|(hash, _)| !ordinary.contains(hash));
+        if self.is_baseline(record) {
+            self.templates = lines.iter().map(|(hash, _)| *hash).collect();
+            ordinary.extend(&self.templates);
+        } else if !self.violations.is_empty() {
+            self.templates = lines.iter().map(|(hash, _)| *hash).collect();
+            lines.sort_by_cached_key(|(_, line)| !templates::is_warning(line));
+            self.lines = lines.iter().take(LINES_MAX).map(|it| (it.0, shorten(&it.1))).collect();
+        }
+    }
+
+    /// Returns whether the run shows what a healthy cluster logs.
+    pub(crate) fn is_baseline(&self, record: &Record) -> bool {
+        (record.ending == Ending::Valid || record.untested)
+            && self.waivers().all(|it| *it == Waiver::expected())
+    }
+
+    /// Returns the violations that are not waived.
+    pub(crate) fn counted(&self) -> impl Iterator<Item = &Violation> {
+        self.violations.iter().filter(|it| it.waiver.is_none())
+    }
+
+    /// Returns the waivers of the violations.
+    pub(crate) fn waivers(&self) -> impl Iterator<Item = &Waiver> {
+        self.violations.iter().filter_map(|it| it.waiver.as_ref())
+    }
+
+    /// Returns whether a violation is a known issue, or a weakness that the store documents.
+    pub fn has_known_issue(&self) -> bool {
+        self.waivers().any(|it| it.issue.is_some() || it.is_documented)
+    }
+
+    /// Waives each violation for which `waiver` returns a reason, and derives the outcome in
+    /// `record` from the remaining ones. Returns whether any was waived.
+    pub(crate) fn waive(
+        &mut self,
+        record: &mut Record,
+        waiver: impl Fn(&Violation, &Evidence) -> Option<Waiver>,
+    ) -> bool {
+        let counted = self.violations.iter().enumerate().filter(|(_, it)| it.waiver.is_none());
+        let waived = Vec::from_iter(counted.filter_map(|(at, it)| Some((at, waiver(it, self)?))));
+        let Some((_, Waiver { reason, issue, .. })) = waived.first().cloned() else { return false };
+        let reason = issue.map_or(reason.clone(), |name| format!("{name} is {reason}"));
+        for (index, waiver) in waived {
+            self.violations[index].waiver = Some(waiver);
+        }
+        record.why = format!("{reason}: {}", record.why);
+        self.update(record);
+        true
+    }
+
+    /// Undoes [`KnownIssues::waive`](super::KnownIssues::waive).
+    pub(crate) fn revoke_known_issues(&mut self, record: &mut Record) {
+        let is_known = |it: &mut Waiver| it.issue.is_some();
+        if self.violations.iter_mut().filter_map(|it| it.waiver.take_if(is_known)).count() > 0 {
+            self.update(record);
+        }
+    }
+
+    /// Derives the outcome in `record` from the violations. Gaps in the evidence are ignored,
+    /// because a run ends early or tests little as a result of its violation.
+    pub(crate) fn update(&self, record: &mut Record) {
+        let mut findings = Findings::default();
+        for Violation { kind, why, waiver, .. } in &self.violations {
+            match waiver {
+                None => findings.add(Finding::new(*kind, why)),
+                Some(it) if it.leaves_doubt => {
+                    findings.add(Finding::new(FindingKind::Undecided, why));
+                }
+                Some(_) => {}
+            }
+        }
+        (record.ending, record.untested) = (findings.verdict().into(), false);
+        let worst = self.counted().next();
+        if !self.counted().any(|it| record.kind.as_ref() == Some(&it.signature)) {
+            record.proof.clear();
+        }
+        record.kind = worst.map(|it| it.signature.clone());
+        worst.iter().for_each(|it| record.why.clone_from(&it.why));
+    }
+
+    /// Returns the store's name, without its directory and settings.
+    pub(super) fn store_name(&self) -> &str {
+        store_name(&self.store)
+    }
+
+    pub(super) fn settings(&self) -> Kinds {
+        settings(&self.store)
+    }
+
+    /// Returns the settings that tell this run apart from others.
+    pub(super) fn fixed_settings(&self) -> Kinds {
+        &self.settings() - &self.varied
+    }
+}
+
+pub(super) fn store_name(store: &str) -> &str {
+    let path = store.split(':').next().unwrap_or_default();
+    path.rsplit('/').next().unwrap_or_default()
+}
+
+/// Returns the settings in a store string such as `eventual:r=2,w=2`, without quotes.
+pub(super) fn settings(store: &str) -> Kinds {
+    let settings = as_given(store).split_once(':').map_or("", |(_, settings)| settings);
+    settings
+        .split(',')
+        .filter(|it| it.contains('='))
+        .map(|it| it.replace(['\'', '"'], ""))
+        .collect()
+}
+
+/// One line of a campaign's log.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Line {
+    /// The result of the run.
+    #[serde(flatten)]
+    pub record: Record,
+    /// The run's evidence. Early releases stored none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Evidence>,
+}
+
+impl Line {
+    /// Returns the run as [`group`](super::group) takes it.
+    pub fn as_run(&self) -> Run<'_> {
+        Run { record: &self.record, evidence: self.evidence.as_ref(), needs: None }
+    }
+}
+
+impl Borrow<Record> for Line {
+    fn borrow(&self) -> &Record {
+        &self.record
+    }
+}
+
+impl From<Record> for Line {
+    fn from(record: Record) -> Self {
+        Line { record, evidence: None }
+    }
+}

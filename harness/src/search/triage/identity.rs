@@ -1,0 +1,313 @@
+//! What identifies a finding: its log lines, or else its guarantees and faults.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use rashomon_checker::verdict::FindingKind;
+
+use super::evidence::Evidence;
+use super::fault_kinds::{self, Kinds};
+use super::groups::Failure;
+use super::known::KnownIssue;
+use super::templates;
+use super::violation::{Severity, Violation, crash_key, is_part_of, symptoms};
+use crate::logs::fatal::Fatal;
+use crate::search::campaign::Signature;
+
+/// Number of characters of a log line in a title.
+const TITLE_LINE_MAX: usize = 110;
+
+/// The evidence by which runs were grouped.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Basis {
+    /// See [`Violation::key`].
+    Key(String),
+    /// A log line whose template occurs in no valid run.
+    Line(String),
+    Guarantee,
+    /// The runs have no evidence.
+    Signature(Signature),
+}
+
+/// What the runs of a finding have in common.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    basis: Basis,
+    /// One violation for each symptom, with its number of runs. The worst comes first.
+    symptoms: Vec<(Violation, usize)>,
+    guarantees: BTreeSet<String>,
+    /// The log lines that identify the finding.
+    lines: Vec<String>,
+    /// The sets of faults with which the violation has occurred.
+    sufficient: BTreeSet<Kinds>,
+    /// The kinds of fault that minimising showed to be needed.
+    needs: Option<Kinds>,
+    /// For each symptom and way of exiting, the sets of faults with which it has occurred.
+    conditions: BTreeMap<(String, Option<String>), BTreeSet<Kinds>>,
+    /// Whether `lines` may have nothing to do with the bug. One run and its reruns have many lines
+    /// in common.
+    has_doubtful_line: bool,
+    /// Whether a run logged the crash's message without its frames.
+    lacks_frames: bool,
+    store: String,
+    settings: Kinds,
+}
+
+impl Identity {
+    pub(super) fn of(basis: Basis, members: &[&Failure<'_>]) -> Self {
+        let mut symptoms: BTreeMap<&Signature, (Violation, usize)> = BTreeMap::new();
+        let mut lines = match &basis {
+            Basis::Line(line) => vec![line.clone()],
+            _ => Vec::new(),
+        };
+        let mut lacks_frames = false;
+        let mut conditions: BTreeMap<_, BTreeSet<Kinds>> = BTreeMap::new();
+        for (member, violation) in
+            members.iter().flat_map(|it| it.evidence.counted().map(move |one| (it, one)))
+        {
+            match (&basis, violation.key()) {
+                (Basis::Key(own), Some(key)) if !is_part_of(&key, own) => continue,
+                (_, Some(_)) if lines.len() < violation.fatal.len() => {
+                    lines.clone_from(&violation.fatal);
+                }
+                _ => {}
+            }
+            lacks_frames |= violation.fatal.len() == 1;
+            // An entry for lost writes also matches their consequences, if it has their faults.
+            let is_covered = violation.follows_loss
+                && member.worst().symptom() == symptoms::LOST_WRITE
+                && member.faults().is_subset(&violation.faults);
+            let name = match is_covered {
+                true => symptoms::LOST_WRITE.to_owned(),
+                false => violation.symptom(),
+            };
+            let exit = violation.exit().filter(|_| violation.fatal.is_empty()).map(str::to_owned);
+            let faults = member.needs.into_iter().chain([&violation.faults]).cloned();
+            conditions.entry((name, exit)).or_default().extend(faults);
+            symptoms.entry(&violation.signature).or_insert_with(|| (violation.clone(), 0)).1 += 1;
+        }
+        let mut symptoms = Vec::from_iter(symptoms.into_values());
+        let is_first = |it: &Violation| it.signature == members[0].worst().signature;
+        symptoms.sort_by_key(|(it, runs)| Reverse((it.severity, *runs, is_first(it))));
+        let settings = members.iter().map(|it| it.evidence.settings());
+        let has_doubtful_line = matches!(&basis, Basis::Line(line) if {
+            let hash = templates::hash(line);
+            let is_one_run = members.iter().all(|it| it.origin == members[0].origin);
+            is_one_run && symptoms[0].0.kind == FindingKind::Guarantee
+                || members.iter().any(|it| !it.evidence.templates.contains(&hash))
+        });
+        Identity {
+            basis,
+            symptoms,
+            conditions,
+            guarantees: members.iter().flat_map(|it| it.guarantees()).collect(),
+            lines,
+            sufficient: members.iter().map(|it| it.faults().clone()).collect(),
+            needs: members.iter().filter_map(|it| it.needs).min_by_key(|it| it.len()).cloned(),
+            has_doubtful_line,
+            lacks_frames,
+            store: members[0].evidence.store_name().to_owned(),
+            settings: &settings.reduce(|one, other| &one & &other).unwrap_or_default()
+                & &members.iter().flat_map(|it| it.evidence.fixed_settings()).collect(),
+        }
+    }
+
+    pub(crate) fn worst(&self) -> &Violation {
+        &self.symptoms[0].0
+    }
+
+    /// Returns the harm done by the worst symptom.
+    pub fn severity(&self) -> Severity {
+        self.worst().severity
+    }
+
+    /// Returns each symptom with its number of runs, the worst first.
+    pub fn symptoms(&self) -> Vec<(Signature, usize)> {
+        self.symptoms.iter().map(|(it, runs)| (it.signature.clone(), *runs)).collect()
+    }
+
+    /// Returns the log lines that identify the finding, if any do.
+    pub fn lines(&self) -> &[String] {
+        &self.lines
+    }
+
+    /// Describes the finding's worst violation in the run with `evidence`.
+    pub(crate) fn why_in<'a>(&self, evidence: &'a Evidence) -> Option<&'a str> {
+        let is_own = |it: &&Violation| {
+            it.key()
+                .is_none_or(|key| matches!(&self.basis, Basis::Key(own) if is_part_of(&key, own)))
+        };
+        let own = evidence.counted().filter(is_own);
+        own.min_by_key(|it| it.signature != self.worst().signature).map(|it| &*it.why)
+    }
+
+    /// Quotes the finding's lines as the run with `evidence` logged it. Numbers differ between runs.
+    pub(crate) fn quote_from(&mut self, evidence: &Evidence) {
+        let is_own = |it: &&Violation| it.key().is_some_and(|key| self.basis == Basis::Key(key));
+        if let Some(violation) = evidence.counted().find(is_own) {
+            self.lines.clone_from(&violation.fatal);
+        } else if let Basis::Line(line) = &self.basis
+            && let Some((_, own)) = evidence.lines.iter().find(|it| it.0 == templates::hash(line))
+        {
+            self.lines = vec![own.clone()];
+        }
+    }
+
+    /// Returns the kinds of fault that all runs have.
+    pub fn common_faults(&self) -> Kinds {
+        fault_kinds::common(&self.sufficient)
+    }
+
+    /// Returns the symptom, the faults that it was shown to need, and the identifying log line.
+    /// `point` is a crash point that was shown to be needed.
+    pub fn title(&self, point: Option<&str>) -> String {
+        let worst = self.worst();
+        let mut title = match (&*worst.symptom(), worst.severity) {
+            (symptoms::LOST_WRITE, _) => "lost writes".to_owned(),
+            (symptoms::NOT_RECOVERED, _) => "no recovery".to_owned(),
+            (symptoms::CRASH, _) => "crash".to_owned(),
+            (_, Severity::DataLoss) => "lost data".to_owned(),
+            ("replicas-differ", _) => "replicas differ".to_owned(),
+            _ if worst.is_about_property() => worst.signature.to_string(),
+            _ if worst.signature.cause == worst.signature.guarantee => {
+                format!("violation of {}", worst.signature.guarantee)
+            }
+            _ if worst.signature.cause.contains(' ') && worst.kind == FindingKind::Guarantee => {
+                format!("{} at {}", worst.signature.cause, worst.signature.guarantee)
+            }
+            _ => worst.signature.to_string(),
+        };
+        match &self.needs {
+            _ if matches!(self.basis, Basis::Signature(_)) => {}
+            _ if self.sufficient.contains(&Kinds::new()) => title += " without faults",
+            Some(needs) => {
+                title += &format!(" after {}", Vec::from_iter(needs.clone()).join(" and "));
+            }
+            None => {}
+        }
+        title.extend(point.map(|point| format!(" when a node {point}")));
+        if self.has_doubtful_line {
+            return title;
+        }
+        title.extend(self.lines.first().map(|line| format!(": {}", headline(line))));
+        title.extend(self.lines.get(1).map(|frame| format!(" in {}", shorten(frame))));
+        title
+    }
+
+    /// Returns whether this finding and `other`, from another campaign, are the same bug.
+    pub fn is_same(&self, other: &Identity) -> bool {
+        // Line numbers change with every build.
+        let stable = |key: &str| key.replace(|c: char| c.is_ascii_digit(), "");
+        let overlap = |one: &Kinds, other: &Kinds| one == other || !one.is_disjoint(other);
+        match (&self.basis, &other.basis) {
+            (Basis::Signature(one), _) => other.symptoms().iter().any(|it| it.0 == *one),
+            (_, Basis::Signature(_)) => other.is_same(self),
+            (Basis::Key(one), Basis::Key(other)) => {
+                let [one, other] = [one, other].map(|it| stable(it));
+                is_part_of(&one, &other) || is_part_of(&other, &one)
+            }
+            (Basis::Key(_), _) | (_, Basis::Key(_)) => false,
+            (Basis::Line(one), Basis::Line(other)) => {
+                stable(&templates::template(one)) == stable(&templates::template(other))
+            }
+            _ => {
+                let mut sets = self.sufficient.iter();
+                !self.guarantees.is_disjoint(&other.guarantees)
+                    && sets.any(|one| other.sufficient.iter().any(|other| overlap(one, other)))
+            }
+        }
+    }
+
+    /// Returns whether a log line is enough to recognise the finding in a run that is in progress.
+    /// It is not if the worst symptom needs the final reads.
+    pub fn shows_in_logs(&self) -> bool {
+        !self.lines.is_empty()
+            && !self.has_doubtful_line
+            && self.worst().symptom() != symptoms::LOST_WRITE
+    }
+
+    /// Returns whether `log` has the lines that identify the finding.
+    pub(super) fn appears_in(&self, log: &[String]) -> bool {
+        match &self.basis {
+            Basis::Key(key) => Fatal::find(&log.join("\n"))
+                .is_some_and(|it| crash_key(&it.line, &it.frames) == *key),
+            Basis::Line(line) => {
+                let template = templates::template(line);
+                log.iter().any(|line| templates::template(line) == template)
+            }
+            Basis::Guarantee | Basis::Signature(_) => false,
+        }
+    }
+
+    /// Returns entries for a file of known issues that match every run of the finding, and little
+    /// else. Usually one entry is enough.
+    pub fn known_issue(&self) -> String {
+        let patterns = self
+            .lines
+            .iter()
+            .take(if self.lacks_frames { 1 } else { 2 })
+            .map(|line| templates::pattern(line));
+        let patterns =
+            Vec::from_iter(patterns.filter(|it| !it.is_empty() && !self.has_doubtful_line));
+        let mut entries: BTreeMap<(Vec<String>, Kinds), Vec<String>> = BTreeMap::new();
+        for ((symptom, exit), sets) in &self.conditions {
+            let log = exit.as_ref().map_or(patterns.clone(), |exit| vec![format!(r"{exit}\b")]);
+            let common = fault_kinds::common(sets);
+            let is_minimal = |set: &&Kinds| !sets.iter().any(|it| it != *set && it.is_subset(set));
+            // Without a log line, any fault that was not ruled out may be needed.
+            let alternatives = match exit.is_none() && !patterns.is_empty() {
+                true if self.needs.is_none() => vec![Kinds::new()],
+                false if common.is_empty() => sets.iter().filter(is_minimal).cloned().collect(),
+                _ => vec![common],
+            };
+            for faults in alternatives {
+                entries.entry((log.clone(), faults)).or_default().push(symptom.clone());
+            }
+        }
+        let is_path = |it: &&String| it.starts_with("program=") || it.starts_with("config=");
+        let settings = Vec::from_iter(self.settings.iter().filter(|it| !is_path(it)).cloned());
+        let entry = |((log, faults), symptoms): ((_, Kinds), _)| {
+            let conditions = [symptoms, log, Vec::from_iter(faults), settings.clone()];
+            KnownIssue::entry(&self.title(None), &self.store, conditions)
+        };
+        entries.into_iter().map(entry).collect()
+    }
+}
+
+/// Returns `line` without its leading time, process number and level.
+fn headline(line: &str) -> String {
+    let message = templates::message(line);
+    let is_prefix = |word: &&str| {
+        word.contains(|c: char| c.is_ascii_digit())
+            || templates::DATE_WORDS.contains(&word.trim_end_matches(','))
+            || word.starts_with('[') && word.ends_with(']')
+            || !word.contains(char::is_alphabetic)
+    };
+    match Vec::from_iter(message.split_whitespace().skip_while(is_prefix)) {
+        words if words.is_empty() => shorten(&message),
+        words => shorten(&words.join(" ")),
+    }
+}
+
+fn shorten(text: &str) -> String {
+    match text.char_indices().nth(TITLE_LINE_MAX) {
+        Some((limit, _)) => format!("{} …", &text[..text[..limit].rfind(' ').unwrap_or(limit)]),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_headline_omits_each_form_of_time() {
+        for prefix in [
+            "17622:M 29 Dec 2026 03:51:56.935 #",
+            "Tue, 29 Dec 2026 03:51:56",
+            "Dec 29 03:51:56",
+            "[5442] 2026/12/29 01:10:45.536856 [FTL]",
+            "2026-12-29T03:51:56Z",
+        ] {
+            assert_eq!(super::headline(&format!("{prefix} crashed in May")), "crashed in May");
+        }
+    }
+}

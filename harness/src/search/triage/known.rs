@@ -1,0 +1,256 @@
+//! Known issues: violations that are reported, but do not fail a test. Users list them in a TOML
+//! file, and the built-in databases declare theirs as [caveats](crate::judge::Caveat).
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use regex::Regex;
+use serde::Deserialize;
+use toml::Spanned;
+
+use super::evidence::{self, Evidence, Line};
+use super::fault_kinds::{self, Kinds};
+use super::templates;
+use super::violation::symptoms::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ};
+use super::violation::{Severity, Violation, Waiver};
+use crate::logs::fatal::is_fatal_line;
+use crate::run::run_dir::RunDir;
+use crate::search::campaign::Record;
+use crate::text::text_file;
+
+/// A known issue. A violation matches if it meets every condition.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KnownIssue {
+    pub(crate) name: String,
+    pub(crate) link: String,
+    /// The violation has one of these symptoms.
+    pub(crate) symptoms: Vec<String>,
+    /// Each pattern matches a log line.
+    pub(crate) log: Vec<Regex>,
+    /// Each of these kinds of fault took effect before the violation.
+    pub(crate) faults: Vec<String>,
+    pub(crate) store: Option<String>,
+    pub(crate) settings: Kinds,
+}
+
+impl KnownIssue {
+    /// Returns whether `violation`, from a run with `evidence` and the directory `run`, matches.
+    pub(crate) fn matches(
+        &self,
+        violation: &Violation,
+        evidence: &Evidence,
+        run: Option<&RunDir>,
+    ) -> bool {
+        // In a run with several crashes, the logs do not say which line belongs to which.
+        let is_crash = |it: &&Violation| it.severity == Severity::Crash || !it.fatal.is_empty();
+        let is_one_of_several =
+            is_crash(&violation) && evidence.violations.iter().filter(is_crash).count() > 1;
+        let is_logged = |pattern: &Regex| {
+            let fatal = evidence.violations.iter().flat_map(|it| &it.fatal);
+            let stored = fatal.chain(evidence.lines.iter().map(|(_, line)| line)).cloned();
+            let mut lines = stored.chain(run.into_iter().flat_map(templates::all_lines));
+            // A fatal line that is not the crash's own is from a failure that a node survived.
+            let counts = |line: &str| !is_crash(&violation) || !is_fatal_line(line);
+            violation.fatal.iter().chain([&violation.why]).any(|line| pattern.is_match(line))
+                || !is_one_of_several && lines.any(|line| pattern.is_match(&line) && counts(&line))
+        };
+        self.symptoms.iter().any(|name| violation.is_named(name))
+            && self.can_occur(&evidence.store, &(&violation.faults | &evidence.events))
+            && self.log.iter().all(is_logged)
+    }
+
+    /// Returns whether a run of `store` with `faults` meets the conditions on both.
+    fn can_occur(&self, store: &str, faults: &Kinds) -> bool {
+        self.store.as_ref().is_none_or(|it| evidence::store_name(it) == evidence::store_name(store))
+            && self.settings.is_subset(&evidence::settings(store))
+            && self.faults.iter().all(|kind| fault_kinds::contains(faults, kind))
+    }
+
+    /// Formats an entry of a file of known issues. `conditions` are its symptoms, log patterns,
+    /// faults and settings. Empty ones are omitted.
+    pub(super) fn entry(name: &str, store: &str, conditions: [Vec<String>; 4]) -> String {
+        let [name, store] = [name, store].map(toml::Value::from);
+        let mut text = format!("[[issue]]\nname = {name}\nlink = \"\"\nstore = {store}\n");
+        for (key, values) in ["symptom", "log", "faults", "settings"]
+            .into_iter()
+            .zip(conditions)
+            .filter(|(_, values)| !values.is_empty())
+        {
+            // Writing to a string cannot fail.
+            let _ = writeln!(text, "{key} = {}", toml::Value::from(values));
+        }
+        text
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    #[serde(default)]
+    issue: Vec<Entry>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Entry {
+    name: Spanned<String>,
+    #[serde(default)]
+    link: String,
+    store: Option<Spanned<String>>,
+    #[serde(alias = "symptoms")]
+    symptom: Spanned<Texts>,
+    log: Option<Spanned<Texts>>,
+    faults: Option<Spanned<Texts>>,
+    settings: Option<Spanned<Texts>>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a string or an array of strings")]
+enum Texts {
+    One(String),
+    Several(Vec<String>),
+}
+
+/// A problem with a file, and its position in bytes.
+type Problem = (Range<usize>, String);
+
+/// Converts each of the `texts` with `convert`.
+fn convert_each<T>(
+    texts: Option<Spanned<Texts>>,
+    convert: impl Fn(String) -> Result<T, String>,
+) -> Result<Vec<T>, Problem> {
+    let Some((span, texts)) = texts.map(|it| (it.span(), it.into_inner())) else {
+        return Ok(Vec::new());
+    };
+    let texts = match texts {
+        Texts::One(text) => vec![text],
+        Texts::Several(texts) => texts,
+    };
+    let convert = |text: String| match text.trim().is_empty() {
+        true => Err("a condition cannot be an empty string; remove it".to_owned()),
+        false => convert(text),
+    };
+    texts.into_iter().map(convert).collect::<Result<_, _>>().map_err(|why| (span, why))
+}
+
+impl Entry {
+    fn validate(self) -> Result<KnownIssue, Problem> {
+        if self.name.get_ref().trim().is_empty() {
+            return Err((self.name.span(), "the name is empty; describe the issue".into()));
+        }
+        if let Some(store) = self.store.as_ref().filter(|it| it.get_ref().contains(':')) {
+            return Err((store.span(), "`store` takes a name; move the rest to `settings`".into()));
+        }
+        let span = self.symptom.span();
+        let symptoms = convert_each(Some(self.symptom), |name| {
+            // Stores name their own invariants, so only near misses are known to be mistakes.
+            let singular = name.trim_end_matches('s').replace('_', "-").replace("crashe", "crash");
+            let fixed = [CRASH, LOST_WRITE, STALE_READ, NOT_RECOVERED];
+            match fixed.iter().find(|it| **it == singular && **it != name) {
+                Some(meant) => Err(format!("unknown symptom {name:?}; write {meant:?}")),
+                None => Ok(name),
+            }
+        })?;
+        if symptoms.is_empty() {
+            return Err((span, "name at least one symptom, such as \"crash\"".into()));
+        }
+        let log = convert_each(self.log, |text| {
+            Regex::new(&text).map_err(|error| {
+                let reason = error.to_string().lines().last().unwrap_or("").replace("error: ", "");
+                format!("{text:?} is not a regular expression: {reason}")
+            })
+        })?;
+        let faults = convert_each(self.faults, |name| match fault_kinds::is_name(&name) {
+            true => Ok(name),
+            false => {
+                let names = Vec::from_iter(fault_kinds::names()).join(", ");
+                Err(format!("unknown fault {name:?}; expected {names}, admin NAME or inject NAME"))
+            }
+        })?;
+        let settings = convert_each(self.settings, |text| match text.contains('=') {
+            true => Ok(evidence::settings(&format!(":{text}"))),
+            false => Err(format!("{text:?} is not a setting; write NAME=VALUE, as in --store")),
+        })?;
+        let (name, store) = (self.name.into_inner(), self.store.map(Spanned::into_inner));
+        let settings = settings.into_iter().flatten().collect();
+        Ok(KnownIssue { name, link: self.link, symptoms, log, faults, store, settings })
+    }
+}
+
+/// The entries of a file of known issues.
+#[derive(Clone, Debug, Default)]
+pub struct KnownIssues(Vec<KnownIssue>);
+
+impl KnownIssues {
+    /// Reads a file of known issues.
+    ///
+    /// # Errors
+    /// Names the file and the line of the first problem.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let name = path.display();
+        let text = text_file::read(path).map_err(|error| format!("cannot read {name}: {error}"))?;
+        Self::parse(&text).map_err(|(line, why)| format!("{name}:{line}: {why}"))
+    }
+
+    pub(crate) fn parse(text: &str) -> Result<Self, (usize, String)> {
+        let parse = || -> Result<Self, Problem> {
+            let file: File = toml::from_str(text).map_err(|error| {
+                let hint = "each entry starts with [[issue]], and has a name and a symptom";
+                (error.span().unwrap_or(0..0), format!("{}; {hint}", error.message().trim_end()))
+            })?;
+            file.issue.into_iter().map(Entry::validate).collect::<Result<_, _>>().map(KnownIssues)
+        };
+        let line = |span: Range<usize>| text.bytes().take(span.start).filter(|it| *it == b'\n');
+        parse().map_err(|(span, why)| (line(span).count() + 1, why))
+    }
+
+    /// Waives the known violations of the run in `line`. Its directory is in one of `directories`.
+    pub fn waive(&self, line: &mut Line, directories: &[PathBuf]) {
+        if self.0.is_empty() || line.record.kind.is_none() {
+            return;
+        }
+        let Line { record, evidence } = line;
+        let mut known =
+            evidence.clone().unwrap_or_else(|| Evidence::of_record(record, Kinds::new()));
+        if self.waive_in(&mut known, record, directories) {
+            *evidence = Some(known);
+        }
+    }
+
+    /// Like [`waive`](Self::waive). Returns whether a violation was waived.
+    pub(crate) fn waive_in(
+        &self,
+        evidence: &mut Evidence,
+        record: &mut Record,
+        directories: &[PathBuf],
+    ) -> bool {
+        let mut paths = directories.iter().filter_map(|it| Some(it.join(record.run.as_ref()?)));
+        let run = paths.find(|path| path.is_dir()).map(RunDir::open);
+        evidence.waive(record, |violation, evidence| {
+            let issue = self.0.iter().find(|it| it.matches(violation, evidence, run.as_ref()))?;
+            let reason = match &*issue.link {
+                "" => "a known issue".to_owned(),
+                link => format!("a known issue ({link})"),
+            };
+            Some(Waiver { issue: Some(issue.name.clone()), ..Waiver::because(reason) })
+        })
+    }
+
+    /// Returns the names of the entries that are not among `matched`.
+    pub(super) fn unmatched(&self, matched: &BTreeSet<&String>) -> Vec<String> {
+        self.0.iter().map(|it| &it.name).filter(|it| !matched.contains(it)).cloned().collect()
+    }
+
+    /// Returns whether a run of `store` with `faults` meets the conditions of a known issue.
+    pub(crate) fn can_occur(&self, store: &str, faults: &Kinds) -> bool {
+        self.0.iter().any(|it| it.can_occur(store, faults))
+    }
+
+    /// Like [`can_occur`](Self::can_occur), but ignores issues that can occur in every run of
+    /// `own`, the store with the user's settings.
+    pub(crate) fn is_triggered_by(&self, store: &str, faults: &Kinds, own: &str) -> bool {
+        self.0.iter().any(|it| it.can_occur(store, faults) && !it.can_occur(own, &Kinds::new()))
+    }
+}

@@ -1,0 +1,379 @@
+//! Splits the results of a run into separate violations, and ranks them by severity.
+//!
+//! A node that crashed does not recover, so that is not a separate violation. Lost writes make reads
+//! stale, so other anomalies in such a run are marked as possible consequences.
+
+use std::cmp::Reverse;
+use std::sync::LazyLock;
+
+use rashomon_checker::explain::Cause;
+use rashomon_checker::history::{Event, History};
+use rashomon_checker::transactions::Anomaly;
+use rashomon_checker::verdict::{Finding, FindingKind, guarantees};
+use regex::Regex;
+use serde::{Deserialize, Serialize};
+
+use super::fault_kinds::{self, Kinds};
+use super::templates;
+use crate::guarantees::{LINEARIZABLE, Row, Status};
+use crate::logs::fatal::Fatal;
+use crate::results::{Results, VerdictKind};
+use crate::search::campaign::Signature;
+
+/// The names of symptoms that several guarantees share.
+pub(crate) mod symptoms {
+    pub(crate) const ANY: &str = "any";
+    pub(crate) const LOST_WRITE: &str = "lost-write";
+    pub(crate) const STALE_READ: &str = "stale-read";
+    pub(crate) const CRASH: &str = "crash";
+    pub(crate) const NOT_RECOVERED: &str = "not-recovered";
+}
+
+/// The guarantees, other than linearizability, that any stale read violates.
+const RECENCY_GUARANTEES: [&str; 3] = ["no-stale-reads", "regular", "safe"];
+const REPLICAS_DIFFER: &str = "replicas-differ";
+
+/// Matches the part of a crash's description that says how the process ended.
+static EXIT: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(status|signal) \d+").expect("valid"));
+
+/// How much harm a violation does. The greatest value is the most severe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Severity {
+    /// The store did not recover.
+    Outage,
+    /// A node crashed, or logged a failed assertion.
+    Crash,
+    /// A client got a wrong result, or replicas differ.
+    WrongResult,
+    /// Acknowledged data is gone.
+    DataLoss,
+}
+
+impl Severity {
+    /// Returns the label shown in reports.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Severity::Outage => "outage",
+            Severity::Crash => "crash",
+            Severity::WrongResult => "wrong result",
+            Severity::DataLoss => "data loss",
+        }
+    }
+}
+
+/// The reason why a violation does not count.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Waiver {
+    /// The name of the known issue, if the violation is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) issue: Option<String>,
+    pub(crate) reason: String,
+    /// Whether the store's documentation describes the violation.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_documented: bool,
+    /// The kinds of fault that the waiver blames.
+    #[serde(skip_serializing_if = "Kinds::is_empty")]
+    pub(crate) blames: Kinds,
+    /// Whether the violation may be real, so that the run is UNKNOWN.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) leaves_doubt: bool,
+}
+
+impl Waiver {
+    pub(crate) fn because(reason: impl Into<String>) -> Self {
+        Waiver { reason: reason.into(), ..Waiver::default() }
+    }
+
+    /// Returns the waiver of a finding that the run itself waived, such as a deliberate stop.
+    pub(super) fn expected() -> Self {
+        Waiver::because("expected after the injected faults")
+    }
+}
+
+/// One violation of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Violation {
+    #[serde(flatten)]
+    pub(crate) signature: Signature,
+    pub(crate) kind: FindingKind,
+    pub(crate) severity: Severity,
+    pub(crate) why: String,
+    /// The fatal log line of a crash, followed by its top frames.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) fatal: Vec<String>,
+    /// The kinds of fault that took effect before the violation.
+    #[serde(default, skip_serializing_if = "Kinds::is_empty")]
+    pub(crate) faults: Kinds,
+    /// Whether this is the first internal invariant that a simulation found violated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_root_cause: bool,
+    /// Whether writes that were lost in the same run may explain this anomaly.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) follows_loss: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) waiver: Option<Waiver>,
+}
+
+impl Violation {
+    /// Returns the violations in `results`, the most severe first. Waived findings are included.
+    pub(super) fn all(results: &Results, history: Option<&History>) -> Vec<Self> {
+        let rows = || results.checked_guarantees().filter(|row| row.verdict == Status::Violated);
+        // Linearizability implies these guarantees, and only its first violation is reported.
+        let is_implied = |row: &Row| {
+            (is_durability(row) || row.guarantee.ends_with("-from-nowhere"))
+                && rows().any(|it| it.given && it.guarantee == LINEARIZABLE)
+        };
+        let rows = rows().filter(|row| row.given || is_implied(row));
+        let mut all: Vec<Self> = rows.map(|row| Self::of_row(row, results)).collect();
+        for finding in results.findings().into_iter().chain(results.unlisted_finding()) {
+            let has_row = finding.kind == FindingKind::Guarantee
+                && all.iter().any(|it| finding.name.as_ref() == Some(&it.signature.guarantee));
+            if finding.kind.verdict() == VerdictKind::Violation && !has_row {
+                let is_own = |it: &&Event| {
+                    Finding::of_event(it).is_some_and(|it| it.message == finding.message)
+                };
+                let event = history.and_then(|it| it.named_events().iter().find(is_own));
+                let end = event.and_then(|it| it.time).unwrap_or(u64::MAX);
+                let faults = fault_kinds::of_run(&results.coverage.faults, end);
+                all.push(Violation { faults, ..Self::of_finding(&finding) });
+            }
+        }
+        // The faults of a cluster that never came up are not recorded.
+        for violation in all.iter_mut().filter(|it| it.signature.cause == "first-start") {
+            violation.faults.insert(fault_kinds::KILL.to_owned());
+        }
+        // A node that stopped because of a fault was restarted, as after a kill.
+        let stop = all.iter().find(|it| it.kind == FindingKind::Crash && it.waiver.is_some());
+        if let Some(before) = stop.map(|it| it.faults.clone()).filter(|it| !it.is_empty()) {
+            let is_later =
+                |it: &&mut Self| it.severity > Severity::Crash && before.is_subset(&it.faults);
+            for violation in all.iter_mut().filter(is_later) {
+                violation.faults.insert(fault_kinds::KILL.to_owned());
+            }
+        }
+        without_consequences(all)
+    }
+
+    /// Returns the violation of the unclaimed guarantee in `row`, or else the loss that explains it.
+    pub(crate) fn of_unclaimed(row: &Row, results: &Results) -> Vec<Self> {
+        let is_loss = |it: &&Row| is_durability(it) && it.verdict == Status::Violated;
+        let rows = results.checked_guarantees().filter(is_loss).chain([row]);
+        let mut all = without_consequences(rows.map(|row| Self::of_row(row, results)).collect());
+        all.retain(|it| !it.follows_loss);
+        all
+    }
+
+    pub(super) fn of_row(row: &Row, results: &Results) -> Self {
+        let is_linearizability = row.guarantee == LINEARIZABLE;
+        let counterexample = results.finding.as_ref().filter(|_| is_linearizability);
+        let is_durable = |row: &Row| is_durability(row) && row.verdict == Status::Held;
+        let is_loss = is_durability(row)
+            || row.transactions.as_ref().is_some_and(|it| it.anomaly == Anomaly::LostAppend)
+            || counterexample.is_some_and(|it| it.explanation.cause == Cause::LostUpdate)
+                && !results.checked_guarantees().any(is_durable);
+        // A later fault cannot have caused a violation that these operations prove.
+        let proof = match counterexample {
+            Some(counterexample) => counterexample.shown(),
+            None => row.operations.iter().filter(|_| row.transactions.is_some()).collect(),
+        };
+        let end = proof.iter().filter_map(|it| it.to_ns.or(it.from_ns)).max().filter(|_| !is_loss);
+        Violation {
+            signature: Signature {
+                guarantee: row.guarantee.to_string(),
+                cause: results.cause_of(row),
+            },
+            kind: FindingKind::Guarantee,
+            severity: if is_loss { Severity::DataLoss } else { Severity::WrongResult },
+            why: guarantees::sentence(row),
+            fatal: Vec::new(),
+            faults: fault_kinds::of_run(&results.coverage.faults, end.unwrap_or(u64::MAX)),
+            is_root_cause: false,
+            follows_loss: false,
+            waiver: None,
+        }
+    }
+
+    pub(crate) fn of_finding(finding: &Finding) -> Self {
+        let severity = match (finding.kind, finding.name.as_deref()) {
+            (FindingKind::Crash | FindingKind::LogPattern, _) => Severity::Crash,
+            (FindingKind::NotRecovered, Some("data-missing")) => Severity::DataLoss,
+            (FindingKind::NotRecovered, name) if name != Some(REPLICAS_DIFFER) => Severity::Outage,
+            (_, Some(name)) if name.starts_with("no-lost-") => Severity::DataLoss,
+            _ => Severity::WrongResult,
+        };
+        let fatal = match Fatal::find(&finding.details.join("\n")) {
+            _ if severity > Severity::Crash => Vec::new(),
+            Some(fatal) => [fatal.line].into_iter().chain(fatal.frames).collect(),
+            None if finding.kind == FindingKind::LogPattern => {
+                finding.details.iter().take(1).cloned().collect()
+            }
+            None => Vec::new(),
+        };
+        Violation {
+            signature: Signature::of_finding(finding),
+            kind: finding.kind,
+            severity,
+            why: finding.message.clone(),
+            fatal,
+            faults: Kinds::new(),
+            is_root_cause: false,
+            follows_loss: false,
+            waiver: finding.waived.then(Waiver::expected),
+        }
+    }
+
+    /// Returns a violation of which only the signature and the description are known.
+    pub(crate) fn of_signature(signature: &Signature, why: &str) -> Self {
+        Violation { signature: signature.clone(), ..Self::of_finding(&signature.to_finding(why)) }
+    }
+
+    /// Returns the text that identifies the violation whatever its symptoms and faults: a crash's
+    /// message and top frame, or the name of an internal invariant.
+    pub(super) fn key(&self) -> Option<String> {
+        match &self.fatal[..] {
+            [line, frames @ ..] => Some(crash_key(line, frames)),
+            [] => self.is_root_cause.then(|| self.signature.cause.clone()),
+        }
+    }
+
+    /// Returns whether one of the user's assertions or commands has failed.
+    pub(super) fn is_about_property(&self) -> bool {
+        crate::workload::commands::names_property(&self.signature.cause)
+    }
+
+    /// Returns the name of the symptom, as a file of known issues gives it.
+    pub(crate) fn symptom(&self) -> String {
+        let Signature { guarantee, cause } = &self.signature;
+        match self.kind {
+            FindingKind::Guarantee if self.severity == Severity::DataLoss => symptoms::LOST_WRITE,
+            FindingKind::Guarantee if RECENCY_GUARANTEES.contains(&&**guarantee) => {
+                symptoms::STALE_READ
+            }
+            FindingKind::Crash | FindingKind::LogPattern => symptoms::CRASH,
+            _ if self.severity == Severity::Outage => symptoms::NOT_RECOVERED,
+            _ if self.is_about_property() => cause,
+            // `write skew (G2-item)` is named by the part in parentheses.
+            _ => cause.rsplit_once('(').map_or(&**cause, |(_, code)| code.trim_end_matches(')')),
+        }
+        .replace(' ', "-")
+    }
+
+    /// Returns whether `name` is the symptom, the anomaly or the violated guarantee.
+    pub(super) fn is_named(&self, name: &str) -> bool {
+        let Signature { guarantee, cause } = &self.signature;
+        let anomaly = cause.split(" (").next().unwrap_or_default();
+        // Lost writes are not known merely because a weaker violation of their guarantee is.
+        let guarantee = match self.severity {
+            Severity::DataLoss if !guarantee.starts_with("no-lost-") => anomaly,
+            _ => guarantee,
+        };
+        let is_name =
+            |it: &&str| it.replace(' ', "-").eq_ignore_ascii_case(&name.replace(' ', "-"));
+        let loss = if self.follows_loss { symptoms::LOST_WRITE } else { symptoms::ANY };
+        [symptoms::ANY, loss, &self.symptom(), anomaly, guarantee].iter().any(is_name)
+    }
+
+    /// Returns what is left of the violation's identity if no log line identifies it. One bug
+    /// causes many anomalies, so this is the violated guarantee.
+    pub(super) fn guarantee(&self) -> String {
+        match self.kind {
+            FindingKind::Guarantee if self.severity != Severity::DataLoss => {
+                self.signature.guarantee.clone()
+            }
+            FindingKind::Crash => format!("crash {}", self.exit().unwrap_or_default()),
+            _ => self.symptom(),
+        }
+    }
+
+    /// Returns how a crashed process ended, such as `signal 11`. Without a fatal line, only that
+    /// tells a segmentation fault from a deliberate exit.
+    pub(super) fn exit(&self) -> Option<&str> {
+        EXIT.find(&self.why).filter(|_| self.kind == FindingKind::Crash).map(|it| it.as_str())
+    }
+
+    /// Returns whether this violation, from a similar run, may be a recurrence of `other`. A milder
+    /// symptom is not: a wrong result does not show that the store can lose data.
+    pub(crate) fn repeats(&self, other: &Violation) -> bool {
+        let is_failure = |it: &Violation| it.severity <= Severity::Crash;
+        match (self.key(), other.key()) {
+            (Some(one), Some(other)) => one == other,
+            _ if self.is_about_property() || other.is_about_property() => {
+                self.signature == other.signature
+            }
+            _ => is_failure(self) == is_failure(other) && self.severity >= other.severity,
+        }
+    }
+
+    /// Returns whether stored data was lost, stale or diverged. Each workload reports that as a
+    /// violation of its own guarantees.
+    pub(super) fn is_about_stored_data(&self) -> bool {
+        let Signature { guarantee, cause } = &self.signature;
+        self.severity == Severity::DataLoss
+            || [LINEARIZABLE, "convergence"].contains(&&**guarantee)
+            || RECENCY_GUARANTEES.contains(&&**guarantee)
+            || Anomaly::ALL.iter().any(|it| it.as_str() == cause)
+            || [REPLICAS_DIFFER, "revision-went-back"].contains(&&**cause)
+    }
+
+    /// Returns whether the store returned data that was never written, or wrote it twice. A lost
+    /// write explains neither.
+    fn is_invented_data(&self) -> bool {
+        let Signature { guarantee, cause } = &self.signature;
+        let anomalies = [Anomaly::ThinAirRead.as_str(), Anomaly::DuplicateElement.as_str()];
+        [guarantee, cause].iter().any(|it| it.ends_with("-from-nowhere"))
+            || guarantee == "no-duplicates"
+            || anomalies.contains(&&**cause)
+    }
+}
+
+/// Returns the template of a fatal `line`, and the top frame. One bug can be reached from several
+/// callers, so the other frames are left out.
+pub(super) fn crash_key(line: &str, frames: &[String]) -> String {
+    Vec::from_iter([templates::template(line)].into_iter().chain(frames.first().cloned()))
+        .join("\n")
+}
+
+/// Returns whether `key` is `whole`, or lacks only its frame. A node can be stopped while it is
+/// writing its stack trace.
+pub(super) fn is_part_of(key: &str, whole: &str) -> bool {
+    key == whole || whole.split_once('\n').is_some_and(|(line, _)| line == key)
+}
+
+fn is_durability(row: &Row) -> bool {
+    row.guarantee.starts_with("no-lost-")
+}
+
+/// Sorts `all` by severity, removes repetitions, and marks the consequences of lost writes.
+pub(super) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
+    all.sort_by_key(|it| (it.waiver.is_some(), Reverse(it.severity), it.fatal.is_empty(), it.kind));
+    let line = |it: &Violation| it.fatal.first().map(|line| templates::template(line));
+    let mut kept: Vec<Violation> = Vec::new();
+    for mut violation in all {
+        let explains = |cause: &Violation| match (cause.key(), violation.key()) {
+            // A log pattern can match before the frames of the crash have been written.
+            (Some(_), Some(_)) if violation.kind == FindingKind::LogPattern => {
+                line(cause) == line(&violation)
+            }
+            (Some(one), Some(other)) => one == other,
+            (_, Some(_)) => false,
+            _ if cause.waiver.is_some() != violation.waiver.is_some() => false,
+            _ if cause.severity == Severity::Crash && violation.severity == Severity::Outage => {
+                true
+            }
+            (key, None) => {
+                key.is_none()
+                    && (cause.symptom(), cause.exit()) == (violation.symptom(), violation.exit())
+            }
+        };
+        if !kept.iter().any(explains) {
+            violation.follows_loss = kept.iter().any(|it| it.symptom() == symptoms::LOST_WRITE)
+                && !violation.is_invented_data()
+                && (violation.kind == FindingKind::Guarantee || violation.is_about_stored_data());
+            kept.push(violation);
+        }
+    }
+    kept
+}

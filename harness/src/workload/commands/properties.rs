@@ -1,0 +1,240 @@
+//! The table of a run's properties, which is saved as `properties.json`. A property is an assertion,
+//! or a command, which must exit with status 0.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::{fmt, fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use super::{FAILED_ASSERTION, FAILED_COMMAND};
+use crate::results::FunctionSummary;
+use crate::run::run_dir::RunDir;
+use crate::text::figures::many;
+
+/// Maximum number of properties in one run.
+pub(crate) const MAX_PROPERTIES: usize = 10_000;
+
+/// The rule by which a property holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum PropertyKind {
+    /// The condition is never false, and should be evaluated.
+    Always,
+    /// The condition is never false.
+    AlwaysOrUnreachable,
+    /// The line is never reached.
+    Unreachable,
+    /// The condition should be true at least once.
+    Sometimes,
+    /// The line should be reached.
+    Reachable,
+    /// The command exits with status 0, unless a fault ends it.
+    Command,
+}
+
+impl PropertyKind {
+    /// Whether the property asks for a situation to occur, and so cannot fail.
+    pub fn is_goal(self) -> bool {
+        matches!(self, PropertyKind::Sometimes | PropertyKind::Reachable)
+    }
+}
+
+impl fmt::Display for PropertyKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            PropertyKind::Always => "always",
+            PropertyKind::AlwaysOrUnreachable => "always if reached",
+            PropertyKind::Unreachable => "unreachable",
+            PropertyKind::Sometimes => "sometimes",
+            PropertyKind::Reachable => "reachable",
+            PropertyKind::Command => "command",
+        })
+    }
+}
+
+/// The result of a property, from the worst to the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum PropertyStatus {
+    /// The property was violated.
+    Failed,
+    /// The assertion was not evaluated, or the command did not run to its end.
+    NeverReached,
+    /// The condition of a `sometimes` assertion was evaluated, but was never true.
+    NeverTrue,
+    /// The property held.
+    Held,
+}
+
+impl fmt::Display for PropertyStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            PropertyStatus::Failed => "FAILED",
+            PropertyStatus::NeverReached => "never reached",
+            PropertyStatus::NeverTrue => "never true",
+            PropertyStatus::Held => "held",
+        })
+    }
+}
+
+/// An assertion or command, with its counts in one run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Property {
+    pub kind: PropertyKind,
+    /// The assertion's message, or the command's name.
+    pub name: String,
+    /// Number of times that the condition was reported true, or the command succeeded.
+    pub passed: u64,
+    /// Number of times that the condition was reported false, or the command failed.
+    pub failed: u64,
+    /// Number of times that a fault or a limit ended the command.
+    #[serde(default)]
+    pub interrupted: u64,
+    /// The assertion's place in the source code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub location: Option<String>,
+    /// The first violation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Failure>,
+}
+
+/// A violation of a property.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Failure {
+    /// The time at which it was seen, in nanoseconds since the start of the run.
+    pub time_ns: u64,
+    /// The command or node that reported it.
+    pub source: String,
+    /// The assertion's details as JSON, or the command's exit status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub details: Option<String>,
+    /// The last lines of the command's output.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub output: Vec<String>,
+}
+
+impl Property {
+    pub fn status(&self) -> PropertyStatus {
+        match (self.kind, self.passed, self.failed) {
+            (kind, _, 1..) if !kind.is_goal() => PropertyStatus::Failed,
+            (PropertyKind::Unreachable, ..) | (_, 1.., _) => PropertyStatus::Held,
+            (_, 0, 0) => PropertyStatus::NeverReached,
+            (_, 0, 1..) => PropertyStatus::NeverTrue,
+        }
+    }
+
+    /// Returns the name of the finding that a violation of this property gives.
+    pub fn finding_name(&self) -> String {
+        let is_command = self.kind == PropertyKind::Command;
+        format!("{}{}", if is_command { FAILED_COMMAND } else { FAILED_ASSERTION }, self.name)
+    }
+
+    /// Describes the counts, as in `12 passed, 1 interrupted`.
+    pub fn describe_counts(&self) -> String {
+        let words = match self.kind {
+            PropertyKind::Command => ["passed", "failed"],
+            PropertyKind::Reachable | PropertyKind::Unreachable => ["reached"; 2],
+            _ => ["true", "false"],
+        };
+        let counts = [self.passed, self.failed, self.interrupted];
+        let counts = counts.into_iter().zip(words.into_iter().chain(["interrupted"]));
+        let counts = counts.filter(|(count, _)| *count > 0);
+        let counts =
+            counts.map(|(it, word)| format!("{} {word}", crate::text::figures::count(it as usize)));
+        Vec::from_iter(counts).join(", ")
+    }
+
+    /// Whether the run should have tested this assertion, and did not.
+    fn is_gap(&self) -> bool {
+        !matches!(self.kind, PropertyKind::AlwaysOrUnreachable | PropertyKind::Command)
+            && matches!(self.status(), PropertyStatus::NeverReached | PropertyStatus::NeverTrue)
+    }
+}
+
+/// The properties of one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Properties(BTreeMap<(PropertyKind, String), Property>);
+
+impl Properties {
+    /// The name of the file in a run's directory.
+    pub const FILE: &str = "properties.json";
+
+    fn path(run: &RunDir) -> PathBuf {
+        run.path().join(Self::FILE)
+    }
+
+    /// Reads the properties of a run. It has none if the file is missing or damaged, which loses no
+    /// verdict: the history records every violation.
+    pub fn read(run: &RunDir) -> Self {
+        let bytes = fs::read(Self::path(run)).unwrap_or_default();
+        let properties: Vec<Property> = serde_json::from_slice(&bytes).unwrap_or_default();
+        Properties(properties.into_iter().map(|it| ((it.kind, it.name.clone()), it)).collect())
+    }
+
+    /// Writes the file, unless there are no properties.
+    pub(crate) fn save(&self, run: &RunDir) -> io::Result<()> {
+        if self.is_empty() {
+            return Ok(());
+        }
+        fs::write(Self::path(run), serde_json::to_vec_pretty(&self.sorted())?)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the properties, with the worst status first.
+    pub fn sorted(&self) -> Vec<&Property> {
+        let mut properties = Vec::from_iter(self.0.values());
+        properties.sort_by_key(|it| (it.status(), it.failure.as_ref().map(|it| it.time_ns)));
+        properties
+    }
+
+    /// Returns the time of the first failure, in nanoseconds since the start of the run.
+    pub fn first_failure(&self) -> Option<u64> {
+        self.0.values().filter_map(|it| Some(it.failure.as_ref()?.time_ns)).min()
+    }
+
+    /// Returns the property, which is added if it is new. Returns `None` if the table is full.
+    pub(crate) fn entry(&mut self, kind: PropertyKind, name: &str) -> Option<&mut Property> {
+        let key = (kind, name.to_owned());
+        let is_full = self.0.len() >= MAX_PROPERTIES && !self.0.contains_key(&key);
+        (!is_full || kind == PropertyKind::Command).then(|| {
+            self.0.entry(key).or_insert_with(|| Property {
+                kind,
+                name: name.to_owned(),
+                passed: 0,
+                failed: 0,
+                interrupted: 0,
+                location: None,
+                failure: None,
+            })
+        })
+    }
+
+    /// Returns the counts of the commands, in the form of operations.
+    pub(crate) fn command_summaries(&self) -> Vec<FunctionSummary> {
+        let summary = |it: &Property| FunctionSummary {
+            ok: it.passed as usize,
+            fail: it.failed as usize,
+            info: it.interrupted as usize,
+            ..FunctionSummary::new(&it.name)
+        };
+        self.0.values().filter(|it| it.kind == PropertyKind::Command).map(summary).collect()
+    }
+
+    /// Names the assertions that were never reached or never true, if there are any.
+    pub(crate) fn describe_gaps(&self) -> Option<String> {
+        let mut gaps = self.0.values().filter(|it| it.is_gap());
+        let (count, first) = (gaps.clone().count(), gaps.next()?);
+        let example = if count == 1 { ":" } else { ", such as" };
+        Some(format!("{}{example} \"{}\"", many(count, "assertion"), first.name))
+    }
+}

@@ -1,0 +1,69 @@
+//! Builds the commands of the networking tools, such as `ip` and `nft`.
+
+use std::ffi::OsStr;
+use std::process::Command;
+
+use super::HostsError;
+use crate::os::tool::{self, Tool, ToolError};
+
+pub(super) use crate::os::tool::{IP, IPTABLES, NFT, SS, TC, UNSHARE};
+
+impl From<ToolError> for HostsError {
+    fn from(error: ToolError) -> Self {
+        match error {
+            ToolError::Missing(Tool { name, package }) => {
+                HostsError::Missing { program: name, package }
+            }
+            ToolError::Failed { command, message } => HostsError::Failed { command, said: message },
+        }
+    }
+}
+
+/// A command that is ready to run, with its standard input.
+#[derive(Debug)]
+pub(super) struct ToolCommand {
+    command: Command,
+    input: String,
+}
+
+impl ToolCommand {
+    /// Creates a command that runs `tool`.
+    pub(super) fn new<S: AsRef<OsStr>>(
+        tool: Tool,
+        args: impl IntoIterator<Item = S>,
+    ) -> Result<Self, HostsError> {
+        let mut command = tool.command()?;
+        command.args(args);
+        Ok(ToolCommand { command, input: String::new() })
+    }
+
+    /// Creates a command that runs `tool` inside a network namespace.
+    pub(super) fn in_namespace<S: AsRef<OsStr>>(
+        namespace: &str,
+        tool: Tool,
+        args: impl IntoIterator<Item = S>,
+    ) -> Result<Self, HostsError> {
+        let program = tool.find()?;
+        let mut call = ToolCommand::new(IP, ["netns", "exec", namespace])?;
+        call.command.arg(program).args(args);
+        Ok(call)
+    }
+
+    /// Sets the standard input.
+    pub(super) fn with_input(mut self, input: impl Into<String>) -> Self {
+        self.input = input.into();
+        self
+    }
+
+    /// Runs the command and returns its standard output.
+    pub(super) fn run(mut self) -> Result<String, HostsError> {
+        Ok(tool::run(&mut self.command, &self.input)?)
+    }
+
+    /// Runs the command without blocking the runtime.
+    pub(super) async fn run_async(self) -> Result<String, HostsError> {
+        let program = self.command.get_program().to_string_lossy().into_owned();
+        let result = tokio::task::spawn_blocking(|| self.run()).await;
+        result.unwrap_or_else(|error| Err(HostsError::failed(&program, error.to_string())))
+    }
+}

@@ -1,0 +1,328 @@
+//! Process, clock and disk faults of a running node.
+//!
+//! They follow Jepsen (`hammer-time`, `clock-nemesis`, `faketime`) and Ganesan et al., "Redundancy
+//! Does Not Imply Fault Tolerance" (FAST 2017). Nothing else on the machine is affected: a process
+//! is paused with a signal, and only the node itself sees the skewed clock or faulty disk.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::language::nodes::{Node, NodeSet};
+use crate::language::syntax::{Cursor, ParseError, display_time};
+
+/// A process, clock or disk fault of a running node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum NodeFault {
+    /// The process is paused.
+    Pause,
+    /// Slow CPU: the process is paused repeatedly, so that it runs for only this share of the time.
+    Throttle(Percent),
+    /// Out of memory: the process cannot allocate more, and exits when it tries to.
+    Squeeze,
+    /// Clock jump: the clock moves forward by this duration and keeps its rate. [`NodeFault::jump_back`]
+    /// encodes a backward jump in this variant, and [`NodeFault::jump_ns`] decodes both directions.
+    Leap(Duration),
+    /// The clock runs at this percentage of its normal rate.
+    Drift(Percent),
+    /// The clock alternates between 190% and 10% of its normal rate, each for this duration.
+    Strobe(Duration),
+    /// Slow disk: every write takes this much longer to become durable.
+    Stall(Duration),
+    /// Full disk: the next write fails, and the node stops.
+    Fill,
+    /// Fsync failure: the next sync fails, and the node stops. Unsynced data may be lost.
+    Balk,
+}
+
+/// A percentage from 1 to 1000.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[doc(hidden)]
+pub struct Percent(pub(crate) u16);
+
+impl Percent {
+    /// 100%.
+    pub const WHOLE: Percent = Percent(100);
+
+    /// Creates a percentage, or returns `None` if it is outside 1 to 1000.
+    pub fn new(hundredths: u16) -> Option<Self> {
+        (1..=1000).contains(&hundredths).then_some(Percent(hundredths))
+    }
+
+    pub(crate) fn from_word(word: &str) -> Option<Self> {
+        word.strip_suffix('%')?.parse().ok().and_then(Percent::new)
+    }
+
+    /// Returns the percentage as a number.
+    pub fn get(self) -> u16 {
+        self.0
+    }
+}
+
+impl fmt::Display for Percent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}%", self.0)
+    }
+}
+
+/// The node faults to leave active when a step heals only some of the process, clock or disk
+/// faults.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct KeptFaults(Vec<(Node, NodeFault)>);
+
+impl KeptFaults {
+    /// Returns `true` if no fault is kept active.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns each fault to leave active, with its node.
+    pub fn iter(&self) -> impl Iterator<Item = (Node, NodeFault)> {
+        self.0.iter().copied()
+    }
+
+    /// Returns `true` if a fault of the same kind as `fault` is to stay active on `node`.
+    /// Parameters are ignored. `clock-drift` and `clock-strobe` count as one kind, because they
+    /// replace each other. So do `full-disk` and `fsync-failure`, because both stop the node.
+    pub fn contains(&self, node: Node, fault: NodeFault) -> bool {
+        let kind = |fault| match fault {
+            NodeFault::Strobe(_) => NodeFault::Drift(Percent::WHOLE).verb(),
+            NodeFault::Balk => NodeFault::Fill.verb(),
+            fault => fault.verb(),
+        };
+        self.iter().any(|(target, kept)| target == node && kind(kept) == kind(fault))
+    }
+}
+
+impl FromIterator<(Node, NodeFault)> for KeptFaults {
+    fn from_iter<I: IntoIterator<Item = (Node, NodeFault)>>(faults: I) -> Self {
+        KeptFaults(faults.into_iter().collect())
+    }
+}
+
+/// The component of a node that a fault affects: its process, clock or disk. A healing step heals
+/// all faults of one component, unless a [`Scope`](crate::Scope) limits it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[doc(hidden)]
+pub enum Part {
+    /// The process. Healing resumes it and lifts CPU and memory limits.
+    Process,
+    /// The clock. Healing restores its normal rate but does not undo jumps.
+    Clock,
+    /// The disk. Healing restores its speed and free space.
+    Disk,
+}
+
+impl Part {
+    /// All node components that a fault can affect.
+    pub const ALL: [Part; 3] = [Part::Process, Part::Clock, Part::Disk];
+
+    /// Returns the schedule keyword that heals this component's faults: `resume`, `steady` or
+    /// `clear`.
+    pub fn heal_verb(self) -> &'static str {
+        match self {
+            Part::Process => "resume",
+            Part::Clock => "steady",
+            Part::Disk => "clear",
+        }
+    }
+
+    /// Returns the sentence that reports that this component's faults were healed.
+    pub(crate) fn healed_sentence(self) -> &'static str {
+        match self {
+            Part::Process => "all go on",
+            Part::Clock => "all clocks run true again",
+            Part::Disk => "all disks are well again",
+        }
+    }
+}
+
+/// Maximum size of a backward clock jump: 292 years.
+const JUMP_MAX: Duration = Duration::from_nanos(i64::MAX as u64);
+
+impl NodeFault {
+    /// One fault of each kind, with placeholder parameters.
+    const KINDS: [NodeFault; 9] = [
+        NodeFault::Pause,
+        NodeFault::Throttle(Percent::WHOLE),
+        NodeFault::Squeeze,
+        NodeFault::Leap(Duration::ZERO),
+        NodeFault::Drift(Percent::WHOLE),
+        NodeFault::Strobe(Duration::ZERO),
+        NodeFault::Stall(Duration::ZERO),
+        NodeFault::Fill,
+        NodeFault::Balk,
+    ];
+
+    /// Returns the fault that sets the wall clock back by `by`. Monotonic clocks are unaffected.
+    ///
+    /// The result is a [`NodeFault::Leap`] whose duration has wrapped around below zero, because
+    /// this enum is exhaustive and cannot get another variant.
+    pub fn jump_back(by: Duration) -> Self {
+        NodeFault::Leap(Duration::MAX - by.min(JUMP_MAX))
+    }
+
+    /// Returns the size of a backward clock jump, or `None` for any other fault.
+    pub fn backward_jump(self) -> Option<Duration> {
+        match self {
+            NodeFault::Leap(by) => Some(Duration::MAX - by).filter(|back| *back <= JUMP_MAX),
+            _ => None,
+        }
+    }
+
+    /// Returns the size of a clock jump in nanoseconds, which is negative for a backward jump.
+    /// Returns `None` for any other fault.
+    pub fn jump_ns(self) -> Option<i64> {
+        let NodeFault::Leap(by) = self else { return None };
+        let ns = |by: Duration| i64::try_from(by.as_nanos()).unwrap_or(i64::MAX);
+        Some(self.backward_jump().map_or(ns(by), |back| -ns(back)))
+    }
+
+    /// Returns the schedule keywords of all node faults.
+    pub(crate) fn names() -> [&'static str; 9] {
+        NodeFault::KINDS.map(NodeFault::verb)
+    }
+
+    /// Returns the fault whose schedule keyword is `verb`, with a placeholder parameter that
+    /// [`parse_arguments`](Self::parse_arguments) fills in.
+    pub(crate) fn named(verb: &str) -> Option<Self> {
+        NodeFault::KINDS.into_iter().find(|kind| kind.verb() == verb)
+    }
+
+    /// Returns the fault's name in histories: the [original spelling](crate::verbs) of its verb.
+    pub fn name(self) -> &'static str {
+        crate::language::verbs::original(self.verb())
+    }
+
+    /// Returns the fault's keyword in a schedule, such as `pause`.
+    pub fn verb(self) -> &'static str {
+        match self {
+            NodeFault::Pause => "pause",
+            NodeFault::Throttle(_) => "slow-cpu",
+            NodeFault::Squeeze => "squeeze",
+            NodeFault::Leap(_) => "clock-jump",
+            NodeFault::Drift(_) => "clock-drift",
+            NodeFault::Strobe(_) => "clock-strobe",
+            NodeFault::Stall(_) => "stall",
+            NodeFault::Fill => "full-disk",
+            NodeFault::Balk => "fsync-failure",
+        }
+    }
+
+    /// Returns the component of the node that the fault affects: its process, clock or disk.
+    pub fn part(self) -> Part {
+        match self {
+            NodeFault::Pause | NodeFault::Throttle(_) | NodeFault::Squeeze => Part::Process,
+            NodeFault::Leap(_) | NodeFault::Drift(_) | NodeFault::Strobe(_) => Part::Clock,
+            NodeFault::Stall(_) | NodeFault::Fill | NodeFault::Balk => Part::Disk,
+        }
+    }
+
+    /// Returns `true` for out-of-memory, full-disk and fsync-failure faults. They have no effect
+    /// until the node next allocates, writes or syncs, and then make it exit.
+    pub fn exhausts_resource(self) -> bool {
+        matches!(self, NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk)
+    }
+
+    /// Describes the fault as applied to the nodes in `names`.
+    pub(crate) fn sentence(self, names: &str) -> String {
+        // Choose singular or plural forms: `clock of n2 runs`, but `clocks of n2, n3 run`.
+        let (noun_suffix, verb_suffix) = if names.contains(',') { ("s", "") } else { ("", "s") };
+        match self {
+            NodeFault::Pause => format!("{names} paused"),
+            NodeFault::Throttle(share) => {
+                format!("{names} limited to {share} of a processor's time")
+            }
+            NodeFault::Squeeze => format!("{names} cannot allocate more memory"),
+            NodeFault::Leap(by) => {
+                let (direction, by) = self.backward_jump().map_or(("ahead", by), |by| ("back", by));
+                format!(
+                    "clock{noun_suffix} of {names} jump{verb_suffix} {direction} by {}",
+                    display_time(by)
+                )
+            }
+            NodeFault::Drift(rate) => {
+                format!("clock{noun_suffix} of {names} run{verb_suffix} at {rate} speed")
+            }
+            NodeFault::Strobe(period) => {
+                let period = display_time(period);
+                format!(
+                    "clock{noun_suffix} of {names} run{verb_suffix} too fast and too slow in turns of {period}"
+                )
+            }
+            NodeFault::Stall(by) => {
+                format!(
+                    "disk{noun_suffix} of {names} take{verb_suffix} {} longer to sync",
+                    display_time(by)
+                )
+            }
+            NodeFault::Fill if noun_suffix.is_empty() => format!("disk of {names} is full"),
+            NodeFault::Fill => format!("disks of {names} are full"),
+            NodeFault::Balk => format!("disk{noun_suffix} of {names} fail{verb_suffix} to sync"),
+        }
+    }
+
+    /// Parses the target nodes and the parameter that follow the fault's keyword, such as `n1 by
+    /// 3s`.
+    pub(crate) fn parse_arguments(
+        self,
+        cursor: &mut Cursor<'_>,
+    ) -> Result<(Self, NodeSet), ParseError> {
+        let set = NodeSet::parse(cursor)?;
+        let node_fault = match self {
+            NodeFault::Pause | NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk => self,
+            NodeFault::Throttle(_) => NodeFault::Throttle(cursor.parse_at_percent(99)?),
+            NodeFault::Leap(_) => match cursor.parse_by_signed_duration()? {
+                (true, by) => NodeFault::jump_back(by),
+                (false, by) => NodeFault::Leap(by),
+            },
+            NodeFault::Drift(_) => NodeFault::Drift(cursor.parse_at_percent(1000)?),
+            NodeFault::Strobe(_) => NodeFault::Strobe(cursor.parse_period()?),
+            NodeFault::Stall(_) => NodeFault::Stall(cursor.parse_by_duration()?),
+        };
+        Ok((node_fault, set))
+    }
+
+    /// Formats the target nodes and the parameter that follow the fault's keyword, such as `n1 by
+    /// 3s`.
+    pub(crate) fn write(self, set: &NodeSet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " {set}")?;
+        if let Some(by) = self.backward_jump() {
+            return write!(f, " by -{}", display_time(by));
+        }
+        match self {
+            NodeFault::Leap(by) | NodeFault::Stall(by) => write!(f, " by {}", display_time(by)),
+            NodeFault::Drift(rate) | NodeFault::Throttle(rate) => write!(f, " at {rate}"),
+            NodeFault::Strobe(period) => write!(f, " every {}", display_time(period)),
+            NodeFault::Pause | NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Fault;
+
+    #[test]
+    fn clock_jumps_keep_their_size_and_direction() {
+        for (text, ns, sentence) in [
+            ("3s", 3_000_000_000, "jumps ahead by 3s"),
+            ("-3s", -3_000_000_000, "jumps back by 3s"),
+            ("-250 ms", -250_000_000, "jumps back by 0.25s"),
+            ("-1", -1_000_000_000, "jumps back by 1s"),
+            ("-0s", 0, "jumps back by 0s"),
+            ("-1000h", -3_600_000_000_000_000, "jumps back by 3600000s"),
+        ] {
+            let fault: Fault = format!("clock-jump n1 by {text}").parse().expect(text);
+            assert_eq!(fault.to_string().parse(), Ok(fault.clone()));
+            let Fault::Node(jump, _) = fault else { panic!("{fault}") };
+            assert_eq!(jump.jump_ns(), Some(ns));
+            assert_eq!(jump.sentence("n1"), format!("clock of n1 {sentence}"));
+        }
+        assert_eq!(NodeFault::jump_back(Duration::MAX).jump_ns(), Some(-i64::MAX));
+        for text in ["clock-jump n1 by -", "clock-jump n1 by --1s", "stall n1 by -1s"] {
+            assert!(text.parse::<Fault>().is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! Spawns and waits for child processes, optionally with restricted file access or under a ptrace
+//! supervisor.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::{Command, ExitStatus};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+use tokio::process::ChildStdin;
+use tokio::sync::watch;
+
+#[cfg(target_os = "linux")]
+use crate::inject::hosts::ConfinedHost;
+#[cfg(target_os = "linux")]
+use crate::inject::supervisor::Supervisor;
+use crate::os::exchange::Exchange;
+use crate::os::process::Launch;
+
+/// The isolation (network namespace and read-only file system) and the ptrace supervisor with which
+/// a node's processes start. Both are optional.
+#[derive(Debug, Default)]
+pub(crate) struct SpawnEnvironment {
+    #[cfg(target_os = "linux")]
+    pub(crate) host: Option<ConfinedHost>,
+    #[cfg(target_os = "linux")]
+    pub(crate) supervisor: Option<Supervisor>,
+    /// The directory through which the node sends assertions.
+    pub(crate) exchange: Option<Exchange>,
+}
+
+impl SpawnEnvironment {
+    pub(crate) fn command(&self, launch: &Launch) -> Command {
+        let mut command = Command::new(&launch.program);
+        command.args(&launch.args);
+        #[cfg(target_os = "linux")]
+        match (self.host.as_ref().filter(|it| it.has_image()), &self.supervisor) {
+            (Some(host), supervisor) => {
+                host.confinement.configure(&mut command);
+                if supervisor.is_some() {
+                    Supervisor::wait_for_tracer(&mut command);
+                }
+            }
+            (None, Some(_)) => return Supervisor::command(&launch.program, &launch.args),
+            (None, None) => {}
+        }
+        command
+    }
+
+    /// Returns the file to which the node writes its output, which ends up in `log`. A container gets
+    /// a pipe, as in Docker: any of its users may open `/dev/stdout`, and that truncates nothing.
+    pub(crate) fn output(&self, log: File) -> io::Result<(File, LogCopier)> {
+        #[cfg(target_os = "linux")]
+        if self.host.as_ref().is_some_and(ConfinedHost::is_container) {
+            let ((mut reader, writer), mut log) = (io::pipe()?, log);
+            rustix::fs::fchmod(&writer, rustix::fs::Mode::from_raw_mode(0o666))?;
+            // Keep reading after a failed write, so that the node does not die of a broken pipe.
+            let copy = move || {
+                io::copy(&mut reader, &mut log).or_else(|_| io::copy(&mut reader, &mut io::sink()))
+            };
+            let thread = std::thread::Builder::new().name("log".into()).spawn(copy)?;
+            return Ok((std::os::fd::OwnedFd::from(writer).into(), LogCopier(Some(thread))));
+        }
+        Ok((log, LogCopier(None)))
+    }
+
+    /// Spawns a command built by [`Self::command`], and returns the child with its standard input.
+    pub(crate) fn spawn(&self, command: Command) -> io::Result<(Child, Option<ChildStdin>)> {
+        let spawned = self.spawn_in_namespaces(|| self.fork(command))?;
+        spawned.adopt(false)
+    }
+
+    /// Spawns a command in the namespaces of the process `beside`, if any, which this environment has
+    /// started. Its standard input is closed.
+    #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+    pub(crate) fn spawn_beside(
+        &self,
+        beside: Option<u32>,
+        (program, args): (&Path, &[OsString]),
+        configure: impl FnOnce(&mut Command) + Send,
+    ) -> io::Result<Child> {
+        let mut command = Command::new(program);
+        command.args(args);
+        #[cfg(target_os = "linux")]
+        if let Some(pid) = beside {
+            let has_image = self.host.as_ref().is_some_and(ConfinedHost::has_image);
+            if self.supervisor.is_some() && !has_image {
+                command = Supervisor::command(program, args);
+            }
+            let spawn = |mut command: Command| {
+                configure(&mut command);
+                if self.supervisor.is_some() && has_image {
+                    Supervisor::wait_for_tracer(&mut command);
+                }
+                self.fork(command)
+            };
+            let spawned = match &self.host {
+                Some(host) => host.confinement.spawn_beside(pid, command, spawn),
+                None => on_thread(|| enter_network_of(pid).and_then(|()| spawn(command))),
+            };
+            return Ok(spawned?.adopt(true)?.0);
+        }
+        configure(&mut command);
+        Ok(self.fork(command)?.adopt(true)?.0)
+    }
+
+    /// Starts the process. If there is a supervisor, the process then waits for [`Spawned::adopt`].
+    fn fork(&self, command: Command) -> io::Result<Spawned> {
+        #[cfg(target_os = "linux")]
+        if let Some(supervisor) = &self.supervisor {
+            let mut command = command;
+            return Ok(Spawned::Waiting(command.spawn()?, supervisor.clone()));
+        }
+        tokio::process::Command::from(command).kill_on_drop(true).spawn().map(Spawned::Running)
+    }
+
+    /// Calls `spawn` on a short-lived thread that has entered the node's network and mount
+    /// namespaces, so that the child inherits them.
+    fn spawn_in_namespaces<T: Send>(
+        &self,
+        spawn: impl FnOnce() -> io::Result<T> + Send,
+    ) -> io::Result<T> {
+        #[cfg(target_os = "linux")]
+        if let Some(host) = &self.host {
+            return on_thread(|| host.enter().and_then(|()| spawn()));
+        }
+        spawn()
+    }
+}
+
+/// A process that has just been started.
+enum Spawned {
+    Running(tokio::process::Child),
+    /// The process waits until this supervisor is attached.
+    #[cfg(target_os = "linux")]
+    Waiting(std::process::Child, Supervisor),
+}
+
+impl Spawned {
+    /// Attaches the supervisor, if any, and returns the child with its standard input.
+    #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+    fn adopt(self, is_guest: bool) -> io::Result<(Child, Option<ChildStdin>)> {
+        match self {
+            Spawned::Running(mut child) => {
+                // Take the standard input now, because `wait` would close it.
+                let input = child.stdin.take();
+                Ok((Child::Plain(child), input))
+            }
+            #[cfg(target_os = "linux")]
+            Spawned::Waiting(mut child, supervisor) => {
+                let mut input = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
+                match supervisor.attach(child.id(), &mut input, is_guest) {
+                    Ok(exit) => {
+                        Ok((Child::Traced(child.id(), exit), Some(ChildStdin::from_std(input)?)))
+                    }
+                    Err(error) => child.kill().and(Err(error)),
+                }
+            }
+        }
+    }
+}
+
+/// Calls `run` on a short-lived thread, which may change its namespaces.
+#[cfg(target_os = "linux")]
+pub(crate) fn on_thread<T: Send>(run: impl FnOnce() -> T + Send) -> T {
+    let runtime = tokio::runtime::Handle::current();
+    let run = || {
+        let _context = runtime.enter();
+        run()
+    };
+    std::thread::scope(|scope| scope.spawn(run).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// Moves the calling thread into the network namespace of the process `pid`.
+#[cfg(target_os = "linux")]
+fn enter_network_of(pid: u32) -> io::Result<()> {
+    let namespace = File::open(format!("/proc/{pid}/ns/net"))?;
+    Ok(rustix::thread::move_into_link_name_space(std::os::fd::AsFd::as_fd(&namespace), None)?)
+}
+
+/// The thread, if any, that copies a process's output to its log.
+#[derive(Debug)]
+pub(crate) struct LogCopier(Option<JoinHandle<io::Result<u64>>>);
+
+impl LogCopier {
+    /// Waits until the last lines of a process that has exited are in the log, because they decide
+    /// whether the exit is a crash. The wait is short, as another process may keep the pipe open.
+    pub(crate) fn catch_up(&self) {
+        let deadline = Instant::now() + Duration::from_millis(100);
+        while self.0.as_ref().is_some_and(|it| !it.is_finished()) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
+
+/// A child process, which is killed when this is dropped.
+#[derive(Debug)]
+pub(crate) enum Child {
+    Plain(tokio::process::Child),
+    /// A traced process: its id, and a channel on which the tracer publishes its exit status.
+    Traced(u32, watch::Receiver<Option<ExitStatus>>),
+}
+
+impl Child {
+    /// Returns the process id, or `None` once the process has been reaped.
+    pub(crate) fn id(&self) -> Option<u32> {
+        match self {
+            Child::Plain(child) => child.id(),
+            Child::Traced(id, exit) => exit.borrow().is_none().then_some(*id),
+        }
+    }
+
+    pub(crate) fn pid(&self) -> Option<Pid> {
+        Pid::from_raw(i32::try_from(self.id()?).ok()?)
+    }
+
+    pub(crate) fn try_wait(&mut self) -> io::Result<Option<ExitStatus>> {
+        match self {
+            Child::Plain(child) => child.try_wait(),
+            Child::Traced(_, exit) => Ok(*exit.borrow()),
+        }
+    }
+
+    pub(crate) async fn wait(&mut self) -> io::Result<ExitStatus> {
+        match self {
+            Child::Plain(child) => child.wait().await,
+            Child::Traced(_, exit) => {
+                let status = exit.wait_for(Option::is_some).await.ok().and_then(|status| *status);
+                status.ok_or_else(|| {
+                    io::Error::other(
+                        "the ptrace supervisor ended without reporting the process's exit status",
+                    )
+                })
+            }
+        }
+    }
+
+    pub(crate) fn start_kill(&mut self) -> io::Result<()> {
+        if let Child::Plain(child) = self {
+            return child.start_kill();
+        }
+        // An error means that the process has just been reaped.
+        let _ = self.pid().map(|pid| kill_process(pid, Signal::KILL));
+        Ok(())
+    }
+
+    /// Returns the exit status if the process has exited, without reaping it.
+    pub(crate) fn peek_exit(&self) -> Option<ExitStatus> {
+        if let Child::Traced(_, exit) = self {
+            return *exit.borrow();
+        }
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let status = waitid(WaitId::Pid(self.pid()?), options).ok()??;
+        // The encoding of wait(2): the exit code in the second byte, or the signal in the first.
+        let raw = status.exit_status().map(|code| code << 8).or(status.terminating_signal())?;
+        Some(ExitStatus::from_raw(raw))
+    }
+
+    /// Returns `true` if every thread has stopped after SIGSTOP. Always `true` for a traced
+    /// process, because only its tracer can observe the stop.
+    pub(crate) fn has_stopped(&self) -> bool {
+        let (Child::Plain(_), Some(pid)) = (self, self.pid()) else { return true };
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        matches!(waitid(WaitId::Pid(pid), options), Ok(Some(_)))
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        if matches!(self, Child::Traced(..)) {
+            let _ = self.start_kill();
+        }
+    }
+}

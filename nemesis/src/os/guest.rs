@@ -1,0 +1,155 @@
+//! Runs a short-lived command, either beside the harness or inside a node, as with `docker exec`.
+//!
+//! A command inside a node is hit by the node's faults, and traced by its supervisor.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use rustix::fs::{Mode, OFlags};
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use crate::os::child::{Child, SpawnEnvironment};
+
+/// The command line and environment of a [`Guest`].
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct GuestCommand {
+    pub program: PathBuf,
+    pub args: Vec<OsString>,
+    /// Variables in addition to those of the harness, or of the node's container.
+    pub variables: Vec<(OsString, OsString)>,
+    /// The working directory, if it is not that of the harness or of the node.
+    pub directory: Option<PathBuf>,
+}
+
+/// A running command. Dropping it kills the command's process group.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Guest {
+    process: Arc<Mutex<GuestProcess>>,
+    /// The pipe with the command's standard output and standard error. Reading does not block.
+    output: File,
+}
+
+#[derive(Debug)]
+struct GuestProcess {
+    child: Child,
+    /// The process group, until it has been killed.
+    group: Option<Pid>,
+    is_interrupted: bool,
+}
+
+impl GuestProcess {
+    fn kill(&mut self) {
+        // An error means that the group is empty.
+        let _ = self.group.take().map(|group| kill_process_group(group, Signal::KILL));
+    }
+}
+
+fn lock(process: &Mutex<GuestProcess>) -> MutexGuard<'_, GuestProcess> {
+    process.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Guest {
+    /// Starts `command` beside the harness. Must be called within a tokio runtime.
+    ///
+    /// # Errors
+    /// Fails if the program cannot be run.
+    pub fn start(command: &GuestCommand) -> io::Result<Self> {
+        Self::start_in(&SpawnEnvironment::default(), None, command)
+    }
+
+    /// Starts `command` in the namespaces of the process `beside`, which `environment` has started.
+    pub(crate) fn start_in(
+        environment: &SpawnEnvironment,
+        beside: Option<u32>,
+        command: &GuestCommand,
+    ) -> io::Result<Self> {
+        let (output, writer) = io::pipe()?;
+        rustix::fs::fcntl_setfl(&output, OFlags::NONBLOCK)?;
+        // Lets any user of a container open `/dev/stdout`. Only Linux has modes on pipes.
+        let _ = rustix::fs::fchmod(&writer, Mode::from_raw_mode(0o666));
+        let errors = writer.try_clone()?;
+        let configure = |process: &mut Command| {
+            process.envs(command.variables.iter().cloned()).process_group(0);
+            process.stdin(Stdio::piped()).stdout(writer).stderr(errors);
+            command.directory.iter().for_each(|directory| _ = process.current_dir(directory));
+        };
+        let child =
+            environment.spawn_beside(beside, (&command.program, &command.args), configure)?;
+        let process = GuestProcess { group: child.pid(), child, is_interrupted: false };
+        Ok(Guest { process: Arc::new(Mutex::new(process)), output: OwnedFd::from(output).into() })
+    }
+
+    /// Returns up to `limit` bytes that the command has printed since the last call.
+    pub fn read_output(&mut self, limit: u64) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        // The read ends with `WouldBlock` while the pipe is open, and keeps what it has read.
+        let _ = (&self.output).take(limit).read_to_end(&mut bytes);
+        bytes
+    }
+
+    /// Returns the exit status if the command has exited, and then kills the processes that it has
+    /// left in its group.
+    pub fn exited(&self) -> Option<ExitStatus> {
+        let mut process = lock(&self.process);
+        // The process is reaped last, so that no other one gets the group's id.
+        if process.child.peek_exit().is_some() || process.child.id().is_none() {
+            process.kill();
+            return process.child.try_wait().ok()?;
+        }
+        None
+    }
+
+    /// Whether a fault shut down the command's node while the command was running.
+    pub fn is_interrupted(&self) -> bool {
+        lock(&self.process).is_interrupted
+    }
+
+    /// Sends SIGKILL to the command's process group, without waiting.
+    pub fn kill(&self) {
+        lock(&self.process).kill();
+    }
+}
+
+impl Drop for Guest {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+/// The commands that were started inside one node.
+#[derive(Debug, Default)]
+pub(crate) struct Guests(Mutex<Vec<Weak<Mutex<GuestProcess>>>>);
+
+impl Guests {
+    pub(crate) fn add(&self, guest: &Guest) {
+        let mut guests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        guests.retain(|it| it.strong_count() > 0);
+        guests.push(Arc::downgrade(&guest.process));
+    }
+
+    fn for_each(&self, action: impl Fn(&mut GuestProcess)) {
+        let guests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        guests.iter().filter_map(Weak::upgrade).for_each(|it| action(&mut lock(&it)));
+    }
+
+    /// Records that a fault is about to end the commands that are still running.
+    pub(crate) fn interrupt(&self) {
+        self.for_each(|it| {
+            it.is_interrupted |= it.child.id().is_some() && it.child.peek_exit().is_none();
+        });
+    }
+
+    /// Ends the commands that are still running, because their node has stopped.
+    pub(crate) fn end(&self) {
+        self.interrupt();
+        self.for_each(GuestProcess::kill);
+    }
+}

@@ -1,0 +1,13 @@
+//! Starts, inspects and cleans up processes and other resources of the operating system.
+
+pub(crate) mod child;
+pub(crate) mod exchange;
+pub(crate) mod guest;
+pub(crate) mod journal;
+#[cfg(target_os = "linux")]
+pub(crate) mod mappings;
+pub(crate) mod memory;
+pub(crate) mod namespace;
+pub(crate) mod process;
+#[cfg(target_os = "linux")]
+pub(crate) mod tool;

@@ -1,0 +1,7 @@
+//! Generates random fault schedules from a seed.
+
+pub(crate) mod fault_rounds;
+pub(crate) mod generate;
+pub(crate) mod plan;
+pub(crate) mod step_order;
+pub(crate) mod swarm;

@@ -1,0 +1,202 @@
+//! Draws a cycle of transactions as a graph, with a box per transaction and an arrow per dependency
+//! (Adya's wr, ww and rw).
+
+use std::fmt::Write;
+
+use rashomon_checker::transactions::{Dependency, Participant, Step, Violation};
+
+use crate::html::markup::{escape_html, truncate_with_ellipsis};
+
+/// Layout in pixels: character width, line height, padding inside a box, and the gap between boxes.
+const CHAR_WIDTH: usize = 7;
+const LINE_HEIGHT: usize = 18;
+const PADDING: usize = 10;
+const BOX_GAP: usize = 124;
+/// Maximum number of operations in a box, and maximum length of each.
+const MAX_LINES: usize = 8;
+const MAX_CHARACTERS: usize = 38;
+
+/// The box that represents one transaction in the dependency graph.
+struct TransactionBox {
+    x: usize,
+    width: usize,
+    lines: Vec<String>,
+}
+
+impl TransactionBox {
+    fn new(number: usize, transaction: &Participant) -> Self {
+        let operations = &transaction.operations;
+        let title = format!("T{}  line {}", number + 1, transaction.line);
+        let shown =
+            operations.iter().take(MAX_LINES).map(|it| truncate_with_ellipsis(it, MAX_CHARACTERS));
+        let mut lines: Vec<String> = [title].into_iter().chain(shown).collect();
+        if operations.len() > MAX_LINES {
+            lines.push(format!("and {} more", operations.len() - MAX_LINES));
+        }
+        let longest = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0);
+        TransactionBox { x: 0, width: longest * CHAR_WIDTH + 2 * PADDING, lines }
+    }
+
+    fn height(&self) -> usize {
+        self.lines.len() * LINE_HEIGHT + PADDING
+    }
+
+    fn draw(&self, svg: &mut String) {
+        let (x, width, height) = (self.x, self.width, self.height());
+        let _ =
+            write!(svg, "<rect x=\"{x}\" y=\"1\" width=\"{width}\" height=\"{height}\" rx=\"6\"/>");
+        for (number, line) in self.lines.iter().enumerate() {
+            let class = if number == 0 { " class=\"title\"" } else { "" };
+            let (x, y) = (x + PADDING, (number + 1) * LINE_HEIGHT);
+            let _ = write!(svg, "<text{class} x=\"{x}\" y=\"{y}\">{}</text>", escape_html(line));
+        }
+    }
+}
+
+/// Renders the graph, with a caption that explains each dependency.
+pub(crate) fn render_cycle_figure(violation: &Violation) -> String {
+    let order = transactions_in_cycle_order(violation);
+    let mut nodes: Vec<TransactionBox> = order
+        .iter()
+        .map(|number| TransactionBox::new(*number, &violation.transactions[*number]))
+        .collect();
+    let mut x = 1;
+    for node in &mut nodes {
+        node.x = x;
+        x += node.width + BOX_GAP;
+    }
+    let (width, height) =
+        (x - BOX_GAP + 1, nodes.iter().map(TransactionBox::height).max().unwrap_or(0));
+    let below = if violation.steps.is_empty() { 2 } else { 48 };
+    let mut svg = format!(
+        "<svg class=\"graph\" role=\"img\" aria-label=\"{}\" width=\"{width}\" height=\"{}\">",
+        escape_html(&violation.anomaly),
+        height + below
+    );
+    for node in &nodes {
+        node.draw(&mut svg);
+    }
+    for step in &violation.steps {
+        let at = |number: usize| order.iter().position(|it| *it == number).map(|at| &nodes[at]);
+        if let (Some(from), Some(to)) = (at(step.from), at(step.to)) {
+            draw_arrow(&mut svg, from, to, (step.dependency, height));
+        }
+    }
+    svg += "</svg>";
+    format!(
+        "<figure class=\"wide\"><div class=\"scroll\">{svg}</div><figcaption>{}</figcaption></figure>",
+        render_caption(violation)
+    )
+}
+
+/// Returns the indices of the transactions in cycle order, followed by those outside the cycle.
+fn transactions_in_cycle_order(violation: &Violation) -> Vec<usize> {
+    let mut order: Vec<usize> = violation.steps.iter().map(|step| step.from).collect();
+    order.extend(
+        (0..violation.transactions.len())
+            .filter(|number| !order.contains(number))
+            .collect::<Vec<_>>(),
+    );
+    order
+}
+
+/// Draws an arrow: straight to a later box, or below all boxes back to an earlier one.
+fn draw_arrow(
+    svg: &mut String,
+    from: &TransactionBox,
+    to: &TransactionBox,
+    (dependency, height): (Dependency, usize),
+) {
+    let name = dependency_label(dependency);
+    if from.x < to.x {
+        let (start, end, y) = (from.x + from.width, to.x, LINE_HEIGHT + PADDING);
+        let (tip, middle) = (end - 7, (start + end) / 2);
+        let _ = write!(
+            svg,
+            "<path d=\"M{start} {y}H{tip}\"/><path class=\"tip\" d=\"M{end} {y}l-8 -4v8z\"/>\
+             <text class=\"label\" x=\"{middle}\" y=\"{}\">{name}</text>",
+            y - 6
+        );
+        return;
+    }
+    let (start, end) = (from.x + from.width / 2, to.x + to.width / 2);
+    let (leave, arrive, low) = (from.height() + 1, to.height() + 1, height + 24);
+    let _ = write!(
+        svg,
+        "<path d=\"M{start} {leave}V{low}H{end}V{}\"/>\
+         <path class=\"tip\" d=\"M{end} {arrive}l-4 8h8z\"/>\
+         <text class=\"label\" x=\"{}\" y=\"{}\">{name}</text>",
+        arrive + 7,
+        (start + end) / 2,
+        low + 15
+    );
+}
+
+/// Returns the label of a dependency's arrow.
+fn dependency_label(dependency: Dependency) -> &'static str {
+    match dependency {
+        Dependency::Wr => "wr: read by",
+        Dependency::Ww => "ww: overwritten",
+        Dependency::Rw => "rw: did not see",
+        Dependency::Session | Dependency::RealTime => dependency.as_str(),
+    }
+}
+
+fn render_caption(violation: &Violation) -> String {
+    if let Some(sentence) = &violation.sentence {
+        return escape_html(sentence).to_string() + ".";
+    }
+    let mut html = String::from("<ul>");
+    let reason = |step: &Step| format!("<li>{}</li>", escape_html(&step.because));
+    html.extend(violation.steps.iter().map(reason));
+    for order in &violation.orders {
+        let _ = write!(html, "<li>{}</li>", escape_html(&order.claim));
+    }
+    html += "</ul>An arrow from A to B means that A must come before B, so transactions that form a cycle have no valid order. \
+             wr: B read a value that A wrote · ww: B overwrote a value that A wrote · \
+             rw: B overwrote a value that A read.";
+    html
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_checker::transactions::{Options, check, read_bytes};
+
+    use super::*;
+
+    fn render(history: &str, level: &str) -> String {
+        let history = read_bytes(history.as_bytes(), "test.jsonl").expect("a valid history");
+        let report = check(&history, &Options::default());
+        let level = level.parse().expect("a known isolation level");
+        render_cycle_figure(report.violation(level).expect("the level is violated"))
+    }
+
+    fn transaction_events(process: u32, steps: &str) -> [String; 2] {
+        ["invoke", "ok"].map(|kind| {
+            format!(
+                "{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"txn\",\"value\":{steps}}}\n"
+            )
+        })
+    }
+
+    #[test]
+    fn a_cycle_has_one_arrow_per_dependency() {
+        let one = transaction_events(0, r#"[["r","x",null],["w","y","</svg>"]]"#);
+        let other = transaction_events(1, r#"[["r","y",null],["w","x",1]]"#);
+        let history = [&*one[0], &other[0], &one[1], &other[1]].concat();
+        let svg = render(&history, "serializable");
+        assert_eq!(svg.matches("class=\"tip\"").count(), 2, "{svg}");
+        assert_eq!(svg.matches("</svg>").count(), 1, "values are escaped: {svg}");
+        assert!(
+            svg.contains(">rw: did not see</text>") && svg.contains("T1 read x = nil"),
+            "{svg}"
+        );
+    }
+
+    #[test]
+    fn an_anomaly_without_a_cycle_is_described_in_a_sentence() {
+        let history = transaction_events(0, r#"[["r","x",7]]"#).concat();
+        let svg = render(&history, "read-committed");
+        assert!(!svg.contains("class=\"tip\"") && svg.contains("never written"), "{svg}");
+    }
+}

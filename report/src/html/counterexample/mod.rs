@@ -1,0 +1,9 @@
+//! Draws and explains the operations that prove a violation.
+
+pub(crate) mod allowed_anomaly;
+pub(crate) mod counterexample_svg;
+pub(crate) mod cycle;
+pub(crate) mod diagnosis;
+pub(crate) mod displayed_operations;
+pub(crate) mod nonlinear_axis;
+pub(crate) mod step_table;

@@ -1,0 +1,7 @@
+//! Prepares the data from which the page's script draws the timeline.
+
+pub(crate) mod axis_unit;
+pub(crate) mod encode;
+pub(crate) mod operations;
+pub(crate) mod process_stride;
+pub(crate) mod script_data;

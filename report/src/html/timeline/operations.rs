@@ -1,0 +1,138 @@
+//! The operations of a report: a window of them for the timeline, and aggregates of all for the
+//! plots.
+//!
+//! A run that lasts days has more operations than a browser can display, or than fit in memory with
+//! their labels.
+
+use std::ops::Range;
+
+use rashomon_checker::history::{History, OpId, Operation, Outcome};
+use rashomon_harness::results::{Finding, OperationLine};
+use rashomon_harness::run::run_dir::RunDir;
+
+use super::axis_unit::AxisUnit;
+use crate::html::plots::plot::TimeBuckets;
+
+/// Maximum number of operations on a page. With more, browsers take seconds to open it.
+const MAX_OPERATIONS: usize = 1_200_000;
+
+/// The operation data needed to render a report.
+#[derive(Debug)]
+pub struct Operations {
+    /// The operations on the timeline.
+    lines: Vec<OperationLine>,
+    /// Index in the history of the first operation in `lines`.
+    first_index: usize,
+    /// Total number of operations in the history.
+    count: usize,
+    clock: AxisUnit,
+    buckets: Option<TimeBuckets>,
+    /// Directory of the run whose logs and messages the report includes.
+    directory: Option<RunDir>,
+}
+
+impl Operations {
+    /// Collects the operations of `history`. If there are too many for one page, keeps those around
+    /// the counterexample, or else the first ones.
+    pub fn of(history: &History, finding: Option<&Finding>) -> Self {
+        let culprit = finding.map_or(0, |finding| finding.explanation.operation.0 as usize);
+        let range = centred_window(history.len(), culprit, MAX_OPERATIONS);
+        let line = |index: usize| OperationLine::of(history, OpId(index as u32));
+        let lines = range.clone().map(line).collect();
+        let times = || history.operations().map(OperationTimes::of);
+        Self::new(lines, range.start, times)
+    }
+
+    /// Makes the report include the nodes' logs and recorded network messages from `directory`, if
+    /// there are any.
+    #[must_use]
+    pub fn with_messages(self, directory: &RunDir) -> Self {
+        Operations { directory: Some(directory.clone()), ..self }
+    }
+
+    pub(crate) fn directory(&self) -> Option<&RunDir> {
+        self.directory.as_ref()
+    }
+
+    fn new<All: ExactSizeIterator<Item = OperationTimes>>(
+        lines: Vec<OperationLine>,
+        first_index: usize,
+        all: impl Fn() -> All,
+    ) -> Self {
+        let is_timed = all().all(|times| times.has_timestamps());
+        Operations {
+            lines,
+            first_index,
+            directory: None,
+            count: all().len(),
+            clock: if is_timed { AxisUnit::Time } else { AxisUnit::EventOrder },
+            buckets: is_timed.then(|| TimeBuckets::of(all)).flatten(),
+        }
+    }
+
+    /// Returns the operations on the timeline.
+    pub(crate) fn lines(&self) -> &[OperationLine] {
+        &self.lines
+    }
+
+    /// Returns the indices in the history of the operations on the timeline.
+    pub(crate) fn range(&self) -> Range<usize> {
+        self.first_index..self.first_index + self.lines.len()
+    }
+
+    /// Returns the total number of operations in the history.
+    pub(crate) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Returns the time axis, which uses timestamps only if all operations have them.
+    pub(crate) fn clock(&self) -> AxisUnit {
+        self.clock
+    }
+
+    /// Returns the latencies and rates of all operations, or `None` if timestamps are missing or
+    /// there are too few operations.
+    pub(crate) fn buckets(&self) -> Option<&TimeBuckets> {
+        self.buckets.as_ref()
+    }
+}
+
+/// Returns a range of at most `limit` of the indices `0..total`, centred on `middle` where
+/// possible.
+pub(crate) fn centred_window(total: usize, middle: usize, limit: usize) -> Range<usize> {
+    let length = total.min(limit);
+    let start = middle.saturating_sub(length / 2).min(total - length);
+    start..start + length
+}
+
+/// An operation's outcome, and its invocation and completion times if they were recorded.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OperationTimes {
+    pub(crate) outcome: Outcome,
+    pub(crate) from: Option<u64>,
+    pub(crate) to: Option<u64>,
+}
+
+impl OperationTimes {
+    fn of(operation: Operation<'_>) -> Self {
+        let outcome = operation.outcome();
+        let to = operation.return_time().filter(|_| outcome != Outcome::Info);
+        OperationTimes { outcome, from: operation.call_time(), to }
+    }
+
+    fn has_timestamps(self) -> bool {
+        self.from.is_some() && (self.to.is_some() || self.outcome == Outcome::Info)
+    }
+}
+
+#[doc(hidden)]
+impl From<&[OperationLine]> for Operations {
+    fn from(lines: &[OperationLine]) -> Self {
+        let times = |line: &OperationLine| OperationTimes {
+            outcome: line.outcome,
+            from: line.from_ns,
+            to: line.to_ns,
+        };
+        Operations::new(lines.to_vec(), 0, || lines.iter().map(times))
+    }
+}

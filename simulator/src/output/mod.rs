@@ -1,0 +1,8 @@
+//! What a simulated run records, and the diagnosis of its violation.
+
+pub(crate) mod event_log;
+#[doc(hidden)]
+pub mod labels;
+pub(crate) mod likely_causes;
+pub(crate) mod recorded;
+pub(crate) mod snapshots;

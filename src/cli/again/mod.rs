@@ -1,0 +1,215 @@
+//! `rashomon again`: repeats a run from its directory.
+
+mod repeat;
+
+use std::error::Error;
+use std::path::{self, Path, PathBuf};
+use std::{env, fs};
+
+use clap::Args;
+use rashomon_harness::plan::{Capabilities, PlanFile, PlanFileError};
+use rashomon_harness::results::Results;
+use rashomon_harness::run::inputs::{self, RestoreOptions};
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::workload::WorkloadName;
+use rashomon_simulator::replay::Stored;
+
+use self::repeat::repeat_until_violation;
+use super::shared::live_run::{LiveRunOptions, execute_plan};
+use super::shared::system::SelectedStore;
+use super::{one_line, print_error, printable, sim};
+use crate::exit::Exit;
+
+/// Name of the file from which a simulated run is replayed.
+const SCENARIO_FILE: &str = "scenario.toml";
+/// Name of the file that marks a directory as a comparison.
+const COMPARISON_FILE: &str = "comparison.json";
+
+/// Repeat an earlier run with the same settings and seed
+#[derive(Debug, Args)]
+pub(super) struct AgainArguments {
+    /// Directory of the run, such as runs/latest, or a plan.toml file. A plan.toml always runs on
+    /// real processes
+    #[arg(value_name = "RUN")]
+    run: PathBuf,
+    /// Repeat a live run up to N times, and stop at the first violation. Valid runs are deleted,
+    /// except the last
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    repeat: Option<u32>,
+    /// Use the file at PATH in place of the run's binary with this file name, as in
+    /// etcd=/opt/fixed/etcd. May be given several times
+    #[arg(long = "binary", value_name = "NAME=PATH", value_parser = parse_binary)]
+    binaries: Vec<(String, PathBuf)>,
+    /// Use the scripts that were saved with the run, even if their project still exists
+    #[arg(long)]
+    saved_scripts: bool,
+    #[command(flatten)]
+    output: LiveRunOptions,
+}
+
+/// Parses `NAME=PATH`, or a path whose file name is the name.
+fn parse_binary(text: &str) -> Result<(String, PathBuf), String> {
+    let named = text.split_once('=').filter(|(name, _)| !name.contains('/'));
+    let (name, path) = named.unwrap_or((text.rsplit('/').next().unwrap_or(text), text));
+    Ok((name.to_owned(), path::absolute(path).map_err(|error| error.to_string())?))
+}
+
+pub(super) fn run(arguments: &AgainArguments) -> Exit {
+    let run = &arguments.run;
+    if let Some(error) = reject_comparison_directory(run) {
+        print_error(&*error, None);
+        return Exit::Usage;
+    }
+    let (directory, file) = match run.is_dir() {
+        true => (RunDir::open(run), RunDir::open(run).plan()),
+        false => (RunDir::open(run.with_file_name(".")), run.clone()),
+    };
+    let is_compared = directory.path().join("..").join(COMPARISON_FILE).is_file();
+    let scenario = run.join(SCENARIO_FILE);
+    let saved = (run.is_dir() || directory.history().exists()).then_some(&directory);
+    let changes_inputs = arguments.saved_scripts || !arguments.binaries.is_empty();
+    let misuse = match (scenario.is_file(), saved) {
+        (true, _) if changes_inputs || arguments.repeat.is_some() => Some(
+            "--repeat, --binary and --saved-scripts need a live run; a simulated one repeats exactly",
+        ),
+        (true, _) if arguments.output.known.is_given() || arguments.output.junit.is_some() => {
+            Some("--known and --junit need a live run; use `campaign --sim` for simulated ones")
+        }
+        (false, None) if changes_inputs => Some(
+            "--binary and --saved-scripts need the directory of a run; edit `store` in the plan instead",
+        ),
+        _ => None,
+    };
+    if let Some(message) = misuse {
+        print_error(&*Box::<dyn Error>::from(message), None);
+        return Exit::Usage;
+    }
+    if scenario.is_file() {
+        let LiveRunOptions { out, json, .. } = arguments.output.clone();
+        return match Stored::of_run(&directory) {
+            Ok(stored) => sim::replay_stored_run(
+                &scenario,
+                json,
+                sim::RepeatedRun { stored, is_compared, out },
+            ),
+            Err(error) => {
+                print_error(
+                    &error,
+                    Some("to run only the scenario file, use `rashomon sim --scenario`"),
+                );
+                Exit::Usage
+            }
+        };
+    }
+    let mut output = arguments.output.clone();
+    let mut options = RestoreOptions::default();
+    options.binaries.clone_from(&arguments.binaries);
+    options.prefers_saved_scripts = arguments.saved_scripts;
+    let (store, stored, warnings) = match read_plan_with(&file, saved, &mut output.out, options) {
+        Ok(read) => read,
+        Err(error) => {
+            let hint = "name the directory of a run, such as runs/latest";
+            print_error(&*error, error.is::<PlanFileError>().then_some(hint));
+            return Exit::Usage;
+        }
+    };
+    let plan = &stored.plan;
+    // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
+    // printed earlier would appear twice.
+    store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
+        warnings.iter().for_each(|warning| print_stderr!("warning: {}", printable(warning)));
+        if was_simulated(&directory) {
+            print_stderr!(
+                "warning: the original run was simulated, but this one uses real processes, so the verdict may differ; \
+             to repeat the simulation, name a run directory that contains {SCENARIO_FILE}"
+            );
+        }
+        print_commands_to_be_executed(&store, plan.workload);
+        output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
+        let capabilities = Capabilities::of(&*store.0, Some(plan.nodes)).ok();
+        let waiver = capabilities.filter(|_| is_compared).and_then(|it| it.comparison_waiver(plan));
+        let execute = || execute_plan(&*store.0, plan, &output, |runner| runner.waive(waiver));
+        arguments.repeat.map_or_else(execute, |limit| repeat_until_violation(limit, &output.out, output.junit.as_deref(), execute))
+    })
+}
+
+fn was_simulated(run: &RunDir) -> bool {
+    let results = || Results::read(run).ok().flatten();
+    run.path().join(SCENARIO_FILE).is_file()
+        || results().is_some_and(|it| it.reproduce.starts_with("rashomon sim "))
+}
+
+/// Prints the commands or binaries that the run is about to execute, because the run directory may
+/// come from someone else.
+pub(super) fn print_commands_to_be_executed(store: &SelectedStore, workload: WorkloadName) {
+    let inputs = store.0.inputs();
+    let mut commands = inputs.commands;
+    if commands.is_empty() {
+        commands.extend(inputs.programs.iter().map(|program| program.display().to_string()));
+    }
+    commands
+        .extend(workload.spelled_out_commands().and(workload.commands()).map(ToString::to_string));
+    if !commands.is_empty() {
+        print_stderr!("note: this run executes these commands, with your permissions:");
+        commands.iter().for_each(|command| print_stderr!("  {}", one_line(command)));
+    }
+}
+
+/// Returns an error if `directory` holds the output of `rashomon compare`. Such a directory has one
+/// run per store, and `again` repeats only one run.
+fn reject_comparison_directory(directory: &Path) -> Option<Box<dyn Error>> {
+    directory.join(COMPARISON_FILE).is_file().then_some(())?;
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let is_run =
+        |run: &PathBuf| run.join(SCENARIO_FILE).is_file() || RunDir::open(run).plan().is_file();
+    let first = entries.map(|entry| entry.path()).filter(is_run).min();
+    let example = first.map_or(String::new(), |run| format!(", such as {}", run.display()));
+    Some(format!("{} is a comparison; repeat one of its runs{example}", directory.display()).into())
+}
+
+/// Reads and validates the plan in `file`. Paths in the plan are replaced by the copies of the
+/// input files that were saved in the directory `run`. Returns the store, the plan and any
+/// warnings.
+///
+/// If the store needs the original working directory, this makes `out` absolute and changes to that
+/// directory. Saved scripts are unpacked in `out`.
+pub(super) fn read_plan(
+    file: &Path,
+    run: Option<&RunDir>,
+    out: &mut PathBuf,
+) -> Result<(SelectedStore, PlanFile, Vec<String>), Box<dyn Error>> {
+    read_plan_with(file, run, out, RestoreOptions::default())
+}
+
+fn read_plan_with(
+    file: &Path,
+    run: Option<&RunDir>,
+    out: &mut PathBuf,
+    mut options: RestoreOptions,
+) -> Result<(SelectedStore, PlanFile, Vec<String>), Box<dyn Error>> {
+    let mut stored = PlanFile::read(file)?;
+    let ignored = |key| format!("{}: the unknown key `{key}` is ignored", file.display());
+    let mut warnings: Vec<String> = stored.unknown_keys().map(ignored).collect();
+    if let Some(run) = run {
+        options.unpack_in = Some(out.clone());
+        let restored = inputs::restore_with(run, &stored.plan.store, &options)?;
+        if !restored.missing_binaries.is_empty() {
+            let missing = restored.missing_binaries.join("\n  ");
+            return Err(
+                format!("the run needs a binary that it does not contain: {missing}").into()
+            );
+        }
+        stored.plan.store = restored.store;
+        warnings.extend(restored.warnings);
+        let is_elsewhere =
+            |directory: &PathBuf| env::current_dir().is_ok_and(|it| it != *directory);
+        if let Some(directory) = restored.working_directory.filter(is_elsewhere) {
+            *out = path::absolute(&*out)?;
+            env::set_current_dir(&directory)
+                .map_err(|error| format!("cannot change to {}: {error}", directory.display()))?;
+        }
+    }
+    let store: SelectedStore = stored.plan.store.parse()?;
+    stored.plan.validate(&*store.0).map_err(|error| format!("{}: {error}", file.display()))?;
+    Ok((store, stored, warnings))
+}

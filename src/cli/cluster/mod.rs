@@ -1,0 +1,133 @@
+//! `rashomon cluster up`: starts a cluster of a built-in store for manual use.
+
+pub(crate) mod node;
+pub(crate) mod snapshot;
+pub(crate) mod trace;
+
+use std::fs;
+use std::time::{Duration, SystemTime};
+
+use clap::{Args, Subcommand};
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_nemesis::{FaultPlan, Node};
+use rashomon_stores::catalogue::Store;
+use rashomon_systems::UnknownSystem;
+use rashomon_systems::builtin::address_file;
+
+use super::shared::signals::next_signal;
+use super::shared::system::{self, SelectedStore};
+use super::{print_error, print_text};
+use crate::exit::Exit;
+
+/// Start a cluster of a built-in store for manual use
+#[derive(Debug, Args)]
+pub(super) struct ClusterArguments {
+    #[command(subcommand)]
+    command: ClusterCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ClusterCommand {
+    Up(UpArguments),
+}
+
+/// Start the nodes, print their addresses, and run until Ctrl-C
+#[derive(Debug, Args)]
+struct UpArguments {
+    /// Built-in store with optional settings, such as eventual:r=2,w=2. See `rashomon list stores`
+    #[arg(long, default_value = "raft")]
+    store: Store,
+    /// Number of nodes. Default: depends on the store
+    #[arg(long, value_name = "N", value_parser = system::parse_node_count)]
+    nodes: Option<u16>,
+    /// Bug to plant in the store, such as stale-read. See `rashomon list bugs`
+    #[arg(long, value_name = "NAME")]
+    bug: Option<String>,
+}
+
+pub(super) fn run(arguments: &ClusterArguments) -> Exit {
+    let ClusterCommand::Up(arguments) = &arguments.command;
+    let (store, plan) = match cluster_plan(arguments) {
+        Ok(planned) => planned,
+        Err(error) => {
+            print_error(&*Box::<dyn std::error::Error>::from(error), None);
+            return Exit::Usage;
+        }
+    };
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let result =
+        runtime.map_err(Into::into).and_then(|it| it.block_on(run_until_signal(&store, &plan)));
+    match result {
+        Ok(()) => Exit::Valid,
+        Err(error) => {
+            print_error(&*error, None);
+            Exit::Infrastructure
+        }
+    }
+}
+
+fn cluster_plan(arguments: &UpArguments) -> Result<(SelectedStore, Plan), String> {
+    let store: SelectedStore =
+        arguments.store.to_string().parse().map_err(|error: UnknownSystem| error.to_string())?;
+    store.check_bug(arguments.bug.as_deref())?;
+    let (nodes, profile) = store.nodes_and_profile(arguments.nodes)?;
+    let plan = Plan::new(profile, nodes, 0, Duration::ZERO);
+    let faults = FaultPlan::Given(Default::default());
+    Ok((store, Plan { bug: arguments.bug.clone(), faults, ..plan }))
+}
+
+/// Runs the cluster until a signal arrives, then deletes its data.
+async fn run_until_signal(
+    store: &SelectedStore,
+    plan: &Plan,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
+    let parent =
+        std::env::temp_dir().join(format!("rashomon-cluster-{}-{now}", std::process::id()));
+    // The directory is deleted afterwards, so it must not already exist.
+    fs::create_dir(&parent)?;
+    let directory = RunDir::create(&parent, &plan.store, SystemTime::now())?;
+    let started = tokio::select! {
+        started = store.0.start(plan, &directory) => Some(started),
+        _ = next_signal() => None,
+    };
+    let result = match started {
+        Some(Ok(cluster)) => {
+            let leader = cluster.leader().await.map(|leader| leader.node);
+            let printed = print_addresses(plan, &directory, leader);
+            if printed.is_ok() {
+                next_signal().await;
+            }
+            cluster.stop().await;
+            printed
+        }
+        Some(Err(error)) => Err(error.into()),
+        None => Ok(()),
+    };
+    let _ = fs::remove_dir_all(parent);
+    result
+}
+
+/// Prints the node addresses and example `curl` commands.
+fn print_addresses(
+    plan: &Plan,
+    directory: &RunDir,
+    leader: Option<Node>,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let mut text = format!("{} on {} nodes, until Ctrl-C\n\n", plan.store, plan.nodes);
+    let mut example_url = String::new();
+    for node in Node::first(plan.nodes) {
+        let address = fs::read_to_string(address_file(&directory.node(&node.to_string())))?;
+        let (url, is_leader) = (format!("http://{}", address.trim()), leader == Some(node));
+        text += &format!("{node}  {url}{}\n", if is_leader { "  leads" } else { "" });
+        if is_leader || example_url.is_empty() {
+            example_url = url;
+        }
+    }
+    text += &format!(
+        "\ncurl -X PUT -d '{{\"value\": 5}}' {example_url}/kv/x\ncurl {example_url}/kv/x\ncurl {example_url}/status\n"
+    );
+    print_text(&text);
+    Ok(())
+}

@@ -1,0 +1,162 @@
+//! Checks that every `rashomon` command line in the Markdown files is accepted by the parser.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, Command, CommandFactory, value_parser};
+
+use crate::cli::{Arguments, parse_arguments};
+
+/// A `rashomon` command line found in a Markdown page.
+#[derive(Debug, PartialEq)]
+struct DocumentedCommand {
+    words: Vec<String>,
+    /// Whether the command is inline code in a sentence, where required arguments are often left
+    /// out.
+    is_inline: bool,
+}
+
+fn collect_markdown_files(directory: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(directory).expect("the directory is readable") {
+        let path = entry.expect("the entry is readable").path();
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let is_excluded = name.starts_with('.') || ["target", "runs", "data"].contains(&&*name);
+        if path.is_dir() && !is_excluded {
+            collect_markdown_files(&path, found);
+        } else if name.ends_with(".md") {
+            found.push(path);
+        }
+    }
+}
+
+/// Returns the words of each `rashomon` command in a line of shell, without redirections.
+fn commands_in_shell_line(line: &str) -> Vec<Vec<String>> {
+    let words = shlex::split(line).unwrap_or_else(|| panic!("unbalanced quotes: {line}"));
+    let commands = words.split(|word| ["|", "||", "&&", "&", ";"].contains(&&**word));
+    let arguments = |command: &[String]| {
+        let start = match command {
+            [cargo, run, ..] if cargo == "cargo" && run == "run" => {
+                let other = ["-p", "--example", "--manifest-path"];
+                let is_other_program = command.iter().any(|word| other.contains(&&**word));
+                command.iter().position(|word| word == "--").filter(|_| !is_other_program)?
+            }
+            _ => command.iter().take(2).position(|word| word == "rashomon")?,
+        };
+        let is_redirection =
+            |word: &&String| word.starts_with(['>', '<']) || word.starts_with("2>");
+        let arguments = command[start + 1..].iter().take_while(|word| !is_redirection(word));
+        Some(["rashomon".to_owned()].into_iter().chain(arguments.cloned()).collect())
+    };
+    commands.filter_map(arguments).collect()
+}
+
+/// Returns the commands after `$ ` prompts in code blocks, and those in inline code.
+fn commands_in_page(page: &str) -> Vec<DocumentedCommand> {
+    let page = page.replace("\\\n", " ");
+    let mut found = Vec::new();
+    for (index, part) in page.split("```").enumerate() {
+        let is_inline = index % 2 == 0;
+        let lines: Vec<String> = if is_inline {
+            let spans = part.split('`').skip(1).step_by(2);
+            let spans = spans.filter(|span| span.starts_with("rashomon "));
+            spans.map(|span| span.replace('\n', " ").replace("\\|", "|")).collect()
+        } else {
+            let prompts = part.lines().filter_map(|line| line.trim_start().strip_prefix("$ "));
+            prompts
+                .filter(|line| line.contains("rashomon") || line.contains("cargo run"))
+                .map(Into::into)
+                .collect()
+        };
+        let commands = lines.iter().flat_map(|line| commands_in_shell_line(line));
+        found.extend(commands.map(|words| DocumentedCommand { words, is_inline }));
+    }
+    found
+}
+
+/// Returns `command` with parsers that accept any value, so that only its syntax is checked.
+fn accept_any_argument_values(command: Command) -> Command {
+    let any_value = |argument: Arg| match argument.get_action().takes_values() {
+        true => argument.value_parser(value_parser!(OsString)),
+        false => argument,
+    };
+    command.mut_args(any_value).mut_subcommands(accept_any_argument_values)
+}
+
+/// Returns `true` if `value` is a placeholder, or names a file that the reader would supply.
+fn is_placeholder_or_user_file(value: &str) -> bool {
+    let has_placeholder = value
+        .split([':', '=', '.'])
+        .any(|part| !part.is_empty() && part.chars().all(|c| c.is_ascii_uppercase() || c == '_'));
+    let is_file = [".toml", ".yaml", ".txt", "./", "config=", "program=", "upgrade="]
+        .iter()
+        .any(|sign| value.contains(sign));
+    has_placeholder || is_file || value.contains(['$', '…', '{']) || value == "auto"
+}
+
+fn check_command_parses(documented: &DocumentedCommand) -> Result<(), clap::Error> {
+    let is_tolerated = |error: &clap::Error| {
+        let value = error.get(ContextKind::InvalidValue).map(ToString::to_string);
+        match error.kind() {
+            ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => true,
+            ErrorKind::MissingRequiredArgument
+            | ErrorKind::MissingSubcommand
+            | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => documented.is_inline,
+            ErrorKind::InvalidValue if value.as_deref() == Some("") => documented.is_inline,
+            ErrorKind::InvalidValue | ErrorKind::ValueValidation => {
+                value.is_some_and(|value| is_placeholder_or_user_file(&value))
+            }
+            ErrorKind::InvalidSubcommand => documented.words.iter().any(|word| word == "COMMAND"),
+            _ => false,
+        }
+    };
+    // Parse twice, once accepting any values. clap stops at the first error, so an invalid
+    // placeholder value could otherwise hide an unknown flag after it.
+    let syntax =
+        accept_any_argument_values(Arguments::command()).try_get_matches_from(&documented.words);
+    let values = parse_arguments(documented.words.iter().map(Into::into));
+    let mut errors = [syntax.err(), values.err()].into_iter().flatten();
+    errors.find(|error| !is_tolerated(error)).map_or(Ok(()), Err)
+}
+
+#[test]
+fn every_documented_command_line_parses() {
+    let mut pages = Vec::new();
+    collect_markdown_files(Path::new(env!("CARGO_MANIFEST_DIR")), &mut pages);
+    let (mut checked, mut rejected) = (0, String::new());
+    for page in pages {
+        for command in commands_in_page(&fs::read_to_string(&page).expect("the page is text")) {
+            checked += 1;
+            if let Err(error) = check_command_parses(&command) {
+                let (page, words) = (page.display(), command.words.join(" "));
+                rejected += &format!("{page}: {words}\n  {}\n", crate::cli::first_line(&error));
+            }
+        }
+    }
+    assert!(rejected.is_empty(), "{rejected}");
+    assert!(checked > 150, "only {checked} command lines were found in the documentation");
+}
+
+#[test]
+fn mistakes_in_documented_command_lines_are_detected() {
+    let is_accepted = |page: &str| {
+        let [command] = &commands_in_page(page)[..] else {
+            panic!("expected one command in {page}")
+        };
+        check_command_parses(command).is_ok()
+    };
+    assert!(is_accepted(
+        "```console\n$ rashomon test --store mine.toml \\\n --seed 1 > log # x\n```"
+    ));
+    assert!(is_accepted("Run `rashomon check` on it."));
+    for wrong in [
+        "```console\n$ rashomon test --store mine.toml --sed 1\n```",
+        "```console\n$ cargo run --release -- test --time-limit soon\n```",
+        "```console\n$ cat log | rashomon compare\n```",
+        "Run `rashomon test --schedule 'at 1s explode n1'`.",
+        "Run `rashomon judge`.",
+    ] {
+        assert!(!is_accepted(wrong), "{wrong}");
+    }
+}

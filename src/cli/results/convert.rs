@@ -1,0 +1,228 @@
+//! `rashomon convert`: converts a history to another format, and reports any information lost.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rashomon_checker::history::{
+    Event, EventType, Format, ReadError, ReadOptions, Visited, Writer, visit_file,
+};
+use rashomon_checker::verdict::ignores_nil_reads;
+use rashomon_harness::run::run_dir::RunDir;
+
+use crate::cli::{one_line, print_error, print_text};
+use crate::exit::Exit;
+
+/// Convert a history to another format, and warn if information is lost
+#[derive(Debug, Args)]
+pub(crate) struct ConvertArguments {
+    /// Input history, in any format that `rashomon check` reads
+    #[arg(value_name = "IN")]
+    input: PathBuf,
+    /// Output file. Its extension selects the format: .jsonl, .json, .edn or .rash
+    #[arg(value_name = "OUT")]
+    output: PathBuf,
+    /// Output format: jsonl, json, edn or rash. Default: taken from the extension of OUT
+    #[arg(long)]
+    format: Option<Format>,
+    /// Input format. Default: detected from the content
+    #[arg(long, value_name = "FORMAT")]
+    from: Option<Format>,
+    /// Whether input values are `[key value]` pairs, as written by jepsen.independent. Default:
+    /// detected from the history
+    #[arg(long, value_name = "BOOL")]
+    keyed: Option<bool>,
+}
+
+/// An error that prevents a conversion.
+#[derive(Debug, thiserror::Error)]
+enum ConvertError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error("cannot infer the format from the name {0}; specify it with --format")]
+    Format(PathBuf),
+    #[error("{0} is both the input and the output; choose another output name")]
+    SameFile(PathBuf),
+    #[error("{0}")]
+    WouldOverwrite(String),
+    #[error("cannot write {0}")]
+    Write(PathBuf, #[source] io::Error),
+}
+
+pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
+    match convert_history(arguments) {
+        Ok(text) => {
+            print_text(&text);
+            Exit::Valid
+        }
+        Err(error) => {
+            print_error(&error, None);
+            Exit::Usage
+        }
+    }
+}
+
+fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError> {
+    let ConvertArguments { input, output, .. } = arguments;
+    let format = arguments.format.or_else(|| Format::of_path(output));
+    let format = format.ok_or_else(|| ConvertError::Format(output.clone()))?;
+    if fs::canonicalize(output)
+        .ok()
+        .is_some_and(|output| fs::canonicalize(input).ok() == Some(output))
+    {
+        return Err(ConvertError::SameFile(output.clone()));
+    }
+    let kind = "a history that `convert` wrote";
+    if let Some(refusal) =
+        crate::output::overwrite_error(output, kind, || is_earlier_convert_output(output, format))
+    {
+        return Err(ConvertError::WouldOverwrite(refusal));
+    }
+    // Write to a temporary file and rename it, so that the output appears atomically.
+    let partial = TempOutput::create_next_to(output)
+        .map_err(|error| ConvertError::Write(output.clone(), error))?;
+    let options =
+        ReadOptions { format: arguments.from, keyed: arguments.keyed, ..ReadOptions::default() };
+    let (hashes, nil_reads, visited) = write_converted(input, options, &partial.path, format)?;
+    for warning in &visited.warnings {
+        print_stderr!("warning: {}: {warning}", one_line(input.display()));
+    }
+    let was_ignored = ignores_nil_reads(visited.format);
+    if nil_reads > 0 && was_ignored != ignores_nil_reads(format) {
+        let meaning = if was_ignored { "unknown" } else { "absent" };
+        print_stderr!(
+            "warning: {}: {nil_reads} reads returned nil, which a register model interprets differently in {format} files; \
+             for the same verdict, give the model the option nil={meaning}, as in --model 'register(nil={meaning})'",
+            one_line(output.display())
+        );
+    }
+    if let Some(loss) = describe_conversion_loss(input, options, &partial.path, format, &hashes)? {
+        print_stderr!("warning: {}: {loss}", one_line(output.display()));
+    }
+    let size = |path: &Path| fs::metadata(path).map_or(0, |file| file.len());
+    let text = format!(
+        "{} ({}, {} bytes) -> {} ({format}, {} bytes): {} events\n",
+        one_line(input.display()),
+        visited.format,
+        size(input),
+        one_line(output.display()),
+        size(&partial.path),
+        hashes.len(),
+    );
+    fs::rename(&partial.path, output)
+        .map_err(|error| ConvertError::Write(output.clone(), error))?;
+    Ok(text)
+}
+
+/// Returns `true` if `file` looks like an earlier output of `rashomon convert`: converting it again
+/// changes no byte, and it is not the history of a run.
+fn is_earlier_convert_output(file: &Path, format: Format) -> bool {
+    let run = RunDir::open(file.parent().unwrap_or(Path::new("")));
+    let is_recorded = run.plan().exists() && run.history().file_name() == file.file_name();
+    !is_recorded
+        && TempOutput::create_next_to(file).is_ok_and(|copy| {
+            write_converted(file, ReadOptions::default(), &copy.path, format).is_ok()
+                && fs::read(file).ok() == fs::read(&copy.path).ok()
+        })
+}
+
+/// A temporary output file, deleted on drop unless it has been renamed.
+struct TempOutput {
+    path: PathBuf,
+}
+
+impl TempOutput {
+    /// Creates a temporary file next to `output`. Fails if a file or symlink of that name exists.
+    fn create_next_to(output: &Path) -> io::Result<Self> {
+        let mut name = OsString::from(output);
+        name.push(format!(".partial.{}", std::process::id()));
+        File::create_new(&name).map(|_| TempOutput { path: name.into() })
+    }
+}
+
+impl Drop for TempOutput {
+    fn drop(&mut self) {
+        // After a successful rename there is nothing to remove.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// Converts `input` to `output`. Returns a hash of each event, the number of reads that returned
+/// `nil`, and the reader's summary.
+fn write_converted(
+    input: &Path,
+    options: ReadOptions,
+    output: &Path,
+    format: Format,
+) -> Result<(Vec<u64>, usize, Visited), ConvertError> {
+    let failed = |error: io::Error| ConvertError::Write(output.to_owned(), error);
+    let mut writer: Option<Writer<BufWriter<File>>> = None;
+    let (mut hashes, mut nil_reads) = (Vec::new(), 0);
+    let visited = visit_file(input, options, |events| {
+        if writer.is_none() {
+            let out = BufWriter::new(File::create(output).map_err(failed)?);
+            writer = Some(Writer::new(out, format).map_err(failed)?);
+        }
+        for event in events {
+            writer.as_mut().map_or(Ok(()), |writer| writer.write_event(event)).map_err(failed)?;
+            hashes.push(hash_event(event));
+            let is_read = event.kind == EventType::Ok && matches!(&*event.f, "read" | "r");
+            nil_reads += usize::from(is_read && event.value.is_nil());
+        }
+        Ok::<_, ConvertError>(())
+    })?;
+    if let Some(writer) = writer {
+        writer.finish().and_then(|mut out| out.flush()).map_err(failed)?;
+    }
+    Ok((hashes, nil_reads, visited))
+}
+
+/// Hashes the fields of `event`.
+fn hash_event(event: &Event) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (event.index, event.time, &event.process, event.kind).hash(&mut hasher);
+    (&event.f, &event.key, &event.value, &event.node, &event.error).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Reads `output` back and compares its events with `hashes`. Returns a description of the
+/// differences, if any.
+fn describe_conversion_loss(
+    input: &Path,
+    options: ReadOptions,
+    output: &Path,
+    format: Format,
+    hashes: &[u64],
+) -> Result<Option<String>, ConvertError> {
+    let read_back =
+        ReadOptions { format: Some(format), keyed: Some(false), ..ReadOptions::default() };
+    let (mut position, mut changed, mut first) = (0, 0u64, None);
+    visit_file(output, read_back, |events| {
+        for event in events {
+            if hashes.get(position) != Some(&hash_event(event)) {
+                changed += 1;
+                first.get_or_insert_with(|| (position, event.clone()));
+            }
+            position += 1;
+        }
+        Ok::<_, ConvertError>(())
+    })?;
+    let Some((position, now)) = first else { return Ok(None) };
+    let mut before = None;
+    let mut passed = 0;
+    visit_file(input, options, |events| {
+        before = before.take().or_else(|| events.get(position - passed).cloned());
+        passed += events.len().min(position - passed);
+        Ok::<_, ConvertError>(())
+    })?;
+    let json = |event| serde_json::to_string(event).expect("events have string keys only");
+    let all = hashes.len();
+    Ok(Some(format!(
+        "{changed} of {all} events changed in the conversion; the first was\n  {}\nand is now\n  {}",
+        before.as_ref().map(json).unwrap_or_default(),
+        json(&now),
+    )))
+}

@@ -1,0 +1,133 @@
+//! `rashomon merge`: combines the shard results of a campaign, a hunt, a seed range or a history.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rashomon_harness::campaign::{Loaded, LogError, Shard};
+use rashomon_report::campaign::link;
+
+use crate::cli::campaign::stored::Stored;
+use crate::cli::campaign::{SummaryOptions, pages};
+use crate::cli::shared::shards::{Mergeable, merge};
+use crate::cli::{check, hunt, print_error, sim};
+use crate::exit::Exit;
+
+/// Combine the results of --shard runs into one summary
+///
+/// Reads the output directories of `campaign`, `hunt`, `sim` or `check` commands that were run with
+/// --shard. Prints one summary with one exit code, and lists any missing shards. If all shards of a
+/// campaign wrote to the same directory, also writes the campaign's index.html there.
+#[derive(Debug, Args)]
+pub(crate) struct MergeArguments {
+    /// Output directories of the shards. Give the one directory that they shared, each shard's own
+    /// directory, or the parent of those
+    #[arg(required = true, value_name = "DIR")]
+    directories: Vec<PathBuf>,
+    #[command(flatten)]
+    summary_options: SummaryOptions,
+}
+
+type Failure = Box<dyn std::error::Error>;
+
+pub(crate) fn run(arguments: &MergeArguments) -> Exit {
+    merge_shards(arguments).unwrap_or_else(|error| {
+        print_error(&*error, None);
+        Exit::Usage
+    })
+}
+
+fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
+    let (options, path) = (&arguments.summary_options, arguments.directories[0].display());
+    let directories: Vec<PathBuf> =
+        arguments.directories.iter().flat_map(|it| searched(it)).collect();
+    let campaign = merge(&directories)?;
+    let (seeds, keys) = match (merge(&directories), merge(&directories)) {
+        // A missing directory or a stray file must not hide the violations of the other shards.
+        (Err(error), _) | (_, Err(error)) if campaign.is_some() => {
+            print_stderr!("warning: {error}");
+            (None, None)
+        }
+        (seeds, keys) => (seeds?, keys?),
+    };
+    let found = [
+        (campaign.is_some(), "`campaign` or `hunt`"),
+        (seeds.is_some(), "`sim --shard`"),
+        (keys.is_some(), "`check --shard`"),
+    ];
+    for (_, command) in found.iter().filter(|(is_found, _)| *is_found).skip(1) {
+        print_stderr!(
+            "warning: the results of {command} are ignored; merge each command's directories separately"
+        );
+    }
+    match (campaign, seeds, keys) {
+        (Some(campaign), ..) => print_campaign(campaign, options),
+        _ if !options.is_text_or_json_only() => {
+            let problem = "--against, --known, --markdown and --junit apply only to the results of a campaign";
+            Err(format!("{problem}, and {path} contains none").into())
+        }
+        (_, Some(seeds), _) => Ok(sim::shards::print_merged(seeds, options.is_json())),
+        (.., Some(keys)) => Ok(check::shards::print_merged(keys, options.is_json())),
+        (None, None, None) => {
+            let commands = "`campaign`, `hunt`, `sim --shard` or `check --shard`";
+            Err(format!("{path} contains no results of {commands}").into())
+        }
+    }
+}
+
+/// The logs of a campaign or a hunt, and the directories that they come from.
+struct Campaign {
+    merged: Loaded,
+    paths: Vec<PathBuf>,
+}
+
+impl Mergeable for Campaign {
+    fn read(directory: &Path) -> Result<Vec<Self>, Failure> {
+        match Loaded::read(directory) {
+            Ok(merged) => Ok(vec![Campaign { merged, paths: vec![directory.to_owned()] }]),
+            Err(LogError::None(_)) => Ok(Vec::new()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// A directory may hold any of the shards, and the order of records does not matter.
+    fn position(&self) -> Shard {
+        Shard::WHOLE
+    }
+
+    fn add(&mut self, other: Self) -> Result<(), [String; 2]> {
+        self.paths.extend(other.paths);
+        self.merged.add(other.merged)
+    }
+}
+
+fn print_campaign(
+    Campaign { merged, paths }: Campaign,
+    options: &SummaryOptions,
+) -> Result<Exit, Failure> {
+    let (baseline, path) = (options.baseline()?, &paths[0]);
+    let (stored, summary) = Stored::read(merged, &paths, options.known.issues())?;
+    if let Some(output) = options.hunt_output_options().filter(|_| stored.hunt.is_some()) {
+        return Ok(hunt::report_hunt(&stored, &summary, &paths, paths.len() == 1, output));
+    }
+    let mut summary = stored.triage(summary, Shard::WHOLE);
+    paths.iter().for_each(|path| link(&mut summary.summary, path));
+    // The index page has relative links to the runs, so write it only if all runs are in one
+    // directory.
+    if paths.len() == 1 && stored.hunt.is_none() {
+        pages::write_index(path, &summary, baseline.as_ref());
+    }
+    Ok(options.print(summary, baseline.as_ref(), &stored.runs(), path))
+}
+
+/// Returns the directories to search for results: `directory` and, unless it holds a campaign, its
+/// immediate subdirectories, sorted and without symlinks.
+fn searched(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    let is_parent = !Loaded::is_in(directory);
+    paths.retain(|path| is_parent && path.is_dir() && !path.is_symlink());
+    paths.sort();
+    paths.insert(0, directory.to_owned());
+    paths
+}

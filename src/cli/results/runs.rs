@@ -1,0 +1,142 @@
+//! `rashomon runs`, which lists saved runs, and `rashomon prune`, which deletes old ones.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use clap::Args;
+use rashomon_harness::figures::many;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_nemesis::parse_duration;
+use rashomon_report::home::{Entry, State, table};
+
+use crate::cli::{print_error, print_json, print_text};
+use crate::exit::Exit;
+use crate::home::index::Index;
+
+/// List saved runs, newest first
+#[derive(Debug, Args)]
+pub(crate) struct RunsArguments {
+    /// List only runs that match all of these words, such as `violation raft`
+    #[arg(value_name = "WORD")]
+    words: Vec<String>,
+    /// Directory that contains the runs
+    #[arg(long, default_value = "runs", value_name = "DIR")]
+    out: PathBuf,
+    /// Maximum number of runs to list
+    #[arg(long, alias = "most", default_value_t = 30, value_name = "N")]
+    limit: usize,
+    /// Print all matching runs as JSON on standard output
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) fn run(arguments: &RunsArguments) -> Exit {
+    if !arguments.out.is_dir() {
+        return report_no_runs(&arguments.out);
+    }
+    let runs = readable_runs(&arguments.out);
+    let matching: Vec<&Entry> =
+        runs.iter().filter(|entry| entry.matches(&arguments.words)).collect();
+    if arguments.json {
+        print_json(&matching);
+        return Exit::Valid;
+    }
+    let shown = &matching[..matching.len().min(arguments.limit)];
+    print_text(&table(shown, unix_seconds(SystemTime::now())));
+    if matching.len() > shown.len() {
+        print_stderr!(
+            "{} in all; use --limit {} to list them all",
+            many(matching.len(), "run"),
+            matching.len()
+        );
+    }
+    Exit::Valid
+}
+
+/// Returns the runs in `directory`, and prints a warning for each one that cannot be read.
+fn readable_runs(directory: &Path) -> Vec<Entry> {
+    let index = Index::open(directory);
+    for run in index.unreadable() {
+        let path = crate::cli::one_line(directory.join(run).display());
+        print_stderr!(
+            "warning: {path} is skipped: its results.json or plan.toml is damaged, or from a later release"
+        );
+    }
+    index.runs()
+}
+
+fn report_no_runs(directory: &Path) -> Exit {
+    let error =
+        format!("there are no runs in {}: name their directory with --out", directory.display());
+    print_error(&*Box::<dyn std::error::Error>::from(error), None);
+    Exit::Usage
+}
+
+fn unix_seconds(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}
+
+/// Delete old valid runs
+#[derive(Debug, Args)]
+pub(crate) struct PruneArguments {
+    /// Delete only runs that match all of these words
+    #[arg(value_name = "WORD")]
+    words: Vec<String>,
+    /// Directory that contains the runs
+    #[arg(long, default_value = "runs", value_name = "DIR")]
+    out: PathBuf,
+    /// Delete only runs older than this, such as 48h
+    #[arg(long, value_parser = parse_duration, value_name = "TIME", default_value = "168h")]
+    older_than: Duration,
+    /// Also delete runs with a violation, an UNKNOWN verdict, or no verdict
+    #[arg(long)]
+    all: bool,
+    /// List the runs that would be deleted, without deleting them
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub(crate) fn prune(arguments: &PruneArguments) -> Exit {
+    if !arguments.out.is_dir() {
+        return report_no_runs(&arguments.out);
+    }
+    let cutoff = unix_seconds(SystemTime::now()).saturating_sub(arguments.older_than.as_secs());
+    let is_prunable = |entry: &Entry| {
+        let has_prunable_state =
+            entry.state == State::Valid || arguments.all && entry.state != State::Running;
+        // Keep a killed run while it has a cleanup journal, which `rashomon heal` needs.
+        let is_clean = !RunDir::open(arguments.out.join(&entry.run)).leases().exists();
+        has_prunable_state && is_clean && entry.at <= cutoff && entry.matches(&arguments.words)
+    };
+    let runs = readable_runs(&arguments.out);
+    let (mut bytes, mut removed) = (0, 0);
+    for entry in runs.iter().filter(|entry| is_prunable(entry)) {
+        let path = arguments.out.join(&entry.run);
+        let size = directory_size(&path);
+        if !arguments.dry_run
+            && let Err(error) = fs::remove_dir_all(&path)
+        {
+            print_error(&error, Some(&format!("{} could not be removed", path.display())));
+            return Exit::Infrastructure;
+        }
+        print_text(&format!("{}\n", crate::cli::one_line(path.display())));
+        (bytes, removed) = (bytes + size.unwrap_or(0), removed + 1);
+    }
+    let done = if arguments.dry_run { "would be removed" } else { "removed" };
+    print_stderr!("{} {done}, {:.1} MB", many(removed, "run"), bytes as f64 / 1e6);
+    Exit::Valid
+}
+
+/// Returns the total size of the files under `directory`, in bytes.
+fn directory_size(directory: &Path) -> io::Result<u64> {
+    let mut bytes = 0;
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let is_directory = entry.file_type()?.is_dir();
+        bytes +=
+            if is_directory { directory_size(&entry.path())? } else { entry.metadata()?.len() };
+    }
+    Ok(bytes)
+}

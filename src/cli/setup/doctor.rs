@@ -1,0 +1,164 @@
+//! `rashomon doctor`: reports which faults can be injected on this machine.
+
+use std::fmt::Write;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use clap::{Args, ValueEnum};
+use rashomon_nemesis::verbs::to_current;
+
+use super::heal;
+use crate::cli::shared::signals::Signals;
+use crate::cli::shared::system::SelectedStore;
+use crate::cli::{print_error, print_json, print_text, write_stderr};
+use crate::doctor::{
+    Diagnosis, apparmor_profile, examine, find_program, is_relevant, prevents_runs,
+};
+use crate::exit::Exit;
+
+/// Test which faults work on this machine, and show what is missing
+#[derive(Debug, Args)]
+pub(crate) struct DoctorArguments {
+    /// Report only what testing this store needs, including whether its binary is installed
+    #[arg(long, value_name = "NAME")]
+    store: Option<SelectedStore>,
+    /// Print the results as JSON on standard output
+    #[arg(long)]
+    json: bool,
+    /// Print an AppArmor profile that allows this binary to create user namespaces, as Ubuntu 24.04
+    /// requires
+    #[arg(long, conflicts_with_all = ["store", "json"])]
+    apparmor_profile: bool,
+    /// Internal: run the network fault probes inside the sandbox
+    #[arg(long, hide = true, value_enum)]
+    inside: Option<SandboxKind>,
+}
+
+/// The kind of sandbox in which `rashomon doctor` re-executes itself to test network faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum SandboxKind {
+    /// An unprivileged sandbox.
+    Hosts,
+    /// A sandbox with root privileges.
+    HostsAsRoot,
+}
+
+fn print_apparmor_profile() -> Exit {
+    match std::env::current_exe() {
+        Ok(binary) => {
+            print_text(&apparmor_profile(&binary));
+            Exit::Valid
+        }
+        Err(error) => {
+            print_error(&error, Some("the path of this binary is unknown; is /proc mounted?"));
+            Exit::Infrastructure
+        }
+    }
+}
+
+pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
+    if arguments.apparmor_profile {
+        return print_apparmor_profile();
+    }
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = match runtime {
+        Ok(runtime) => runtime,
+        Err(error) => {
+            print_error(&error, None);
+            return Exit::Infrastructure;
+        }
+    };
+    match arguments.inside {
+        #[cfg(target_os = "linux")]
+        Some(inside) => {
+            use crate::doctor::Area;
+            let area = match inside {
+                SandboxKind::Hosts => Area::Hosts,
+                SandboxKind::HostsAsRoot => Area::HostsAsRoot,
+            };
+            print_json(&runtime.block_on(crate::doctor::examine_inside(area)));
+            Exit::Valid
+        }
+        #[cfg(not(target_os = "linux"))]
+        Some(_) => Exit::Usage,
+        None => run_probes(&runtime, arguments),
+    }
+}
+
+fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> Exit {
+    heal::clean_up_doctor_leftovers(|actions| {
+        write_stderr(&format!("cleaning up after an earlier run: {actions}"));
+    });
+    let stop = Arc::new(AtomicBool::new(false));
+    let signals = match Signals::listen_on_thread(stop.clone()) {
+        Ok(signals) => signals,
+        Err(error) => {
+            print_error(&error, None);
+            return Exit::Infrastructure;
+        }
+    };
+    let mut diagnosis = match runtime.block_on(examine(&stop)) {
+        Ok(diagnosis) => diagnosis,
+        Err(error) => {
+            print_error(&*error, Some("set TMPDIR to a writable directory for temporary files"));
+            return Exit::Infrastructure;
+        }
+    };
+    let mut is_missing = false;
+    if let Some(SelectedStore(system)) = &arguments.store {
+        diagnosis.findings.retain(|finding| is_relevant(&**system, finding.area));
+        diagnosis.findings.splice(0..0, find_program(&**system));
+        is_missing = diagnosis.findings.iter().any(prevents_runs);
+    }
+    if arguments.json {
+        print_json(&diagnosis);
+    } else {
+        print_text(&format_diagnosis(&diagnosis, arguments.store.as_ref()));
+    }
+    let result = if is_missing { Exit::Infrastructure } else { Exit::Valid };
+    signals.exit().unwrap_or(result)
+}
+
+fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> String {
+    let Diagnosis { system, architecture, kernel, root, complete, findings, .. } = diagnosis;
+    let kernel = kernel.as_ref().map(|kernel| format!(" {kernel}")).unwrap_or_default();
+    let user = if *root { "root" } else { "an ordinary user" };
+    let tried = if *complete {
+        "all faults were tried"
+    } else {
+        "interrupted before all faults were tried"
+    };
+    let mut text = format!("{system}{kernel} on {architecture}, as {user}; {tried}\n");
+    let mut area = None;
+    for finding in findings {
+        if area.replace(finding.area) != Some(finding.area) {
+            let _ = write!(text, "\n{}\n", finding.area.title());
+        }
+        let same_area = findings.iter().filter(|other| other.area == finding.area);
+        let widest = same_area.map(|other| to_current(&other.faults).len()).max().unwrap_or(0);
+        let can = if finding.can { "yes" } else { "no " };
+        let _ =
+            writeln!(text, "  {can}  {:widest$}  {}", to_current(&finding.faults), finding.said);
+    }
+    let failed = findings.iter().filter(|finding| !finding.can).count();
+    let _ = match failed {
+        0 if !complete => Ok(()),
+        0 => match store {
+            Some(store) => {
+                writeln!(
+                    text,
+                    "\n{store} can be tested on this machine with all the faults listed above."
+                )
+            }
+            None => writeln!(text, "\nAll faults work on this machine."),
+        },
+        1 => writeln!(text, "\n1 probe failed; the line marked \"no\" shows what is missing."),
+        _ => {
+            writeln!(
+                text,
+                "\n{failed} probes failed; the lines marked \"no\" show what is missing."
+            )
+        }
+    };
+    text
+}

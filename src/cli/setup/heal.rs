@@ -1,0 +1,114 @@
+//! `rashomon heal`: cleans up after runs and `rashomon doctor` processes that were killed.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rashomon_harness::run::run_dir::{RunDir, runs_needing_cleanup};
+use rashomon_nemesis::{HealError, heal};
+
+use crate::cli::{print_error, print_text, write_stderr};
+use crate::doctor::heal_abandoned;
+use crate::exit::Exit;
+
+/// Clean up the processes, mounts and networks left by killed runs
+#[derive(Debug, Args)]
+pub(crate) struct HealArguments {
+    /// Directory of the run to clean up. Default: every run in --out, and anything left by
+    /// `rashomon doctor`
+    #[arg(value_name = "RUN")]
+    run: Option<PathBuf>,
+    /// Directory that contains the runs
+    #[arg(long, default_value = "runs", value_name = "DIR", conflicts_with = "run")]
+    out: PathBuf,
+}
+
+pub(crate) fn run(arguments: &HealArguments) -> Exit {
+    let Some(run) = &arguments.run else {
+        let runs = clean_up_all_runs(&arguments.out, print_text);
+        let doctors = clean_up_doctor_leftovers(print_text);
+        let (exit, any_cleaned) = (runs.0.worst(doctors.0), runs.1 || doctors.1);
+        if !any_cleaned && exit == Exit::Valid {
+            print_text(&format!("nothing to clean up in {}\n", arguments.out.display()));
+        }
+        return exit;
+    };
+    if !run.is_dir() {
+        print_error(&NotARunDirectory(run.clone()), None);
+        return Exit::Usage;
+    }
+    let directory = RunDir::open(run);
+    match heal(&directory.leases()) {
+        Ok(done) if done.is_empty() => {
+            print_text(&format!("{}: nothing to clean up\n", run.display()));
+        }
+        Ok(done) => print_text(&describe_cleanup(&directory, &done)),
+        Err(error) => {
+            print_error(&error, None);
+            return exit_code_for(&error);
+        }
+    }
+    Exit::Valid
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{} is not a run directory; name one, such as runs/latest", .0.display())]
+struct NotARunDirectory(PathBuf);
+
+/// Cleans up after every run in `parent` that is not still running, and passes a description of
+/// each cleanup to `print`. Returns the exit code, and whether anything was cleaned up.
+fn clean_up_all_runs(parent: &Path, print: impl Fn(&str)) -> (Exit, bool) {
+    let (mut worst, mut any_cleaned) = (Exit::Valid, false);
+    for directory in runs_needing_cleanup(parent) {
+        match heal(&directory.leases()) {
+            Ok(done) if done.is_empty() => {}
+            Ok(done) => {
+                any_cleaned = true;
+                print(&describe_cleanup(&directory, &done));
+            }
+            Err(HealError::Alive { .. }) => {}
+            Err(error) => {
+                print_error(&error, None);
+                worst = worst.worst(exit_code_for(&error));
+            }
+        }
+    }
+    (worst, any_cleaned)
+}
+
+/// Cleans up after killed `rashomon doctor` processes, and passes a description of each cleanup to
+/// `print`. Returns the exit code, and whether anything was cleaned up.
+pub(crate) fn clean_up_doctor_leftovers(print: impl Fn(&str)) -> (Exit, bool) {
+    let (mut worst, mut any_cleaned) = (Exit::Valid, false);
+    for healed in heal_abandoned() {
+        match healed {
+            Ok(done) => {
+                any_cleaned = true;
+                print(&done.iter().map(|action| format!("doctor: {action}\n")).collect::<String>());
+            }
+            Err(error) => {
+                print_error(&error, None);
+                worst = worst.worst(exit_code_for(&error));
+            }
+        }
+    }
+    (worst, any_cleaned)
+}
+
+/// Cleans up after earlier runs in `parent` before a new run starts. Failures are printed, but do
+/// not prevent the new run.
+pub(crate) fn clean_up_earlier_runs(parent: &Path) {
+    clean_up_all_runs(parent, |actions| {
+        write_stderr(&format!("cleaning up after an earlier run: {actions}"));
+    });
+}
+
+fn describe_cleanup(directory: &RunDir, done: &[String]) -> String {
+    done.iter().map(|action| format!("{}: {action}\n", directory.path().display())).collect()
+}
+
+fn exit_code_for(error: &HealError) -> Exit {
+    match error {
+        HealError::Left { .. } => Exit::Infrastructure,
+        _ => Exit::Usage,
+    }
+}

@@ -1,0 +1,135 @@
+//! `rashomon list`: lists the valid names for options such as `--store` and `--workload`.
+
+use clap::{Args, ValueEnum};
+use rashomon_checker::collections::Collection;
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::model::Model;
+use rashomon_harness::guarantees::LINEARIZABLE;
+use rashomon_harness::workload;
+use rashomon_nemesis::FaultKind;
+use rashomon_stores::catalogue::Store;
+use rashomon_stores::raft::ReadMode;
+
+use crate::cli::{print_json, print_text};
+use crate::exit::Exit;
+use crate::zoo::table;
+
+/// List the available stores, workloads, faults, guarantees, models or bugs
+#[derive(Debug, Args)]
+pub(crate) struct ListArguments {
+    /// Category to list
+    #[arg(value_enum)]
+    category: Option<Category>,
+    /// Print as JSON on standard output
+    #[arg(long)]
+    json: bool,
+    /// Print the list of bugs as a Markdown table, as in docs/zoo.md
+    #[arg(long, conflicts_with = "json")]
+    markdown: bool,
+}
+
+/// A category that can be listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Category {
+    /// Stores and their settings, for --store
+    Stores,
+    /// Client workloads, for --workload
+    Workloads,
+    /// Fault kinds, for --nemesis
+    Faults,
+    /// Consistency guarantees, for --expect and `rashomon check --guarantees`
+    Guarantees,
+    /// Data models, for `rashomon check --model`
+    Models,
+    /// Bugs that --bug can plant in the built-in stores, and harmless changes (controls) that check
+    /// for false positives
+    Bugs,
+    /// Values of Raft's `reads` setting
+    #[value(hide = true)]
+    Reads,
+}
+
+pub(crate) fn run(arguments: &ListArguments) -> Exit {
+    match arguments.category {
+        None => {
+            print_stderr!(
+                "error: specify what to list: stores, workloads, faults, guarantees, models or bugs"
+            );
+            return Exit::Usage;
+        }
+        Some(Category::Bugs) => print_bugs(arguments),
+        Some(category) => print_names(&names_in_category(category), arguments.json),
+    }
+    let omitted: Vec<&str> = rashomon_systems::omitted().collect();
+    if arguments.category == Some(Category::Stores) && !omitted.is_empty() {
+        let names = omitted.join(", ");
+        status!("not part of this build: {names}; each needs Linux and its Cargo feature");
+    }
+    Exit::Valid
+}
+
+fn print_bugs(arguments: &ListArguments) {
+    let entries = || Store::ALL.iter().flat_map(|store| store.mutants());
+    if arguments.json {
+        print_json(&entries().collect::<Vec<_>>());
+    } else if arguments.markdown {
+        print_text(&table::markdown(entries()));
+    } else {
+        print_text(&table::catalogue(entries()));
+    }
+}
+
+/// Returns the names in `category`, each with its description.
+fn names_in_category(category: Category) -> Vec<(String, String)> {
+    let pair = |name: &str, summary: &str| (name.to_owned(), summary.to_owned());
+    match category {
+        Category::Bugs => Vec::new(),
+        Category::Reads => ReadMode::ALL.map(|mode| pair(mode.name(), "")).into(),
+        Category::Stores => {
+            let describe = |system: &rashomon_systems::SystemEntry| {
+                let settings = match system.settings {
+                    "" => String::new(),
+                    settings => format!("; settings: {settings}"),
+                };
+                (system.name.to_owned(), format!("{}{settings}", system.summary))
+            };
+            rashomon_systems::ALL.iter().map(describe).collect()
+        }
+        Category::Workloads => workload::WorkloadName::all()
+            .map(|it| match it.option_names().join(", ") {
+                options if options.is_empty() => pair(it.name, it.summary),
+                options => pair(it.name, &format!("{} (options: {options})", it.summary)),
+            })
+            .collect(),
+        Category::Faults => {
+            FaultKind::ALL.into_iter().map(|kind| pair(kind.name(), kind.summary())).collect()
+        }
+        Category::Guarantees => {
+            let others = Guarantee::ALL.iter().map(|it| it.as_str());
+            [LINEARIZABLE].into_iter().chain(others).map(|name| pair(name, "")).collect()
+        }
+        Category::Models => {
+            let objects = Model::NAMES.into_iter().map(|name| (name, Model::operations(name)));
+            let collections =
+                Collection::NAMES.into_iter().map(|name| (name, Collection::operations(name)));
+            let describe = |(name, operations): (&str, &[&str])| pair(name, &operations.join(", "));
+            let transactions =
+                crate::cli::check::transaction_models().map(|name| pair(name, "transactions"));
+            let visibility = ["comments", "sequential"].map(|name| {
+                pair(name, "checks the order in which writes become visible to readers")
+            });
+            objects.chain(collections).map(describe).chain(transactions).chain(visibility).collect()
+        }
+    }
+}
+
+fn print_names(entries: &[(String, String)], json: bool) {
+    if json {
+        return print_json(&entries.iter().map(|(name, _)| name).collect::<Vec<_>>());
+    }
+    let width = entries.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+    let line = |(name, summary): &(String, String)| {
+        format!("{}\n", format!("{name:width$}  {summary}").trim_end())
+    };
+    print_text(&entries.iter().map(line).collect::<String>());
+}

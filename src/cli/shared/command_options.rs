@@ -1,0 +1,101 @@
+//! The options that make the user's own commands the workload of `test`, `hunt` or `campaign`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rashomon_harness::commands::{self, Commands};
+use rashomon_harness::plan;
+use rashomon_harness::shell::quote;
+use rashomon_harness::system::{System, Unsuitable};
+use rashomon_harness::workload::WorkloadName;
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct CommandOptions {
+    /// Directory of test commands to run as the workload, named by prefixes such as
+    /// parallel_driver_. See docs/your-tests.md
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["workload", "command"], help_heading = "Your own tests")]
+    commands: Option<PathBuf>,
+    /// Model for the operations that the commands write to $RASHOMON_HISTORY. See `rashomon list
+    /// models`
+    #[arg(long, value_name = "MODEL", help_heading = "Your own tests")]
+    model: Option<String>,
+    /// Command to run repeatedly as the workload, such as pytest. It must exit with status 0
+    #[arg(
+        last = true,
+        value_name = "COMMAND",
+        conflicts_with = "workload",
+        help_heading = "Your own tests"
+    )]
+    command: Vec<String>,
+}
+
+impl CommandOptions {
+    /// Whether the options give commands.
+    pub(crate) fn has_commands(&self) -> bool {
+        self.commands.is_some() || !self.command.is_empty()
+    }
+
+    pub(crate) fn is_given(&self) -> bool {
+        self.has_commands() || self.model.is_some()
+    }
+
+    /// Fills in unset options from those of a campaign file. Its commands apply unless the command
+    /// line names a workload.
+    pub(crate) fn or(self, file: Self, names_workload: bool) -> Self {
+        let model = self.model.clone().or(file.model.clone());
+        CommandOptions { model, ..if self.has_commands() || names_workload { self } else { file } }
+    }
+
+    /// Returns the workloads that these options and the `named` ones select for `store`, if any.
+    pub(crate) fn workloads(
+        &self,
+        store: &dyn System,
+        named: &[String],
+    ) -> Result<Vec<WorkloadName>, Unsuitable> {
+        let own = store.own_workloads();
+        let mut workloads = match (&self.commands, &*self.command) {
+            (Some(directory), _) => {
+                let given =
+                    || Commands::Directory(directory.clone()).workload(commands::WORKLOAD, None);
+                vec![commands::find_template(&own, directory).unwrap_or_else(given)]
+            }
+            (None, []) => {
+                named.iter().map(|it| plan::workload(store, it)).collect::<Result<_, _>>()?
+            }
+            (None, words) => {
+                vec![Commands::Repeated(shell_command(words)).workload(commands::WORKLOAD, None)]
+            }
+        };
+        if let Some(model) = &self.model {
+            if workloads.is_empty() {
+                workloads.extend(own.into_iter().filter(|it| it.commands().is_some()));
+            }
+            if workloads.is_empty() || workloads.iter().any(|it| it.commands().is_none()) {
+                let why =
+                    "--model needs `-- COMMAND` or --commands; other workloads have their own";
+                return Err(Unsuitable(why.into()));
+            }
+            workloads.iter_mut().for_each(|it| *it = it.with_model(model));
+        }
+        for workload in &workloads {
+            workload
+                .commands()
+                .map_or(Ok(()), |it| it.check(workload.model))
+                .map_err(Unsuitable)?;
+        }
+        Ok(workloads)
+    }
+}
+
+/// Returns the shell command that runs `words`. A single word is one already, unless it names a file.
+fn shell_command(words: &[String]) -> String {
+    // `/bin/sh` may lack the `$'…'` in which `quote` puts control characters.
+    let quoted = |word: &String| match quote(word) {
+        plain if plain == *word => plain,
+        _ => format!("'{}'", word.replace('\'', r"'\''")),
+    };
+    match words {
+        [command] if !Path::new(command).is_file() => command.clone(),
+        _ => Vec::from_iter(words.iter().map(quoted)).join(" "),
+    }
+}

@@ -1,0 +1,85 @@
+//! The `--known` option, and its effect on a single run.
+
+use std::path::Path;
+
+use clap::Args;
+use rashomon_harness::campaign::{Cell, Ending};
+use rashomon_harness::results::Results;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::triage::{self, Evidence, KnownIssues, Leftovers, Line};
+use rashomon_report::known as report;
+use rashomon_report::terminal::Detail;
+
+use crate::cli::campaign::executor::record_with_verdict;
+use crate::cli::look;
+
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct KnownOption {
+    /// TOML file of known issues. Violations that match an entry are listed, but do not affect the
+    /// exit code. See docs/known-issues.md
+    #[arg(long, value_name = "FILE", value_parser = read_known_issues, help_heading = "Output")]
+    known: Option<KnownIssues>,
+}
+
+fn read_known_issues(path: &str) -> Result<KnownIssues, String> {
+    KnownIssues::read(Path::new(path))
+}
+
+impl KnownOption {
+    pub(crate) fn is_given(&self) -> bool {
+        self.known.is_some()
+    }
+
+    /// Returns this option if it is given, or else `other`.
+    pub(crate) fn or(self, other: Self) -> Self {
+        if self.is_given() { self } else { other }
+    }
+
+    pub(crate) fn issues(&self) -> KnownIssues {
+        self.known.clone().unwrap_or_default()
+    }
+
+    /// Returns whether a single run prints its known issues, and the entries for other violations.
+    pub(crate) fn is_shown(&self) -> bool {
+        self.is_given() || look().detail == Detail::Verbose
+    }
+
+    /// Checks the run in `directory` against the known issues.
+    pub(crate) fn check(&self, results: &Results, directory: &RunDir) -> CheckedRun {
+        let mut record = record_with_verdict(&Cell::of(&results.plan), results);
+        record.run = Some(directory.name());
+        let evidence = match self.is_shown() {
+            true => Evidence::of_run(results, directory),
+            false => Evidence::of(results, None),
+        };
+        let mut line = Line { record, evidence: Some(evidence) };
+        let (issues, was_violation) = (self.issues(), line.record.ending == Ending::Violation);
+        issues.waive(&mut line, &[directory.path().with_file_name("")]);
+        let mut leftovers = Leftovers::of(&[line.as_run()], &issues);
+        leftovers.waived.retain(|it| it.is_known_issue);
+        let is_known = was_violation && line.record.ending != Ending::Violation;
+        CheckedRun { line, leftovers, is_known }
+    }
+}
+
+/// A single run, with its known issues waived.
+pub(crate) struct CheckedRun {
+    pub(crate) line: Line,
+    leftovers: Leftovers,
+    /// Whether the run has violations, and all of them are known.
+    pub(crate) is_known: bool,
+}
+
+impl CheckedRun {
+    /// Formats the known issues, and the entries that would match the other violations.
+    pub(crate) fn text(&self) -> String {
+        let groups = triage::group(&[self.line.as_run()]);
+        let others = groups.iter().map(|it| (it.identity.title(None), it.identity.known_issue()));
+        report::run_text(&self.leftovers, &Vec::from_iter(others), self.is_known)
+    }
+
+    /// Returns a line for the run's report about each known issue that it shows.
+    pub(crate) fn notes(&self) -> impl Iterator<Item = String> {
+        self.leftovers.waived.iter().map(|it| format!("{} is {}", it.name, it.reason))
+    }
+}

@@ -1,0 +1,191 @@
+//! Code shared by the commands that run real processes: flags, progress, saving the report, and the
+//! exit code.
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use clap::Args;
+use rashomon_harness::plan::{Plan, as_given};
+use rashomon_harness::results::Results;
+use rashomon_harness::run::live::Tally;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::run::{Finished, Runner, RunnerError};
+use rashomon_harness::system::System;
+use rashomon_nemesis::parse_duration;
+use rashomon_report::save;
+use rashomon_report::terminal::{self, Look};
+
+use super::known::KnownOption;
+use super::progress::Progress;
+use super::signals::Signals;
+use crate::cli::campaign::write_junit;
+use crate::cli::setup::heal;
+use crate::cli::{look, print, print_error, print_results, printable, write_stderr};
+use crate::exit::Exit;
+
+/// Options for the output of a live run, and for when it ends.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct LiveRunOptions {
+    /// Directory in which to create the run's directory
+    #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
+    pub(crate) out: PathBuf,
+    /// Print the results as JSON on standard output
+    #[arg(long, help_heading = "Output")]
+    pub(crate) json: bool,
+    /// Write a JUnit XML report with one test case
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    pub(crate) junit: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) known: KnownOption,
+    /// Stop the run at the first violation
+    #[arg(long)]
+    until_violation: bool,
+    #[command(flatten)]
+    pub(crate) recovery: RecoveryTimeout,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct RecoveryTimeout {
+    /// Time allowed for the store to recover after all faults are healed, such as 10s. Default:
+    /// give up once the cluster's state has not changed for about 30s
+    #[arg(long = "recovery-timeout", value_name = "TIME", value_parser = parse_recovery_timeout)]
+    pub(crate) timeout: Option<Duration>,
+}
+
+fn parse_recovery_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = parse_duration(text).map_err(|error| error.to_string())?;
+    let is_long_enough = timeout >= Duration::from_secs(1);
+    is_long_enough.then_some(timeout).ok_or_else(|| "expected at least 1s".to_owned())
+}
+
+/// Executes `plan` in a new run directory, prints the results, and returns the exit code. `adjust`
+/// sets runner options that have no flag.
+pub(crate) fn execute_plan(
+    system: &dyn System,
+    plan: &Plan,
+    output: &LiveRunOptions,
+    adjust: impl FnOnce(Runner<'_>) -> Runner<'_>,
+) -> Exit {
+    heal::clean_up_earlier_runs(&output.out);
+    let prepared = RunDir::create_for(plan, &output.out).map_err(|error| {
+        let out = output.out.display();
+        format!("cannot create a run directory in {out}: {error}; choose another with --out").into()
+    });
+    let runtime = || tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let prepared: Result<_, Box<dyn Error>> = prepared.and_then(|it| Ok((it, runtime()?)));
+    let (directory, runtime) = match prepared {
+        Ok(prepared) => prepared,
+        Err(error) => {
+            print_error(&*error, None);
+            return Exit::Infrastructure;
+        }
+    };
+    let exit = runtime.block_on(async {
+        let (signals, stop) = Signals::listen();
+        let runner =
+            Runner::new(system, plan).stop_on(stop).until_violation(output.until_violation);
+        let runner = adjust(runner.recovery_timeout(output.recovery.timeout));
+        let (finished, mut exit) = run_and_save(runner, plan, &directory, &signals).await;
+        if let Some(finished) = finished {
+            exit = report_run(finished, exit, &directory, output);
+        }
+        signals.exit().map_or(exit, |signal| signal.worst(exit))
+    });
+    // A store command that hangs must not delay the exit.
+    runtime.shutdown_timeout(Duration::from_millis(500));
+    exit
+}
+
+/// Prints the results of a run that would exit with `exit` if no issue were known, and returns its
+/// exit code.
+fn report_run(
+    finished: Finished,
+    mut exit: Exit,
+    directory: &RunDir,
+    output: &LiveRunOptions,
+) -> Exit {
+    let Finished { mut judged, failure, .. } = finished;
+    let checked = output.known.check(&judged.results, directory);
+    if checked.notes().next().is_some() {
+        checked.notes().for_each(|note| judged.results.add_warning(&note));
+        let is_saved = save(&judged, directory).is_ok();
+        if checked.is_known {
+            exit = if is_saved && failure.is_none() { Exit::Valid } else { Exit::Infrastructure };
+        }
+    }
+    let is_shown = output.known.is_shown();
+    let known = if is_shown { printable(&checked.text()).into_owned() } else { String::new() };
+    if output.json {
+        let plain = Look { detail: look().detail, ..Look::default() };
+        write_stderr(&(terminal::render(&judged.results, &plain) + &known));
+        print_results(&judged.results);
+    } else {
+        print(&(terminal::render(&judged.results, &look()) + &known));
+    }
+    exit.worst(write_junit(output.junit.as_deref(), &[&checked.line]))
+}
+
+/// Prints the warnings of a run whose own summary is not printed, as in a campaign. Each kind of
+/// warning is printed once per store. A hunt varies the store's settings, and gives each run more
+/// faults than it has time for, so only its summary says what was tested.
+pub(crate) fn print_new_warnings(results: &Results, is_hunt: bool) {
+    static PRINTED: Mutex<BTreeSet<(String, String)>> = Mutex::new(BTreeSet::new());
+    let (store, seed) = (as_given(&results.plan.store), results.plan.seed);
+    let stem = |text: &str| text.split(':').next().unwrap_or(text).to_owned();
+    let is_walk = is_hunt && !results.coverage.faults.is_empty();
+    for warning in results
+        .verdict_warnings()
+        .filter(|it| !is_walk || !rashomon_harness::judge::is_about_coverage(it))
+    {
+        // The text before the colon is the same in every run.
+        let key = (if is_hunt { stem(store) } else { store.to_owned() }, stem(warning));
+        if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(key) {
+            print_stderr!("warning: {store}, seed {seed}: {}", printable(warning));
+        }
+    }
+}
+
+/// Executes the run and saves its report. Progress and errors go to standard error. Returns the
+/// results, if any, and the exit code.
+pub(crate) async fn run_and_save(
+    runner: Runner<'_>,
+    plan: &Plan,
+    directory: &RunDir,
+    signals: &Signals,
+) -> (Option<Finished>, Exit) {
+    let tally = Arc::new(Tally::default());
+    let progress = Progress::begin(plan, directory, tally.clone());
+    let outcome = runner.watch(&progress, tally).run(directory).await;
+    progress.end();
+    let mut finished = match outcome {
+        Ok(finished) => finished,
+        Err(stopped @ RunnerError::Stopped) => {
+            print_stderr!("no verdict: {stopped}");
+            return (None, signals.exit().unwrap_or(Exit::Interrupted));
+        }
+        Err(error) => {
+            print_error(
+                &error,
+                Some(&format!("the run's files are in {}", directory.path().display())),
+            );
+            return (None, if error.is_bug(plan) { Exit::Bug } else { Exit::Infrastructure });
+        }
+    };
+    let results = &mut finished.judged.results;
+    results.stopped_by = signals.received().map(str::to_owned).or(results.stopped_by.take());
+    let mut exit = Exit::from(results.verdict);
+    if let Some(failure) = &finished.failure {
+        print_error(failure, None);
+        exit = exit.worst(Exit::Infrastructure);
+    }
+    if let Err(error) = save(&finished.judged, directory) {
+        print_error(&error, None);
+        // Do not print the path of a report that was not saved.
+        finished.judged.results.run.clear();
+        exit = exit.worst(Exit::Infrastructure);
+    }
+    (Some(finished), exit)
+}

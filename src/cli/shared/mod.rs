@@ -1,0 +1,11 @@
+//! Flags, progress and signal handling that several subcommands share.
+
+pub(crate) mod command_options;
+pub(crate) mod known;
+pub(crate) mod live_run;
+pub(crate) mod progress;
+#[cfg(target_os = "linux")]
+pub(crate) mod sandbox;
+pub(crate) mod shards;
+pub(crate) mod signals;
+pub(crate) mod system;

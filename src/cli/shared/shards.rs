@@ -1,0 +1,141 @@
+//! Merges the results of shards, and writes the result files of `sim --shard` and `check --shard`.
+//!
+//! A shard of those two commands writes one file when it finishes, and starts again from the
+//! beginning if it is interrupted. Campaigns can be resumed, so they use a log instead.
+
+use std::path::{Path, PathBuf};
+use std::{fmt, fs};
+
+use rashomon_checker::verdict::Finding;
+use rashomon_harness::campaign::Shard;
+use rashomon_harness::text_file;
+use rashomon_harness::version::Versioned;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::output::OutputKind;
+
+type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
+
+/// The stored results of one or more shards of a command.
+pub(crate) trait Mergeable: Sized {
+    /// Reads the results of this kind in `directory`.
+    fn read(directory: &Path) -> Fallible<Vec<Self>>;
+
+    /// Returns the key by which results are sorted before they are merged.
+    fn position(&self) -> Shard;
+
+    /// Adds the results of other shards.
+    ///
+    /// # Errors
+    /// If they come from another command. Returns a description of each command.
+    fn add(&mut self, other: Self) -> Result<(), [String; 2]>;
+}
+
+/// Merges all results of one kind in `directories`. Returns `None` if there are none.
+pub(crate) fn merge<M: Mergeable>(directories: &[PathBuf]) -> Fallible<Option<M>> {
+    let mut parts = Vec::new();
+    for directory in directories {
+        parts.extend(M::read(directory)?);
+    }
+    parts.sort_by_key(M::position);
+    let mut parts = parts.into_iter();
+    let Some(mut merged) = parts.next() else { return Ok(None) };
+    parts.try_for_each(|part| merged.add(part)).map_err(|[one, other]| {
+        format!("cannot merge shards that come from different commands:\n  {one}\n  {other}")
+    })?;
+    Ok(Some(merged))
+}
+
+/// The command and input that were split into shards. Only results of equal work can be merged.
+pub(crate) trait Work: PartialEq + fmt::Display + Serialize + DeserializeOwned {
+    /// File name prefix of the results.
+    const PREFIX: &str;
+    /// The result of a shard.
+    type Summary: Serialize + DeserializeOwned;
+
+    /// Adds the result of a later shard to `summary`.
+    fn add(summary: &mut Self::Summary, later: Self::Summary);
+
+    /// Returns `true` if `shard` has nothing to do, and so writes no result.
+    fn is_empty_in(&self, _shard: Shard) -> bool {
+        false
+    }
+}
+
+/// The result file of a finished shard, or several merged ones.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ShardResult<W, S = <W as Work>::Summary> {
+    work: W,
+    shard: Shard,
+    pub(crate) summary: S,
+    /// The other shards that have been merged in, in ascending order.
+    #[serde(skip)]
+    added: Vec<Shard>,
+}
+
+/// Atomically writes the result file of a shard to `directory`.
+pub(crate) fn write_result<W: Work>(
+    directory: &Path,
+    (work, shard, summary): (W, Shard, &W::Summary),
+) -> Fallible<()> {
+    let path = directory.join(format!("{}-{}-of-{}.json", W::PREFIX, shard.index, shard.count));
+    let result = ShardResult { work, shard, summary, added: Vec::new() };
+    let text = serde_json::to_vec(&Versioned::new(result))?;
+    fs::create_dir_all(directory)
+        .and_then(|()| OutputKind::Shard.check(&path))
+        .and_then(|()| text_file::replace(&path, &std::process::id().to_string(), &text))
+        .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
+}
+
+impl<W: Work> ShardResult<W> {
+    fn includes(&self, shard: Shard) -> bool {
+        shard == self.shard || self.added.binary_search(&shard).is_ok()
+    }
+
+    /// Returns the finding that lists the shards without a result, if there are any.
+    pub(crate) fn incomplete(&self) -> Option<Finding> {
+        let is_complete = |shard| self.includes(shard) || self.work.is_empty_in(shard);
+        Shard::finding(&Shard::missing(self.shard.count, is_complete))
+    }
+}
+
+impl<W: Work> Mergeable for ShardResult<W> {
+    fn read(directory: &Path) -> Fallible<Vec<Self>> {
+        let entries = fs::read_dir(directory)
+            .map_err(|error| format!("cannot read {}: {error}", directory.display()))?;
+        let is_result = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            let rest = name.strip_prefix(W::PREFIX).and_then(|rest| rest.strip_prefix('-'));
+            rest.is_some_and(|rest| rest.ends_with(".json"))
+        };
+        let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+        paths.retain(is_result);
+        paths.sort();
+        let read = |path: &PathBuf| {
+            let failed = |error: &dyn fmt::Display| {
+                format!("{} is not a valid shard result: {error}", path.display())
+            };
+            let text = fs::read(path).map_err(|error| failed(&error))?;
+            Ok(serde_json::from_slice(&text).map_err(|error| failed(&error))?)
+        };
+        paths.iter().map(read).collect()
+    }
+
+    fn position(&self) -> Shard {
+        self.shard
+    }
+
+    fn add(&mut self, other: Self) -> Result<(), [String; 2]> {
+        if other.work != self.work || other.shard.count != self.shard.count {
+            return Err(
+                [&*self, &other].map(|it| format!("{}, in {} shards", it.work, it.shard.count))
+            );
+        }
+        if !self.includes(other.shard) {
+            self.added.push(other.shard);
+            W::add(&mut self.summary, other.summary);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,231 @@
+//! Argument parsers shared by several commands: the store, the number of nodes, and the fault
+//! schedule.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use rashomon_harness::plan;
+use rashomon_harness::system::{Profile, System, Unsuitable};
+use rashomon_nemesis::{ParseError, Schedule};
+use rashomon_stores::raft::{Election, ReadMode};
+use rashomon_systems::UnknownSystem;
+
+use crate::exit::Exit;
+
+/// Maximum number of nodes for any store.
+const MAX_NODES: u16 = 100;
+
+/// A store selected by name on the command line.
+#[derive(Clone)]
+pub(crate) struct SelectedStore(pub(crate) Arc<dyn System>);
+
+impl SelectedStore {
+    /// Returns the cluster size (`requested`, or the store's default) and the store's capabilities
+    /// at that size.
+    pub(crate) fn nodes_and_profile(
+        &self,
+        requested: Option<u16>,
+    ) -> Result<(u16, Profile), String> {
+        plan::profile(&*self.0, requested).map_err(|error| error.0)
+    }
+
+    /// Re-executes the command in a sandbox if the nodes need their own network namespaces, and
+    /// returns its exit code. Returns `None` if this process should run the command. If
+    /// `needs_disks` is set and the user is root, the sandbox keeps root privileges, which mounting
+    /// disks requires.
+    pub(crate) fn enter_sandbox(&self, needs_disks: bool) -> Option<Exit> {
+        #[cfg(target_os = "linux")]
+        if self.0.needs_hosts() {
+            if let Err(error) = self.0.prepare() {
+                crate::cli::print_error(&error, None);
+                return Some(Exit::Infrastructure);
+            }
+            return super::sandbox::enter(needs_disks, self.0.needs_user_ids());
+        }
+        None
+    }
+
+    /// Returns the store with `command` as its client. Only a store defined by a TOML file supports
+    /// this.
+    pub(crate) fn with_client(&self, command: &str) -> Result<Self, Box<dyn std::error::Error>> {
+        let name = self.0.name();
+        let (file, _) = name.split_once(':').unwrap_or((&name, ""));
+        if !rashomon_harness::text_file::is_toml(file) {
+            let hint = "pass a TOML store file to --store, such as store.toml";
+            return Err(format!("--client: {name} has a built-in client; {hint}").into());
+        }
+        if command.contains(['"', '\'', '\\']) {
+            let hint = "put the command into a script, or into the store file as `client`";
+            return Err(format!("--client cannot have quotes or backslashes; {hint}").into());
+        }
+        Ok(self.with_setting(&format!("client='{command}'"))?)
+    }
+
+    /// Returns the store with `setting` added.
+    pub(crate) fn with_setting(&self, setting: &str) -> Result<Self, UnknownSystem> {
+        let name = self.0.name();
+        let separator = if name.contains(':') { ',' } else { ':' };
+        format!("{name}{separator}{setting}").parse()
+    }
+
+    /// Returns the store with the settings equivalent to the deprecated flags `--reads` and
+    /// `--election`.
+    pub(crate) fn with_raft_options(
+        &self,
+        reads: Option<ReadMode>,
+        election: Option<Election>,
+    ) -> Result<Self, String> {
+        // Ignore the default read mode, which earlier releases accepted for every store.
+        let reads = reads.filter(|mode| *mode != ReadMode::default());
+        let reads = reads.map(|mode| ("reads", mode.to_string()));
+        let election = election.map(|range| ("election", range.to_string()));
+        reads.into_iter().chain(election).try_fold(self.clone(), |store, (name, value)| {
+            if self.0.name().contains(&format!("{name}=")) {
+                return Err(format!(
+                    "--{name}: the store {self} already has the setting `{name}`; remove the option or the setting"
+                ));
+            }
+            store.with_setting(&format!("{name}={value}")).map_err(|error| format!("--{name}: {error}"))
+        })
+    }
+
+    /// Checks that `bug`, if given, can be planted in this store.
+    pub(crate) fn check_bug(&self, bug: Option<&str>) -> Result<(), String> {
+        plan::check_bug(&*self.0, bug).map_err(|error| error.0)
+    }
+}
+
+impl fmt::Debug for SelectedStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self}")
+    }
+}
+
+impl fmt::Display for SelectedStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.name())
+    }
+}
+
+impl FromStr for SelectedStore {
+    type Err = UnknownSystem;
+
+    fn from_str(text: &str) -> Result<Self, UnknownSystem> {
+        rashomon_systems::find(text).map(SelectedStore)
+    }
+}
+
+/// Parses a number of nodes.
+pub(crate) fn parse_node_count(text: &str) -> Result<u16, String> {
+    let count = text.parse().ok().filter(|count| (1..=MAX_NODES).contains(count));
+    count.ok_or_else(|| format!("expected a number from 1 to {MAX_NODES}"))
+}
+
+/// The value of `--schedule`. Its roles and node names have a meaning only once the store is known.
+#[derive(Clone, Debug)]
+pub(crate) struct ScheduleArgument {
+    steps: String,
+    /// The text of the option: `steps`, or the name of their file.
+    argument: String,
+}
+
+impl ScheduleArgument {
+    /// Returns the schedule for `store`.
+    pub(crate) fn for_store(&self, store: &SelectedStore) -> Result<Schedule, Unsuitable> {
+        let steps = plan::expand_roles(&self.steps, &*store.0)?;
+        self.check(Schedule::parse_with_names(&steps, &store.0.node_names()))
+            .map_err(|error| Unsuitable(format!("--schedule: {error}")))
+    }
+
+    fn read(argument: &str) -> Result<Self, String> {
+        Ok(ScheduleArgument { steps: read_schedule_text(argument)?, argument: argument.to_owned() })
+    }
+
+    /// Refuses random faults, and adds the name of the file to an error.
+    fn check(&self, parsed: Result<Schedule, ParseError>) -> Result<Schedule, String> {
+        let ScheduleArgument { steps, argument } = self;
+        let file = if steps == argument { String::new() } else { format!("{argument}: ") };
+        let schedule = parsed.map_err(|error| format!("{file}{error}"))?;
+        match schedule.random_arguments() {
+            Some(arguments) => Err(format!("{file}for random faults, use {arguments} instead")),
+            None => Ok(schedule),
+        }
+    }
+}
+
+/// Parses the schedule of a live run, given inline or as a file name.
+pub(crate) fn parse_live_schedule(text: &str) -> Result<ScheduleArgument, String> {
+    let argument = ScheduleArgument::read(text)?;
+    match argument.steps.parse::<Schedule>() {
+        Err(error) if error.expects_nodes() || plan::names_roles(&argument.steps) => Ok(argument),
+        parsed => argument.check(parsed).map(|_| argument),
+    }
+}
+
+/// Like [`parse_live_schedule`], but a store's own roles and node names are not allowed.
+pub(crate) fn parse_schedule(text: &str) -> Result<Schedule, String> {
+    let argument = ScheduleArgument::read(text)?;
+    argument.check(argument.steps.parse())
+}
+
+/// Returns `text` if it starts like a schedule, or else the contents of the file that it names.
+fn read_schedule_text(text: &str) -> Result<String, String> {
+    let words = ["at ", "every ", "list ", "seed ", "space ", "then ", "when "];
+    if words.iter().any(|word| text.trim_start().starts_with(word)) {
+        return Ok(text.to_owned());
+    }
+    rashomon_harness::text_file::read(text.as_ref()).map_err(|error| {
+        format!("cannot read the file {text}: {error}; an inline schedule begins with `at` or `then`, as in `at 2s heal`")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    fn nodes_and_profile(store: &str, nodes: Option<u16>) -> Result<(u16, Profile), String> {
+        store.parse::<SelectedStore>().expect(store).nodes_and_profile(nodes)
+    }
+
+    #[test]
+    fn single_node_store_rejects_more_nodes_and_partitions() {
+        let nodes = |store, requested| nodes_and_profile(store, requested).map(|(nodes, _)| nodes);
+        assert_eq!(nodes("raft", None), Ok(5));
+        assert_eq!(nodes("raft", Some(3)), Ok(3));
+        assert_eq!(nodes("single", None), Ok(1));
+        assert!(nodes("single", Some(3)).is_err() && nodes("eventual:r=4", Some(3)).is_err());
+        let kinds = |store, requested: Option<&str>| {
+            let mut request = plan::Request::default();
+            request.nemesis = requested.map(|text| text.parse().expect("kinds of fault"));
+            let system = rashomon_systems::find(store).expect(store);
+            request.plan(&*system).map(|plan| plan.faults.kinds().to_string())
+        };
+        assert_eq!(kinds("raft", None), Ok("partition".into()));
+        assert_eq!(kinds("single", None), Ok("kill".into()));
+        assert_eq!(kinds("single", Some("none")), Ok("none".into()));
+        assert_eq!(kinds("single", Some("all")), Ok("kill,pause,clock,disk,restart,cpu".into()));
+        assert!(kinds("single", Some("partition,kill")).is_err());
+        assert!(kinds("single", Some("kill,membership")).is_err());
+    }
+
+    #[test]
+    fn schedule_with_unsupported_steps_is_rejected() {
+        let check = |store: &str, steps: &str| {
+            let (nodes, profile) = nodes_and_profile(store, None).expect("a valid store");
+            let schedule = parse_schedule(steps).expect("a schedule");
+            plan::check_schedule(&schedule, &profile, nodes, Duration::from_secs(5))
+                .map_err(|error| error.0)
+        };
+        assert_eq!(check("raft", "at 2s add"), Ok(()));
+        assert!(
+            check("eventual", "at 2s add")
+                .unwrap_err()
+                .contains("does not support membership changes")
+        );
+        assert!(check("raft", "at 9s heal").unwrap_err().contains("time limit"));
+        assert!(check("raft", "at 2s kill n9").is_err());
+    }
+}

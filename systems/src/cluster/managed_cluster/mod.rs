@@ -1,0 +1,747 @@
+//! Starts and controls clusters of third-party databases. Each node runs the database's own binary
+//! in its own network namespace, on a virtual network that is created for the test run
+//! ([`rashomon_nemesis::hosts`]).
+//!
+//! A database defines how its nodes start ([`Database`]) and how to talk to them ([`DatabaseApi`]). This
+//! module starts the nodes, injects faults and monitors the processes.
+
+mod database;
+mod setup_jobs;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use rashomon_checker::consistency::Clocks;
+use rashomon_checker::verdict::Finding;
+use rashomon_harness::guarantees::Guarantees;
+use rashomon_harness::judge::Caveat;
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::node_data;
+use rashomon_harness::run::orders::{Member, Reply, Task};
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{
+    Applied, BoxFuture, Client, Cluster, CommandEnvironment, Leader, Membership, Profile,
+    Survivors, SystemError, Unsettled, Unsuitable,
+};
+use rashomon_harness::workload::Generator;
+use rashomon_nemesis::hosts::{Confinement, Hosts, HostsError};
+use rashomon_nemesis::{
+    Action, CleanupJournal, CrashPoint, DiskError, Exchange, FaultKind, FaultKinds, Guest,
+    GuestCommand, Hit, InjectError, Injector, KeptFaults, Launch, Node, NodeProcess, Shutdown,
+    Supervisor, Volume,
+};
+
+use crate::client::api::{ClusterHandle, Endpoint, Endpoints};
+use crate::cluster::after_restart::AfterRestartTasks;
+use crate::cluster::faults::FaultTracker;
+use crate::cluster::monitor::{DataLossFault, Monitor, ReplicaProperties, startup_failure_lines};
+use crate::cluster::supervision::{self, NodeSupervisors};
+use crate::cluster::upgrade;
+use crate::databases::server_version;
+
+pub(crate) use database::{Database, MembershipRequest, MembershipResult, ProcessState};
+use setup_jobs::SetupJobs;
+
+/// Timeout for the cluster to start serving. It is long, so that a busy machine does not cause a
+/// spurious failure.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Size of a node's virtual disk, in bytes.
+const VIRTUAL_DISK_BYTES: u64 = 4 << 30;
+/// Time that a node gets to exit at the end of a test run. It is short because the data is
+/// discarded anyway.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The operations that most databases support. An operation without a native request is implemented
+/// as a read and a conditional write.
+pub(crate) const FUNCTIONS: &[&str] =
+    &["read", "get", "write", "cas", "append", "add", "increment", "txn", "transfer"];
+
+/// Returns the kinds of fault that can be injected into any process that runs in its own network
+/// namespace.
+pub(crate) fn supported_faults() -> FaultKinds {
+    let kinds = [
+        FaultKind::Partition,
+        FaultKind::Link,
+        FaultKind::Kill,
+        FaultKind::Restart,
+        FaultKind::Pause,
+        FaultKind::Cpu,
+        FaultKind::Clock,
+    ];
+    FaultKinds(kinds.into())
+}
+
+/// Returns the default capabilities of a database. Each database overrides the name, the guarantees
+/// and any capability that differs.
+pub(crate) fn default_profile() -> Profile {
+    Profile {
+        name: String::new(),
+        functions: FUNCTIONS,
+        faults: supported_faults(),
+        guarantees: Guarantees::only([], Clocks::PERFECT),
+        has_leader: true,
+        changes_members: false,
+        hands_over: false,
+        retries_safe: false,
+        survives_disk_loss: false,
+        trusts_clocks: false,
+    }
+}
+
+/// Returns the data directory of `node`. The directory is on an in-memory file system, because
+/// databases preallocate large logs, which is slow on a real disk. Several test runs may share that
+/// file system, so the path contains a hash of the run directory. A hash keeps the path short, as
+/// the path of a Unix socket is limited to 107 bytes.
+pub(crate) fn data_directory(directory: &RunDir, node: Node) -> PathBuf {
+    let mut hasher = DefaultHasher::new();
+    directory.path().hash(&mut hasher);
+    format!("/run/rashomon/{:016x}/{node}", hasher.finish()).into()
+}
+
+/// Returns the directory for files that the nodes of a run share. Disk faults do not affect it.
+pub(crate) fn shared_directory(directory: &RunDir) -> PathBuf {
+    data_directory(directory, Node(1)).with_file_name("shared")
+}
+
+/// Returns the directory for the temporary files of a sandboxed node. Disk faults do not affect
+/// this directory.
+pub(crate) fn scratch_directory(data: &Path) -> PathBuf {
+    data.with_extension("scratch")
+}
+
+/// Returns the path at which a node's data is preserved after its cluster has stopped.
+fn preserved_data_path(data: &Path) -> PathBuf {
+    data.with_extension("left")
+}
+
+/// Returns a file system sandbox in which a node can write only to its data directory and to the
+/// directory of its log.
+pub(crate) fn confinement(launch: &Launch, working_directory: &Path) -> Confinement {
+    let mut confinement =
+        Confinement::new(&launch.data, &scratch_directory(&launch.data), working_directory);
+    launch.log.parent().into_iter().for_each(|node_dir| confinement.allow_writes(node_dir));
+    let words = launch.args.iter().map(Path::new).chain([&*launch.program]);
+    words.filter(|word| word.is_absolute()).for_each(|path| confinement.keep_visible(path));
+    confinement
+}
+
+/// Saves the database's documented anomalies in the run directory, so that the verdict can mention
+/// them.
+fn save_caveats(database: &impl Database, directory: &RunDir) -> Result<(), SystemError> {
+    let caveats = database.caveats();
+    if caveats.is_empty() {
+        return Ok(());
+    }
+    let what = format!("cannot write {}", directory.caveats().display());
+    Caveat::save(&caveats, directory).map_err(|source| SystemError::Io { what, source })
+}
+
+/// Mounts a separate file system for a node's data, so that full-disk and power-loss faults can be
+/// injected. The file system is backed by a sparse file.
+fn attach_disk(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), InjectError> {
+    let (data, journal) = (data_directory(directory, node), CleanupJournal::none());
+    let volume = std::fs::create_dir_all(&data)
+        .map_err(|source| DiskError::Io { path: data.clone(), source })
+        .and_then(|()| {
+            Volume::create(&data, &data.with_extension("disk"), VIRTUAL_DISK_BYTES, &journal)
+        });
+    hosts.attach_disk(node, volume.map_err(HostsError::from)?);
+    Ok(())
+}
+
+/// Returns the endpoint at which clients reach `node`.
+fn endpoint(hosts: &Hosts, database: &impl Database, node: Node) -> Endpoint {
+    Endpoint { node, address: (hosts.address(node), database.port_of(node)).into() }
+}
+
+/// Creates the directory of `node`, then calls `launch` to write its files and build its command.
+fn prepare_node_launch(
+    directory: &RunDir,
+    node: Node,
+    launch: impl FnOnce() -> io::Result<Launch>,
+) -> Result<Launch, SystemError> {
+    let node_dir = directory.node(&node.to_string());
+    let what = format!("cannot write to {}", node_dir.display());
+    std::fs::create_dir_all(&node_dir).map_err(|source| SystemError::Io { what, source })?;
+    launch().map_err(|source| SystemError::Io { what: format!("cannot prepare {node}"), source })
+}
+
+/// Creates the directory through which `node` sends its assertions. A confined node can write to it.
+fn attach_exchange(hosts: &mut Hosts, node: Node, launch: &Launch) -> Result<(), SystemError> {
+    let exchange = Exchange::create(&scratch_directory(&launch.data).join("exchange"), true);
+    let failed = |source| SystemError::Io { what: format!("cannot prepare {node}"), source };
+    exchange.map(|exchange| hosts.attach_exchange(node, exchange)).map_err(failed)
+}
+
+/// Starts a node's process in the node's network namespace.
+fn start_process(
+    hosts: &mut Hosts,
+    database: &impl Database,
+    supervision: &NodeSupervisors,
+    node: Node,
+    mut launch: Launch,
+) -> Result<NodeProcess, SystemError> {
+    attach_exchange(hosts, node, &launch)?;
+    supervision.attach_supervisor(hosts, node, &launch)?;
+    let mut confinement = database.confinement(endpoint(hosts, database, node), &launch);
+    supervision.watch_files(node, &launch, confinement.as_ref());
+    if let Some(upgrade) = database.upgrade() {
+        let what = format!("cannot prepare the upgrade of {node}");
+        let prepared = upgrade.launch_through_symlink(node, &mut launch, confinement.as_mut());
+        prepared.map_err(|source| SystemError::Io { what, source })?;
+    }
+    Ok(hosts.start(node, launch, confinement)?)
+}
+
+/// A running cluster of a database.
+#[derive(Debug)]
+pub(crate) struct ManagedCluster<D> {
+    handle: ClusterHandle<D>,
+    faults: FaultTracker<Hosts>,
+    directory: RunDir,
+    /// Whether each node has its own virtual disk.
+    has_disks: bool,
+    supervision: NodeSupervisors,
+    /// The data directories of the nodes.
+    data: Vec<(Node, PathBuf)>,
+    /// Whether the data is preserved when the cluster stops.
+    preserves_data: bool,
+    /// Time from the start of the first node until the cluster was serving requests.
+    startup_duration: Duration,
+    restarts: AfterRestartTasks,
+    jobs: SetupJobs,
+}
+
+impl<D: Database> ManagedCluster<D> {
+    /// Starts the nodes of a plan and waits until they serve.
+    pub(crate) async fn start(
+        database: D,
+        plan: &Plan,
+        directory: &RunDir,
+    ) -> Result<Self, SystemError> {
+        save_caveats(&database, directory)?;
+        let stages = database.start_groups(plan.nodes);
+        let mut hosts = Hosts::open(stages.concat()).await.map_err(InjectError::from)?;
+        hosts.add_fixed_addresses(&database.fixed_addresses()).await.map_err(InjectError::from)?;
+        let has_disks = plan.faults.needs_disks() && rashomon_nemesis::is_real_root();
+        if has_disks {
+            Node::first(plan.nodes)
+                .try_for_each(|node| attach_disk(&mut hosts, directory, node))?;
+        }
+        let supervision = NodeSupervisors::new(plan, has_disks);
+        let endpoint = |node| endpoint(&hosts, &database, node);
+        let endpoints: Endpoints = Node::first(plan.nodes).map(endpoint).collect();
+        let mut rules = database.monitoring_rules();
+        if database.faults_that_may_lose_data().contains(&DataLossFault::DamagedFiles) {
+            rules = rules.trusting_its_files();
+        }
+        let monitor = Monitor::new(rules);
+        let auxiliary = Node::first(plan.nodes).filter(|it| database.is_auxiliary(*it)).collect();
+        let mut cluster = ManagedCluster {
+            handle: ClusterHandle::new(database, endpoints, plan),
+            faults: FaultTracker::new(
+                Injector::new(hosts, Vec::new()).seeded(plan.seed).damaging_any_file(),
+                monitor,
+            ),
+            directory: directory.clone(),
+            has_disks,
+            supervision,
+            data: Vec::new(),
+            preserves_data: false,
+            startup_duration: Duration::ZERO,
+            restarts: AfterRestartTasks::default(),
+            jobs: SetupJobs::default(),
+        };
+        cluster.faults.auxiliary = auxiliary;
+        let started = Instant::now();
+        let served = cluster.start_in_stages(&stages).await;
+        cluster.startup_duration = served.as_ref().map_or(Duration::ZERO, |()| started.elapsed());
+        let hosts = cluster.faults.injector.hosts();
+        if let Err(error) = cluster.supervision.on_first_start_finished(hosts, served) {
+            let nodes = cluster.faults.injector.nodes();
+            if matches!(error, SystemError::NotServing { .. })
+                && let Err(unsettled) = cluster.handle.settled(&nodes, &BTreeSet::new()).await
+            {
+                return Err(SystemError::Missing(format!("{}: {error}", unsettled.why)));
+            }
+            return Err(error);
+        }
+        server_version::note_versions(&plan.store, directory).await;
+        // Sync all disks, so that a power loss can only lose writes made after startup.
+        hosts.sync_disks().map_err(InjectError::from)?;
+        Node::first(plan.nodes).for_each(|node| cluster.supervision.begin_work(hosts, node));
+        Ok(cluster)
+    }
+
+    async fn start_in_stages(&mut self, stages: &[Vec<Node>]) -> Result<(), SystemError> {
+        let (database, endpoints) = (self.handle.api.clone(), self.handle.members.current());
+        for nodes in stages {
+            for &node in nodes {
+                let launch = || database.launch(node, &endpoints, &self.directory);
+                let launch = prepare_node_launch(&self.directory, node, launch)?;
+                match endpoints.iter().find(|it| it.node == node) {
+                    Some(endpoint) => self.launch(*endpoint, launch).await?,
+                    None => {
+                        let hosts = self.faults.injector.hosts_mut();
+                        attach_exchange(hosts, node, &launch)?;
+                        self.jobs.start(hosts, &self.handle.api, node, launch)?;
+                    }
+                }
+            }
+            self.wait_for_startup(database.wait_for_start_group(nodes, &endpoints), false).await?;
+        }
+        self.wait_for_startup(database.set_up(&endpoints), true).await
+    }
+
+    /// Starts the process of a node, and begins to monitor it.
+    async fn launch(
+        &mut self,
+        Endpoint { node, address }: Endpoint,
+        launch: Launch,
+    ) -> Result<(), SystemError> {
+        server_version::note_launch(&launch);
+        self.data.push((node, launch.data.clone()));
+        self.faults.monitor.watch(node, launch.log.clone(), Some(address));
+        if self.handle.api.may_complete(node) {
+            self.faults.monitor.allow_completion(node);
+        }
+        let hosts = self.faults.injector.hosts_mut();
+        let process = start_process(hosts, &self.handle.api, &self.supervision, node, launch)?;
+        self.faults.monitor.set_supervisor(node, hosts.supervisors().get(&node).cloned());
+        self.faults.injector.join(process);
+        if let factor @ 2.. = self.handle.api.timer_speed() {
+            self.faults.injector.speed_up_timers(node, factor).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the future `set_up` to complete and, if `must_serve` is set, for the cluster to
+    /// serve requests. Fails if a node exits in the meantime.
+    async fn wait_for_startup(
+        &mut self,
+        mut set_up: BoxFuture<'static, Result<(), SystemError>>,
+        must_serve: bool,
+    ) -> Result<(), SystemError> {
+        let (mut started, mut is_set_up) = (Instant::now(), false);
+        loop {
+            if is_set_up && (!must_serve || self.handle.is_serving().await) {
+                return Ok(());
+            }
+            // A crash point may have restarted a node.
+            for (node, pid) in self.faults.injector.pids() {
+                self.handle.api.on_process(node, ProcessState::Running(pid));
+            }
+            let failed_job = self.jobs.poll(self.faults.injector.hosts(), &self.handle.api)?;
+            let is_failure = |(node, status): &(Node, ExitStatus)| {
+                !status.success() || !self.handle.api.may_complete(*node)
+            };
+            if let Some((node, status)) =
+                self.faults.injector.crashed()?.into_iter().find(is_failure).or(failed_job)
+            {
+                return Err(self.startup_failure(node, status));
+            }
+            if is_set_up && started.elapsed() > START_TIMEOUT {
+                let (seconds, logs) =
+                    (START_TIMEOUT.as_secs(), self.directory.path().join("nodes"));
+                return Err(SystemError::NotServing { seconds, logs });
+            }
+            tokio::select! {
+                done = &mut set_up, if !is_set_up => {
+                    done?;
+                    (started, is_set_up) = (Instant::now(), true);
+                }
+                Some(hit) = self.supervision.wait_for_first_start_crash_point() => self.crash_and_restart_at(&hit).await?,
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
+            }
+        }
+    }
+
+    /// Returns the error for a process that exited with `status` during the first start.
+    fn startup_failure(&self, node: Node, status: ExitStatus) -> SystemError {
+        let log = self.directory.node(&node.to_string()).join("log");
+        let quoted: String =
+            startup_failure_lines(&log).iter().map(|line| format!("\n  {line}")).collect();
+        let intro = if quoted.is_empty() { "" } else { " and logged" };
+        let mut reason = format!("the process ended with {status}{intro}{quoted}");
+        reason += &self
+            .handle
+            .api
+            .startup_advice(node, status)
+            .map(|it| format!("\n  {it}"))
+            .unwrap_or_default();
+        if quoted.contains("Read-only file system") {
+            reason += "\n  confined nodes can write only to their own directories; a store file can \
+                       add directories with `private_directories` (docs/your-store.md#confinement)";
+        }
+        SystemError::NotUp { node, reason, log }
+    }
+
+    /// Crashes and restarts a node that has hit a crash point during its first start.
+    async fn crash_and_restart_at(&mut self, hit: &Hit) -> Result<(), SystemError> {
+        let Some(step) = &mut self.supervision.first_start else { return Ok(()) };
+        for action in step.hold_then_crash_actions(hit).await {
+            self.apply(&action, None, &[]).await?;
+        }
+        Ok(())
+    }
+
+    /// Starts a joining node. Clients do not contact it until it is a member.
+    async fn start_joining_node(&mut self, node: Node) -> Result<(), SystemError> {
+        let hosts = self.faults.injector.hosts_mut();
+        hosts.add(node).await.map_err(InjectError::from)?;
+        if self.has_disks {
+            attach_disk(hosts, &self.directory, node)?;
+        }
+        let (hosts, database) = (self.faults.injector.hosts(), &self.handle.api);
+        let endpoint = endpoint(hosts, database, node);
+        self.handle.members.add_joining(endpoint);
+        let endpoints = self.handle.members.current();
+        let launch = prepare_node_launch(&self.directory, node, || {
+            database.launch_joining(node, &endpoints, &self.directory)
+        })?;
+        self.launch(endpoint, launch).await?;
+        self.faults.monitor.set_member(node, false);
+        self.supervision.begin_joining(self.faults.injector.hosts(), node);
+        Ok(())
+    }
+
+    /// Detects restarted nodes by comparing their process ids with those in `before`, and starts
+    /// their after-restart steps.
+    fn start_after_restart_steps(&mut self, before: &[(Node, u32)]) {
+        let (database, endpoints) = (&self.handle.api, self.handle.members.current());
+        let after = self.faults.injector.pids();
+        self.supervision.on_pids_changed(before, &after);
+        self.restarts.on_pids_changed(before, &after, |node, progress| {
+            database.after_restart(
+                *endpoints.iter().find(|it| it.node == node)?,
+                &endpoints,
+                progress,
+            )
+        });
+    }
+
+    /// Returns the nodes that cannot respond because they are down or paused.
+    fn unresponsive(&self) -> BTreeSet<Node> {
+        let injector = &self.faults.injector;
+        injector.cluster(None).down.into_iter().chain(injector.paused()).collect()
+    }
+}
+
+impl<D: Database> Cluster for ManagedCluster<D> {
+    fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
+        self.handle.client(number, process)
+    }
+
+    fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
+        Box::pin(async {
+            let sent_at = Instant::now();
+            let leader = self.handle.leader(&self.unresponsive()).await?;
+            self.faults.monitor.check_leader_term(leader, sent_at);
+            Some(leader)
+        })
+    }
+
+    fn apply<'a>(
+        &'a mut self,
+        action: &'a Action,
+        fault: Option<u64>,
+        ends: &'a [u64],
+    ) -> BoxFuture<'a, Result<Applied, SystemError>> {
+        Box::pin(async move {
+            let Action::Add(nodes) = action else {
+                let before = self.faults.injector.pids();
+                self.supervision.before_action(self.faults.injector.hosts(), action, &before);
+                let mut applied = self.faults.apply_or_skip(action, (fault, ends)).await?;
+                self.start_after_restart_steps(&before);
+                self.supervision.after_action(
+                    self.faults.injector.hosts(),
+                    action,
+                    fault,
+                    &mut applied,
+                )?;
+                return Ok(applied);
+            };
+            for node in nodes {
+                self.start_joining_node(*node).await?;
+            }
+            Ok(Applied::default())
+        })
+    }
+
+    fn apply_keeping<'a>(
+        &'a mut self,
+        action: &'a Action,
+        kept: &'a KeptFaults,
+        ends: &'a [u64],
+    ) -> BoxFuture<'a, Result<Applied, SystemError>> {
+        Box::pin(async move {
+            let before = self.faults.injector.pids();
+            let applied = self.faults.apply_or_skip_keeping(action, kept, (None, ends)).await;
+            self.start_after_restart_steps(&before);
+            applied
+        })
+    }
+
+    fn arm(
+        &self,
+        nodes: &BTreeSet<Node>,
+        point: &CrashPoint,
+    ) -> Result<BoxFuture<'static, Hit>, Unsuitable> {
+        if let Some(earlier_hit) = self
+            .supervision
+            .first_start
+            .as_ref()
+            .and_then(|it| it.take_crash_point_result(nodes, point))
+        {
+            return earlier_hit;
+        }
+        supervision::arm_crash_point(
+            self.faults.injector.hosts(),
+            self.faults.monitor.clone(),
+            nodes,
+            point,
+        )
+    }
+
+    fn took_effect(&self, faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
+        Box::pin(async {
+            let impacts = self.faults.injector.hosts().impacts().await.unwrap_or_default();
+            self.faults.took_effect(faults, &impacts)
+        })
+    }
+
+    fn admin(&self, action: &str, node: Node) -> BoxFuture<'static, Result<String, String>> {
+        match self.handle.api.upgrade().filter(|_| action == upgrade::UPGRADE_ACTION) {
+            Some(upgrade) => Box::pin(std::future::ready(upgrade.switch_to_new_binary(node))),
+            None => self.handle.admin(action, node),
+        }
+    }
+
+    fn custom_fault(
+        &self,
+        name: &str,
+        node: Node,
+        is_active: bool,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        let pid = self.processes().into_iter().find(|it| it.0 == node).map(|it| it.1);
+        self.handle.custom_fault(name, (node, pid), is_active)
+    }
+
+    fn internal_nodes(&self) -> BTreeSet<Node> {
+        self.handle.internal_nodes()
+    }
+
+    fn node_names(&self) -> Vec<String> {
+        self.handle.api.node_names()
+    }
+
+    fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
+        self.handle.api.generator(plan)
+    }
+
+    fn command_environment(&self) -> CommandEnvironment {
+        let monitor = self.faults.monitor.clone();
+        CommandEnvironment {
+            exchanges: self.faults.injector.hosts().exchanges().clone(),
+            excuses: Some(Arc::new(move |node, started| monitor.excuse_command(node, started))),
+            ..self.handle.command_environment()
+        }
+    }
+
+    fn start_command(&self, node: Node, command: &GuestCommand) -> io::Result<Option<Guest>> {
+        let guest = self.faults.injector.start_guest(node, command)?;
+        if guest.is_none()
+            && self.handle.api.may_complete(node)
+            && !self.unresponsive().contains(&node)
+        {
+            return Err(io::Error::other(
+                "its service has exited; give that a command that keeps running, such as `sleep infinity`",
+            ));
+        }
+        Ok(guest)
+    }
+
+    fn sync_data(&self) -> Result<(), SystemError> {
+        let hosts = self.faults.injector.hosts();
+        hosts.supervisors().values().for_each(Supervisor::begin_work);
+        Ok(hosts.sync_disks().map_err(InjectError::from)?)
+    }
+
+    fn patience(&self) -> Duration {
+        // Allow at least twice the initial startup time: a restarting node shows no progress, and
+        // on a busy machine a restart can take as long as the first start.
+        self.handle.api.recovery_timeout().max(2 * self.startup_duration)
+    }
+
+    fn processes(&self) -> Vec<(Node, u32)> {
+        self.faults.injector.pids()
+    }
+
+    fn take_findings(&self) -> Vec<Finding> {
+        let database = &self.handle.api;
+        for finding in database.take_findings() {
+            self.faults
+                .monitor
+                .report_replica_finding(finding, database.faults_that_may_lose_data());
+        }
+        let mut findings = self.faults.take_findings();
+        findings.extend(self.supervision.take_findings(self.faults.injector.hosts()));
+        findings
+    }
+
+    fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
+        Box::pin(async {
+            let (database, endpoints) = (&self.handle.api, self.handle.members.current());
+            database.undo_interrupted_admin_action(&endpoints).await;
+            if let Some(why) = self.restarts.unfinished() {
+                return Err(Unsettled { why, state: 0 });
+            }
+            let settled = self.handle.settled(nodes, &self.unresponsive()).await;
+            let is_damaged = self.faults.monitor.was_injected(DataLossFault::DamagedFiles);
+            // If the nodes have not yet applied the same log, pass an empty set of replicas to the
+            // monitor. That makes it forget any difference that it saw earlier.
+            let queried = endpoints.iter().filter(|it| settled.is_ok() && nodes.contains(&it.node));
+            let queried = queried.map(|at| async move {
+                (at.node, database.replica_properties(*at, is_damaged).await)
+            });
+            let replicas: BTreeMap<Node, ReplicaProperties> =
+                join_all(queried).await.into_iter().collect();
+            let compared = self
+                .faults
+                .monitor
+                .compare_replicas(&replicas, database.faults_that_may_lose_data());
+            settled.map_err(|unsettled| self.faults.monitor.explain(nodes, unsettled))?;
+            compared.map_err(|why| {
+                let mut hasher = DefaultHasher::new();
+                why.hash(&mut hasher);
+                Unsettled { why, state: hasher.finish() }
+            })
+        })
+    }
+
+    fn survivors<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Option<Survivors>> {
+        Box::pin(async {
+            let unresponsive = &self.unresponsive() | &self.faults.monitor.exited_nodes();
+            Some(self.handle.survivors(nodes, &unresponsive).await)
+        })
+    }
+
+    fn members(&self) -> BoxFuture<'_, Vec<Member>> {
+        Box::pin(async {
+            let (statuses, endpoints) =
+                (self.handle.statuses(&self.unresponsive()).await, self.handle.members.current());
+            let mut members = Vec::new();
+            for endpoint in endpoints.iter() {
+                let Some(Some(status)) = statuses.get(&endpoint.node) else { continue };
+                let all = || endpoints.iter().map(|endpoint| endpoint.node).collect();
+                members.push(Member {
+                    node: endpoint.node,
+                    leads: self.handle.api.has_leader().then_some(status.leads),
+                    term: status.term,
+                    voters: self.handle.api.voters(*endpoint).await.unwrap_or_else(all),
+                    learners: Vec::new(),
+                    damaged: false,
+                });
+            }
+            members
+        })
+    }
+
+    fn order(&self, node: Node, task: Task) -> BoxFuture<'static, Reply> {
+        let (Task::Add(target)
+        | Task::Remove(target)
+        | Task::Retire(target)
+        | Task::Transfer(target)) = task;
+        let endpoint = |node| endpoint(self.faults.injector.hosts(), &self.handle.api, node);
+        let (at, target) = (endpoint(node), endpoint(target));
+        let request =
+            MembershipRequest { at, task, target, members: self.handle.members.current() };
+        let response = self.handle.api.change_members(request, &self.directory);
+        let (members, monitor) = (self.handle.members.clone(), self.faults.monitor.clone());
+        if matches!(task, Task::Remove(_) | Task::Retire(_)) {
+            // Mark the node as a non-member now, so that its exit is not reported as a crash. It
+            // may exit before the reply to the removal arrives, or without any reply.
+            self.faults.check_nodes();
+            monitor.set_member(target.node, false);
+        }
+        Box::pin(async move {
+            let result = response.await;
+            match (task, result) {
+                (Task::Add(_), MembershipResult::Reply(Reply::Done)) => {
+                    members.mark_joined(target.node);
+                    monitor.set_member(target.node, true);
+                }
+                (_, MembershipResult::Gone) => members.remove_node(target.node),
+                _ => {}
+            }
+            match result {
+                MembershipResult::Reply(reply) => reply,
+                // The cluster continues without the node, so the request counts as complete.
+                MembershipResult::Gone => Reply::Done,
+            }
+        })
+    }
+
+    fn note(&mut self, change: Membership) {
+        let (Membership::Left(node) | Membership::Stays(node) | Membership::Retired(node)) = change;
+        let stays = matches!(change, Membership::Stays(_));
+        let injector = &mut self.faults.injector;
+        injector.set_removed(node, !stays);
+        if !stays {
+            self.handle.members.remove_node(node);
+        }
+        if matches!(change, Membership::Retired(_)) {
+            injector.retire(node);
+            self.faults.monitor.forget(node);
+        }
+    }
+
+    fn leave_data(&mut self) -> Vec<(Node, PathBuf)> {
+        self.preserves_data = true;
+        self.data.iter().map(|(node, data)| (*node, preserved_data_path(data))).collect()
+    }
+
+    fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async {
+            self.supervision.save_warning(&self.directory);
+            self.handle.api.heal_custom_faults().await;
+            self.supervision
+                .save_reached_crash_points(self.faults.injector.hosts(), &self.directory);
+            if self.preserves_data && self.has_disks {
+                // The virtual disks are destroyed when the fault injector stops, so copy the data
+                // first. Data that cannot be copied is later reported as missing.
+                let kill = Action::Shutdown(
+                    Shutdown::Kill,
+                    self.processes().iter().map(|it| it.0).collect(),
+                );
+                let _ = self.faults.apply_or_skip(&kill, (None, &[])).await;
+                self.data
+                    .iter()
+                    .for_each(|(_, data)| _ = node_data::copy(data, &preserved_data_path(data)));
+            }
+            // Nodes that did not shut down cleanly were killed, so errors need no handling.
+            let waits = self.preserves_data || self.handle.api.needs_clean_exit();
+            let grace = if waits { SHUTDOWN_TIMEOUT } else { Duration::ZERO };
+            let _ = self.faults.injector.stop(grace).await;
+            drop(self.jobs);
+            let _ = std::fs::remove_dir_all(shared_directory(&self.directory));
+            for (_, data) in self.data {
+                if self.preserves_data && !self.has_disks {
+                    let _ = std::fs::rename(&data, preserved_data_path(&data));
+                }
+                // Errors are ignored: the data is on an in-memory file system, which is freed when
+                // the sandbox exits.
+                let _ = std::fs::remove_dir_all(&data);
+                let _ = std::fs::remove_dir_all(scratch_directory(&data));
+                let _ = std::fs::remove_file(data.with_extension("disk"));
+            }
+        })
+    }
+}

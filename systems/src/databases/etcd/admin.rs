@@ -1,0 +1,139 @@
+//! Administrative actions of etcd ([maintenance](https://etcd.io/docs/v3.4/op-guide/maintenance/)).
+
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use serde_json::{Value as Json, json};
+use tokio::time::timeout;
+
+use super::watch::ALL_KEYS;
+use super::{EtcdGateway, PEER_PORT, number, url};
+use crate::client::api::race::{RACE, race};
+use crate::client::api::{Endpoint, Endpoints, unknown_action};
+
+/// Returns the names of the available admin actions. `compact-log` is available only with
+/// frequent snapshots, because otherwise members do not truncate their Raft log soon enough.
+pub(super) fn actions(has_frequent_snapshots: bool) -> Vec<&'static str> {
+    let compact_log = has_frequent_snapshots.then_some("compact-log");
+    ["compact", "defragment", "snapshot", "hash", "update-member", RACE]
+        .into_iter()
+        .chain(compact_log)
+        .collect()
+}
+
+/// Number of concurrent writers that the admin action `compact-log` uses to fill the Raft log.
+const LOG_FILL_WRITERS: usize = 32;
+
+/// Number of log entries that a member retains after a snapshot, unless that is configured.
+const DEFAULT_CATCH_UP_ENTRIES: usize = 5_000;
+
+/// Timeout of one request of an admin action. It is longer than the timeout of the whole action, so
+/// that the action's timeout expires first.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Timeout of `update-member`. etcd never answers if the leader drops the change, and no member can
+/// be added or removed while the action waits.
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl EtcdGateway {
+    /// Performs the admin action `action`, which must be one of [`actions`], at the node `at`.
+    pub(super) async fn perform_admin_action(
+        &self,
+        action: &str,
+        at: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<String, String> {
+        match action {
+            RACE => {
+                let send = |request, object, at| self.send_racing(request, object, at);
+                race(&super::race::REQUESTS, (at, endpoints), send).await
+            }
+            "hash" => {
+                self.admin_request(at, "maintenance/hash", json!({})).await?;
+                Ok("hashed the database".into())
+            }
+            "update-member" => {
+                let _guard = self.membership_lock.try_lock().map_err(|_| "a member is changing")?;
+                let update = async {
+                    let status = self.admin_request(at, "maintenance/status", json!({})).await?;
+                    let (id, urls) = (&status["header"]["member_id"], [url(at, PEER_PORT)]);
+                    let request = json!({ "ID": id, "peerURLs": urls });
+                    self.admin_request(at, "cluster/member/update", request).await
+                };
+                timeout(UPDATE_TIMEOUT, update).await.map_err(|_| "no response in time")??;
+                Ok("set the member's peer URL again".into())
+            }
+            "compact" => {
+                let latest = self.admin_request(at, "kv/range", json!({ "key": "AA==" })).await?;
+                let revision: i64 =
+                    number(&latest["header"]["revision"]).ok_or("the response has no revision")?;
+                let request = json!({ "revision": revision, "physical": true });
+                self.admin_request(at, "kv/compaction", request).await?;
+                Ok(format!("compacted up to revision {revision}"))
+            }
+            "compact-log" => {
+                let _guard = self
+                    .compacting
+                    .try_lock()
+                    .map_err(|_| "another compact-log action is still running")?;
+                // To force log truncation, write more entries than members retain for slow
+                // followers, plus the number of entries between two snapshots.
+                let entries = |suffix| {
+                    let setting = self.extra_settings.iter().find(|it| it.0.ends_with(suffix));
+                    setting.and_then(|(_, value)| value.parse::<usize>().ok())
+                };
+                let retained = entries("catchup-entries").unwrap_or(DEFAULT_CATCH_UP_ENTRIES);
+                let rounds =
+                    (retained + entries("snapshot-count").unwrap_or(0)) / LOG_FILL_WRITERS + 1;
+                let write = |_| async move {
+                    for _ in 0..rounds {
+                        // No client uses this key, so the deletion adds a log entry without
+                        // changing the revision.
+                        self.admin_request(at, "kv/deleterange", json!({ "key": ALL_KEYS }))
+                            .await?;
+                    }
+                    Ok::<(), String>(())
+                };
+                try_join_all((0..LOG_FILL_WRITERS).map(write)).await?;
+                Ok(format!(
+                    "appended {} log entries that change nothing",
+                    rounds * LOG_FILL_WRITERS
+                ))
+            }
+            "defragment" => {
+                self.admin_request(at, "maintenance/defragment", json!({})).await?;
+                Ok("defragmented".into())
+            }
+            "snapshot" => {
+                let request = json!({});
+                let stream = self.open(at, "maintenance/snapshot", &request, REQUEST_TIMEOUT).await;
+                let mut stream =
+                    stream.and_then(reqwest::Response::error_for_status).map_err(describe_error)?;
+                let mut bytes = 0;
+                while let Some(chunk) = stream.chunk().await.map_err(describe_error)? {
+                    // Streams report errors in the body, with HTTP status 200.
+                    if chunk.starts_with(br#"{"error""#) {
+                        return Err(String::from_utf8_lossy(&chunk).trim().to_owned());
+                    }
+                    bytes += chunk.len();
+                }
+                Ok(format!("downloaded a snapshot, {bytes} bytes as JSON"))
+            }
+            _ => Err(unknown_action(action)),
+        }
+    }
+
+    async fn admin_request(&self, at: Endpoint, path: &str, body: Json) -> Result<Json, String> {
+        match self.post(at, path, &body, REQUEST_TIMEOUT).await.map_err(describe_error)? {
+            (200, response) => Ok(response),
+            (status, response) => {
+                let reason = response["message"].as_str().or(response["error"].as_str());
+                Err(format!("{status}: {}", reason.unwrap_or("no reason")))
+            }
+        }
+    }
+}
+
+fn describe_error(error: reqwest::Error) -> String {
+    if error.is_connect() { "no connection".into() } else { error.without_url().to_string() }
+}

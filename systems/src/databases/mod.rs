@@ -1,0 +1,28 @@
+//! The adapters of third-party databases, and the settings that they share.
+
+#[cfg(target_os = "linux")]
+pub(crate) mod binary;
+#[cfg(target_os = "linux")]
+pub(crate) mod config_file;
+#[cfg(all(target_os = "linux", feature = "etcd"))]
+pub(crate) mod etcd;
+#[cfg(all(target_os = "linux", feature = "galera"))]
+pub(crate) mod galera;
+#[cfg(all(target_os = "linux", feature = "nats"))]
+pub(crate) mod nats;
+#[cfg(all(target_os = "linux", feature = "patroni"))]
+pub(crate) mod patroni;
+#[cfg(all(target_os = "linux", feature = "postgres"))]
+pub(crate) mod postgres;
+#[cfg(all(target_os = "linux", feature = "rabbitmq"))]
+pub(crate) mod rabbitmq;
+#[cfg(all(target_os = "linux", feature = "redis"))]
+pub(crate) mod redis;
+#[cfg(target_os = "linux")]
+pub(crate) mod server_version;
+#[cfg(target_os = "linux")]
+pub(crate) mod stress_settings;
+#[cfg(target_os = "linux")]
+pub(crate) mod varied_settings;
+#[cfg(all(target_os = "linux", feature = "zookeeper"))]
+pub(crate) mod zookeeper;

@@ -1,0 +1,274 @@
+//! One running client program, and the matching of its responses to requests.
+//!
+//! A response with `in_reply_to` is matched by that id. Any other is matched by its position, so an
+//! extra response shifts all later ones. That shows only afterwards, when the program has printed
+//! more responses than it got requests. All outcomes that were matched by position are then
+//! discarded. If the program ends early, a shift cannot be ruled out, and the run has a warning.
+
+use std::io;
+use std::path::Path;
+use std::pin::Pin;
+use std::process::Stdio;
+use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+
+use rashomon_checker::program::StandardError;
+use rashomon_harness::system::ProblemEffect;
+use serde_json::Value as Json;
+use tokio::io::AsyncWriteExt;
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+
+use super::CLIENT_ERROR_PREFIX;
+use super::protocol::{ResponseHeader, excerpt};
+use crate::client::api::TIMEOUT;
+use crate::programs::message_limits;
+use crate::programs::process_group::ProcessGroup;
+
+/// Extra time for a program's first response, because starting can be slow on a busy machine.
+const STARTUP_ALLOWANCE: Duration = Duration::from_secs(10);
+/// Time to wait for the response that an extra response has displaced.
+const SHIFT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time for a program to print its remaining output and exit, once its input is closed.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The warning for a program that ended while its responses were matched by position.
+pub(super) const POSSIBLY_SHIFTED: &str =
+    "an extra response of the client program could not be ruled out";
+
+/// A misbehaviour of a client program.
+#[derive(Debug)]
+pub(super) struct Failure {
+    /// The operation's error in the history.
+    pub(super) error: String,
+    /// The kind of failure, for the run's summary.
+    pub(super) what: &'static str,
+    pub(super) detail: String,
+    pub(super) effect: ProblemEffect,
+}
+
+impl Failure {
+    fn new(what: &'static str, detail: String) -> Self {
+        let error = if detail.is_empty() { what.to_owned() } else { format!("{what}: {detail}") };
+        Failure { error, what, detail, effect: ProblemEffect::Harmless }
+    }
+
+    pub(super) fn not_started(error: &io::Error) -> Self {
+        Failure::new("the client program could not be started", error.to_string())
+    }
+
+    pub(super) fn possibly_shifted() -> Self {
+        let detail = "that would cause a false violation, so copy each request's `msg_id` to \
+                      `in_reply_to`";
+        Failure::new(POSSIBLY_SHIFTED, detail.into())
+    }
+
+    /// Returns the failure for a `line` that is not a valid response, as `error` explains.
+    fn invalid(line: &str, error: String) -> Self {
+        let detail = format!(r#"{:?}; report an error with "type":"info""#, excerpt(line));
+        Failure { error, ..Failure::new("the client program printed an invalid response", detail) }
+    }
+
+    fn unsolicited(line: &str) -> Self {
+        let line = format!("{:?}", excerpt(line));
+        let error = format!(
+            "{CLIENT_ERROR_PREFIX}printed {line} without a request; it must print one line for each operation"
+        );
+        Failure { error, ..Failure::new("the client program printed an extra line", line) }
+    }
+
+    /// Returns the failure for an extra response that may have shifted the responses `since` then.
+    fn shifted(line: &str, since: Instant) -> Self {
+        let Failure { error, detail, .. } = Failure::unsolicited(line);
+        Failure {
+            error,
+            what: "the client program printed an extra response",
+            detail: format!(
+                "{detail}; print one line for each request, and copy its `msg_id` to `in_reply_to`"
+            ),
+            effect: ProblemEffect::DiscardsOutcomesSince(since),
+        }
+    }
+}
+
+/// A running client program. Dropping it kills its process group.
+pub(super) struct ClientProcess {
+    _group: ProcessGroup,
+    _child: Child,
+    /// `None` once the input is closed.
+    input: Option<ChildStdin>,
+    output: message_limits::Lines<ChildStdout>,
+    errors: StandardError,
+    /// The id of the last request that got a response.
+    answered: Option<u64>,
+    /// The id of the last request that was sent more than once, and so does not identify a response.
+    resent: Option<u64>,
+    /// Whether some response had the id of its request.
+    echoes_ids: bool,
+    /// The start of the first exchange whose response was matched only by its position.
+    unverified_since: Option<Instant>,
+    /// The first repeated response that was ignored since [`Self::take_ignored`] was called.
+    ignored: Option<Failure>,
+}
+
+impl ClientProcess {
+    /// Starts `command`, and appends its standard error to `log`.
+    pub(super) fn start(mut command: Command, log: &Path) -> io::Result<Self> {
+        let (errors, error_pipe) = StandardError::capture(Some(log))?;
+        // A separate process group shields the client from Ctrl-C, because the client still has to
+        // perform the final reads after an interrupt.
+        #[cfg(unix)]
+        command.process_group(0);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(error_pipe).kill_on_drop(true);
+        let mut child = command.spawn()?;
+        let output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        Ok(ClientProcess {
+            _group: ProcessGroup::of(&child),
+            input: child.stdin.take(),
+            _child: child,
+            output: message_limits::lines(output),
+            errors,
+            answered: None,
+            resent: None,
+            echoes_ids: false,
+            unverified_since: None,
+            ignored: None,
+        })
+    }
+
+    /// Sends a `request` with its `id`, and returns the response as interpreted by `parse`. After a
+    /// failure, the process must not be used again.
+    pub(super) async fn exchange<T>(
+        &mut self,
+        (id, request): (u64, Json),
+        timeout: Duration,
+        parse: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Result<T, Failure> {
+        if let Some(line) = self.unsolicited_line() {
+            let shift = self.find_shift(Some(&line), 0).await;
+            return Err(shift.unwrap_or_else(|| Failure::unsolicited(&line)));
+        }
+        if self.answered == Some(id) {
+            self.resent = Some(id);
+        }
+        let began = Instant::now();
+        let limit = if self.answered.is_some() { timeout } else { timeout + STARTUP_ALLOWANCE };
+        let line = match tokio::time::timeout(limit, self.send_and_receive(&request)).await {
+            Ok(Ok(Some(line))) => line,
+            Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
+                let what = "the client program printed unreadable output";
+                return Err(Failure::new(what, error.to_string()));
+            }
+            Ok(Ok(None) | Err(_)) => {
+                let errors = self.errors.tail();
+                let last_line = errors.lines().map(str::trim).rfind(|line| !line.is_empty());
+                let last_line = last_line.unwrap_or_default().chars().take(300).collect();
+                return Err(Failure::new("the client program exited", last_line));
+            }
+            Err(_) => {
+                let what = "the client program timed out and was restarted";
+                return Err(Failure { error: TIMEOUT.into(), ..Failure::new(what, String::new()) });
+            }
+        };
+        let response = match parse(&line) {
+            Ok(response) => response,
+            // The line may be a valid response to another request.
+            Err(error) => {
+                let shift = self.find_shift(Some(&line), 1).await;
+                return Err(shift.unwrap_or_else(|| Failure::invalid(&line, error)));
+            }
+        };
+        let has_id = ResponseHeader::of(&line).is_some_and(|it| it.in_reply_to == Some(id));
+        if !has_id || self.resent == Some(id) {
+            self.unverified_since.get_or_insert(began);
+        }
+        self.echoes_ids |= has_id;
+        self.answered = Some(id);
+        Ok(response)
+    }
+
+    /// Returns the failure for a repeated response that was recognised by its id, and ignored.
+    pub(super) fn take_ignored(&mut self) -> Option<Failure> {
+        self.ignored.take()
+    }
+
+    /// Whether some response was matched only by its position.
+    pub(super) fn has_unverified_responses(&self) -> bool {
+        self.unverified_since.is_some()
+    }
+
+    /// Stops the program after its last request. Returns a failure if its responses were shifted,
+    /// or may have been.
+    pub(super) async fn close(mut self) -> Option<Failure> {
+        self.unverified_since?;
+        if let Some(shift) = self.find_shift(None, 0).await {
+            return Some(shift);
+        }
+        self.input = None;
+        // This may be a very late response, but also a message that the program prints on exit.
+        let late = self.next_response(tokio::time::Instant::now() + EXIT_TIMEOUT).await;
+        late.map(|_| Failure::possibly_shifted())
+    }
+
+    /// Returns the next line that the program has already printed, except for repeated responses.
+    fn unsolicited_line(&mut self) -> Option<String> {
+        loop {
+            let context = &mut Context::from_waker(Waker::noop());
+            match Pin::new(&mut self.output).poll_next_line(context) {
+                Poll::Ready(Ok(Some(line))) if self.ignore_if_repeated(&line) => {}
+                Poll::Ready(Ok(line)) => return line,
+                Poll::Ready(Err(_)) | Poll::Pending => return None,
+            }
+        }
+    }
+
+    async fn send_and_receive(&mut self, request: &Json) -> io::Result<Option<String>> {
+        let input = self.input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        input.write_all(format!("{request}\n").as_bytes()).await?;
+        input.flush().await?;
+        loop {
+            match self.output.next_line().await? {
+                Some(line) if self.ignore_if_repeated(&line) => {}
+                line => return Ok(line),
+            }
+        }
+    }
+
+    /// Returns whether the id in `line` shows that it repeats the response to an earlier request.
+    fn ignore_if_repeated(&mut self, line: &str) -> bool {
+        let id = self.echoes_ids.then(|| ResponseHeader::of(line)?.in_reply_to).flatten();
+        let is_repeated = id.is_some() && id <= self.answered && id != self.resent;
+        if is_repeated {
+            self.ignored.get_or_insert_with(|| Failure::unsolicited(line));
+        }
+        is_repeated
+    }
+
+    fn is_new_response(&mut self, line: &str) -> bool {
+        ResponseHeader::of(line).is_some() && !self.ignore_if_repeated(line)
+    }
+
+    /// Returns the next response that the program prints before `deadline`.
+    async fn next_response(&mut self, deadline: tokio::time::Instant) -> Option<String> {
+        loop {
+            let line = tokio::time::timeout_at(deadline, self.output.next_line()).await;
+            let line = line.ok()?.ok()??;
+            if self.is_new_response(&line) {
+                return Some(line);
+            }
+        }
+    }
+
+    /// Counts the responses among the line `received` and the output that follows while the input
+    /// stays open. Returns a failure if there are more of them than `pending` requests, and some
+    /// earlier response was matched by its position.
+    async fn find_shift(&mut self, received: Option<&str>, pending: usize) -> Option<Failure> {
+        let since = self.unverified_since?;
+        let deadline = tokio::time::Instant::now() + SHIFT_TIMEOUT;
+        let mut responses = Vec::new();
+        responses.extend(received.filter(|line| self.is_new_response(line)).map(str::to_owned));
+        while responses.len() <= pending {
+            responses.push(self.next_response(deadline).await?);
+        }
+        Some(Failure::shifted(&responses[pending], since))
+    }
+}

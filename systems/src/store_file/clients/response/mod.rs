@@ -1,0 +1,326 @@
+//! HTTP responses of a store, and the store file's syntax for inspecting them: conditions such as
+//! `409`, `/error = not leader` or `^= Error:`, and pointers to values.
+//!
+//! A location in a response is a JSON Pointer (RFC 6901); the empty pointer is the whole body.
+//! `header ETag` selects a header.
+
+mod text_test;
+
+use std::ops::RangeInclusive;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rashomon_checker::history::Value;
+use rashomon_harness::system::redaction::redact;
+use serde::{Deserialize, Deserializer, de::Error as _};
+use serde_json::{Map, Value as Json};
+
+use crate::store_file::format::template::{BASE64_SUFFIX, MemberScope, Template};
+pub(crate) use text_test::TextTest;
+
+/// An HTTP response from a store.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Response {
+    pub(crate) status: u16,
+    /// The parsed body. A body that is not JSON is kept as a string.
+    pub(crate) body: Json,
+    /// The headers, by lower-case name.
+    pub(crate) headers: Map<String, Json>,
+    /// Whether the headers say where the body ends.
+    pub(crate) has_length: bool,
+    /// Whether the headers declare a character set other than UTF-8.
+    pub(crate) has_other_charset: bool,
+    /// The reason why `body` may differ from what the store meant, if there is one.
+    pub(crate) doubt: Option<BodyDoubt>,
+}
+
+/// The reason why the body of a response cannot be used.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum BodyDoubt {
+    /// The body has this encoding, which cannot be decoded.
+    Undecodable(String),
+    /// The body has no length and is the start of a longer JSON value, so a crash may have
+    /// truncated it.
+    MayBeCut,
+}
+
+impl Response {
+    pub(crate) fn new(status: u16, body: &str) -> Self {
+        let body = serde_json::from_str(body).unwrap_or_else(|_| body.trim_end().into());
+        Response {
+            status,
+            body,
+            headers: Map::new(),
+            has_length: true,
+            has_other_charset: false,
+            doubt: None,
+        }
+    }
+
+    /// Returns the status and the first 120 characters of the body, for the history.
+    pub(crate) fn summary(&self) -> String {
+        let body = self.body.as_str().map_or_else(|| redact(&self.body.to_string()), redact);
+        let body: String = body.chars().take(120).collect();
+        format!("{} {body}", self.status).trim_end().to_owned()
+    }
+}
+
+/// A location in a response: a JSON Pointer such as `/data/value`, an empty string for the whole
+/// body, or `header NAME`. The suffix `|base64` decodes an operation's value.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
+pub(crate) struct Pointer {
+    /// A JSON Pointer, or the name of a header in lower case.
+    path: String,
+    is_header: bool,
+    base64: bool,
+}
+
+/// The prefix of a response location that selects a header, as in `header ETag`.
+const HEADER_PREFIX: &str = "header ";
+
+impl Pointer {
+    fn parse(text: &str) -> Result<Self, String> {
+        let path = text.strip_suffix(BASE64_SUFFIX).unwrap_or(text);
+        let base64 = path != text;
+        if let Some(name) = path.strip_prefix(HEADER_PREFIX) {
+            return Ok(Pointer { path: name.trim().to_ascii_lowercase(), is_header: true, base64 });
+        }
+        if !path.is_empty() && !path.starts_with('/') {
+            let hint = "write a JSON Pointer such as /data/value, a header such as `header ETag`, \
+                        or an empty string for the whole body";
+            return Err(format!("invalid response location {text:?}: {hint}"));
+        }
+        Ok(Pointer { path: path.to_owned(), is_header: false, base64 })
+    }
+
+    /// Whether the pointer selects the whole body.
+    pub(crate) fn is_whole_body(&self) -> bool {
+        self.path.is_empty()
+    }
+
+    /// Returns the reason why the selected part of `response` cannot be used, if there is one.
+    pub(crate) fn doubt(&self, response: &Response) -> Option<BodyDoubt> {
+        response.doubt.clone().filter(|_| !self.is_header)
+    }
+
+    /// Whether the selected value had bytes that are not UTF-8, but may be valid in the response's
+    /// character set. Without such a character set, those bytes are a damaged value.
+    pub(crate) fn has_foreign_text(&self, response: &Response) -> bool {
+        let selected = self.get(response).unwrap_or(&response.body);
+        response.has_other_charset && to_text(selected).contains(char::REPLACEMENT_CHARACTER)
+    }
+
+    fn get<'a>(&self, response: &'a Response) -> Option<&'a Json> {
+        if self.is_header {
+            response.headers.get(&self.path)
+        } else {
+            response.body.pointer(&self.path)
+        }
+    }
+
+    /// Returns the selected JSON value, or `None` if it is missing or null.
+    pub(crate) fn find<'a>(&self, response: &'a Response) -> Option<&'a Json> {
+        self.get(response).filter(|found| !found.is_null())
+    }
+
+    /// Returns the selected value as a string.
+    pub(crate) fn text(&self, response: &Response) -> Option<String> {
+        self.find(response).map(to_text)
+    }
+
+    /// Returns the selected value as a history value. Strings are parsed as JSON where possible,
+    /// because some stores return numbers as strings. Returns `None` if the value is missing or
+    /// cannot be decoded.
+    pub(crate) fn value(&self, response: &Response) -> Option<Value> {
+        let found = self.get(response)?;
+        let Some(text) = found.as_str() else { return Value::deserialize(found).ok() };
+        if !self.base64 {
+            return Some(serde_json::from_str(text).unwrap_or_else(|_| Value::text(text)));
+        }
+        let bytes = STANDARD.decode(text).ok()?;
+        let text = String::from_utf8_lossy(&bytes).into_owned();
+        Some(serde_json::from_str(&text).unwrap_or_else(|_| Value::text(text)))
+    }
+}
+
+fn to_text(json: &Json) -> String {
+    json.as_str().map_or_else(|| json.to_string(), str::to_owned)
+}
+
+/// A condition on a response: `[STATUS] [POINTER [= TEXT]]`, or `[STATUS] no POINTER`. Examples
+/// are `409`, `5xx`, `/error = not leader` and `200 no /kvs`. A `TEXT` that starts with `/` is a
+/// second pointer. In place of `= TEXT`, `^= PREFIX` tests the start of the text, and `~= REGEX`
+/// searches it; neither has placeholders.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
+pub(crate) struct Condition {
+    status: RangeInclusive<u16>,
+    body: BodyCondition,
+}
+
+#[derive(Clone, Debug)]
+enum BodyCondition {
+    Anything,
+    Has(Pointer),
+    Lacks(Pointer),
+    Equals(Pointer, Template<MemberScope>),
+    Passes(Pointer, TextTest),
+    /// Two locations in the response hold the same value.
+    Same(Pointer, Pointer),
+}
+
+/// The syntax hint in the error for an invalid condition.
+const SYNTAX_HINT: &str = "expected an HTTP status such as `409` or `5xx`, or a test of the body: \
+    `/error` (the field is present), `no /error` (it is absent), `/error = not leader` (it equals \
+    the text), `/error ^= busy` (it starts with the text), `/error ~= busy|locked` (it matches the \
+    regular expression) or `= false` (the whole body equals the text)";
+
+impl Condition {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let text = text.trim();
+        let (first, others) = text.split_once(' ').unwrap_or((text, ""));
+        let (status, rest) = match parse_status_range(first) {
+            Some(status) => (status, others.trim()),
+            None => (0..=u16::MAX, text),
+        };
+        let invalid = || format!("invalid condition {text:?}: {SYNTAX_HINT}");
+        let body = if rest.is_empty() && !text.is_empty() {
+            BodyCondition::Anything
+        } else if let Some((pointer, test)) = TextTest::split(rest) {
+            BodyCondition::Passes(Pointer::parse(pointer).map_err(|_| invalid())?, test?)
+        } else if let Some(lacks) = rest.strip_prefix("no ") {
+            BodyCondition::Lacks(Pointer::parse(lacks.trim()).map_err(|_| invalid())?)
+        } else if let Some((pointer, expected)) = rest.split_once('=') {
+            let (pointer, expected) =
+                (Pointer::parse(pointer.trim()).map_err(|_| invalid())?, expected.trim());
+            match expected.strip_prefix('/') {
+                Some(_) => BodyCondition::Same(pointer, Pointer::parse(expected)?),
+                None => BodyCondition::Equals(pointer, Template::parse(expected)?),
+            }
+        } else if rest.starts_with('/') || rest.starts_with(HEADER_PREFIX) {
+            BodyCondition::Has(Pointer::parse(rest)?)
+        } else {
+            return Err(invalid());
+        };
+        Ok(Condition { status, body })
+    }
+
+    /// Returns the reason why the condition cannot be evaluated for `response`, if there is one.
+    pub(crate) fn doubt(&self, response: &Response) -> Option<BodyDoubt> {
+        match &self.body {
+            _ if !self.status.contains(&response.status) => None,
+            BodyCondition::Anything => None,
+            BodyCondition::Has(pointer)
+            | BodyCondition::Lacks(pointer)
+            | BodyCondition::Equals(pointer, _)
+            | BodyCondition::Passes(pointer, _) => pointer.doubt(response),
+            BodyCondition::Same(one, other) => one.doubt(response).or(other.doubt(response)),
+        }
+    }
+
+    /// Whether `response` satisfies the condition. `resolve` fills in placeholders.
+    pub(crate) fn holds(&self, response: &Response, resolve: &dyn Fn(&str) -> String) -> bool {
+        let body_matches = match &self.body {
+            BodyCondition::Anything => true,
+            BodyCondition::Has(pointer) => pointer.find(response).is_some(),
+            BodyCondition::Lacks(pointer) => pointer.find(response).is_none(),
+            BodyCondition::Equals(pointer, expected) => {
+                pointer.text(response) == Some(expected.fill(resolve))
+            }
+            BodyCondition::Passes(pointer, test) => {
+                pointer.text(response).is_some_and(|text| test.accepts(&text))
+            }
+            BodyCondition::Same(one, other) => {
+                one.find(response).is_some() && one.text(response) == other.text(response)
+            }
+        };
+        self.status.contains(&response.status) && body_matches
+    }
+}
+
+/// Parses a status code or class, such as `409` or `4xx`.
+fn parse_status_range(word: &str) -> Option<RangeInclusive<u16>> {
+    let is_status = |number: &u16| (100..600).contains(number);
+    if let Some(class) = word.strip_suffix("xx") {
+        let class = class.parse::<u16>().ok()?.checked_mul(100).filter(is_status)?;
+        return Some(class..=class + 99);
+    }
+    word.parse().ok().filter(is_status).map(|number| number..=number)
+}
+
+impl<'de> Deserialize<'de> for Condition {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::parse(&String::deserialize(deserializer)?).map_err(D::Error::custom)
+    }
+}
+
+impl<'de> Deserialize<'de> for Pointer {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::parse(&String::deserialize(deserializer)?).map_err(D::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn conditions_match_on_status_and_body() {
+        let response = Response::new(409, r#"{"error":"exists","leader":2,"own":"2","none":null}"#);
+        let name = |name: &str| if name == "number" { "2" } else { "n2" }.to_owned();
+        for (text, holds) in [
+            ("409", true),
+            ("4xx", true),
+            ("2xx", false),
+            ("/error", true),
+            ("/none", false),
+            ("no /none", true),
+            ("409 /error = exists", true),
+            ("500 /error = exists", false),
+            ("/error = exist", false),
+            ("/leader = {number}", true),
+            ("/leader = {node}", false),
+            ("/leader = /own", true),
+            ("/none = /missing", false),
+            ("/error ^= ex", true),
+            ("/error^=exists", true),
+            ("/error ^= xists", false),
+            ("500 /error ^= ex", false),
+            ("/missing ~= .*", false),
+            ("4xx /error ~= ^(gone|e.{4}s)$", true),
+            ("/error ~= ^x", false),
+            ("/leader ~= ^[0-9]$", true),
+            (r#"~= "error":"ex"#, true),
+            ("/error = ^= ex", false),
+        ] {
+            let condition = Condition::parse(text).expect(text);
+            assert_eq!(condition.holds(&response, &name), holds, "{text}");
+        }
+        let whole = Condition::parse("= false").expect("a condition on the whole body");
+        assert!(whole.holds(&Response::new(200, "false\n"), &name));
+        let prefix = Condition::parse("200 ^= Error: a=b").expect("a prefix of the whole body");
+        assert!(prefix.holds(&Response::new(200, "Error: a=b is locked"), &name));
+        let invalid_tests = ["^=", "/error ~= (", "error ^= x", "no /error ~= x"];
+        for text in
+            ["", "error", "99", "= {adress}", "no error", "7xx"].iter().chain(&invalid_tests)
+        {
+            assert!(Condition::parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn values_are_extracted_from_json_text_and_base64() {
+        let value = |pointer: &str, body: &str| {
+            Pointer::parse(pointer).expect(pointer).value(&Response::new(200, body))
+        };
+        assert_eq!(value("", "5\n"), Some(Value::Int(5)));
+        assert_eq!(value("", "so be it"), Some(Value::text("so be it")));
+        assert_eq!(value("/v", r#"{"v":"5"}"#), Some(Value::Int(5)));
+        assert_eq!(value("/v", r#"{"v":null}"#), Some(Value::Nil));
+        assert_eq!(value("/0/v|base64", r#"[{"v":"NQ=="}]"#), Some(Value::Int(5)));
+        assert_eq!(value("/0/v|base64", r#"[{"v":"?"}]"#), None);
+        assert_eq!(value("/w", r#"{"v":5}"#), None, "a missing field is not nil");
+        assert!(Pointer::parse("v").is_err());
+    }
+}

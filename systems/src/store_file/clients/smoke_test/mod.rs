@@ -1,0 +1,509 @@
+//! The smoke test: before the real test, one client tries each operation of the workload. A mistake
+//! in the store file or in a client program is then reported as a setup error, and not as a
+//! consistency violation.
+//!
+//! Behaviour that could be a bug in the store is not an error here. If a compare-and-set with a
+//! wrong expected value reports success and really takes effect, the real test will report it.
+//!
+//! The smoke test uses the key `rehearsal`, moves 1 between two accounts and back, and drains the
+//! queue. Every operation except `cas` must succeed at least once. If a client program keeps
+//! rejecting one, a [`Survey`] finds out whether the program lacks it.
+
+mod collections;
+pub(crate) mod custom;
+mod survey;
+
+use std::time::{Duration, Instant};
+
+use rashomon_checker::consistency::MISMATCH;
+use rashomon_checker::history::Value;
+use rashomon_harness::operation::{Operation, Outcome, Step, TRANSACTION, steps};
+use rashomon_harness::plan::MissingOperation;
+use rashomon_harness::system::{Client, SystemError};
+use rashomon_harness::workload::WorkloadName;
+
+use super::client_program::CLIENT_ERROR_PREFIX;
+use crate::client::api::TIMEOUT;
+pub(crate) use survey::Survey;
+
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Time that a write may take to become visible before the smoke test treats it as missing.
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(3);
+/// Number of rejections after which the store is taken to lack compare-and-set.
+const CAS_REJECTIONS: u32 = 5;
+/// The key that the smoke test writes. No workload uses it.
+pub(crate) const SMOKE_TEST_KEY: &str = "rehearsal";
+/// The queue message that the smoke test sends. No workload uses it.
+pub(crate) const SMOKE_TEST_MESSAGE: Value = Value::Int(2_000_000_007);
+
+/// Tries each operation of `workload`, with compare-and-set only if `has_cas`. The store has until
+/// `deadline` to start serving. Returns an operation that the store lacks, if the workload can run
+/// without it. Other missing operations are errors, and `survey` lists them.
+pub(crate) async fn run(
+    client: &mut dyn Client,
+    workload: WorkloadName,
+    has_cas: bool,
+    deadline: Instant,
+    survey: &mut Survey,
+) -> Result<Option<MissingOperation>, SystemError> {
+    let Some(probe) = WriteReadCheck::of(workload) else {
+        let read = workload.reads.of(&[SMOKE_TEST_KEY.into()]).remove(0);
+        SmokeTest { client, workload, survey, deadline, read }
+            .test_collection_workload(workload)
+            .await?;
+        return Ok(None);
+    };
+    let mut test = SmokeTest { client, workload, survey, deadline, read: probe.read.clone() };
+    test.write_and_read(probe, &(workload.initial)()).await?;
+    let missing = match has_cas && workload.functions.contains(&"cas") {
+        true => test.compare_and_set().await?,
+        false => None,
+    };
+    if workload.name == "delete" {
+        test.retry_until_ok(&Operation::new("write", SMOKE_TEST_KEY.into(), Value::Nil)).await?;
+    }
+    Ok(missing)
+}
+
+/// A write, a read of the same key, and the value that the read should return.
+struct WriteReadCheck {
+    write: Operation,
+    read: Operation,
+    expected_value: Value,
+}
+
+impl WriteReadCheck {
+    /// Returns the write and read that test `workload`, or `None` if the workload does not read
+    /// values back by key.
+    fn of(workload: WorkloadName) -> Option<Self> {
+        let (one, list) = (Value::Int(7), Value::list([Value::Int(7)]));
+        let has = |f: &str| workload.functions.contains(&f);
+        let on_key = |f: &str, read: &str, expected_value: Value| {
+            let read = Operation::read(read, SMOKE_TEST_KEY.into());
+            Some(WriteReadCheck {
+                write: Operation::new(f, SMOKE_TEST_KEY.into(), 7),
+                read,
+                expected_value,
+            })
+        };
+        let transaction = |step: Step, expected_value: Value| {
+            let read = Operation::transaction([Step::read(SMOKE_TEST_KEY.into())]);
+            Some(WriteReadCheck { write: Operation::transaction([step]), read, expected_value })
+        };
+        match () {
+            () if has("write") => on_key("write", "read", one),
+            () if has("append") => on_key("append", "get", list),
+            () if has("add") => on_key("add", "read", list),
+            () if has("increment") => on_key("increment", "read", one),
+            () if workload.model == "list-append" => {
+                transaction(Step::append(SMOKE_TEST_KEY.into(), 7), list)
+            }
+            () if has(TRANSACTION) => transaction(Step::write(SMOKE_TEST_KEY.into(), 7), one),
+            () => None,
+        }
+    }
+}
+
+struct SmokeTest<'a> {
+    client: &'a mut dyn Client,
+    workload: WorkloadName,
+    survey: &'a mut Survey,
+    deadline: Instant,
+    read: Operation,
+}
+
+impl SmokeTest<'_> {
+    /// Performs an operation through the survey, which counts its rejections.
+    async fn perform(&mut self, operation: &Operation) -> Outcome {
+        self.survey.perform(self.client, operation).await
+    }
+
+    /// Sleeps briefly, and returns whether to make another attempt: there is time for it, and the
+    /// store does not lack the operation.
+    async fn wait_for_retry(&mut self) -> bool {
+        tokio::time::sleep(RETRY_DELAY).await;
+        let is_late = Instant::now() >= self.deadline;
+        !self.survey.finds_operation_missing(self.client, self.workload, is_late).await && !is_late
+    }
+
+    /// Reads until `wanted` accepts the value or the deadline passes. Returns the last value read.
+    async fn read_until(&mut self, wanted: impl Fn(&Value) -> bool) -> Result<Value, SystemError> {
+        let read = self.read.clone();
+        // Errors of the client program are not transient, so give up after three.
+        let (mut attempts_left, mut last_error) = (3, String::new());
+        loop {
+            let why = match self.perform(&read).await {
+                Outcome::Ok(value) => {
+                    let value = read_value(&read, value);
+                    if wanted(&value) || !self.wait_for_retry().await {
+                        return Ok(value);
+                    }
+                    continue;
+                }
+                Outcome::Fail(why) | Outcome::Info(why) => why,
+            };
+            // An earlier error from the node is more informative than a final timeout.
+            if why != TIMEOUT || last_error.is_empty() {
+                last_error = why;
+            }
+            attempts_left -= i32::from(last_error.starts_with(CLIENT_ERROR_PREFIX));
+            if attempts_left == 0 || !self.wait_for_retry().await {
+                return Err(setup_error(&format!("no read succeeds: {last_error}")));
+            }
+        }
+    }
+
+    async fn write_and_read(
+        &mut self,
+        probe: WriteReadCheck,
+        initial: &Value,
+    ) -> Result<(), SystemError> {
+        let before = self.read_until(|_| true).await?;
+        if !before.is_nil() && before != *initial {
+            let why = "set `nil` in `[read]` to the responses that mean a missing key, \
+                       or return null from the client";
+            return Err(setup_error(&format!(
+                "a key that was never written reads as {before}: {why}"
+            )));
+        }
+        let mut was_retried = false;
+        loop {
+            match self.perform(&probe.write).await {
+                Outcome::Ok(_) => break,
+                Outcome::Fail(why) | Outcome::Info(why) if !self.wait_for_retry().await => {
+                    return Err(setup_error(&format!("no write succeeds: {why}")));
+                }
+                _ => was_retried = true,
+            }
+        }
+        let (write, expected_value) = (&probe.write, &probe.expected_value);
+        // A retried write may have been applied twice.
+        let shows_write =
+            |value: &Value| value == expected_value || was_retried && *value != before;
+        let found = self.read_until(shows_write).await?;
+        if shows_write(&found) {
+            return Ok(());
+        }
+        Err(setup_error(&format!(
+            "after `{write}`, reads should return {expected_value}, but return {found}"
+        )))
+    }
+
+    /// Tests compare-and-set. The store lacks that operation if it rejects it several times in a
+    /// row for another reason than a mismatch, although it serves reads in between.
+    async fn compare_and_set(&mut self) -> Result<Option<MissingOperation>, SystemError> {
+        let mut rejections = 0;
+        while let Err(why) = self.retry_until_definite(&cas(7, 8)).await? {
+            rejections += 1;
+            // The second text is the error of the client templates.
+            let is_mismatch = why.starts_with(MISMATCH) || why == "another value";
+            if is_mismatch || self.read_until(|_| true).await? != Value::Int(7) {
+                return Ok(None);
+            }
+            if rejections == CAS_REJECTIONS {
+                let why = format!("the smoke test's `cas` failed with {why:?}");
+                return Ok(Some(MissingOperation::Cas(why)));
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        self.check_cas_compares().await.map(|()| None)
+    }
+
+    /// Tests the effect of a compare-and-set that has succeeded, and that a second one fails.
+    async fn check_cas_compares(&mut self) -> Result<(), SystemError> {
+        if self.read_until(|value| *value == Value::Int(8)).await? != Value::Int(8) {
+            return Err(setup_error(
+                "a compare-and-set from 7 to 8 succeeds, but reads do not return 8",
+            ));
+        }
+        if !matches!(self.client.perform(&cas(7, 9)).await.outcome, Outcome::Ok(_)) {
+            return Ok(());
+        }
+        self.deadline = Instant::now() + VISIBILITY_TIMEOUT;
+        if self.read_until(|value| *value == Value::Int(9)).await? != Value::Int(8) {
+            return Ok(());
+        }
+        let hint = "set `fail` in `[cas]` to the responses that mean a mismatch, \
+                        or return `fail` from the client";
+        Err(setup_error(&format!(
+            "a compare-and-set that expects 7 reports success although the value is 8: {hint}"
+        )))
+    }
+
+    /// Extends the deadline to at least [`VISIBILITY_TIMEOUT`] from now, so that a slow start of
+    /// the store does not use up the time of the next operation.
+    fn extend_deadline(&mut self) {
+        self.deadline = self.deadline.max(Instant::now() + VISIBILITY_TIMEOUT);
+    }
+
+    /// Retries an operation until it has a definite outcome. Returns its result, or the reason why
+    /// it failed.
+    async fn retry_until_definite(
+        &mut self,
+        operation: &Operation,
+    ) -> Result<Result<Value, String>, SystemError> {
+        self.extend_deadline();
+        loop {
+            match self.perform(operation).await {
+                Outcome::Ok(value) => return Ok(Ok(value)),
+                Outcome::Fail(why) => return Ok(Err(why)),
+                Outcome::Info(why) if !self.wait_for_retry().await => {
+                    return Err(never_succeeded_error(operation, &why));
+                }
+                Outcome::Info(_) => {}
+            }
+        }
+    }
+
+    /// Retries an operation until it succeeds, and returns its result.
+    async fn retry_until_ok(&mut self, operation: &Operation) -> Result<Value, SystemError> {
+        self.retry_until_result(operation, "", |_| true).await
+    }
+
+    /// Retries an operation until `is_expected` accepts its result. `expected` describes that
+    /// result in the error.
+    async fn retry_until_result(
+        &mut self,
+        operation: &Operation,
+        expected: &str,
+        is_expected: impl Fn(&Value) -> bool,
+    ) -> Result<Value, SystemError> {
+        self.extend_deadline();
+        loop {
+            let error = match self.perform(operation).await {
+                Outcome::Ok(value) if is_expected(&value) => return Ok(value),
+                Outcome::Ok(value) => setup_error(&format!(
+                    "`{operation}` must return {expected}, but returns {value}"
+                )),
+                Outcome::Fail(why) | Outcome::Info(why) => never_succeeded_error(operation, &why),
+            };
+            if !self.wait_for_retry().await {
+                return Err(error);
+            }
+        }
+    }
+}
+
+fn cas(old: i64, new: i64) -> Operation {
+    Operation::new("cas", SMOKE_TEST_KEY.into(), Value::list([old.into(), new.into()]))
+}
+
+fn never_succeeded_error(operation: &Operation, why: &str) -> SystemError {
+    setup_error(&format!("the workload needs `{}`, which never succeeds: {why}", operation.f))
+}
+
+/// Returns the value that a read returned, unwrapping it if the read is a transaction.
+fn read_value(read: &Operation, value: Value) -> Value {
+    let step = steps(&value).next().filter(|_| &*read.f == TRANSACTION);
+    step.map_or(value, |step| step.value)
+}
+
+fn setup_error(why: &str) -> SystemError {
+    SystemError::Missing(format!("the smoke test before the run failed: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use rashomon_harness::operation::Answer;
+    use rashomon_harness::system::BoxFuture;
+    use rashomon_nemesis::Node;
+
+    use super::*;
+
+    /// An in-memory store and client, with switches for typical mistakes.
+    #[derive(Default)]
+    struct MockClient {
+        data: BTreeMap<String, Value>,
+        /// Whether a failed compare-and-set is reported as successful.
+        hides_cas_failures: bool,
+        /// Whether compare-and-set writes without comparing.
+        skips_comparison: bool,
+        /// Whether every read returns nil.
+        reads_nil: bool,
+        /// The number of compare-and-sets to reject, and the error.
+        cas_rejections: (u32, &'static str),
+    }
+
+    impl MockClient {
+        fn answer(&mut self, operation: &Operation) -> Outcome {
+            let found = self.data.get(&operation.key_name()).cloned().unwrap_or_default();
+            match (&*operation.f, operation.expected_and_new()) {
+                ("read" | "get", _) if self.reads_nil => return Outcome::Ok(Value::Nil),
+                ("read" | "get", _) => return Outcome::Ok(found),
+                ("cas", _) if self.cas_rejections.0 > 0 => {
+                    self.cas_rejections.0 -= 1;
+                    return Outcome::Fail(self.cas_rejections.1.into());
+                }
+                ("cas", Some((old, new))) if *old == found || self.skips_comparison => {
+                    self.data.insert(operation.key_name(), new.clone());
+                }
+                ("cas", _) if !self.hides_cas_failures => {
+                    return Outcome::Fail("another value".into());
+                }
+                ("cas", _) => {}
+                ("append" | "add", _) => {
+                    let items = found.as_list().unwrap_or_default().iter().cloned();
+                    let list = Value::list(items.chain([operation.value.clone()]));
+                    self.data.insert(operation.key_name(), list);
+                }
+                _ => drop(self.data.insert(operation.key_name(), operation.value.clone())),
+            }
+            Outcome::Ok(operation.value.clone())
+        }
+    }
+
+    impl Client for MockClient {
+        fn home(&self) -> Node {
+            Node(1)
+        }
+
+        fn renew(&mut self, _process: u64) {}
+
+        fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
+            let outcome = match operation.steps().first() {
+                Some(step) => {
+                    let f = if step.is_read() {
+                        "read"
+                    } else if &*step.f == "w" {
+                        "write"
+                    } else {
+                        "append"
+                    };
+                    match self.answer(&Operation::new(f, step.key.clone(), step.value.clone())) {
+                        Outcome::Ok(value) => {
+                            let step = Step { value, ..step.clone() };
+                            Outcome::Ok(Operation::transaction([step]).value)
+                        }
+                        outcome => outcome,
+                    }
+                }
+                None => self.answer(operation),
+            };
+            Box::pin(async { Answer { outcome, node: Node(1) } })
+        }
+    }
+
+    async fn smoke_test_result(workload: &str, mut client: MockClient) -> Result<(), String> {
+        let workload: WorkloadName = workload.parse().expect(workload);
+        let deadline = Instant::now() + Duration::from_millis(100);
+        let outcome = run(&mut client, workload, true, deadline, &mut Survey::default()).await;
+        outcome.map(drop).map_err(|error| error.to_string())
+    }
+
+    #[tokio::test]
+    async fn client_mistakes_are_distinguished_from_store_bugs() {
+        for workload in
+            WorkloadName::all().filter(|it| WriteReadCheck::of(*it).is_some()).map(|it| it.name)
+        {
+            let correct = smoke_test_result(workload, MockClient::default()).await;
+            assert_eq!(correct, Ok(()), "{workload}");
+            let reads_nil = smoke_test_result(
+                workload,
+                MockClient { reads_nil: true, ..MockClient::default() },
+            )
+            .await;
+            assert!(reads_nil.unwrap_err().contains("reads should return"), "{workload}");
+        }
+        let lying = smoke_test_result(
+            "register",
+            MockClient { hides_cas_failures: true, ..MockClient::default() },
+        )
+        .await;
+        assert!(lying.unwrap_err().contains("`fail` in `[cas]`"));
+        let skips_comparison = smoke_test_result(
+            "register",
+            MockClient { skips_comparison: true, ..MockClient::default() },
+        )
+        .await;
+        assert_eq!(skips_comparison, Ok(()), "a bug in the store is left for the run to find");
+    }
+
+    #[tokio::test]
+    async fn only_a_cas_that_is_always_rejected_without_a_mismatch_is_missing() {
+        for (cas_rejections, is_missing) in [
+            ((0, ""), false),
+            ((CAS_REJECTIONS - 1, "no leader"), false),
+            ((u32::MAX, MISMATCH), false),
+            ((u32::MAX, "unknown operation"), true),
+        ] {
+            let mut client = MockClient { cas_rejections, ..MockClient::default() };
+            let missing = run(
+                &mut client,
+                WorkloadName::default(),
+                true,
+                Instant::now(),
+                &mut Survey::default(),
+            )
+            .await;
+            assert_eq!(missing.unwrap().is_some(), is_missing, "{cas_rejections:?}");
+        }
+    }
+
+    /// A client that rejects one operation, and returns a plausible result for all others.
+    struct ClientLackingOperation(&'static str);
+
+    impl Client for ClientLackingOperation {
+        fn home(&self) -> Node {
+            Node(1)
+        }
+
+        fn renew(&mut self, _process: u64) {}
+
+        fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
+            let json = |text: &str| Outcome::Ok(serde_json::from_str(text).expect(text));
+            let outcome = match (&*operation.f, &operation.key) {
+                (f, _) if f == self.0 => Outcome::Fail("unknown operation".into()),
+                ("read", None) => json(r#"{"a0":0}"#),
+                ("read" | "fetch", _) => json("[[0,7]]"),
+                ("dequeue", _) => Outcome::Ok(SMOKE_TEST_MESSAGE),
+                ("drain", _) => Outcome::Ok(Value::list([SMOKE_TEST_MESSAGE])),
+                ("alive", _) => json("true"),
+                ("put", _) => json("[1,7]"),
+                ("watch", _) => json(r#"[{"events":[[1,"rehearsal",7]]}]"#),
+                _ => Outcome::Ok(operation.value.clone()),
+            };
+            Box::pin(async { Answer { outcome, node: Node(1) } })
+        }
+    }
+
+    #[tokio::test]
+    async fn every_operation_of_the_collection_workloads_is_tried() {
+        let mut cases = tokio::task::JoinSet::new();
+        // Skip `long-watch`, which store files do not support.
+        let is_other =
+            |it: &WorkloadName| WriteReadCheck::of(*it).is_none() && it.name != "long-watch";
+        for workload in WorkloadName::all().filter(is_other) {
+            let complete = run(
+                &mut ClientLackingOperation(""),
+                workload,
+                true,
+                Instant::now(),
+                &mut Survey::default(),
+            )
+            .await;
+            assert!(complete.is_ok(), "{workload}: {complete:?}");
+            for &f in workload.functions {
+                cases.spawn(async move {
+                    (
+                        f,
+                        run(
+                            &mut ClientLackingOperation(f),
+                            workload,
+                            true,
+                            Instant::now(),
+                            &mut Survey::default(),
+                        )
+                        .await,
+                    )
+                });
+            }
+        }
+        assert_eq!(cases.len(), 14);
+        for (f, outcome) in cases.join_all().await {
+            let error = outcome.expect_err(f).to_string();
+            assert!(error.contains(&format!("needs `{f}`, which never succeeds")), "{error}");
+        }
+    }
+}

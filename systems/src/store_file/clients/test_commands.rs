@@ -1,0 +1,152 @@
+//! The workloads of commands that a store defines: the store file's `commands`, and the test
+//! templates in the services of a Compose file. Also the defaults of a store without operations.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use rashomon_checker::consistency::Guarantee;
+use rashomon_harness::commands::{self, Commands, TestCommand, read_template};
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::workload::WorkloadName;
+
+use crate::store_file::containers::compose::{MountSource, Service};
+use crate::store_file::format::file::File;
+use crate::store_file::format::template::Template;
+
+/// The directory of the test templates in a container, as in Antithesis.
+const TEMPLATES_DIRECTORY: &str = "/opt/antithesis/test/v1";
+/// The name of the workload without commands, in which the nodes drive themselves.
+const SELF_DRIVING_WORKLOAD: &str = "assertions";
+/// The process of an embedded database's only node. It keeps the node's namespaces alive.
+pub(crate) const EMBEDDED_START: &str = "sleep 2000000000";
+/// The time scale of a hunt's faults for an embedded database, which has no elections.
+const EMBEDDED_ELECTION_TIME_MS: u32 = 1_000;
+
+/// The facts about a store file's commands that its keys do not state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CommandSetup {
+    /// Whether there are no nodes, and the commands contain the database.
+    pub(crate) is_embedded: bool,
+    /// Whether the nodes' port is unknown, so that nothing waits for it to open.
+    pub(crate) lacks_port: bool,
+    /// Whether the file itself names a guarantee that a power loss must not break.
+    pub(crate) claims_durability: bool,
+    /// The commands in the Compose file's services, by the name of their template.
+    pub(crate) templates: BTreeMap<String, Vec<TestCommand>>,
+}
+
+impl File {
+    /// Whether the file says how clients talk to the store.
+    pub(crate) fn has_operations(&self) -> bool {
+        self.client.is_some() || self.sql.is_some() || self.declared_operations().next().is_some()
+    }
+
+    /// Sets the defaults that depend on which keys `text`, the file's contents, has.
+    pub(crate) fn add_command_defaults(&mut self, text: &str) {
+        let keys: toml::Table = toml::from_str(text).unwrap_or_default();
+        let is_durable = self.guarantees.linearizable
+            || self.guarantees.others.contains(&Guarantee::NoLostWrites);
+        self.command_setup.claims_durability = is_durable && keys.contains_key("guarantees");
+        if self.has_operations() {
+            return;
+        }
+        if !self.starts_nodes() && self.nodes.is_empty() {
+            self.command_setup.is_embedded = true;
+            self.start = Template::parse(EMBEDDED_START).ok();
+            if !keys.contains_key("election_time_ms") {
+                self.election_time_ms = EMBEDDED_ELECTION_TIME_MS;
+            }
+        }
+        let names_port = ["port", "ready", "leader"].iter().any(|key| keys.contains_key(*key))
+            || self.numbered_roles().any(|(role, _)| role.port.is_some() || role.ready.is_some())
+            || ["{address}", "{port}"].iter().any(|placeholder| text.contains(placeholder));
+        self.command_setup.lacks_port = self.starts_nodes() && !names_port;
+    }
+
+    /// Returns the workloads of commands. The store file's paths are relative to `directory`.
+    ///
+    /// # Errors
+    /// When `commands` is not a test template, or `model` is invalid.
+    pub(crate) fn command_workloads(&self, directory: &Path) -> Result<Vec<WorkloadName>, String> {
+        let model = self.model.as_deref();
+        let parsed = model.map(str::parse::<rashomon_harness::subject::Subject>).transpose();
+        parsed.map_err(|error| format!("`model`: {error}"))?;
+        let workload = |name: &str, list| Commands::Listed(list).workload(name, model);
+        let templates = self.command_setup.templates.iter();
+        let mut workloads = Vec::from_iter(templates.map(|(name, it)| workload(name, it.clone())));
+        if let Some(path) = &self.commands {
+            let path = directory.join(path);
+            let own = match commands::find_template(&workloads, &path) {
+                Some(in_service) => in_service,
+                None => {
+                    let list = read_template(&path).map_err(|why| format!("`commands`: {why}"))?;
+                    workload(commands::WORKLOAD, list)
+                }
+            };
+            return Ok(vec![own]);
+        }
+        if model.is_some() && workloads.is_empty() {
+            return Err("`model` needs `commands`; for `-- COMMAND`, use --model".into());
+        }
+        let drives_itself =
+            self.starts_nodes() && !self.command_setup.is_embedded && !self.has_operations();
+        if workloads.is_empty() && drives_itself {
+            workloads.push(workload(SELF_DRIVING_WORKLOAD, Vec::new()));
+        }
+        Ok(workloads)
+    }
+}
+
+/// Returns the test templates of `service` by name, from its image and its bind mounts. An image
+/// that is missing has none, and is reported when the nodes start.
+///
+/// # Errors
+/// When a command is not executable.
+pub(crate) fn templates_of(
+    service: &Service,
+    directory: &Path,
+) -> Result<BTreeMap<String, Vec<TestCommand>>, String> {
+    let mut roots: Vec<(PathBuf, &Path)> = Vec::new();
+    #[cfg(target_os = "linux")]
+    if let Ok(image) =
+        crate::store_file::containers::image::unpack_cached(&service.image, directory)
+    {
+        let inside =
+            rashomon_nemesis::hosts::resolve_in_root(&image.root, TEMPLATES_DIRECTORY.as_ref());
+        roots.push((
+            image.root.join(inside.strip_prefix("/").unwrap_or(&inside)),
+            TEMPLATES_DIRECTORY.as_ref(),
+        ));
+    }
+    #[cfg(not(target_os = "linux"))]
+    let _ = directory;
+    for mount in &service.mounts {
+        if let MountSource::Bind(source) = &mount.source {
+            roots.push((source.clone(), &mount.target));
+        }
+    }
+    // A mount hides what the image, or a mount above it, has at its target.
+    roots.sort_by_key(|(_, target)| target.max(&Path::new(TEMPLATES_DIRECTORY)).iter().count());
+    let mut sources: BTreeMap<PathBuf, PathBuf> = BTreeMap::new();
+    for (source, target) in roots {
+        if let Ok(below) = Path::new(TEMPLATES_DIRECTORY).strip_prefix(target) {
+            let entries = std::fs::read_dir(source.join(below)).into_iter().flatten().flatten();
+            let inside = |name| Path::new(TEMPLATES_DIRECTORY).join(name);
+            sources = entries.map(|it| (inside(it.file_name()), it.path())).collect();
+        } else if target.parent() == Some(TEMPLATES_DIRECTORY.as_ref()) {
+            sources.insert(target.to_owned(), source);
+        }
+    }
+    let mut templates = BTreeMap::new();
+    for (target, source) in sources.iter().filter(|(_, source)| commands::has_commands(source)) {
+        let mut list = read_template(source).map_err(|why| format!("{}: {why}", service.place))?;
+        for command in &mut list {
+            command.program = target.join(command.program.file_name().unwrap_or_default());
+        }
+        templates.insert(
+            RunDir::file_name(&target.file_name().unwrap_or_default().to_string_lossy()),
+            list,
+        );
+    }
+    Ok(templates)
+}

@@ -1,0 +1,150 @@
+//! Reads a Compose file into a list of services, with the values that `docker compose config`
+//! prints. This module starts nothing.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `yaml` | YAML with line numbers, anchors and merge keys |
+//! | `variables`, `env_file` | `${VARIABLE}` and the syntax of `.env` |
+//! | `loader`, `merge` | `include` and `extends` |
+//! | `keys` | which keys are supported, ignored or refused |
+//! | `service`, `mounts`, `values` | one service's keys |
+//! | `project` | profiles, dependencies, replicas and setup services |
+//! | `reading` | the limits, and the files and notes collected on the way |
+//! | `starter` | the store file that `rashomon init --from` writes |
+
+mod env_file;
+mod keys;
+mod loader;
+mod merge;
+mod mounts;
+mod project;
+mod reading;
+mod service;
+pub(crate) mod starter;
+#[cfg(test)]
+mod tests;
+mod values;
+mod variables;
+mod yaml;
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The services of a Compose file.
+#[derive(Clone, Debug)]
+pub(crate) struct Project {
+    /// The services of the active profiles in file order, with one entry for each replica.
+    pub(crate) services: Vec<Service>,
+    /// The absolute paths of all YAML and environment files that were read.
+    pub(crate) files: Vec<PathBuf>,
+    /// Messages for the user. All ignored keys share one note.
+    pub(crate) notes: Vec<String>,
+    /// The variables of the environment and of its files whose names sound like secrets.
+    pub(crate) secrets: Vec<(String, String)>,
+}
+
+/// One container.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Service {
+    /// `broker`, or `broker-2` for a replica.
+    pub(crate) name: String,
+    /// The service's name in the file.
+    pub(crate) group: String,
+    /// Where the service is defined, such as `compose.yaml, line 12`.
+    pub(crate) place: String,
+    /// For `build` without `image`, the name that Compose gives to the built image.
+    pub(crate) image: String,
+    /// The command that builds the image, if the service has `build`.
+    pub(crate) build_command: Option<String>,
+    pub(crate) entrypoint: Option<Vec<String>>,
+    pub(crate) command: Option<Vec<String>>,
+    /// The variables of `env_file` and `environment`, sorted by name.
+    pub(crate) environment: Vec<(String, String)>,
+    pub(crate) working_directory: Option<PathBuf>,
+    pub(crate) user: Option<String>,
+    pub(crate) hostname: Option<String>,
+    /// All names other than `name` that resolve to this container.
+    pub(crate) aliases: Vec<String>,
+    pub(crate) addresses: Vec<Ipv4Addr>,
+    pub(crate) extra_hosts: Vec<(String, IpAddr)>,
+    /// The groups to wait for. They all exist, and form no cycle.
+    pub(crate) depends_on: Vec<(String, Condition)>,
+    /// The check's program and arguments. Empty if disabled, and `None` to use the image's check.
+    pub(crate) healthcheck: Option<Vec<String>>,
+    /// The longest time after which Docker would declare the container unhealthy.
+    pub(crate) health_patience: Option<Duration>,
+    /// Volumes, `tmpfs`, configs and secrets, with distinct targets.
+    pub(crate) mounts: Vec<Mount>,
+    /// Name, soft limit and hard limit. `u64::MAX` means unlimited.
+    pub(crate) ulimits: Vec<(String, u64, u64)>,
+    /// The container's TCP ports from `ports` and `expose`.
+    pub(crate) ports: Vec<u16>,
+    /// Whether the service is expected to do one job and exit.
+    pub(crate) is_setup: bool,
+    /// Whether the service contains a test template.
+    pub(crate) has_commands: bool,
+}
+
+/// The state that a dependency must reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Condition {
+    Started,
+    Healthy,
+    Completed,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Mount {
+    pub(crate) source: MountSource,
+    /// An absolute path without `..`.
+    pub(crate) target: PathBuf,
+    pub(crate) is_read_only: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum MountSource {
+    /// A named volume. The name is safe to use as a file name.
+    Volume(String),
+    Anonymous,
+    /// An absolute path without `..`, which may not exist.
+    Bind(PathBuf),
+    /// A file with this text, which may be a secret.
+    Content(String),
+    Tmpfs,
+}
+
+/// Reads the Compose file at `path`, with variables from `settings`, the process environment and
+/// `.env`, in that order of precedence. If `profiles` is empty, `COMPOSE_PROFILES` selects the profiles.
+///
+/// # Errors
+/// When the file is invalid or needs a feature that we lack. The message names the file and line.
+pub(crate) fn read(
+    path: &Path,
+    profiles: &[String],
+    settings: &[(String, String)],
+) -> Result<Project, String> {
+    let variables = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    project::read(path, profiles, &variables.chain(settings.iter().cloned()).collect())
+}
+
+impl Project {
+    /// Returns the groups that share the most common image, counting replicas but not setup
+    /// services. Of equally common images, the first in the file wins. One or two services
+    /// with test commands are taken to be the workload, if there is any other service.
+    pub(crate) fn default_clients(&self) -> Vec<String> {
+        let servers = || self.services.iter().filter(|service| !service.is_setup);
+        let users = |of: &Service| servers().filter(|it| it.image == of.image).collect::<Vec<_>>();
+        let rank = |it: &Vec<&Service>| {
+            (it.len() > 2 || it.iter().any(|service| !service.has_commands), it.len())
+        };
+        let mut most = servers().rev().map(users).max_by_key(rank).unwrap_or_default();
+        if most.iter().any(|it| !it.has_commands) {
+            most.retain(|it| !it.has_commands);
+        }
+        let mut groups: Vec<_> = most.iter().map(|service| service.group.clone()).collect();
+        groups.dedup();
+        groups
+    }
+}

@@ -1,0 +1,274 @@
+//! Combines a node's settings or Compose service with its image into a command and a container, by
+//! Docker's rules.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rashomon_nemesis::Node;
+use rashomon_nemesis::hosts::{
+    self, Confinement, Container, MountContents, ProcessSettings, User, has_user_ids,
+    resolve_in_root,
+};
+
+use super::compose::{Mount, MountSource, Service};
+use super::image::Image;
+use super::image_user::{self, Accounts};
+use crate::client::api::{Endpoint, Endpoints};
+use crate::cluster::managed_cluster::{data_directory, scratch_directory, shared_directory};
+use crate::store_file::format::roles::parse_mount;
+use crate::store_file::nodes::cluster::StoreFileCluster;
+
+const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// Size in bytes above which a file is not searched as an entry point's script.
+const MAX_SCRIPT_BYTES: u64 = 256 << 10;
+
+/// Returns the command that Docker would run: a given entry point also discards the image's command.
+pub(crate) fn command_line(service: &Service, image: &Image) -> Vec<String> {
+    let default = service.entrypoint.is_none().then_some(&image.command);
+    let entrypoint = service.entrypoint.as_ref().unwrap_or(&image.entrypoint);
+    let entrypoint = entrypoint.iter().filter(|it| entrypoint.len() > 1 || !it.is_empty());
+    entrypoint.chain(service.command.as_ref().or(default).into_iter().flatten()).cloned().collect()
+}
+
+/// Returns the place on this machine of the file that a process in `container` would run as `name`.
+fn find_program(name: &str, container: &Container, image: &Image) -> Option<PathBuf> {
+    let path = container
+        .process
+        .variables
+        .iter()
+        .rfind(|it| it.0 == "PATH")
+        .map_or(DEFAULT_PATH, |it| &it.1);
+    let directories = if name.contains('/') { "." } else { path };
+    let start = container.working_directory.as_deref().unwrap_or("/".as_ref());
+    directories.split(':').find_map(|directory| {
+        let path = resolve_in_root(&image.root, &start.join(directory).join(name));
+        let mounted = container.mounts.iter().filter_map(|mount| {
+            let below = path.strip_prefix(resolve_in_root(&image.root, &mount.target)).ok()?;
+            let original = match &mount.contents {
+                MountContents::CopyOf(original) if !mount.storage.exists() => original,
+                _ => &mount.storage,
+            };
+            Some(original.iter().chain(below).collect::<PathBuf>())
+        });
+        mounted.chain([image.root.join(path.strip_prefix("/").ok()?)]).find(|it| it.is_file())
+    })
+}
+
+/// Checks that the node can run the program of `command`, which is clearer than a failed `exec`.
+pub(crate) fn check_program(
+    command: &[String],
+    container: &Container,
+    image: &Image,
+) -> Result<(), String> {
+    match command.first() {
+        None => Err("the image has no entry point or command: give a `command`".into()),
+        Some(program) if find_program(program, container, image).is_some() => Ok(()),
+        Some(program) if container.working_directory.is_none() => {
+            Err(format!("the image has no {program}, which `start` needs: use `command` instead"))
+        }
+        Some(program) => Err(format!("the image has no program {program}")),
+    }
+}
+
+/// Checks that no missing path, which would become a directory, is mounted over a file of the image.
+pub(crate) fn check_mounts(
+    service: &Service,
+    container: &Container,
+    image: &Image,
+) -> Result<(), String> {
+    for hosts::Mount { target, contents, .. } in &container.mounts {
+        let inside = resolve_in_root(&image.root, target);
+        if let MountContents::CopyOf(source) = contents
+            && !source.exists()
+            && image.root.join(inside.strip_prefix("/").unwrap_or(&inside)).is_file()
+        {
+            let place = if service.place.is_empty() { "`mounts`" } else { &service.place };
+            return Err(format!(
+                "{place}: {} does not exist; give the path of the file to mount at {}",
+                source.display(),
+                target.display()
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Sets the user of `container`, which runs `command`.
+pub(crate) fn set_user(
+    container: &mut Container,
+    service: &Service,
+    image: &Image,
+    command: &[String],
+) -> Result<(), String> {
+    let accounts = Accounts::of(&image.root);
+    let name = service
+        .user
+        .as_ref()
+        .or(image.user.as_ref())
+        .filter(|it| !it.is_empty())
+        .map_or("0", |it| it);
+    let given = accounts
+        .find(name)
+        .ok_or_else(|| format!("the image has no user {name}: give a number as `user`"))?;
+    let script_at = |word: &str| {
+        let found = find_program(word, container, image)
+            .filter(|it| it.metadata().is_ok_and(|it| it.len() <= MAX_SCRIPT_BYTES));
+        found.and_then(|it| fs::read_to_string(it).ok()).unwrap_or_default()
+    };
+    let scripts = Vec::from_iter(
+        [command.join(" ")]
+            .into_iter()
+            .chain(command.iter().flat_map(|it| it.split_whitespace()).map(script_at)),
+    );
+    let later = accounts.switched_to_by(&scripts.join("\n")).filter(|_| given.ids.0 == 0);
+    let user = image_user::identity(&given, later.as_ref(), has_user_ids);
+    let is_mapped = matches!(user, User::Mapped(..));
+    let starts_as = later.as_ref().filter(|_| is_mapped).unwrap_or(&given);
+    let variables = &mut container.process.variables;
+    let has_home = |it: &(String, String)| it.0 == "HOME" && it.1 != "/root";
+    if !variables.iter().any(has_home) {
+        variables.push(("HOME".into(), starts_as.home.clone()));
+    }
+    // A mapped user owns only the files of root.
+    if !is_mapped {
+        (container.owner, container.owners) = (later.unwrap_or(given).ids, image.owners.clone());
+    }
+    (container.process.ignores_id_changes, container.process.user) =
+        (is_mapped || !has_user_ids(1), user);
+    Ok(())
+}
+
+impl StoreFileCluster {
+    /// Returns the node's Compose service, or else its settings in that form.
+    pub(crate) fn service_of(
+        &self,
+        endpoint: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Service, String> {
+        if let Some(service) = self.file.service(endpoint.node) {
+            return Ok(service.clone());
+        }
+        let (settings, fill) =
+            (self.file.node_settings(endpoint.node), |it| self.fill(it, endpoint, endpoints));
+        let mounts = settings.mounts.iter().map(|it| parse_mount(&fill(it), &self.directory));
+        Ok(Service {
+            name: endpoint.node.to_string(),
+            command: settings.command.map(|words| words.iter().map(fill).collect()),
+            environment: self
+                .file
+                .variables(endpoint.node)
+                .map(|(name, value)| (name.clone(), fill(value)))
+                .collect(),
+            user: settings.user.map(str::to_owned),
+            mounts: mounts.collect::<Result<_, _>>()?,
+            ..Service::default()
+        })
+    }
+
+    /// Returns the container of `node`, whose user is still root. Unless `runs_entry_point` is set,
+    /// the image gives only its files and variables.
+    pub(crate) fn container(
+        &self,
+        node: Node,
+        service: &Service,
+        image: Option<&Image>,
+        runs_entry_point: bool,
+    ) -> Container {
+        let inherited =
+            image.iter().flat_map(|it| &it.environment).filter_map(|it| it.split_once('='));
+        let inherited = inherited.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let variables = inherited.chain(service.environment.iter().cloned()).collect();
+        let image = image.filter(|_| runs_entry_point);
+        let is_unmounted = |path: &&PathBuf| service.mounts.iter().all(|it| it.target != **path);
+        let declared = image.iter().flat_map(|it| &it.volumes).filter(is_unmounted);
+        let declared = declared.map(|it| Mount {
+            source: MountSource::Anonymous,
+            target: it.clone(),
+            is_read_only: false,
+        });
+        let mounts = service
+            .mounts
+            .iter()
+            .cloned()
+            .chain(declared)
+            .map(|it| self.stored_mount(node, it))
+            .collect();
+        let working_directory = image.map(|it| {
+            service
+                .working_directory
+                .clone()
+                .or(it.working_directory.clone())
+                .unwrap_or_else(|| "/".into())
+        });
+        let process = ProcessSettings {
+            variables,
+            limits: service.ulimits.clone(),
+            ..ProcessSettings::default()
+        };
+        Container { working_directory, mounts, process, ..Container::default() }
+    }
+
+    /// Returns the copy of this machine's `path` in a directory that a setup service has mounted,
+    /// because that service may have created it, as with certificates.
+    fn prepared_by_setup(&self, path: &Path) -> Option<PathBuf> {
+        let setup = self.file.numbered_services().filter(|it| it.1.is_setup);
+        let mut mounts = setup.flat_map(|(node, it)| it.mounts.iter().map(move |it| (node, it)));
+        mounts.find_map(|(node, mount)| {
+            let MountSource::Bind(parent) = &mount.source else { return None };
+            let below =
+                path.strip_prefix(parent).ok().filter(|_| parent != path && !mount.is_read_only)?;
+            let storage = self.stored_mount(node, mount.clone()).storage;
+            // A symbolic link that the service made refers to its own files.
+            Some(storage.join(resolve_in_root(&storage, below).strip_prefix("/").ok()?))
+                .filter(|it| it.exists())
+        })
+    }
+
+    /// Chooses where `mount` of `node` is stored. A directory that one node writes to is part of that
+    /// node's disk, also for the setup services that mount it. If several nodes use it, it is shared
+    /// and has no disk faults.
+    fn stored_mount(&self, node: Node, mount: Mount) -> hosts::Mount {
+        let Mount { source, target, is_read_only } = mount;
+        let (contents, is_directory) = match &source {
+            MountSource::Volume(_) | MountSource::Anonymous => (MountContents::FromImage, true),
+            MountSource::Bind(path) => {
+                let path = self.prepared_by_setup(path).unwrap_or_else(|| path.clone());
+                (MountContents::CopyOf(path.clone()), !path.is_file())
+            }
+            MountSource::Content(text) => (MountContents::Text(text.clone()), false),
+            MountSource::Tmpfs => (MountContents::Temporary, false),
+        };
+        let name = match &source {
+            MountSource::Volume(name) => Path::new(name),
+            MountSource::Bind(path) if is_directory => path,
+            _ => &target,
+        };
+        let is_shareable = is_directory && source != MountSource::Anonymous;
+        let uses = self.file.numbered_services().flat_map(|(node, service)| {
+            let same = service.mounts.iter().filter(|it| is_shareable && it.source == source);
+            same.map(move |it| (node, service.is_setup, it.is_read_only))
+        });
+        let mut uses = Vec::from_iter(uses);
+        if uses.is_empty() {
+            uses.push((node, false, is_read_only));
+        }
+        let nodes = Vec::from_iter(uses.iter().filter(|(_, is_setup, _)| !is_setup));
+        let directory = match nodes.first() {
+            _ if !is_directory => scratch_directory(&data_directory(&self.run, node)),
+            Some((first, ..))
+                if nodes.iter().all(|it| it.0 == *first) && nodes.iter().any(|it| !it.2) =>
+            {
+                data_directory(&self.run, *first)
+            }
+            // Without Compose, nodes share nothing.
+            _ if self.file.compose.is_none() => scratch_directory(&data_directory(&self.run, node)),
+            _ => shared_directory(&self.run),
+        };
+        hosts::Mount {
+            storage: Confinement::storage_in_data(&directory, name),
+            target,
+            contents,
+            is_read_only,
+        }
+    }
+}

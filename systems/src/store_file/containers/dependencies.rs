@@ -1,0 +1,151 @@
+//! Waits for the services of a Compose file to become healthy or to complete during the first start.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use rashomon_harness::results::Remarks;
+use rashomon_harness::system::SystemError;
+use rashomon_nemesis::Node;
+use rashomon_nemesis::hosts::Confinement;
+
+use super::compose::{Condition, Service};
+use crate::cluster::managed_cluster::ProcessState;
+use crate::programs::tool::{self, ToolError};
+use crate::store_file::nodes::cluster::StoreFileCluster;
+
+/// Bounds of the time for which a dependency is awaited. Within them, its health check decides.
+const DEPENDENCY_TIMEOUT: (Duration, Duration) =
+    (Duration::from_secs(60), Duration::from_secs(600));
+/// Time for which the workload waits for health checks and setup services on which no service
+/// depends. Compose does not wait for them at all.
+const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(60);
+const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
+/// Pause between health checks. It replaces their `interval`, which is meant for a running service.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// What is known of each node that has been launched. Clones share their state.
+#[derive(Clone, Default)]
+pub(crate) struct LaunchedNodes(Arc<Mutex<BTreeMap<Node, LaunchedNode>>>);
+
+#[derive(Clone, Default)]
+pub(crate) struct LaunchedNode {
+    pub(crate) confinement: Option<Confinement>,
+    /// The command of the health check. Empty if there is none, or if it has succeeded.
+    pub(crate) healthcheck: Vec<String>,
+    pub(crate) state: Option<ProcessState>,
+}
+
+impl LaunchedNodes {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<Node, LaunchedNode>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The reason why a condition does not hold, and whether waiting is pointless.
+type Unmet = (String, bool);
+
+impl StoreFileCluster {
+    /// Waits for the dependencies of the service that starts after `started`. After the last one,
+    /// waits for all setup services and health checks.
+    pub(crate) async fn wait_for_services(&self, started: Node) -> Result<(), SystemError> {
+        let order = self.file.service_start_order();
+        let next = order.iter().skip_while(|it| **it != started).nth(1);
+        let Some(next) = next.and_then(|it| self.file.service(*it)) else {
+            return self.wait_for_optional_conditions().await;
+        };
+        for (group, condition) in &next.depends_on {
+            for (node, service) in self.file.numbered_services().filter(|it| it.1.group == *group) {
+                let (least, most) = DEPENDENCY_TIMEOUT;
+                let deadline =
+                    Instant::now() + service.health_patience.unwrap_or(least).clamp(least, most);
+                self.wait_until((node, service), *condition, deadline).await.map_err(|why| {
+                    SystemError::Missing(format!(
+                        "{}: {} cannot start, because {why}",
+                        next.place, next.name
+                    ))
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn wait_for_optional_conditions(&self) -> Result<(), SystemError> {
+        // The store file's own steps may be what makes a service healthy.
+        let awaits_health = self.file.ready.is_none() && self.file.setup.is_empty();
+        let deadline = Instant::now() + OPTIONAL_TIMEOUT;
+        for (node, service) in self.file.numbered_services() {
+            let condition = match service.is_setup {
+                true => Condition::Completed,
+                false if awaits_health && !self.file.has_unknown_port(node) => Condition::Healthy,
+                false => continue,
+            };
+            if let Err(why) = self.wait_until((node, service), condition, deadline).await {
+                // An unwritable run directory is reported when the history is written.
+                let _ = Remarks::of_warnings([format!("the workload began although {why}")])
+                    .add_to(&self.run);
+            }
+        }
+        Ok(())
+    }
+
+    async fn wait_until(
+        &self,
+        (node, service): (Node, &Service),
+        condition: Condition,
+        deadline: Instant,
+    ) -> Result<(), String> {
+        loop {
+            let Err((why, is_final)) = self.test_condition(node, condition).await else {
+                return Ok(());
+            };
+            if is_final || Instant::now() > deadline {
+                return Err(format!(
+                    "{} {why}; see {}",
+                    service.name,
+                    self.run.node(&node.to_string()).join("log").display()
+                ));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn test_condition(&self, node: Node, condition: Condition) -> Result<(), Unmet> {
+        let LaunchedNode { confinement, healthcheck, state } =
+            self.launched.lock().get(&node).cloned().unwrap_or_default();
+        let (pid, confinement, (program, arguments)) =
+            match (condition, state, confinement, healthcheck.split_first()) {
+                (Condition::Started, ..)
+                | (_, Some(ProcessState::Completed), ..)
+                | (Condition::Healthy, _, _, None) => return Ok(()),
+                (
+                    Condition::Healthy,
+                    Some(ProcessState::Running(pid)),
+                    Some(confinement),
+                    Some(command),
+                ) => (pid, confinement, command),
+                _ => return Err(("has not exited with status 0".into(), false)),
+            };
+        let mut command = Command::new(program);
+        command.args(arguments);
+        let Err(error) = tool::run_beside((pid, &confinement), command, HEALTH_CHECK_TIMEOUT).await
+        else {
+            self.launched.lock().entry(node).or_default().healthcheck.clear();
+            return Ok(());
+        };
+        // A shell reports a missing program with the status 127.
+        let lacks_program = match &error {
+            ToolError::Io(error) => {
+                error.kind() == std::io::ErrorKind::NotFound
+                    && std::fs::read_link(format!("/proc/{pid}/root")).is_ok()
+            }
+            ToolError::Failed { status, .. } => status.code() == Some(127),
+            ToolError::TimedOut(_) => false,
+        };
+        Err((
+            format!("is not healthy: `{}` fails with {error}", healthcheck.join(" ")),
+            lacks_program,
+        ))
+    }
+}

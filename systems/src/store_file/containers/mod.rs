@@ -1,0 +1,12 @@
+//! Nodes that run from container images or as the services of a Compose file.
+
+pub(crate) mod compose;
+#[cfg(target_os = "linux")]
+pub(crate) mod container;
+#[cfg(target_os = "linux")]
+pub(crate) mod dependencies;
+#[cfg(target_os = "linux")]
+pub(crate) mod image;
+#[cfg(target_os = "linux")]
+pub(crate) mod image_user;
+pub(crate) mod services;

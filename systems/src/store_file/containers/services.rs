@@ -1,0 +1,292 @@
+//! Turns the services of a Compose file into the roles of a store file.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use rashomon_harness::results::SERVICES_NOTE;
+use rashomon_harness::system::redaction;
+use rashomon_nemesis::Node;
+use serde::Deserialize;
+
+use super::compose::{self, Condition, MountSource, Project, Service};
+use crate::store_file::clients::test_commands::templates_of;
+use crate::store_file::format::file::File;
+use crate::store_file::format::roles::Role;
+
+/// The `[services]` table, which says how the services of the Compose file are used.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ServiceSelection {
+    /// The services that clients talk to. Default: those that share the most common image.
+    clients: Option<Vec<String>>,
+    /// The services that random faults hit. Default: those that share the most common image.
+    faults: Option<Vec<String>>,
+    /// The services that run once and exit. They are not nodes. Default: those that another service
+    /// waits for to complete, or that look like setup.
+    setup: Option<Vec<String>>,
+    /// The Compose profiles to enable.
+    #[serde(default)]
+    profiles: Vec<String>,
+    /// The port of each service that does not use the top-level `port`.
+    #[serde(default)]
+    ports: BTreeMap<String, u16>,
+}
+
+impl ServiceSelection {
+    /// Marks the setup services of `project`, and returns those for clients and for faults.
+    fn select(&self, project: &mut Project) -> Result<[Vec<String>; 2], String> {
+        let lists = [("clients", &self.clients), ("faults", &self.faults), ("setup", &self.setup)];
+        let listed =
+            lists.iter().flat_map(|(key, names)| names.iter().flatten().map(move |it| (*key, it)));
+        let mut known = Vec::from_iter(project.services.iter().map(|it| it.group.clone()));
+        known.dedup();
+        for (key, name) in listed.chain(self.ports.keys().map(|it| ("ports", it))) {
+            if !known.contains(name) {
+                return Err(format!(
+                    "`{key}` names the unknown service {name}; known: {}",
+                    known.join(", ")
+                ));
+            }
+        }
+        let has =
+            |list: &Option<Vec<String>>, name: &str| list.iter().flatten().any(|it| it == name);
+        let conditions = project.services.iter().flat_map(|it| &it.depends_on);
+        let awaited = Vec::from_iter(conditions.filter(|it| it.1 == Condition::Completed).cloned());
+        for Service { group, is_setup, .. } in &mut project.services {
+            let is_node = has(&self.clients, group) || has(&self.faults, group);
+            let must_exit = has(&self.setup, group) || awaited.iter().any(|it| it.0 == *group);
+            if is_node && must_exit {
+                return Err(format!(
+                    "`[services]` makes {group} a node, but it runs only once: remove it from `clients` and `faults`"
+                ));
+            }
+            *is_setup = must_exit || *is_setup && self.setup.is_none() && !is_node;
+        }
+        let selected = [&self.clients, &self.faults]
+            .map(|it| it.clone().unwrap_or_else(|| project.default_clients()));
+        match selected.iter().any(Vec::is_empty) {
+            true => Err("`[services]` needs a service in both `clients` and `faults`".into()),
+            false => Ok(selected),
+        }
+    }
+
+    /// Returns the port of `service`. If it declares ports but not `port`, that is the one whose
+    /// position `port` has in another service of the same image, or else its first. If no service
+    /// declares `port`, it applies to all that serve clients.
+    fn port_of(&self, service: &Service, all: &[Service], port: u16, is_client: bool) -> u16 {
+        let peers = all.iter().filter(|it| it.image == service.image);
+        let position = peers.filter_map(|it| it.ports.iter().position(|it| *it == port)).next();
+        let is_of_others = !is_client || all.iter().any(|it| it.ports.contains(&port));
+        let declared = position.or(is_of_others.then_some(0)).and_then(|it| service.ports.get(it));
+        let declared = declared.filter(|_| !service.ports.contains(&port));
+        *self.ports.get(&service.group).or(declared).unwrap_or(&port)
+    }
+}
+
+impl File {
+    /// Reads the Compose file, if there is one, and adds a role for each service that keeps running.
+    /// The nodes that serve clients come first, and the setup services are numbered after all nodes.
+    pub(crate) fn add_services(
+        &mut self,
+        directory: &Path,
+        variables: &[(String, String)],
+    ) -> Result<(), String> {
+        let Some(path) = &self.compose else { return Ok(()) };
+        let mut project = compose::read(&directory.join(path), &self.services.profiles, variables)?;
+        let mut templates = BTreeMap::new();
+        for service in project.services.iter_mut().filter(|_| !self.has_operations()) {
+            let found = templates_of(service, directory)?;
+            service.has_commands = !found.is_empty();
+            service.is_setup &= found.is_empty();
+            templates.insert(service.name.clone(), found);
+        }
+        let [clients, faults] = self.services.select(&mut project)?;
+        let servers =
+            Vec::from_iter(project.services.iter().filter(|it| clients.contains(&it.group)));
+        if self.command_setup.lacks_port
+            && let Some(port) = compose::starter::guess_client_port(&servers)
+        {
+            (self.port, self.command_setup.lacks_port) = (port, false);
+        }
+        let rank =
+            |it: &Service| (it.is_setup, !clients.contains(&it.group), !faults.contains(&it.group));
+        project.services.sort_by_key(rank);
+        let groups = project.services.chunk_by(|one, other| one.group == other.group);
+        for replicas in groups.filter(|it| !it[0].is_setup) {
+            let (service, clients) = (&replicas[0], clients.contains(&replicas[0].group));
+            let role = Role {
+                name: service.group.clone(),
+                names: replicas.iter().map(|it| it.name.clone()).collect(),
+                port: Some(self.services.port_of(service, &project.services, self.port, clients)),
+                image: Some(service.image.clone()),
+                clients,
+                faults: Some(faults.contains(&service.group)),
+                ..Role::default()
+            };
+            self.roles.push(toml::Spanned::new(0..0, role));
+        }
+        self.numbered_roles().try_for_each(|(role, _)| self.check_names_and_faults(role))?;
+        let setup = project.services.iter().filter(|it| it.is_setup).map(|it| it.name.clone());
+        let uses = [
+            (SERVICES_NOTE, clients),
+            ("random faults hit", faults),
+            ("setup by", setup.collect()),
+        ];
+        let uses = uses
+            .iter()
+            .filter(|it| !it.1.is_empty())
+            .map(|(what, names)| format!("{what} {}", names.join(", ")));
+        project.notes.insert(0, Vec::from_iter(uses).join("; "));
+        for (node, service) in (1..).map(Node).zip(&project.services).filter(|it| !it.1.is_setup) {
+            for (name, mut commands) in templates.remove(&service.name).unwrap_or_default() {
+                commands.iter_mut().for_each(|command| command.node = Some(node));
+                self.command_setup.templates.entry(name).or_default().extend(commands);
+            }
+        }
+        self.project = Some(project);
+        Ok(())
+    }
+
+    /// Returns the services of the Compose file, each with its node number.
+    pub(crate) fn numbered_services(&self) -> impl Iterator<Item = (Node, &Service)> {
+        (1..).map(Node).zip(self.project.iter().flat_map(|it| &it.services))
+    }
+
+    pub(crate) fn service(&self, node: Node) -> Option<&Service> {
+        self.numbered_services().find(|it| it.0 == node).map(|it| it.1)
+    }
+
+    /// Whether `node` is a service that neither clients nor random faults use. Its port may be
+    /// unknown, so only its process is watched.
+    pub(crate) fn has_unknown_port(&self, node: Node) -> bool {
+        self.compose.is_some()
+            && self.role_of(node).is_some_and(|it| !it.clients && it.faults == Some(false))
+    }
+
+    /// Whether the service `node` may be the leader: it is in use, and has the image of a service that
+    /// faults hit. A proxy would pass the leader's answer on as its own.
+    pub(crate) fn is_replica_service(&self, node: Node) -> bool {
+        let mut targets = self.numbered_roles().filter(|it| it.0.faults == Some(true));
+        let image = self.role_of(node).map(|it| &it.image);
+        !self.has_unknown_port(node) && targets.any(|it| Some(&it.0.image) == image)
+    }
+
+    /// Returns the services in start order. A service that waits for another to be healthy or
+    /// complete comes as late as possible, because that may need the others to be running.
+    pub(crate) fn service_start_order(&self) -> Vec<Node> {
+        let (mut order, mut waiting) = (Vec::new(), Vec::from_iter(self.numbered_services()));
+        loop {
+            let is_waiting = |group: &String| waiting.iter().any(|it| it.1.group == *group);
+            let startable = waiting
+                .iter()
+                .enumerate()
+                .filter(|(_, it)| !it.1.depends_on.iter().any(|it| is_waiting(&it.0)));
+            let awaits = |service: &Service, condition| {
+                service.depends_on.iter().any(|it| it.1 == condition)
+            };
+            let next = startable.min_by_key(|(_, it)| {
+                [Condition::Healthy, Condition::Completed].map(|kind| awaits(it.1, kind))
+            });
+            // The reader has rejected cycles, so this is the end.
+            let Some((index, _)) = next else { return order };
+            order.push(waiting.remove(index).0);
+        }
+    }
+
+    /// Returns the Compose files and the paths that services mount. Those that may hold secrets are
+    /// returned second.
+    pub(crate) fn compose_inputs(&self) -> (Vec<PathBuf>, Vec<PathBuf>) {
+        let mounts = self.numbered_services().flat_map(|it| &it.1.mounts);
+        let sources = mounts.filter_map(|it| match &it.source {
+            MountSource::Bind(path) => Some((path, it.target.starts_with("/run/secrets"))),
+            _ => None,
+        });
+        let is_yaml = |path: &Path| path.extension().is_some_and(|it| it == "yaml" || it == "yml");
+        let files = self.project.iter().flat_map(|it| &it.files).map(|it| (it, !is_yaml(it)));
+        let all = Vec::from_iter(files.chain(sources));
+        let select =
+            |is_secret| all.iter().filter(|it| it.1 == is_secret).map(|it| it.0.clone()).collect();
+        (select(false), select(true))
+    }
+
+    /// Keeps the Compose file's secret variables out of runs, unless the store file's `text` or a
+    /// saved file spells them out.
+    pub(crate) fn hide_compose_secrets(&self, text: &str) -> Result<(), String> {
+        let Some(project) = &self.project else { return Ok(()) };
+        let saved = self.compose_inputs().0.into_iter().filter(|it| project.files.contains(it));
+        let public = String::from_iter(saved.flat_map(std::fs::read_to_string)) + text;
+        let mut hidden = project.secrets.iter().filter(|it| !public.contains(&it.1));
+        hidden.try_for_each(|(name, value)| redaction::register(name, value))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COMPOSE: &str = "
+services:
+  proxy: {image: proxy, ports: ['80:80'], depends_on: {a: {condition: service_healthy}}}
+  init: {image: db, command: init, depends_on: [a, b]}
+  a: {image: db, ports: ['1:9001', '2:7001'], healthcheck: {test: ok}}
+  b: {image: db, ports: ['3:9002', '4:7002'], deploy: {replicas: 2}, depends_on: [c]}
+  c: {image: db}
+";
+
+    fn file(selection: &str) -> Result<File, String> {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("c.yaml"), COMPOSE).unwrap();
+        let mut file = crate::store_file::format::file::tests::file(&format!(
+            "compose = 'c.yaml'\nport = 7001\n[services]\n{selection}"
+        ));
+        file.add_services(directory.path(), &[]).map(|()| file)
+    }
+
+    #[test]
+    fn services_get_their_uses_and_ports_by_default_or_from_the_table() {
+        for (selection, expected) in [
+            ("", "a:7001cf b-1:7002cf b-2:7002cf c:7001cf proxy:80 init"),
+            ("clients = ['proxy']", "proxy:80c a:7001f b-1:7002f b-2:7002f c:7001f init"),
+            ("faults = ['c']\nports.c = 1", "c:1cf a:7001c b-1:7002c b-2:7002c proxy:80 init"),
+            ("setup = ['proxy']", "init:7001cf a:7001cf b-1:7002cf b-2:7002cf c:7001cf proxy"),
+        ] {
+            let file = file(selection).unwrap();
+            let describe = |(node, service): (Node, &Service)| match file.role_of(node) {
+                Some(it) => {
+                    let uses = "c".repeat(it.clients.into())
+                        + &"f".repeat((it.faults == Some(true)).into());
+                    format!("{}:{}{uses}", service.name, it.port.unwrap())
+                }
+                None => service.name.clone(),
+            };
+            assert_eq!(Vec::from_iter(file.numbered_services().map(describe)).join(" "), expected);
+        }
+        for (selection, words) in [
+            (
+                "clients = ['x']",
+                "`clients` names the unknown service x; known: proxy, init, a, b, c",
+            ),
+            ("ports.x = 1", "`ports` names the unknown"),
+            ("faults = []", "needs a service"),
+            ("clients = ['a']\nsetup = ['a']", "runs only once"),
+        ] {
+            assert!(file(selection).unwrap_err().contains(words), "{selection}");
+        }
+    }
+
+    #[test]
+    fn the_leader_is_sought_among_the_databases_but_not_at_a_proxy() {
+        let file = file("clients = ['proxy', 'a']\nfaults = ['c']").unwrap();
+        let replicas = file.numbered_services().filter(|it| file.is_replica_service(it.0));
+        assert_eq!(Vec::from_iter(replicas.map(|it| &*it.1.name)), ["a", "c"]);
+    }
+
+    #[test]
+    fn a_health_check_is_awaited_only_when_all_other_services_run() {
+        let file = file("").unwrap();
+        let order =
+            file.service_start_order().into_iter().map(|it| &*file.service(it).unwrap().name);
+        assert_eq!(Vec::from_iter(order), ["a", "c", "b-1", "b-2", "init", "proxy"]);
+    }
+}

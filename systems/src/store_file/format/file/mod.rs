@@ -1,0 +1,737 @@
+//! The schema and parser of a store file. `docs/your-store.md` is the user guide.
+//!
+//! Every error names the file, the line where there is one, and what to write instead.
+
+mod request;
+mod sql_error;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use rashomon_harness::guarantees::Guarantees;
+use rashomon_harness::operation::Operation;
+use rashomon_harness::system::{Variation, redaction};
+use rashomon_harness::workload::{self, WorkloadName};
+use serde::Deserialize;
+use toml::Spanned;
+
+use super::address::Address;
+use super::roles::Role;
+use super::template::{ListFormat, MemberScope, NodeScope, Template};
+use super::validation::locate_error;
+use super::vary::SettingValues;
+use super::{environment, settings};
+use crate::cluster::monitor::{ExpectedExit, Pattern, Rules};
+use crate::store_file::clients::custom_workloads::{CustomOperation, Workload};
+use crate::store_file::clients::response::Condition;
+use crate::store_file::clients::test_commands::CommandSetup;
+use crate::store_file::clients::tls::TlsSettings;
+use crate::store_file::containers::compose::Project;
+use crate::store_file::containers::services::ServiceSelection;
+use crate::store_file::nodes::custom_faults::CustomFault;
+use crate::store_file::nodes::faults::FaultCommands;
+use crate::store_file::nodes::leader::Leader;
+pub(crate) use request::{Headers, Request, RequestLine};
+pub(crate) use sql_error::SqlErrorCondition;
+
+/// The operations that have a dedicated table, such as `[read]`.
+const OPERATIONS_WITH_OWN_TABLE: [&str; 8] =
+    ["read", "write", "delete", "cas", "append", "add", "increment", "txn"];
+/// The operations that SQL clients support.
+const SQL_OPERATIONS: [&str; 9] =
+    ["read", "get", "write", "cas", "append", "add", "increment", "txn", "transfer"];
+
+/// A store file, which describes how to start the nodes of a store and how to talk to them.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct File {
+    /// Settings with their default values. `{NAME}` in any string of the file is replaced by the
+    /// value, and `--store store.toml:NAME=VALUE` overrides it.
+    #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, serde_json::Value>"))]
+    pub(crate) settings: BTreeMap<String, toml::Value>,
+    /// The values that `rashomon hunt` may give to settings, by the setting's name. The store must
+    /// start and keep its guarantees with any combination of them.
+    #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, SettingValues>"))]
+    pub(crate) vary: BTreeMap<String, Spanned<SettingValues>>,
+    /// The entries of `vary` whose setting the user has not given.
+    #[serde(skip)]
+    pub(crate) variations: Vec<Variation>,
+    /// The store's name in reports and in the names of runs: letters, digits, hyphens, underscores
+    /// and dots. Default: the file's path.
+    pub(crate) name: Option<String>,
+    /// The shell command that starts a node. Like all commands, it runs in the store file's
+    /// directory. Without it, nodes run the entry point of their `image`. It excludes `roles`,
+    /// `compose` and `nodes`.
+    pub(crate) start: Option<Template<NodeScope>>,
+    /// The path of a Compose file, whose services are the nodes. `[settings]` are its variables too.
+    pub(crate) compose: Option<PathBuf>,
+    /// How the services of the Compose file are used.
+    #[serde(default)]
+    pub(crate) services: ServiceSelection,
+    /// The contents of the Compose file, with the services in the order of their node numbers.
+    #[serde(skip)]
+    pub(crate) project: Option<Project>,
+    /// The arguments of the image's entry point, if there is no `start`. Default: the image's command.
+    pub(crate) command: Option<Vec<Template<NodeScope>>>,
+    /// Environment variables of the nodes.
+    #[serde(default)]
+    pub(crate) env: BTreeMap<String, Template<NodeScope>>,
+    /// Files and directories of which each node gets a private copy, as in `db.conf:/etc/db.conf`.
+    /// A final `:ro` makes the copy read-only. The nodes must be confined.
+    #[serde(default)]
+    pub(crate) mounts: Vec<Template<NodeScope>>,
+    /// The user as which nodes run their image, as `USER` or `USER:GROUP`. Default: the image's user,
+    /// or root if there is a `start`.
+    pub(crate) user: Option<String>,
+    /// A command that prepares a node's data before its first start. It runs before each start
+    /// until it has succeeded once.
+    pub(crate) init: Option<Template<NodeScope>>,
+    /// A command that prints the server's version, for bug reports. It runs once, for the first
+    /// node, when the nodes are ready. The first line of its output is used.
+    pub(crate) version: Option<Template<NodeScope>>,
+    /// Further files and directories that the commands need, relative to the store file. Each run
+    /// saves them, along with the scripts that the commands name or import.
+    #[serde(default)]
+    pub(crate) files: Vec<PathBuf>,
+    /// Groups of nodes with their own commands, in start order. They may have 32 nodes in total.
+    #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<Role>"))]
+    pub(crate) roles: Vec<Spanned<Role>>,
+    /// The container image that nodes run: a name, or the path of an OCI directory or an archive.
+    /// Such nodes are always confined. Default: nodes use this machine's files.
+    pub(crate) image: Option<String>,
+    /// Whether nodes are root inside the sandbox. If false, they run as `nobody`. Default: true.
+    pub(crate) run_as_root: Option<bool>,
+    /// Whether nodes have host names that resolve, which `{hostname}` requires. The nodes must be
+    /// confined. Default: false.
+    #[serde(default)]
+    pub(crate) host_names: bool,
+    /// Steps to run for a node after each restart, once it is ready. Each is retried until it
+    /// succeeds. The steps have no `for`.
+    #[serde(default)]
+    pub(crate) after_restart: Vec<Step>,
+    /// The URL of a node, which starts with `postgres://` or `mysql://`. SQL statements are sent to
+    /// it, and without `client`, clients run the built-in workloads in SQL.
+    pub(crate) sql: Option<Template<MemberScope>>,
+    /// The isolation level that SQL clients request. Requires `sql`. Default: `serializable`.
+    pub(crate) isolation: Option<Isolation>,
+    /// The errors of `COMMIT` which prove that the transaction was aborted. Any other is
+    /// indeterminate. Requires `sql`. Default: `40001`, `40P01` and `23xxx` for `postgres://`; for
+    /// `mysql://`, only a `1213` that Galera confirms.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<SqlErrorCondition>>"))]
+    pub(crate) definite_sql_errors: Option<Spanned<Vec<SqlErrorCondition>>>,
+    /// Timeout of one client operation, in milliseconds. Default: 1000. `--operation-timeout`
+    /// overrides it.
+    #[cfg_attr(feature = "schema", schemars(range(min = 100, max = 600_000)))]
+    pub(crate) operation_timeout_ms: Option<u64>,
+    /// Custom operations, by name (letters, digits, hyphens and underscores).
+    #[serde(default)]
+    #[cfg_attr(
+        feature = "schema",
+        schemars(
+            with = "BTreeMap<String, crate::store_file::clients::custom_workloads::CustomOperationFields>"
+        )
+    )]
+    pub(crate) operations: BTreeMap<String, Spanned<CustomOperation>>,
+    /// Custom workloads, by name (lower-case letters, digits and hyphens). The first in the file is
+    /// the default workload.
+    #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, Workload>"))]
+    pub(crate) workloads: BTreeMap<String, Spanned<Workload>>,
+    /// A directory of test commands, relative to the store file, which are then the default workload.
+    /// With neither nodes nor operations, the commands contain the database, and faults hit them.
+    pub(crate) commands: Option<PathBuf>,
+    /// The model for the operations that the test commands write to `$RASHOMON_HISTORY`. See
+    /// `rashomon list models`. Default: only assertions and exit statuses are checked.
+    pub(crate) model: Option<String>,
+    #[serde(skip)]
+    pub(crate) command_setup: CommandSetup,
+    /// Custom faults, by name (lower-case letters, digits and hyphens).
+    #[serde(default)]
+    pub(crate) custom_faults: BTreeMap<String, CustomFault>,
+    /// Whether started nodes see this machine's files read-only. They can write to `{data}`, and
+    /// create private files in `/tmp` and next to the store file. Default: false.
+    #[serde(default)]
+    pub(crate) confine: bool,
+    /// Directories of which each confined node gets a private, initially empty instance. They need
+    /// not exist, and may be relative to the store file.
+    #[serde(default)]
+    pub(crate) private_directories: Vec<PathBuf>,
+    /// The addresses of external nodes, which are already running, as in `127.0.0.1:7001` or
+    /// `https://db1.staging:8200`.
+    #[serde(default)]
+    pub(crate) nodes: Vec<Address>,
+    /// The certificates for TLS. With this table or an `https://` address in `nodes`, all HTTP
+    /// requests and SQL connections use TLS.
+    pub(crate) tls: Option<TlsSettings>,
+    /// The commands that inject faults into external nodes.
+    #[serde(default)]
+    pub(crate) faults: FaultCommands,
+    /// The port on which started nodes serve clients. Default: 8080.
+    #[serde(default = "default_port")]
+    pub(crate) port: u16,
+    /// The format of one node in `{nodes}` and `{peers}`. Default: `{address}`.
+    #[serde(default = "default_member")]
+    pub(crate) member: Template<MemberScope>,
+    /// The separator between nodes in `{nodes}` and `{peers}`. Default: a comma. With a space, each
+    /// node is a separate argument.
+    #[serde(default = "default_separator")]
+    separator: String,
+    /// The command that starts the client program, which replaces the HTTP requests and SQL
+    /// clients. Each client runs its own instance, or one for each node if the command names the
+    /// node. Input lines also have the fields of Maelstrom's
+    /// `lin-kv` (`type`, `from`, `to`, `msg_id`), and its responses (`read_ok`, `error` with a
+    /// `code`) are accepted.
+    pub(crate) client: Option<Template<NodeScope>>,
+    /// The guarantees that the store claims and is checked against, separated by commas. See
+    /// `rashomon list guarantees`. Default: `linearizable`.
+    #[serde(default = "Guarantees::linearizable")]
+    pub(crate) guarantees: Guarantees,
+    /// A request that returns a 2xx status once a node is ready. Default: a node is ready when it
+    /// accepts connections.
+    pub(crate) ready: Option<RequestLine<MemberScope>>,
+    /// Steps to run once all nodes are ready. Each is retried until it succeeds, for up to 60 s.
+    #[serde(default)]
+    pub(crate) setup: Vec<Step>,
+    /// Steps that change the membership or the leader. `{nodes}` lists the members after the
+    /// change. Requests go to the leader, or to any member if there is none. Failed steps are
+    /// retried for six seconds. Unsupported with `nodes` or `roles`.
+    #[serde(default)]
+    pub(crate) members: MembershipChangeSteps,
+    /// Administrative actions, by name (lower-case letters, digits and hyphens). The steps have no
+    /// `for`, and apply to the node that the schedule names. They run once, in order, until one
+    /// fails, for at most 10 s in total.
+    #[serde(default)]
+    pub(crate) admin: BTreeMap<String, Vec<Step>>,
+    /// Time after which an unreachable leader has certainly been replaced, in milliseconds.
+    /// `rashomon hunt` scales the timing of its faults by it. Default: 3000.
+    #[serde(default = "default_election_time_ms")]
+    pub(crate) election_time_ms: u32,
+    /// Headers of every HTTP request. A request with a body also gets `Content-Type:
+    /// application/json`.
+    #[serde(default)]
+    pub(crate) headers: BTreeMap<String, String>,
+    /// Whether a write that is retried with the same `{id}` takes effect at most once. If true, an
+    /// indeterminate write is resent with the same `{id}` and `{version}`. If the retry fails, the
+    /// write stays indeterminate. For external nodes, `{id}` and `msg_id` start at a random number
+    /// below 2^30, so that runs do not share IDs. Default: false.
+    #[serde(default)]
+    pub(crate) retries_safe: bool,
+    /// Responses, to any operation, which mean that it definitely failed. A response that no
+    /// condition matches is indeterminate, unless it is a success or a redirect.
+    #[serde(default)]
+    pub(crate) fail: Vec<Condition>,
+    /// Responses which mean that the operation failed at this node and should be retried at
+    /// another.
+    #[serde(default)]
+    pub(crate) elsewhere: Vec<Condition>,
+    /// Responses, to any operation, which are indeterminate even if another condition matches, such
+    /// as an error message with status 200.
+    #[serde(default)]
+    pub(crate) info: Vec<Condition>,
+    /// Regular expressions for lines of a node's standard output and error. A match is a violation,
+    /// reported once per node and pattern. If a node writes more than 4 MiB between two searches,
+    /// normally 100 ms apart, the older part is skipped. Lines written while a node is being
+    /// stopped are not searched. Unsupported with `nodes`.
+    #[serde(default)]
+    pub(crate) log_patterns: Vec<Pattern>,
+    /// Exits that are not reported as crashes. If `start` exits while the node's port stays open,
+    /// the node has crashed only when the port closes. An external node has crashed if a request
+    /// fails and its port then refuses three connections in a row; only `during` applies to such
+    /// nodes. Any exit during `full-disk`, `low-memory`, `damaged-files` or `membership` is
+    /// expected, unless an entry names that fault in `during`.
+    #[serde(default)]
+    pub(crate) expected_exits: Vec<ExpectedExit>,
+    /// The query that determines whether a node is the leader. Default: the store has no leader.
+    pub(crate) leader: Option<Leader>,
+    /// The HTTP request for the `read` and `get` operations.
+    read: Option<Request>,
+    /// The HTTP request for the `write` operation.
+    write: Option<Request>,
+    /// The HTTP request that deletes a key. Default: `[write]` with the value `null`.
+    delete: Option<Request>,
+    /// The HTTP request for the `cas` (compare-and-set) operation. Without it, clients only read and
+    /// write.
+    cas: Option<Request>,
+    /// The HTTP request for the `append` operation.
+    append: Option<Request>,
+    /// The HTTP request for the `add` operation.
+    add: Option<Request>,
+    /// The HTTP request for the `increment` operation.
+    increment: Option<Request>,
+    /// The HTTP request for the `txn` operation. `{value}` is the list of the transaction's steps,
+    /// and the response repeats them with the values that were read.
+    txn: Option<Request>,
+}
+
+/// The isolation level that SQL clients request.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Isolation {
+    ReadUncommitted,
+    ReadCommitted,
+    RepeatableRead,
+    #[default]
+    Serializable,
+}
+
+impl Isolation {
+    pub(crate) fn sql(self) -> &'static str {
+        ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"][self as usize]
+    }
+}
+
+/// The `[members]` table: the steps that add a member, remove a member or transfer leadership.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "MemberSteps"))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct MembershipChangeSteps {
+    /// Steps that add the node `{node}` to the cluster. Requires `remove`.
+    #[serde(default)]
+    pub(crate) add: Vec<Step>,
+    /// Steps that remove the node `{node}` from the cluster. Requires `add`.
+    #[serde(default)]
+    pub(crate) remove: Vec<Step>,
+    /// Steps that transfer leadership to the node `{node}`.
+    #[serde(default)]
+    pub(crate) lead: Vec<Step>,
+}
+
+impl MembershipChangeSteps {
+    pub(crate) fn steps(&self) -> impl Iterator<Item = &Step> {
+        [&self.add, &self.remove, &self.lead].into_iter().flatten()
+    }
+}
+
+/// One step of the setup, a membership change or an administrative action: an HTTP request, a
+/// command or an SQL statement.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Step {
+    /// The method and target of an HTTP request, as in `POST /init`. A step has exactly one of
+    /// `request`, `run` and `sql`.
+    pub(crate) request: Option<RequestLine<NodeScope>>,
+    /// The body of `request`.
+    pub(crate) body: Option<Template<NodeScope>>,
+    /// A shell command, which succeeds if it exits with status 0.
+    pub(crate) run: Option<Template<NodeScope>>,
+    /// An SQL statement. Requires the top-level `sql`.
+    pub(crate) sql: Option<Template<NodeScope>>,
+    /// Responses to `request` which mean success. If empty, any 2xx status does.
+    #[serde(default)]
+    pub(crate) ok: Vec<Condition>,
+    /// The nodes for which a step of `setup` runs, each with its own placeholder values. They are
+    /// chosen from the role's nodes or, at the top level, from the nodes that serve clients.
+    /// Default: `first`.
+    #[serde(default, rename = "for")]
+    pub(crate) nodes: NodeSelector,
+    /// Whether the request or statement is sent to the first node instead of the node that the step
+    /// runs for. In `[members]`, this is the first member. Default: false.
+    #[serde(default)]
+    pub(crate) at_first: bool,
+}
+
+/// The nodes that a step runs for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum NodeSelector {
+    /// Only the first node, which is `n1` in a file without roles.
+    #[default]
+    First,
+    /// All nodes except the first.
+    Others,
+    /// All nodes.
+    All,
+}
+
+fn default_port() -> u16 {
+    8080
+}
+
+fn default_election_time_ms() -> u32 {
+    3_000
+}
+
+/// Whether `name` is a valid name for an action, role, workload or fault.
+pub(crate) fn is_valid_name(name: &str) -> bool {
+    name.starts_with(|it: char| it.is_ascii_lowercase())
+        && name.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-')
+}
+
+fn default_member() -> Template<MemberScope> {
+    Template::parse("{address}").expect("the placeholder is valid")
+}
+
+fn default_separator() -> String {
+    ",".into()
+}
+
+impl File {
+    /// Reads a store file whose commands run in `directory`. `settings` override the values in its
+    /// `[settings]` table. Returns it with its workloads of test commands.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is invalid.
+    pub(crate) fn read(
+        path: &Path,
+        directory: &Path,
+        settings: &[(String, String)],
+    ) -> Result<(Self, Vec<WorkloadName>), String> {
+        let name = path.display();
+        let text = rashomon_harness::text_file::read(path).map_err(|error| {
+            format!("cannot read {name}: {error}; `rashomon init store.toml` writes one")
+        })?;
+        let file = Self::of_text((path, &text), directory, settings);
+        file.map_err(|FileError { line, message }| match line {
+            Some(line) => format!("{name}, line {line}: {}", redaction::redact(&message)),
+            None => format!("{name}: {}", redaction::redact(&message)),
+        })
+    }
+
+    /// Like [`Self::read`], for a file at `path` that has the contents `text`.
+    pub(crate) fn of_text(
+        (path, text): (&Path, &str),
+        directory: &Path,
+        settings: &[(String, String)],
+    ) -> Result<(Self, Vec<WorkloadName>), FileError> {
+        let file = Self::parse(text, settings)?;
+        file.check_files(path, text)?;
+        let file = file.with_services(directory, settings, text)?;
+        let workloads = file.command_workloads(directory).map_err(|why| locate_error(why, text))?;
+        Ok((file, workloads))
+    }
+
+    pub(crate) fn parse(text: &str, settings: &[(String, String)]) -> Result<Self, FileError> {
+        let file = Self::parse_values(text, settings)?;
+        Ok(File { variations: file.read_variations(text, settings)?, ..file })
+    }
+
+    /// Like [`Self::parse`], but leaves `variations` empty.
+    pub(crate) fn parse_values(
+        text: &str,
+        settings: &[(String, String)],
+    ) -> Result<Self, FileError> {
+        let (text, client) = settings::apply(text, settings)?;
+        let mut file = environment::parse(&text)?;
+        if let Some(client) = client {
+            let client = environment::expand(client, &text).and_then(|it| Template::parse(&it));
+            file.client = Some(client.map_err(|message| format!("client: {message}"))?);
+        }
+        file.faults.add_defaults();
+        file.add_command_defaults(&text);
+        file.resolve_tls(&text)?;
+        file.check(&text)?;
+        file.check_tables(&text)?;
+        if let Some(errors) = file.definite_sql_errors.as_ref().filter(|_| file.sql.is_none()) {
+            let message = "`definite_sql_errors` needs a URL, as in \
+                           `sql = \"postgres://postgres@{address}/postgres\"`";
+            return Err(FileError::at(errors.span().start, &text, message.to_owned()));
+        }
+        Ok(file)
+    }
+
+    pub(crate) fn steps(&self) -> impl Iterator<Item = &Step> {
+        let from_roles = self
+            .numbered_roles()
+            .flat_map(|(role, _)| role.setup.iter().chain(role.after_restart.iter().flatten()));
+        let top_level = self.setup.iter().chain(&self.after_restart).chain(self.members.steps());
+        top_level.chain(self.admin.values().flatten()).chain(from_roles)
+    }
+
+    /// Whether Rashomon starts the nodes, instead of connecting to nodes that are already running.
+    pub(crate) fn starts_nodes(&self) -> bool {
+        let runs_image = self.image.is_some() && self.nodes.is_empty();
+        self.start.is_some() || !self.roles.is_empty() || self.compose.is_some() || runs_image
+    }
+
+    /// Returns the operations that the file defines, in `[operations]` or in a dedicated table.
+    pub(crate) fn declared_operations(&self) -> impl Iterator<Item = &str> {
+        let tables =
+            OPERATIONS_WITH_OWN_TABLE.into_iter().filter(|f| self.request_table_for(f).is_some());
+        self.operations.keys().map(String::as_str).chain(tables.map(|f| f as &str))
+    }
+
+    /// Whether the operation named `f` is read-only.
+    pub(crate) fn is_read(&self, f: &str) -> bool {
+        self.operations
+            .get(f)
+            .and_then(|it| it.get_ref().read)
+            .unwrap_or(matches!(f, "read" | "get"))
+    }
+
+    /// Whether the file has `[write]` but no `[delete]`, so that a deletion is sent as a write of
+    /// `null`.
+    pub(crate) fn deletes_by_writing_null(&self) -> bool {
+        self.write.is_some() && self.delete.is_none()
+    }
+
+    /// Returns the requests that modify the store.
+    pub(crate) fn write_requests(&self) -> impl Iterator<Item = &Request> {
+        let Self { write, delete, cas, append, add, increment, txn, .. } = self;
+        let custom = self
+            .operations
+            .iter()
+            .filter(|(f, _)| !self.is_read(f))
+            .flat_map(|(_, it)| &it.get_ref().request);
+        [write, delete, cas, append, add, increment, txn].into_iter().flatten().chain(custom)
+    }
+
+    /// Returns the templates of the shell commands that start nodes and clients, run steps, inject
+    /// or heal custom faults, and print the version.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &Template<NodeScope>> {
+        let from_roles =
+            self.numbered_roles().flat_map(|(role, _)| role.init.iter().chain(&role.start));
+        let faults = self.custom_faults.values().flat_map(|it| [&it.inject, &it.heal]);
+        let top_level = self.init.iter().chain(&self.start).chain(from_roles).chain(&self.client);
+        top_level.chain(self.steps().flat_map(|step| &step.run)).chain(faults).chain(&self.version)
+    }
+
+    /// Returns the text of every command in [`Self::commands`], and of the commands for workload
+    /// generators, models and `[leader]`.
+    pub(crate) fn command_texts(&self) -> Vec<String> {
+        let leader = self.leader.iter().flat_map(|it| &it.run).map(Template::text);
+        let programs = self.workloads.values().flat_map(|it| it.get_ref().commands()).cloned();
+        self.commands().map(Template::text).chain(leader).chain(programs).collect()
+    }
+
+    /// Returns the log patterns and expected exits with which the nodes are monitored.
+    pub(crate) fn monitoring_rules(&self) -> Rules {
+        Rules {
+            log_patterns: self.log_patterns.clone(),
+            expected_exits: self.expected_exits.clone(),
+            may_detach: true,
+        }
+    }
+
+    pub(crate) fn list_format(&self) -> ListFormat {
+        let role = |(role, nodes): (&Role, _)| {
+            (role.name.clone(), nodes, role.member.as_ref().unwrap_or(&self.member).clone())
+        };
+        // With Compose, `{nodes}` lists all services that serve clients, which are numbered first.
+        let clients =
+            self.numbered_roles().filter(|it| self.compose.is_some() && it.0.clients).last();
+        let clients =
+            clients.map(|(_, nodes)| (String::new(), 1..=*nodes.end(), self.member.clone()));
+        let roles = clients.into_iter().chain(self.numbered_roles().map(role)).collect();
+        ListFormat {
+            member: self.member.clone(),
+            separator: self.separator.clone(),
+            roles,
+            run: None,
+            tls: self.tls.clone(),
+        }
+    }
+
+    /// Returns the `[read]` request.
+    pub(crate) fn read_request(&self) -> Option<&Request> {
+        self.read.as_ref()
+    }
+
+    /// Returns the request for `operation`, if the file has one.
+    pub(crate) fn request(&self, operation: &Operation) -> Option<&Request> {
+        match &*operation.f {
+            "write" if operation.value.is_nil() && self.delete.is_some() => self.delete.as_ref(),
+            f => self.request_for(f),
+        }
+    }
+
+    fn request_for(&self, f: &str) -> Option<&Request> {
+        match self.operations.get(f) {
+            Some(declared_operations) => declared_operations.get_ref().request.as_ref(),
+            None => self.request_table_for(if f == "get" { "read" } else { f }),
+        }
+    }
+
+    /// Returns the HTTP request in the top-level table named `f`, such as `[read]`.
+    pub(crate) fn request_table_for(&self, f: &str) -> Option<&Request> {
+        let request = match f {
+            "read" => &self.read,
+            "delete" => &self.delete,
+            "write" => &self.write,
+            "cas" => &self.cas,
+            "append" => &self.append,
+            "add" => &self.add,
+            "increment" => &self.increment,
+            "txn" => &self.txn,
+            _ => &None,
+        };
+        request.as_ref()
+    }
+
+    /// Returns the names of the operations that clients can perform. A client program is assumed to
+    /// support all operations unless `[operations]` lists them, and must reject the unsupported
+    /// ones. `cas` is included whenever `write` is, because a write can stand in for it.
+    pub(crate) fn functions(&self) -> Vec<&str> {
+        let known = workload::ALL.iter().flat_map(|workload| workload.functions).copied();
+        let allows_any = self.client.is_some() && self.operations.is_empty();
+        let is_supported = |f: &&str| {
+            // The line protocol of client programs cannot express taking a lock or keeping a watch
+            // open.
+            allows_any && ![workload::LOCKS, workload::LONG_WATCHES].contains(f)
+                || self.sql.is_some() && self.client.is_none() && SQL_OPERATIONS.contains(f)
+                || self.request_for(f).is_some()
+                || *f == "cas" && self.declared_operations().any(|it| it == "write")
+        };
+        let mut functions: Vec<&str> = self.declared_operations().collect();
+        functions.extend(known.filter(is_supported));
+        functions.sort_unstable();
+        functions.dedup();
+        functions
+    }
+}
+
+/// An error in a store file, with its line if known.
+#[derive(Debug)]
+pub(crate) struct FileError {
+    line: Option<usize>,
+    pub(crate) message: String,
+}
+
+impl From<String> for FileError {
+    fn from(message: String) -> Self {
+        FileError { line: None, message }
+    }
+}
+
+impl FileError {
+    /// Creates an error with `message`, at the line of `text` that contains the byte `offset`.
+    pub(crate) fn at(offset: usize, text: &str, message: String) -> Self {
+        let line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+        FileError { line: Some(line), message }
+    }
+
+    pub(crate) fn of(error: &toml::de::Error, text: &str) -> Self {
+        let mut message = error.message().replace('\n', ", ");
+        let key = message.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next());
+        let is_top_level = |key: &str| {
+            let error = toml::from_str::<File>(&format!("{key} = 0")).err();
+            error.is_none_or(|error| !error.message().starts_with("unknown field"))
+        };
+        let is_table =
+            |key: &str| text.lines().any(|line| line.trim_start().starts_with(&format!("[{key}]")));
+        let advice = match key {
+            Some(key) if message.contains(&format!("`{key}s`")) => format!("; write `{key}s`"),
+            Some(key) if is_top_level(key) => "; move it above the first `[table]`".to_owned(),
+            Some(key) if is_table(key) => {
+                format!("; declare a custom operation as `[operations.{key}]`")
+            }
+            _ => String::new(),
+        };
+        message += &advice;
+        match error.span() {
+            Some(span) => FileError::at(span.start, text, message),
+            None => message.into(),
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// Parses `text` as a store file, and panics if it is invalid.
+    pub(crate) fn file(text: &str) -> File {
+        File::parse(text, &[]).unwrap_or_else(|error| panic!("{text}: {error:?}"))
+    }
+
+    const STORE: &str = r#"
+start = "./store {address}"
+[settings]
+stale = false
+[read]
+request = "GET /{key}?stale={stale}"
+[write]
+request = "PUT /{key}"
+"#;
+
+    #[test]
+    fn a_store_supports_the_operations_in_its_file() {
+        let store = file(STORE);
+        assert_eq!(store.functions(), ["cas", "get", "read", "write"]);
+        assert_eq!(store.port, 8080);
+        assert!(store.guarantees.linearizable);
+        let program = file("nodes = [\"localhost:7001\"]\nclient = \"./client {address}\"");
+        assert!(program.functions().len() > 5, "{:?}", program.functions());
+        assert!(program.nodes[0].socket.ip().is_loopback());
+    }
+
+    #[test]
+    fn settings_replace_their_placeholders() {
+        let parse = |name: &str, value: &str| File::parse(STORE, &[(name.into(), value.into())]);
+        let target = |file: &File| {
+            file.read_request().expect("the file has [read]").request.target.fill(|_| "x".into())
+        };
+        assert_eq!(target(&file(STORE)), "/x?stale=false");
+        assert_eq!(target(&parse("stale", "true").expect("a setting")), "/x?stale=true");
+        assert!(
+            parse("client", "./client.py {address}")
+                .expect("`client` is always a setting")
+                .client
+                .is_some()
+        );
+        let error = parse("stael", "true").unwrap_err();
+        assert_eq!(error.message, "unknown setting \"stael\"; known: stale, client");
+    }
+
+    #[test]
+    fn errors_include_the_line_number_and_a_fix() {
+        let read = "[read]\nrequest = \"GET /{key}\"\n";
+        for (text, line, words) in [
+            ("start = 5", Some(1), "string"),
+            ("\nstrat = \"./store\"", Some(2), "unknown field `strat`, expected one of"),
+            ("port = 80\nstart = \"./store {adress}\"", Some(2), "{address}"),
+            ("nodes = [\"127.0.0.1\"]", Some(1), "write 127.0.0.1:7001"),
+            ("start = \"./store\"\n[read]\nrequest = \"/{key}\"", Some(3), "`GET /kv`"),
+            (
+                "start = \"./store\"\nfail = [\"never\"]",
+                Some(2),
+                "expected an HTTP status such as `409`",
+            ),
+            ("guarantees = \"speed\"", Some(1), "expected linearizable"),
+            ("port = ", Some(1), ""),
+            ("log_patterns = ['(']", Some(1), "is not a regular expression: unclosed group"),
+            ("log_patterns = ['panic|']", Some(1), "matches an empty line"),
+            ("expected_exits = [{ signal = 'ABORT' }]", Some(1), "SIGABRT"),
+            ("expected_exits = [{ during = 'rain' }]", Some(1), "`full-disk`"),
+            (&format!("start = 'x'\nexpected_exits = [{{}}]\n{read}"), None, "needs `status`"),
+            (&format!("nodes = ['[::1]:1']\nlog_patterns = ['x']\n{read}"), None, "started by"),
+            (
+                &format!("nodes = [\"[::1]:1\"]\n{read}[faults]\nkill = \"x\""),
+                None,
+                "needs `start`",
+            ),
+            (&format!("start = \"x\"\n{read}[faults]\nlogs = \"x\""), None, "already running"),
+            (
+                &format!("nodes = [\"[::1]:1\"]\n{read}[faults]\ncut = \"{{to}}\""),
+                Some(5),
+                "{from}",
+            ),
+            ("start = 'x'\n[admin]\n'a b' = [{ run = 'x' }]", None, "lower-case letters"),
+            ("start = 'x'\n[admin]\na = [{ run = 'x', for = 'all' }]", None, "remove `for`"),
+            ("start = 'x'\n[admin]\na = [{}]", None, "exactly one of"),
+            (read, None, "the command that starts a node"),
+            (&format!("start = \"./store\"\nnodes = [\"[::1]:1\"]\n{read}"), None, "exclusive"),
+            (&format!("start = \"./store\"\nsetup = [{{}}]\n{read}"), None, "exactly one of"),
+            (
+                &format!("start = \"x\"\nretries_safe = true\n{read}[add]\nrequest = \"PUT /\""),
+                None,
+                "{id}",
+            ),
+            (
+                &format!("start = \"x\"\n{read}[cas]\nrequest = \"PUT /{{key}}?cas={{version}}\""),
+                None,
+                "version = \"/version\"",
+            ),
+        ] {
+            let error = File::parse(text, &[]).expect_err(text);
+            assert_eq!(error.line, line, "{text}\n{error:?}");
+            assert!(error.message.contains(words), "{text}\n{error:?}");
+        }
+    }
+}

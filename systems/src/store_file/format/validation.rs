@@ -1,0 +1,417 @@
+//! Validates a store file (the TOML description of a system under test) after it has been parsed.
+//! Each error explains what to write instead.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use rashomon_harness::run::inputs::is_saved_copy;
+use rashomon_harness::run::run_dir::RunDir;
+
+use super::file::{File, FileError, NodeSelector, Step, is_valid_name};
+use super::roles::{NODES_MAX, parse_mount};
+use super::template::Template;
+use super::{environment, settings};
+use crate::cluster::monitor::ExpectedExit;
+use crate::store_file::containers::compose::MountSource;
+use crate::store_file::containers::services::ServiceSelection;
+use crate::store_file::nodes::faults::FaultCommands;
+use crate::store_file::nodes::server_command::exec_server;
+
+const NAME_CHARACTERS: &str = "lower-case letters, digits and hyphens";
+
+fn is_valid_private_directory(path: &Path) -> bool {
+    path.file_name().is_some() && !path.starts_with("~") && !path.to_string_lossy().contains('{')
+}
+
+/// Counts how many of `request`, `run` and `sql` a step sets.
+fn action_count(step: &Step) -> usize {
+    usize::from(step.request.is_some())
+        + usize::from(step.run.is_some())
+        + usize::from(step.sql.is_some())
+}
+
+/// Attaches a line number to the error `message`. Takes the first backquoted key or placeholder in
+/// `message`, and finds the first line of `text` that uses it.
+pub(crate) fn locate_error(message: String, text: &str) -> FileError {
+    let quoted = message.split('`').nth(1).unwrap_or_default();
+    let sets_key = |line: &str| {
+        line.trim_start()
+            .strip_prefix(quoted)
+            .is_some_and(|rest| rest.trim_start().starts_with('='))
+    };
+    let uses_placeholder = |line: &str| match quoted.starts_with(['{', '[']) {
+        true => line.contains(quoted),
+        false => [format!("{{role:{quoted}"), format!("role = \"{quoted}\"")]
+            .iter()
+            .any(|it| line.contains(it)),
+    };
+    match text
+        .lines()
+        .position(|line| !quoted.is_empty() && (sets_key(line) || uses_placeholder(line)))
+    {
+        Some(index) => {
+            FileError::at(text.split_inclusive('\n').take(index).map(str::len).sum(), text, message)
+        }
+        None => message.into(),
+    }
+}
+
+impl File {
+    /// Checks that the entries of `files` exist next to the store file at `path`, which contains
+    /// `text`. A stored run is exempt, because it lacks the files that it did not save.
+    pub(crate) fn check_files(&self, path: &Path, text: &str) -> Result<(), FileError> {
+        if !is_saved_copy(path) {
+            self.check_tls_files(path.parent().unwrap_or(path), text)?;
+        }
+        let missing = self.files.iter().find(|it| !path.with_file_name(it).exists());
+        let Some(missing) = missing.filter(|_| !is_saved_copy(path)) else { return Ok(()) };
+        let message = format!(
+            "`files` lists {}, which does not exist: give a path relative to the store file, or \
+             remove the entry",
+            missing.display()
+        );
+        Err(locate_error(message, text))
+    }
+
+    /// Returns the file, which was parsed from `text`, with the services of its Compose file, and
+    /// checks the files that its nodes mount. Both are relative to `directory`.
+    pub(crate) fn with_services(
+        mut self,
+        directory: &Path,
+        given: &[(String, String)],
+        text: &str,
+    ) -> Result<Self, FileError> {
+        let defaults =
+            self.settings.iter().map(|(name, value)| (name.clone(), settings::text_of(value)));
+        let given = given.iter().filter(|it| self.settings.contains_key(&it.0)).cloned();
+        let variables = Vec::from_iter(BTreeMap::from_iter(defaults.chain(given)));
+        let used = variables.into_iter().filter(|_| self.compose.is_some());
+        let expanded = used.map(|(name, value)| Ok((name, environment::expand(&value, text)?)));
+        let variables = expanded.collect::<Result<Vec<_>, String>>()?;
+        let checked = self
+            .add_services(directory, &variables)
+            .and_then(|()| self.hide_compose_secrets(text))
+            .and_then(|()| self.check_node_settings());
+        checked.map_err(|message| locate_error(message, text))?;
+        if let Some(missing) = self.mounted_files(directory).iter().find(|it| !it.exists()) {
+            let message = format!(
+                "`mounts` lists {}, which does not exist: give a path relative to the store file",
+                missing.display()
+            );
+            return Err(locate_error(message, text));
+        }
+        Ok(self)
+    }
+
+    /// Returns the sources of the entries of `mounts` that have no placeholders.
+    pub(crate) fn mounted_files(&self, directory: &Path) -> Vec<PathBuf> {
+        let texts = self.all_node_settings().flat_map(|it| it.mounts).map(Template::text);
+        let mounts =
+            texts.filter(|it| !it.contains('{')).filter_map(|it| parse_mount(&it, directory).ok());
+        mounts
+            .filter_map(
+                |it| if let MountSource::Bind(path) = it.source { Some(path) } else { None },
+            )
+            .collect()
+    }
+
+    /// Checks the keys that describe a container.
+    fn check_containers(&self) -> Result<(), String> {
+        let has_env = !self.env.is_empty() || self.numbered_roles().any(|it| !it.0.env.is_empty());
+        if self.compose.is_none() && self.services != ServiceSelection::default() {
+            return Err(
+                "`[services]` needs a Compose file, as in `compose = \"compose.yaml\"`".into()
+            );
+        }
+        if self.compose.is_some() {
+            let keys = [
+                ("`start`", self.start.is_some()),
+                ("`[[roles]]`", self.project.is_none() && !self.roles.is_empty()),
+                ("`image`", self.image.is_some()),
+                ("`init`", self.init.is_some()),
+                ("`command`", self.command.is_some()),
+                ("`env`", has_env),
+                ("`mounts`", !self.mounts.is_empty()),
+                ("`user`", self.user.is_some()),
+                ("`run_as_root`", self.run_as_root.is_some()),
+                ("`[members]`", self.members.steps().next().is_some()),
+            ];
+            let key = keys.into_iter().find(|it| it.1);
+            return key.map_or(Ok(()), |(key, _)| {
+                Err(format!(
+                    "{key} cannot be used with `compose`, whose file describes the nodes: remove it"
+                ))
+            });
+        }
+        for node in self.all_node_settings() {
+            node.mounts
+                .iter()
+                .try_for_each(|it| parse_mount(&it.text(), Path::new("")).map(drop))?;
+            let message = match (node.start, node.image) {
+                (None, None) if !self.roles.is_empty() => {
+                    "each of `[[roles]]` needs a `start` or an `image`"
+                }
+                (None, None) if has_env => {
+                    "`env` applies only to nodes that Rashomon starts: remove it when using `nodes`"
+                }
+                (None, Some(_)) if node.init.is_some() => "`init` needs `start`",
+                (Some(_), _) | (_, None) if node.command.is_some() => {
+                    "`command` gives the arguments of an image's entry point: it needs `image`, and excludes `start`"
+                }
+                (_, None) if node.user.is_some() => {
+                    "`user` needs `image`; without one, use `run_as_root = false`"
+                }
+                _ if node.user.is_some() && !node.run_as_root => {
+                    "`user` and `run_as_root = false` are mutually exclusive: remove one"
+                }
+                (_, None) if !node.mounts.is_empty() && !self.confine => {
+                    "`mounts` needs `confine = true` or an `image`"
+                }
+                _ => continue,
+            };
+            return Err(message.into());
+        }
+        Ok(())
+    }
+
+    /// Validates the file, which was parsed from `text`.
+    pub(crate) fn check(&self, text: &str) -> Result<(), FileError> {
+        let missing_heal = self.faults.missing_heal_command();
+        let message = match (self.starts_nodes(), self.nodes.is_empty()) {
+            (false, true) => {
+                "give the command that starts a node, as in `start = \"./store {address} {peers}\"`, \
+                 or list nodes that are already running, as in `nodes = [\"127.0.0.1:7001\"]`"
+            }
+            (true, false) if self.compose.is_some() => {
+                "`compose` and `nodes` are mutually exclusive: remove one"
+            }
+            (true, false) => "`start` and `nodes` are mutually exclusive: remove one",
+            (true, true) if self.faults != FaultCommands::default() => {
+                "`[faults]` is only for nodes that are already running: remove it when using `start`"
+            }
+            _ if !self.is_confined() && !self.private_directories.is_empty() => {
+                "`private_directories` needs `confine = true`"
+            }
+            _ if self.private_directories.iter().any(|path| !is_valid_private_directory(path)) => {
+                "`private_directories` takes plain paths such as \"/var/lib/store\" or \"logs\", without `~` or \
+                 placeholders. It cannot include `/` or the store file's directory, where nodes can \
+                 already create files"
+            }
+            (false, _) if self.confine => {
+                "`confine` applies only to nodes that are started by `start`: remove it when using `nodes`"
+            }
+            _ if missing_heal.is_some() => missing_heal.unwrap_or_default(),
+            _ if self.steps().any(|step| action_count(step) != 1) => {
+                "a step of `setup`, `[admin]` or `[members]` needs exactly one of `request`, `run` and `sql`"
+            }
+            _ if self
+                .admin
+                .iter()
+                .any(|(name, steps)| !is_valid_name(name) || steps.is_empty()) =>
+            {
+                "each action of `[admin]` needs a name of lower-case letters, digits and hyphens, and a step, as \
+                 in `compact = [{ request = \"POST /compact\" }]`"
+            }
+            _ if self.admin.values().flatten().any(|step| step.nodes != NodeSelector::First) => {
+                "an `[admin]` step always runs on the node that the fault schedule selects: remove `for`"
+            }
+            (false, _) if self.members.steps().next().is_some() => {
+                "`[members]` applies only to nodes that are started by `start`: remove it when using `nodes`"
+            }
+            _ if self.members.add.is_empty() != self.members.remove.is_empty() => {
+                "`[members]` needs both `add` and `remove`, or neither"
+            }
+            _ if !self.expected_exits.iter().all(ExpectedExit::is_valid) => {
+                "each of `expected_exits` needs `status`, `signal`, `during` or `log`, and cannot have \
+                 both `status` and `signal`"
+            }
+            (false, _) if !self.log_patterns.is_empty() => {
+                "`log_patterns` applies only to nodes that are started by `start`: remove it when using `nodes`"
+            }
+            (false, _)
+                if self.expected_exits.iter().any(ExpectedExit::needs_exit_status_or_log) =>
+            {
+                "for nodes that are already running, an entry of `expected_exits` may contain only the key `during`"
+            }
+            _ if self.uses_version_without_source() => {
+                "a write uses `{version}`, so `[read]` must say where the version is in the response, as in \
+                 `version = \"/version\"`"
+            }
+            _ if self.retries_without_request_id() => {
+                "with `retries_safe` the store must be able to deduplicate writes: put `{id}` into \
+                 every write request"
+            }
+            _ => {
+                self.check_node_settings()
+                    .and_then(|()| self.check_client_settings())
+                    .map_err(|message| locate_error(message, text))?;
+                return self.check_placeholders(text);
+            }
+        };
+        Err(message.to_owned().into())
+    }
+
+    fn uses_version_without_source(&self) -> bool {
+        let read_has_version = self.read_request().is_some_and(|read| read.version.is_some());
+        !read_has_version
+            && self.write_requests().any(|request| request.uses_placeholder("version"))
+    }
+
+    fn retries_without_request_id(&self) -> bool {
+        self.retries_safe
+            && self.client.is_none()
+            && !self.write_requests().all(|request| request.uses_placeholder("id"))
+    }
+
+    /// Whether all nodes run in a file system sandbox, as they do with `confine = true` or with a
+    /// container image.
+    fn is_confined(&self) -> bool {
+        let has_images =
+            !self.roles.is_empty() && self.numbered_roles().all(|(role, _)| role.image.is_some());
+        self.confine || self.image.is_some() || has_images || self.compose.is_some()
+    }
+
+    fn check_node_settings(&self) -> Result<(), String> {
+        self.check_containers()?;
+        let lacks_services = self.compose.is_some() && self.project.is_none();
+        let has_role =
+            |name: &str| lacks_services || self.numbered_roles().any(|(role, _)| role.name == name);
+        let leader_role = self.leader.as_ref().and_then(|leader| leader.role.as_deref());
+        let bodies = self.steps().flat_map(|it| {
+            it.body.iter().chain(&it.sql).chain(it.request.as_ref().map(|it| &it.target))
+        });
+        let listed = self
+            .commands()
+            .chain(bodies)
+            .flat_map(Template::roles)
+            .filter(|_| !self.roles.is_empty());
+        if let Some(name) = listed.chain(leader_role).find(|name| !has_role(name)) {
+            let known: Vec<&str> = self.numbered_roles().map(|(role, _)| &*role.name).collect();
+            return Err(format!("unknown role `{name}`; `[[roles]]` has: {}", known.join(", ")));
+        }
+        let needs_start = self.init.is_some()
+            || self.image.is_some()
+            || self.run_as_root.is_some()
+            || self.host_names
+            || !self.after_restart.is_empty();
+        let after_restart =
+            self.numbered_roles().flat_map(|(role, _)| role.after_restart.iter().flatten());
+        let leader_command = self.leader.iter().flat_map(|it| &it.run);
+        let members =
+            self.numbered_roles().flat_map(|(role, _)| &role.member).chain([&self.member]);
+        let variables =
+            self.numbered_roles().flat_map(|it| it.0.env.values()).chain(self.env.values());
+        let mut containers = self
+            .all_node_settings()
+            .flat_map(|it| it.command.unwrap_or_default().iter().chain(it.mounts))
+            .chain(variables);
+        let uses_hostname =
+            self.commands().chain(leader_command).any(|it| it.uses_placeholder("hostname"))
+                || containers.any(|it| it.uses_placeholder("hostname"))
+                || members.chain(&self.sql).any(|it| it.uses_placeholder("hostname"));
+        let mut starts = self.numbered_roles().flat_map(|(role, _)| &role.start).chain(&self.start);
+        Err(match () {
+            () if starts.any(|start| exec_server(&start.text()).is_none()) => {
+                "`start` ends in a compound command: write `exec` before the server, so that faults reach it".into()
+            }
+            () if self.name.as_ref().is_some_and(|it| it.is_empty() || RunDir::file_name(it) != *it) => {
+                "`name` may contain only letters, digits, hyphens, underscores and dots".into()
+            }
+            () if needs_start && !self.starts_nodes() => {
+                "`init`, `image`, `run_as_root`, `host_names` and `after_restart` apply only to nodes that are started by `start`".into()
+            }
+            () if self.start.is_some() && !self.roles.is_empty() => "with `[[roles]]`, each role has its own `start`: remove the top-level `start`".into(),
+            () if !self.roles.is_empty() && self.members.steps().next().is_some() => "`[members]` cannot be used with `[[roles]]`".into(),
+            () if self.numbered_roles().map(|(role, _)| u32::from(role.count())).sum::<u32>() > NODES_MAX => {
+                format!("the roles may have at most {NODES_MAX} nodes in total")
+            }
+            () if self.host_names && !self.is_confined() => "`host_names` needs `confine = true`".into(),
+            () if uses_hostname && !self.host_names && self.compose.is_none() => "`{hostname}` needs `host_names = true`".into(),
+            () if self.members.steps().any(|step| step.nodes != NodeSelector::First) => {
+                "a step of `[members]` always runs for the node that joins, leaves or takes over: remove `for`".into()
+            }
+            () if after_restart.chain(&self.after_restart).any(|step| step.nodes != NodeSelector::First) => {
+                "an `after_restart` step always runs on the restarted node: remove `for`".into()
+            }
+            () if !self.custom_faults.keys().all(|name| is_valid_name(name)) => format!("the name of a custom fault may contain only {NAME_CHARACTERS}"),
+            () => return Ok(()),
+        })
+    }
+
+    fn check_client_settings(&self) -> Result<(), String> {
+        let leader = self.leader.as_ref();
+        let uses_sql = self.isolation.is_some()
+            || leader.is_some_and(|it| it.sql.is_some())
+            || self.steps().any(|it| it.sql.is_some());
+        let url = self.sql.as_ref().map(Template::text);
+        let schemes = ["postgres://", "postgresql://", "mysql://"];
+        Err(match &url {
+            None if uses_sql => "`isolation` and `sql` statements need a URL, as in `sql = \"postgres://postgres@{address}/postgres\"`",
+            Some(url) if !schemes.iter().any(|it| url.starts_with(it)) => "`sql` must begin with postgres:// or mysql://",
+            Some(_) if self.client.is_none() && (self.read_request().is_some() || self.write_requests().next().is_some() || !self.workloads.is_empty()) => {
+                "with `sql`, clients run the built-in workloads in SQL: remove the HTTP requests and `[workloads]`, or name a `client` program"
+            }
+            _ if leader.is_some_and(|it| !it.has_one_query_method()) => "`[leader]` needs one of `request`, `run`, `sql` and `operation`",
+            _ if leader.is_some_and(|it| it.operation.is_some()) && self.client.is_none() => "`operation` in `[leader]` needs a `client` program",
+            _ if self.operation_timeout_ms.is_some_and(|it| !(100..=600_000).contains(&it)) => "`operation_timeout_ms` must be from 100 to 600000",
+            #[cfg(target_os = "linux")]
+            _ => return self.sql.as_ref().map_or(Ok(()), crate::store_file::clients::sql::check),
+            #[cfg(not(target_os = "linux"))]
+            _ => return Ok(()),
+        }
+        .to_owned())
+    }
+
+    /// Validates the roles, operations and workloads. Each error has the number of the offending
+    /// line of `text`.
+    pub(crate) fn check_tables(&self, text: &str) -> Result<(), FileError> {
+        for (index, role) in self.roles.iter().enumerate() {
+            let (name, at) = (&role.get_ref().name, |message| {
+                Err(FileError::at(role.span().start, text, message))
+            });
+            if !is_valid_name(name)
+                || self.roles[..index].iter().any(|it| it.get_ref().name == *name)
+            {
+                return at(format!("each role needs a unique `name` of {NAME_CHARACTERS}"));
+            }
+            if role.get_ref().count() == 0 {
+                return at(format!("the `count` of the role {name} must be at least 1"));
+            }
+            self.check_names_and_faults(role.get_ref()).or_else(at)?;
+        }
+        for (name, operation) in &self.operations {
+            let at = |message| {
+                Err(FileError::at(
+                    operation.span().start,
+                    text,
+                    format!("operation {name}: {message}"),
+                ))
+            };
+            if name.is_empty()
+                || !name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it))
+            {
+                return at(
+                    "the operation name may contain only letters, digits, hyphens and underscores"
+                        .to_owned(),
+                );
+            }
+            if self.request_table_for(name).is_some() {
+                return at(format!(
+                    "the operation is also defined by the table `[{name}]`: remove one definition"
+                ));
+            }
+        }
+        for (name, workload) in &self.workloads {
+            let checked = match is_valid_name(name) && name != "all" {
+                true => workload.get_ref().check(self),
+                false => Err(format!(
+                    "the workload name may contain only {NAME_CHARACTERS}, and must not be `all`"
+                )),
+            };
+            checked.map_err(|message| {
+                FileError::at(workload.span().start, text, format!("workload {name}: {message}"))
+            })?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,360 @@
+//! The runtime state of a cluster that a store file describes: its connections, commands and status
+//! queries.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{BoxFuture, CommandEnvironment, SystemError};
+use rashomon_harness::workload::{Generator, WorkloadName};
+use rashomon_nemesis::Node;
+
+use super::command::{self, NodeCommandTemplate};
+use super::external::{self, KeyPrefixConnection};
+use super::leader::LeaderCache;
+use super::request_stats::RequestStats;
+use super::{custom_faults, steps};
+use crate::client::api::{
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, StatusResult, Target,
+};
+use crate::store_file::clients::client_program::{ClientProcesses, WarmClientPool};
+use crate::store_file::clients::generator;
+use crate::store_file::clients::http_client::{Http, HttpConnection};
+use crate::store_file::clients::smoke_test_filter::SmokeTestDataFilter;
+use crate::store_file::clients::tls::RunCertificates;
+use crate::store_file::format::file::File;
+use crate::store_file::format::template::{
+    ListFormat, MemberScope, NodePlaceholders, NodeScope, PlaceholderScope, Template,
+};
+
+/// The [`DatabaseApi`] implementation for a store file. Clones share their state.
+#[derive(Clone)]
+pub(crate) struct StoreFileCluster {
+    pub(crate) file: Arc<File>,
+    pub(crate) http: Http,
+    /// The working directory of commands.
+    pub(crate) directory: Arc<Path>,
+    pub(crate) run: RunDir,
+    workload: WorkloadName,
+    /// The initial nodes of the cluster.
+    pub(crate) endpoints: Arc<OnceLock<Endpoints>>,
+    /// The shared counter of request ids.
+    next_id: Arc<AtomicU64>,
+    /// Number of concurrent workload clients.
+    clients: u16,
+    /// Client processes that were started before the workload.
+    pool: WarmClientPool,
+    /// A prefix for every key, unique to this test run. Used only with external nodes, which still
+    /// hold the keys of earlier runs.
+    prefix: Option<Arc<str>>,
+    /// Request statistics, collected only for external nodes.
+    pub(crate) traffic: RequestStats,
+    pub(crate) leader_cache: LeaderCache,
+    pub(crate) active: custom_faults::ActiveFaults,
+    #[cfg(target_os = "linux")]
+    pub(crate) launched: crate::store_file::containers::dependencies::LaunchedNodes,
+}
+
+impl StoreFileCluster {
+    pub(crate) fn new(
+        file: &Arc<File>,
+        directory: &Arc<Path>,
+        plan: &Plan,
+        run: &RunDir,
+    ) -> Result<Self, SystemError> {
+        let certificates = file.tls.as_ref().map(|it| RunCertificates::new(it, directory));
+        let certificates = certificates.transpose().map_err(SystemError::Missing)?;
+        let timeout = Duration::from_millis(plan.operation_timeout_ms);
+        let http =
+            Http::new(file.clone(), certificates, timeout).map_err(|error| SystemError::Other {
+                what: "cannot build an HTTP client".into(),
+                source: Box::new(error),
+            })?;
+        let first_id = if file.starts_nodes() { 0 } else { external::first_request_id() };
+        Ok(StoreFileCluster {
+            file: file.clone(),
+            http,
+            directory: directory.clone(),
+            run: run.clone(),
+            workload: plan.workload,
+            endpoints: Arc::default(),
+            next_id: Arc::new(AtomicU64::new(first_id)),
+            clients: plan.concurrency,
+            pool: WarmClientPool::default(),
+            prefix: (!file.starts_nodes()).then(external::new_key_prefix),
+            traffic: RequestStats::default(),
+            leader_cache: LeaderCache::default(),
+            active: custom_faults::ActiveFaults::default(),
+            #[cfg(target_os = "linux")]
+            launched: Default::default(),
+        })
+    }
+
+    /// Fills in the placeholders of a command or request for a node.
+    pub(crate) fn fill(
+        &self,
+        template: &Template<NodeScope>,
+        endpoint: Endpoint,
+        endpoints: &Endpoints,
+    ) -> String {
+        let list_format = self.list_format();
+        template.fill(|name| {
+            NodePlaceholders { endpoint, endpoints, list_format: &list_format }.get(name)
+        })
+    }
+
+    fn list_format(&self) -> ListFormat {
+        let run = self.file.starts_nodes().then(|| self.run.clone());
+        ListFormat { run, ..self.file.list_format() }
+    }
+
+    /// Returns the `/etc/hosts` of clients and commands, if the nodes have host names of their own.
+    pub(crate) fn hosts_file(&self) -> Option<PathBuf> {
+        #[cfg(target_os = "linux")]
+        if !self.file.own_host_names().is_empty() {
+            return Some(
+                crate::cluster::managed_cluster::shared_directory(&self.run).join("hosts"),
+            );
+        }
+        None
+    }
+
+    /// Runs `command` to completion, and returns its standard output. `pid` is passed as
+    /// `NODE_PID`.
+    pub(crate) async fn run(
+        &self,
+        command: &str,
+        pid: Option<u32>,
+        limit: Duration,
+    ) -> Result<String, String> {
+        let output =
+            command::run(command, (&self.directory, self.hosts_file().as_deref()), pid, limit)
+                .await?;
+        Ok(String::from_utf8_lossy(&output).into_owned())
+    }
+
+    /// Runs an SQL statement at a node, and returns the first value of the result.
+    pub(crate) async fn query(
+        &self,
+        endpoint: Endpoint,
+        statement: &str,
+    ) -> Result<String, String> {
+        #[cfg(target_os = "linux")]
+        if let Some(url) = &self.file.sql {
+            return crate::store_file::clients::sql::query(self, url, endpoint, statement).await;
+        }
+        Err("SQL statements work only on Linux, and need a database URL in the store file's `sql`"
+            .into())
+    }
+
+    pub(crate) fn start_client_processes(
+        &self,
+        command: &Template<NodeScope>,
+        home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<ClientProcesses, SystemError> {
+        let (list_format, directory) = (self.list_format(), self.directory.clone());
+        let shell = NodeCommandTemplate {
+            command: command.clone(),
+            list_format,
+            directory,
+            hosts_file: self.hosts_file(),
+        };
+        let errors = self.run.path().join("clients.log");
+        ClientProcesses::new(shell, (home, endpoints), self.workload, errors, self.next_id.clone())
+    }
+
+    /// Runs the `setup` steps, and starts all client processes: those of the workload, one per node
+    /// for the final reads, and one for the smoke test.
+    pub(crate) async fn run_setup_and_start_clients(
+        &self,
+        endpoints: &Endpoints,
+    ) -> Result<(), SystemError> {
+        self.endpoints.get_or_init(|| endpoints.clone());
+        steps::set_up(self, endpoints).await?;
+        let client = self.file.client.as_ref().filter(|_| self.workload.commands().is_none());
+        let Some(command) = client else { return Ok(()) };
+        let serving =
+            || endpoints.iter().filter(|endpoint| self.file.serves_clients(endpoint.node));
+        let workers = serving().cycle().take(usize::from(self.clients));
+        let homes = workers.chain(serving()).chain(serving().take(1));
+        let start =
+            |home: &Endpoint| Ok((*home, self.start_client_processes(command, *home, endpoints)?));
+        let started = homes.map(start).collect::<Result<_, SystemError>>()?;
+        self.pool.warm_up_and_add(started).await;
+        Ok(())
+    }
+
+    fn open_connection(
+        &self,
+        home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        if let Some(command) = &self.file.client {
+            // Pass all nodes, because the placeholder `{role:NAME}` can list nodes that do not
+            // serve clients.
+            let all =
+                self.endpoints.get().filter(|_| !self.file.roles.is_empty()).unwrap_or(endpoints);
+            return Ok(Box::new(match self.pool.take(home.node) {
+                Some(programs) => programs,
+                None => self.start_client_processes(command, home, all)?,
+            }));
+        }
+        #[cfg(target_os = "linux")]
+        if let Some(url) = &self.file.sql {
+            return crate::store_file::clients::sql::connect(self, url)
+                .map_err(SystemError::Missing);
+        }
+        Ok(Box::new(HttpConnection::new(
+            self.http.clone(),
+            endpoints.clone(),
+            self.workload,
+            self.next_id.clone(),
+        )))
+    }
+}
+
+impl DatabaseApi for StoreFileCluster {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
+        Box::pin(async move {
+            let status = NodeStatus { leads: false, term: 0, index: 0 };
+            match self.file.leader.as_ref().filter(|_| self.is_replica(endpoint.node)) {
+                Some(leader) => self.query_leader(endpoint, leader).await,
+                None if self.file.has_unknown_port(endpoint.node) => Ok(status),
+                None => self.check_ready(endpoint).await.map(|()| status),
+            }
+        })
+    }
+
+    fn admin<'a>(
+        &'a self,
+        action: &'a str,
+        at: Endpoint,
+        endpoints: &'a Endpoints,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(steps::run_admin_action(self, action, at, endpoints))
+    }
+
+    fn custom_fault<'a>(
+        &'a self,
+        name: &'a str,
+        target: Target,
+        is_active: bool,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(self.inject_or_heal_fault(name, target, is_active))
+    }
+
+    fn heal_custom_faults(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.heal_faults())
+    }
+
+    fn connect(
+        &self,
+        home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        let connection = self.open_connection(home, endpoints)?;
+        let connection = match self.prefix.clone() {
+            Some(prefix) => {
+                self.traffic.count_requests_of(Box::new(KeyPrefixConnection { connection, prefix }))
+            }
+            None => connection,
+        };
+        Ok(match self.workload.custom() {
+            Some(_) => connection,
+            None => Box::new(SmokeTestDataFilter::new(connection)),
+        })
+    }
+
+    fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
+        let custom = plan.workload.custom().filter(|it| it.commands.is_none())?;
+        let workload = self.file.workloads.get(&custom.name)?.get_ref();
+        Some(generator::for_workload(
+            workload,
+            plan,
+            &self.directory,
+            &self.run.path().join("workload.log"),
+        ))
+    }
+
+    fn adjust_command_environment(&self, environment: &mut CommandEnvironment) {
+        environment.wrapper = command::hosts_wrapper(self.hosts_file().as_deref());
+        for (address, node) in environment.addresses.iter_mut().zip(&self.file.nodes) {
+            // A certificate is valid for the name.
+            node.name.iter().for_each(|name| *address = format!("{name}:{}", node.socket.port()));
+        }
+        let Some(endpoints) = self.endpoints.get() else { return };
+        let list_format = self.list_format();
+        let placeholders =
+            NodePlaceholders { endpoint: endpoints[0], endpoints, list_format: &list_format };
+        for name in ["tls_ca", "tls_client_certificate", "tls_client_key"] {
+            let path =
+                placeholders.path(name).map(|it| self.directory.join(it).display().to_string());
+            environment
+                .variables
+                .extend(path.map(|it| (format!("RASHOMON_{}", name.to_uppercase()), it)));
+        }
+        #[cfg(target_os = "linux")]
+        if self.file.command_setup.is_embedded {
+            let node = endpoints[0].node;
+            let fill = |(name, value): (&String, _)| {
+                (name.clone(), self.fill(value, endpoints[0], endpoints))
+            };
+            environment.variables.extend(self.file.variables(node).map(fill));
+            environment.embedded =
+                Some((node, crate::cluster::managed_cluster::data_directory(&self.run, node)));
+            environment.addresses.clear();
+        }
+    }
+
+    fn serves_clients(&self, node: Node) -> bool {
+        self.file.serves_clients(node)
+    }
+
+    fn node_names(&self) -> Vec<String> {
+        self.file.node_names()
+    }
+
+    fn is_auxiliary(&self, node: Node) -> bool {
+        self.file.spared_nodes().contains(&node) && !self.serves_clients(node)
+    }
+
+    fn is_replica(&self, node: Node) -> bool {
+        match self.file.leader.as_ref().and_then(|leader| leader.role.as_ref()) {
+            Some(role) => self.file.role_of(node).is_some_and(|own| own.name == *role),
+            None if self.file.compose.is_some() => self.file.is_replica_service(node),
+            None => !self.is_auxiliary(node),
+        }
+    }
+
+    fn caller_selects_node(&self) -> bool {
+        let is_single_node = self
+            .endpoints
+            .get()
+            .is_some_and(|it| it.iter().filter(|it| self.serves_clients(it.node)).count() == 1);
+        self.file.client.as_ref().is_none_or(|command| {
+            let mut names = MemberScope::NAMES.iter().chain(&["data"]);
+            is_single_node || names.any(|name| command.uses_placeholder(name))
+        })
+    }
+
+    /// The index is 0 if `[leader]` has no `index`, or if the response lacks that field.
+    fn has_log_position(&self, status: &NodeStatus) -> bool {
+        status.index > 0
+    }
+
+    fn has_leader(&self) -> bool {
+        self.file.leader.is_some()
+    }
+
+    fn final_reads_stay_on_one_node(&self) -> bool {
+        true
+    }
+
+    fn retries_safe(&self) -> bool {
+        self.file.retries_safe
+    }
+}

@@ -1,0 +1,32 @@
+//! The host names of nodes that have their own, such as the services of a Compose file.
+//!
+//! Concurrent runs in one sandbox use the same names for different addresses. Each node, and each
+//! command that runs beside the clients, therefore gets its run's names as a private `/etc/hosts`.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
+
+/// The names of each address, with the node's main name first. A run has a subnet to itself, and
+/// replaces the entries of the subnet's previous run.
+static NAMES: Mutex<BTreeMap<IpAddr, Vec<String>>> = Mutex::new(BTreeMap::new());
+
+/// Records the `names` of the node at `address`, which may be none.
+#[cfg(target_os = "linux")]
+pub(crate) fn register(address: IpAddr, names: Vec<String>) {
+    NAMES.lock().unwrap_or_else(PoisonError::into_inner).insert(address, names);
+}
+
+/// Returns the names of the node at `address`.
+pub(crate) fn of(address: IpAddr) -> Vec<String> {
+    NAMES.lock().unwrap_or_else(PoisonError::into_inner).get(&address).cloned().unwrap_or_default()
+}
+
+/// Returns the lines of `/etc/hosts` for `entries`.
+#[cfg(target_os = "linux")]
+pub(crate) fn format_hosts(entries: impl Iterator<Item = (IpAddr, Vec<String>)>) -> String {
+    let names = |names: Vec<String>| {
+        Vec::from_iter(names.into_iter().filter(|it| it.parse::<IpAddr>().is_err()))
+    };
+    entries.map(|(address, all)| format!("{address} {}\n", names(all).join(" "))).collect()
+}

@@ -1,0 +1,330 @@
+//! Starts the nodes that a store file describes, each in its own network namespace.
+
+use std::ffi::OsString;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+
+use rashomon_harness::results::Remarks;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{BoxFuture, SystemError, transcript};
+use rashomon_nemesis::hosts::{self, Confinement, Container, Mount, MountContents, User};
+use rashomon_nemesis::{Launch, Node};
+
+use super::cluster::StoreFileCluster;
+use super::command::SHELL;
+use super::server_command::exec_server;
+use super::{host_names, steps};
+use crate::client::api::{Endpoint, Endpoints};
+use crate::cluster::after_restart::AfterRestartStatus;
+use crate::cluster::managed_cluster::{
+    self, Database, MembershipRequest, MembershipResult, ProcessState, scratch_directory,
+};
+use crate::cluster::monitor::Rules;
+use crate::store_file::containers::compose::Service;
+use crate::store_file::containers::dependencies::LaunchedNode;
+use crate::store_file::containers::{container, image};
+use crate::store_file::format::template::{NodeScope, Template, host_name};
+
+/// The ID of the user and group `nobody`, which exist in nearly every system and container image.
+const NOBODY: u32 = 65_534;
+const HOSTS_FILE: &str = "/etc/hosts";
+const LOCALHOST: &str = "127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n";
+
+/// Returns the address of `node`, which may be a setup service that `endpoints` lacks.
+fn address_of(node: Node, endpoints: &Endpoints) -> IpAddr {
+    let IpAddr::V4(first) = endpoints[0].address.ip() else { return endpoints[0].address.ip() };
+    Ipv4Addr::from_bits(first.to_bits() & !0xff | u32::from(node.0)).into()
+}
+
+/// Lets a node that runs its image's entry point read the certificates that were issued into
+/// `storage`, if any. It also finds them at a fixed path, because a Compose file has no placeholders.
+fn share_certificates(container: &mut Container, storage: PathBuf) -> io::Result<()> {
+    let Ok(files) = std::fs::read_dir(&storage) else { return Ok(()) };
+    for file in files {
+        std::os::unix::fs::chown(file?.path(), Some(container.owner.0), Some(container.owner.1))?;
+    }
+    if container.working_directory.is_some() {
+        let (target, contents) = ("/run/tls".into(), MountContents::FromImage);
+        container.mounts.push(Mount { target, storage, contents, is_read_only: true });
+    }
+    Ok(())
+}
+
+impl StoreFileCluster {
+    /// Makes the nodes' host names resolve for clients and commands.
+    fn publish_names(&self, endpoints: &Endpoints) -> io::Result<()> {
+        let own = self.file.own_host_names();
+        for Endpoint { node, address } in endpoints.iter() {
+            host_names::register(address.ip(), own.get(node).cloned().unwrap_or_default());
+        }
+        if let Some(path) = self.hosts_file() {
+            let named = endpoints.iter().filter(|it| !own.contains_key(&it.node));
+            let named = named.map(|it| (it.address.ip(), vec![host_name(it)]));
+            let own = own.iter().map(|(node, names)| (address_of(*node, endpoints), names.clone()));
+            let machine = std::fs::read_to_string(HOSTS_FILE)?;
+            path.parent().into_iter().try_for_each(std::fs::create_dir_all)?;
+            return std::fs::write(path, host_names::format_hosts(own.chain(named)) + &machine);
+        }
+        match self.file.host_names {
+            true => {
+                hosts::publish_names(endpoints.iter().map(|it| (it.address.ip(), host_name(it))))
+            }
+            false => Ok(()),
+        }
+    }
+
+    /// Returns the `/etc/hosts` of a node with the scratch directory `scratch`, if it needs its own.
+    fn hosts_mount(
+        &self,
+        service: &Service,
+        scratch: &Path,
+        endpoints: &Endpoints,
+    ) -> Option<Mount> {
+        let mut contents = MountContents::CopyOf(self.hosts_file()?);
+        if self.file.compose.is_some() {
+            let fixed = |node| Some(IpAddr::from(*self.file.service(node)?.addresses.first()?));
+            let own = self.file.own_host_names().into_iter();
+            let own = own
+                .map(|(node, names)| (fixed(node).unwrap_or(address_of(node, endpoints)), names));
+            // The first name of a line is the canonical one, which `hostname -f` prints.
+            let own = own.map(|(address, mut names)| {
+                names.sort_by_key(|it| {
+                    !service
+                        .hostname
+                        .as_ref()
+                        .is_some_and(|own| it == own || it.starts_with(&format!("{own}.")))
+                });
+                (address, names)
+            });
+            let extra =
+                service.extra_hosts.iter().map(|(name, address)| (*address, vec![name.clone()]));
+            contents = MountContents::Text(
+                LOCALHOST.to_owned() + &host_names::format_hosts(extra.chain(own)),
+            );
+        }
+        Some(Mount {
+            target: HOSTS_FILE.into(),
+            storage: scratch.join("hosts"),
+            contents,
+            is_read_only: false,
+        })
+    }
+
+    /// Returns the shell command that runs the node's `init`, if that is due, and then `start`.
+    fn shell_command(
+        &self,
+        start: &Template<NodeScope>,
+        (endpoint, endpoints): (Endpoint, &Endpoints),
+        scratch: &Path,
+    ) -> io::Result<Vec<OsString>> {
+        let mut script = String::from("cd \"$0\" && ");
+        if let Some(init) = self.file.node_settings(endpoint.node).init {
+            std::fs::create_dir_all(scratch)?;
+            let marker = scratch.join("initialized").display().to_string();
+            let init = self.fill(init, endpoint, endpoints);
+            script += &format!("{{ [ -e {marker} ] || {{ ( {init}\n) && : > {marker}; }}; }} && ");
+        }
+        let start = self.fill(start, endpoint, endpoints);
+        script += &exec_server(&start).unwrap_or(start);
+        Ok(vec![SHELL.into(), "-c".into(), script.into(), self.directory.as_os_str().into()])
+    }
+
+    fn confine(
+        &self,
+        endpoint: Endpoint,
+        launch: &Launch,
+        image: Option<&image::Image>,
+        container: Container,
+    ) -> Confinement {
+        let mut confinement = managed_cluster::confinement(launch, &self.directory);
+        for directory in &self.file.private_directories {
+            confinement.private_directory(&self.directory.join(directory));
+        }
+        image.into_iter().for_each(|image| confinement.root_file_system(&image.root));
+        if let Some((_, name)) = container
+            .process
+            .variables
+            .iter()
+            .find(|it| it.0 == "HOSTNAME" && container.working_directory.is_some())
+        {
+            confinement.host_name(name);
+        } else if self.file.host_names {
+            confinement.host_name(&host_name(&endpoint));
+        }
+        confinement.container(container);
+        confinement
+    }
+}
+
+impl Database for StoreFileCluster {
+    fn port(&self) -> u16 {
+        self.file.port
+    }
+
+    fn port_of(&self, node: Node) -> u16 {
+        self.file.node_settings(node).port
+    }
+
+    fn monitoring_rules(&self) -> Rules {
+        self.file.monitoring_rules()
+    }
+
+    fn start_groups(&self, nodes: u16) -> Vec<Vec<Node>> {
+        self.file.start_groups(nodes)
+    }
+
+    fn wait_for_start_group(
+        &self,
+        nodes: &[Node],
+        endpoints: &Endpoints,
+    ) -> BoxFuture<'static, Result<(), SystemError>> {
+        let (store, nodes, endpoints) = (self.clone(), nodes.to_vec(), endpoints.clone());
+        Box::pin(async move {
+            match store.file.compose {
+                Some(_) => store.wait_for_services(nodes[0]).await,
+                None => steps::wait_for_start_group(&store, &nodes, &endpoints).await,
+            }
+        })
+    }
+
+    fn fixed_addresses(&self) -> Vec<(Node, Ipv4Addr)> {
+        let services = self.file.numbered_services();
+        services
+            .flat_map(|(node, it)| it.addresses.iter().map(move |address| (node, *address)))
+            .collect()
+    }
+
+    fn may_complete(&self, node: Node) -> bool {
+        self.file.has_unknown_port(node)
+    }
+
+    fn startup_advice(&self, node: Node, status: ExitStatus) -> Option<String> {
+        let Service { name, place, is_setup, .. } = self.file.service(node)?;
+        Some(match is_setup {
+            true => {
+                format!("{node} is the setup service {name} ({place}), which failed repeatedly")
+            }
+            false if !status.success() => format!("the service is defined in {place}"),
+            false => format!(
+                "the service is defined in {place}; if it is meant to exit, list it in `setup` of `[services]`"
+            ),
+        })
+    }
+
+    fn on_process(&self, node: Node, state: ProcessState) {
+        self.launched.lock().entry(node).or_default().state = Some(state);
+    }
+
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
+        let found = endpoints.iter().find(|endpoint| endpoint.node == node).copied();
+        let endpoint = found.unwrap_or(Endpoint {
+            node,
+            address: (address_of(node, endpoints), self.file.port).into(),
+        });
+        let (settings, data) =
+            (self.file.node_settings(node), managed_cluster::data_directory(directory, node));
+        let scratch = scratch_directory(&data);
+        if let (Ok(()), Some(project)) = (self.endpoints.set(endpoints.clone()), &self.file.project)
+        {
+            Remarks { figures: project.notes.clone(), ..Remarks::default() }.add_to(directory)?;
+        }
+        std::fs::create_dir_all(&data)?;
+        self.publish_names(endpoints)?;
+        let service = self.service_of(endpoint, endpoints).map_err(io::Error::other)?;
+        let image = settings.image.map(|name| image::unpack_cached(name, &self.directory));
+        let image = image.transpose().map_err(io::Error::other)?;
+        let mut container =
+            self.container(node, &service, image.as_ref(), settings.start.is_none());
+        let lowered = container.process.lowered_limits();
+        let lowered = lowered
+            .map(|it| format!("the `{it}` limit of {} is lowered to this user's", service.name));
+        for note in lowered {
+            Remarks { figures: vec![note], ..Remarks::default() }.add_to(directory)?;
+        }
+        container.mounts.extend(self.hosts_mount(&service, &scratch, endpoints));
+        let mut words = match settings.start {
+            Some(start) => self.shell_command(start, (endpoint, endpoints), &scratch)?,
+            None => Vec::new(),
+        };
+        if let Some(image) = &image {
+            transcript::note_start(format_args!(
+                "# {} runs the image {}",
+                service.name, image.digest
+            ));
+            let mut command = vec![SHELL.to_owned()];
+            if settings.start.is_none() {
+                command = container::command_line(&service, image);
+                words = command.iter().map(OsString::from).collect();
+                let name = service.hostname.clone().unwrap_or_else(|| host_name(&endpoint));
+                container.process.variables.insert(0, ("HOSTNAME".into(), name));
+            }
+            container::check_mounts(&service, &container, image).map_err(io::Error::other)?;
+            let mut checked = container::check_program(&command, &container, image);
+            if !settings.run_as_root {
+                container.process.user = User::Mapped(NOBODY, NOBODY);
+            } else if settings.start.is_none() || settings.user.is_some() {
+                checked = checked
+                    .and_then(|()| container::set_user(&mut container, &service, image, &command));
+            }
+            checked.map_err(|why| {
+                io::Error::other(format!("{}: {why}", settings.image.unwrap_or_default()))
+            })?;
+        } else {
+            let variables =
+                service.environment.iter().map(|(name, value)| format!("{name}={value}"));
+            let env = (!service.environment.is_empty()).then(|| "env".to_owned());
+            let user =
+                ["unshare", "--user", "--map-user=65534", "--map-group=65534"].map(str::to_owned);
+            let user = user.into_iter().filter(|_| !settings.run_as_root);
+            words.splice(..0, user.chain(env).chain(variables).map(OsString::from));
+        }
+        self.issue_certificate(endpoint, &data, &host_names::of(endpoint.address.ip()))?;
+        share_certificates(&mut container, scratch.join("tls"))?;
+        let (program, log) =
+            (words.remove(0).into(), directory.node(&node.to_string()).join("log"));
+        let launch = Launch { program, args: words, data, log };
+        let confinement = (self.file.confine || image.is_some())
+            .then(|| self.confine(endpoint, &launch, image.as_ref(), container));
+        // The initial contents must exist before a supervisor takes them as durable.
+        confinement.iter().try_for_each(Confinement::create_storage)?;
+        let healthcheck =
+            service.healthcheck.or(image.map(|it| it.healthcheck)).unwrap_or_default();
+        self.launched.lock().insert(node, LaunchedNode { confinement, healthcheck, state: None });
+        Ok(launch)
+    }
+
+    fn confinement(&self, endpoint: Endpoint, _: &Launch) -> Option<Confinement> {
+        self.launched.lock().get(&endpoint.node)?.confinement.clone()
+    }
+
+    fn change_members(
+        &self,
+        request: MembershipRequest,
+        _: &RunDir,
+    ) -> BoxFuture<'static, MembershipResult> {
+        let store = self.clone();
+        Box::pin(
+            async move { MembershipResult::Reply(steps::change_members(&store, request).await) },
+        )
+    }
+
+    fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
+        let (store, endpoints) = (self.clone(), endpoints.clone());
+        Box::pin(async move { store.run_setup_and_start_clients(&endpoints).await })
+    }
+
+    fn after_restart(
+        &self,
+        endpoint: Endpoint,
+        endpoints: &Endpoints,
+        progress: AfterRestartStatus,
+    ) -> Option<BoxFuture<'static, ()>> {
+        let (store, endpoints) = (self.clone(), endpoints.clone());
+        let steps =
+            async move { steps::after_restart(&store, endpoint, &endpoints, &progress).await };
+        (!self.file.node_settings(endpoint.node).after_restart.is_empty())
+            .then(|| Box::pin(steps) as _)
+    }
+}

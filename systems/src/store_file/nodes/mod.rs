@@ -1,0 +1,15 @@
+//! Starts or attaches to the nodes of a store file, probes them, and injects their faults.
+
+pub(crate) mod cluster;
+pub(crate) mod command;
+pub(crate) mod crash_detection;
+pub(crate) mod custom_faults;
+pub(crate) mod external;
+pub(crate) mod faults;
+pub(crate) mod host_names;
+#[cfg(target_os = "linux")]
+pub(crate) mod launch;
+pub(crate) mod leader;
+pub(crate) mod request_stats;
+pub(crate) mod server_command;
+pub(crate) mod steps;
