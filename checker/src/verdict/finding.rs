@@ -277,8 +277,7 @@ impl Findings {
     }
 
     /// Like [`waive`](Self::waive), for the findings that `is_waived` selects.
-    #[doc(hidden)]
-    pub fn waive_if(&mut self, is_waived: impl Fn(&Finding) -> bool) {
+    pub(crate) fn waive_if(&mut self, is_waived: impl Fn(&Finding) -> bool) {
         for finding in &mut self.0 {
             finding.waived |= is_waived(finding);
         }

@@ -273,7 +273,7 @@ impl Capabilities {
     }
 
     /// Returns the reason why the store cannot run `workload`, if a smoke test has found one.
-    pub fn why_unimplemented(&self, workload: WorkloadName) -> Option<String> {
+    pub(crate) fn why_unimplemented(&self, workload: WorkloadName) -> Option<String> {
         self.missing_operations.iter().find_map(|missing| match missing {
             MissingOperation::Required { workload: name, f, why }
                 if *name == workload.name && workload.custom().is_none() =>

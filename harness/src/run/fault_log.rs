@@ -162,8 +162,7 @@ impl FaultSpan {
     /// A crash point's step owns the suspension of the thread, whether or not the point
     /// [was reached](Self::stack), and the error of a failed disk call. It does not own the fault
     /// after its `then`, which is recorded like the fault of a step without a crash point.
-    #[doc(hidden)]
-    pub fn step_in(&self, schedule: &Schedule) -> Option<usize> {
+    pub(crate) fn step_in(&self, schedule: &Schedule) -> Option<usize> {
         let due = schedule.steps().partition_point(|it| it.at.as_nanos() <= self.from_ns.into());
         let mut steps = schedule.steps()[..due].iter().enumerate().rev();
         let found = if let Some(fault) = self.requested_fault() {

@@ -64,7 +64,7 @@ impl Fatal {
 }
 
 /// Returns whether `line`, on its own, reports a fatal error or a runtime error.
-pub fn is_fatal_line(line: &str) -> bool {
+pub(crate) fn is_fatal_line(line: &str) -> bool {
     let line = shorten(line);
     match Shape::of(line) {
         None => false,

@@ -79,8 +79,7 @@ pub struct Minimised {
 impl Minimised {
     /// Forgets which faults and crash point are needed, unless the violation reproduces reliably. A
     /// rare one may have stayed away from the runs without them by chance.
-    #[doc(hidden)]
-    pub fn forget_unproven_needs(&mut self) {
+    pub(crate) fn forget_unproven_needs(&mut self) {
         let is_rare = 2 * self.reproduced < self.runs;
         self.needs.take_if(|needs| is_rare && !needs.is_empty());
         self.point.take_if(|_| is_rare || self.reproduced < 2);

@@ -141,8 +141,7 @@ impl Entry {
 
     /// Returns the schedule from which minimising starts, and the outcome of its run. A resumed hunt
     /// continues from the schedule that it had reached.
-    #[doc(hidden)]
-    pub fn starting_point(&self) -> (Trial, Outcome) {
+    pub(crate) fn starting_point(&self) -> (Trial, Outcome) {
         let Note { trial, outcome, reproduction, .. } = self.note.clone();
         let steps = outcome.trimmed(&trial.timeline).steps.len();
         let is_simpler = |it: &Minimised| it.needs.is_some() || it.timeline.steps.len() < steps;
@@ -290,8 +289,7 @@ impl Hunt {
     }
 
     /// Waives the known issues of `entry`, as [`add`](Self::add) does.
-    #[doc(hidden)]
-    pub fn waive_known_issues(&self, entry: &mut Entry) {
+    pub(crate) fn waive_known_issues(&self, entry: &mut Entry) {
         let Entry { record, note: Note { trial, outcome, .. } } = entry;
         if record.kind.is_none() {
             return;
@@ -307,8 +305,7 @@ impl Hunt {
     }
 
     /// Returns the round for the next rerun of the run with `seed`.
-    #[doc(hidden)]
-    pub fn next_round(&self, seed: u64) -> u32 {
+    pub(crate) fn next_round(&self, seed: u64) -> u32 {
         let last = self.entries.range((seed, 0)..=(seed, u32::MAX)).next_back();
         last.map_or(0, |((_, round), _)| *round) + 1
     }
@@ -346,8 +343,7 @@ impl Hunt {
 
     /// Returns the identity of the finding that the run `entry` belongs to. Of a run's several
     /// findings, it prefers one of which that run is the example.
-    #[doc(hidden)]
-    pub fn identity_of(&self, entry: &Entry) -> Option<Identity> {
+    pub(crate) fn identity_of(&self, entry: &Entry) -> Option<Identity> {
         Some(self.group_of(entry)?.identity)
     }
 
@@ -359,8 +355,7 @@ impl Hunt {
 
     /// Returns whether a finding shows the report of the logged run `entry`, or the run is the
     /// first to show a waived violation.
-    #[doc(hidden)]
-    pub fn is_witness(&self, entry: &Entry) -> bool {
+    pub(crate) fn is_witness(&self, entry: &Entry) -> bool {
         let others = self.entries.values().filter(|it| it.key() != entry.key());
         self.violation_groups().iter().any(|it| it.witness.key() == entry.key())
             || self.entries.get(&entry.key()).is_some_and(|it| shows_more(it.as_run(), others))
@@ -374,8 +369,7 @@ impl Hunt {
 
     /// Returns whether the directory of a run without a violation should be kept, because it is the
     /// first to show a waived violation or a fatal log line.
-    #[doc(hidden)]
-    pub fn is_first_to_show(&self, record: &Record, outcome: &Outcome) -> bool {
+    pub(crate) fn is_first_to_show(&self, record: &Record, outcome: &Outcome) -> bool {
         let run = Run { record, evidence: outcome.evidence.as_ref(), needs: None };
         shows_more(run, self.entries.values())
     }
@@ -441,8 +435,7 @@ impl Hunt {
     }
 
     /// Returns whether a known issue can occur in a run of `trial`.
-    #[doc(hidden)]
-    pub fn expects_known_issue(&self, trial: &Trial) -> bool {
+    pub(crate) fn expects_known_issue(&self, trial: &Trial) -> bool {
         self.known.can_occur(&trial.setup.store, &trial.timeline.fault_kinds())
     }
 

@@ -84,8 +84,7 @@ impl Setup {
     }
 
     /// Returns the setup with a fifth of the load, unless its load is already low.
-    #[doc(hidden)]
-    pub fn with_lower_load(&self) -> Option<Self> {
+    pub(crate) fn with_lower_load(&self) -> Option<Self> {
         let (rate, concurrency) = ((self.rate / 5).max(LOW_RATE), self.concurrency.min(10));
         (rate < self.rate).then(|| Setup { rate, concurrency, ..self.clone() })
     }

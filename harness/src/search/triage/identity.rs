@@ -154,7 +154,7 @@ impl Identity {
     }
 
     /// Returns the kinds of fault that all runs have.
-    pub fn common_faults(&self) -> Kinds {
+    pub(crate) fn common_faults(&self) -> Kinds {
         fault_kinds::common(&self.sufficient)
     }
 
@@ -220,7 +220,7 @@ impl Identity {
 
     /// Returns whether a log line is enough to recognise the finding in a run that is in progress.
     /// It is not if the worst symptom needs the final reads.
-    pub fn shows_in_logs(&self) -> bool {
+    pub(crate) fn shows_in_logs(&self) -> bool {
         !self.lines.is_empty()
             && !self.has_doubtful_line
             && self.worst().symptom() != symptoms::LOST_WRITE

@@ -163,7 +163,7 @@ impl<'a> LogWatch<'a> {
     }
 
     /// Returns whether the evidence is among the lines that were logged since the last call.
-    pub fn has_seen(&mut self, run: &RunDir) -> bool {
+    pub(crate) fn has_seen(&mut self, run: &RunDir) -> bool {
         logs::nodes(run).into_iter().any(|node| {
             let length = fs::metadata(run.node(&node).join("log")).map_or(0, |it| it.len());
             let read = self.lengths.insert(node.clone(), length).unwrap_or(0);

@@ -39,7 +39,7 @@ pub const WORKLOAD: &str = "commands";
 /// The file in a run's directory that holds the commands' output.
 pub const LOG_FILE: &str = "commands.log";
 /// Default time that a command may take while no fault is active.
-pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 const FAILED_ASSERTION: &str = "failed assertion: ";
 const FAILED_COMMAND: &str = "failed command: ";

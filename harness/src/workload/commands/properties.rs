@@ -37,7 +37,7 @@ pub enum PropertyKind {
 
 impl PropertyKind {
     /// Whether the property asks for a situation to occur, and so cannot fail.
-    pub fn is_goal(self) -> bool {
+    pub(crate) fn is_goal(self) -> bool {
         matches!(self, PropertyKind::Sometimes | PropertyKind::Reachable)
     }
 }

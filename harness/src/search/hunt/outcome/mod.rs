@@ -169,8 +169,7 @@ impl Outcome {
 
     /// Makes `record` inconclusive if the store only failed to recover in time, on a machine that
     /// was overloaded with a load average of `load` per CPU.
-    #[doc(hidden)]
-    pub fn excuse_overload(&mut self, load: f64, record: &mut Record) {
+    pub(crate) fn excuse_overload(&mut self, load: f64, record: &mut Record) {
         let reason = format!("the machine was overloaded (load average {load:.0} per CPU)");
         self.evidence(record).waive(record, |violation, _| {
             let is_timeout =
@@ -196,8 +195,11 @@ impl Outcome {
     /// Checks the waivers that blame a fault against the [control](Self::control) run. A waiver is
     /// revoked if the control has the same problem, and leaves the run UNKNOWN if the control has
     /// no verdict. Returns whether one was revoked.
-    #[doc(hidden)]
-    pub fn check_excuses(&mut self, record: &mut Record, control: (&Record, &Outcome)) -> bool {
+    pub(crate) fn check_excuses(
+        &mut self,
+        record: &mut Record,
+        control: (&Record, &Outcome),
+    ) -> bool {
         let (ending, again) =
             (control.0, Vec::from_iter(control.1.evidence.iter().flat_map(Evidence::counted)));
         let is_decided =

@@ -130,7 +130,7 @@ impl Space {
     /// returns the system.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_variations(self, finder: Finder) -> Self {
+    pub(crate) fn with_variations(self, finder: Finder) -> Self {
         Space { finder: Some(finder), ..self }
     }
 
@@ -152,8 +152,10 @@ impl Space {
     ///
     /// # Errors
     /// Fails if the store does not support one of them.
-    #[doc(hidden)]
-    pub fn with_workloads(mut self, workloads: Vec<WorkloadName>) -> Result<Self, Unsuitable> {
+    pub(crate) fn with_workloads(
+        mut self,
+        workloads: Vec<WorkloadName>,
+    ) -> Result<Self, Unsuitable> {
         for workload in
             workloads.iter().filter(|it| !self.targets.iter().any(|target| target.supports(**it)))
         {

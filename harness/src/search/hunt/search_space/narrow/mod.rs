@@ -62,8 +62,7 @@ impl Space {
     }
 
     /// Returns whether runs in this space may use the workload `name`, with any options.
-    #[doc(hidden)]
-    pub fn has_workload(&self, name: &str) -> bool {
+    pub(crate) fn has_workload(&self, name: &str) -> bool {
         self.workloads.iter().any(|workload| name.split(':').next() == Some(workload.name))
     }
 
