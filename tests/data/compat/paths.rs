@@ -1,5 +1,6 @@
 // The path of every item that the documentation of a release has shown, whether or not it is hidden now.
-use rashomon::{cli as _, compare as _, doctor as _, exit as _, growing as _, home as _, monitor as _, zoo as _};
+use rashomon::{cli as _, compare as _, doctor as _, exit as _, growing as _, home as _, monitor as _,
+    prelude as _, zoo as _};
 use rashomon::cli::{run as _, seeds as _};
 use rashomon::compare::{Comparison as _, measure as _, plan as _, simulate as _};
 use rashomon::compare::measure::{Load as _, Measures as _, Stale as _};
@@ -13,6 +14,10 @@ use rashomon::home::index::{Changes as _, Index as _};
 use rashomon::home::server::{serve as _, serve_on as _};
 use rashomon::home::site::{write as _};
 use rashomon::monitor::{Monitor as _};
+use rashomon::prelude::{Attempt as _, Embedded as _, FaultPlan as _, Guarantees as _, InProcess as _, Node as _,
+    Operation as _, Options as _, Plan as _, Recorder as _, Report as _, RunDir as _, Runner as _, Schedule as _,
+    SequentialModel as _, Setup as _, Spec as _, StartError as _, System as _, TypedHistory as _, Value as _,
+    VerdictKind as _, save as _};
 use rashomon::zoo::{Outcome as _, Report as _, SearchLimits as _, hunt as _, hunt_until as _,
     is_visible_to_clients as _, settings as _, table as _};
 use rashomon::zoo::table::{catalogue as _, markdown as _, render as _};
@@ -252,6 +257,8 @@ use rashomon_stores::witness::{InvariantChecker as _, InvariantViolation as _, N
     Promise as _, Records as _};
 use rashomon_systems::{ALL as _, SystemEntry as _, UnknownSystem as _, builtin as _, embedded as _, find as _,
     maelstrom as _, omitted as _};
+#[cfg(feature = "schema")]
+use rashomon_systems::{store_file_schema as _};
 use rashomon_systems::builtin::{Builtin as _, CustomCore as _, EVENTUAL as _, PAXOS as _, RAFT as _, SINGLE as _,
     address_file as _, agree as _, node as _, parse_store as _, profile as _, request as _, snapshot as _, trace as _,
     transactions as _};

@@ -9,6 +9,7 @@
 //!     --concurrency 4 --rate 40 --time-limit 5s --out runs
 //! ```
 
+use std::fs;
 use std::time::Duration;
 
 use flate2::Crc;
@@ -18,6 +19,13 @@ use rashomon_simulator::verdict::write_history;
 use rashomon_simulator::{Choices, RecordOptions, Scenario, Settings, Simulated, Stores};
 
 use super::{data, read};
+use crate::support::TestDir;
+
+fn digest_of(history: &[u8]) -> String {
+    let mut crc = Crc::new();
+    crc.update(history);
+    format!("{:08x} {}", crc.sum(), history.len())
+}
 
 /// Returns the digest for one line of `digests/STORE.txt`, given its first three columns: the
 /// workload, the faults and the seed. With the workload `any`, the seed also picks the store's
@@ -46,10 +54,9 @@ fn digest(store: &str, workload: &str, faults: &str, seed: &str) -> String {
     };
     let scenario = Scenario::generate(seed.parse().expect("a seed"), &settings);
     let recorded = Stores.simulate(&scenario, RecordOptions::NOTHING).expect("the scenario runs");
-    let (mut history, mut crc) = (Vec::new(), Crc::new());
+    let mut history = Vec::new();
     write_history(&recorded.events, &mut history).expect("writing to memory succeeds");
-    crc.update(&history);
-    format!("{:08x} {}", crc.sum(), history.len())
+    digest_of(&history)
 }
 
 /// Returns the lines of the store's digest file that this build does not reproduce.
@@ -81,4 +88,27 @@ fn paxos_histories_are_unchanged() {
 #[test]
 fn eventual_histories_are_unchanged() {
     assert_eq!(changed_digests("eventual"), [""; 0]);
+}
+
+/// Each line of `digests/intervals.txt` has a store, the faults, the value of `--nemesis-interval`,
+/// the seed and the digest.
+#[test]
+fn histories_with_a_nemesis_interval_are_unchanged() {
+    let lines = read(&data("digests/intervals.txt"));
+    assert!(!lines.is_empty(), "intervals.txt lists no seeds");
+    for line in lines.lines() {
+        let [store, faults, interval, seed, expected] = line.splitn(5, ' ').collect::<Vec<_>>()[..]
+        else {
+            panic!("expected five columns: {line}");
+        };
+        let arguments = format!(
+            "sim --store {store} --workload register --nemesis {faults} --nemesis-interval {interval} \
+             --seed {seed} --concurrency 4 --rate 40 --time-limit 5s --out runs"
+        );
+        let dir = TestDir::new();
+        let run = dir.rashomon(&arguments.split(' ').collect::<Vec<_>>());
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
+        let history = fs::read(dir.latest_run().join("history.jsonl")).expect("a history");
+        assert_eq!(digest_of(&history), expected, "{line}");
+    }
 }

@@ -29,6 +29,8 @@ fn probe(workspace: &Workspace, words: &str) -> Output {
 /// Returns a valid value for a flag whose help lists neither a default nor possible values.
 fn sample_value(flag: &str, placeholder: &str) -> &'static str {
     match (flag, placeholder) {
+        // The parser reads this file.
+        ("--known", _) => "eff7e0c/known.toml",
         (_, "<DIR>" | "<FILE>" | "<PATH>" | "<DIR|FILE>" | "<COMMAND>") => "name",
         (_, "<TIME_LIMIT>" | "<TIME_BUDGET>") => "3s",
         ("--store", _) => "raft",
@@ -113,7 +115,9 @@ fn probes() -> Vec<String> {
         let (command, help) = section.split_once("--help").expect("a heading");
         probes.push(command.to_owned());
         // Arguments that follow `--` would swallow `--help`, and start a real run.
-        for entry in entries(help).iter().filter(|entry| !entry.starts_with("[ARGUMENTS]")) {
+        let follows_dashes =
+            |entry: &str| entry.starts_with("[ARGUMENTS]") || entry.starts_with("[COMMAND]");
+        for entry in entries(help).iter().filter(|entry| !follows_dashes(entry)) {
             probes.extend(probes_for_entry(entry).iter().map(|words| format!("{command}{words}")));
         }
     }

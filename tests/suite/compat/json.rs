@@ -12,7 +12,10 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{RELEASES, Workspace, assert_no_failures, data, lacks_python, read, recording_binary};
+use super::{
+    RELEASES, Workspace, assert_no_failures, current_binary, data, lacks_python, read,
+    recording_binary,
+};
 
 /// Paths of objects whose keys are data, such as node names, and not field names.
 const MAPS: [&str; 7] = [
@@ -73,8 +76,9 @@ fn pinned_fields(releases: &[&str], name: &str) -> Fields {
 }
 
 impl Case {
-    /// Runs the command, and returns the fields of each output.
-    fn run(&self, workspace: &Workspace) -> Result<BTreeMap<&str, Fields>, String> {
+    /// Runs the command with `binary` as `rashomon`, and returns the fields of each output.
+    fn run(&self, binary: &Path) -> Result<BTreeMap<&str, Fields>, String> {
+        let workspace = Workspace::for_command(binary, &self.command);
         let run = workspace.shell(&self.command);
         let failure =
             |problem: String| format!("{}\n{problem}: {}", self.command, run.full_output());
@@ -109,7 +113,7 @@ impl Case {
             (!missing.is_empty())
                 .then(|| format!("{}\n{name} lacks:\n  {}", self.command, missing.join("\n  ")))
         };
-        match self.run(&Workspace::new()) {
+        match self.run(current_binary()) {
             Ok(outputs) => outputs.into_iter().filter_map(failure).collect(),
             Err(failure) => vec![failure],
         }
@@ -118,7 +122,7 @@ impl Case {
     /// Writes the fields that the latest release, whose executable is `binary`, added.
     fn record(&self, binary: &Path) {
         let [earlier @ .., latest] = RELEASES;
-        let run = |_| self.run(&Workspace::with_binary(binary)).unwrap_or_else(|it| panic!("{it}"));
+        let run = |_| self.run(binary).unwrap_or_else(|failure| panic!("{failure}"));
         let runs: Vec<_> = (0..RECORDINGS).map(run).collect();
         for (name, first) in &runs[0] {
             let is_stable = |field: &&String| {

@@ -32,7 +32,7 @@ use std::{env, fs};
 use crate::support::{CommandOutput, TestDir};
 
 /// The commit of each release, oldest first.
-const RELEASES: [&str; 3] = ["92e839f", "41b64f6", "d8b315d"];
+const RELEASES: [&str; 4] = ["92e839f", "41b64f6", "d8b315d", "eff7e0c"];
 
 /// Returns the path of `name` in the directory of pinned data.
 fn data(name: &str) -> PathBuf {
@@ -47,6 +47,16 @@ fn files_below(directory: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let paths = paths.filter(|path| !path.is_symlink());
     paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
+}
+
+/// Returns the releases whose stored files `command` uses.
+fn releases_in(command: &str) -> Vec<&'static str> {
+    RELEASES.into_iter().filter(|release| command.contains(release)).collect()
+}
+
+/// Returns the path of the binary under test.
+fn current_binary() -> &'static Path {
+    Path::new(env!("CARGO_BIN_EXE_rashomon"))
 }
 
 /// Returns the path of the latest release's binary if expectations are being recorded from it.
@@ -65,8 +75,15 @@ static PYTHON: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
 
 /// Returns `true`, and reports the skip, if `command` needs Python and there is none.
 fn lacks_python(command: &str) -> bool {
-    let needs_python =
-        ["/own-", "/power-loss", "/store.toml", "/stale.toml", "echo.py", "/maelstrom-echo"];
+    let needs_python = [
+        "/commands",
+        "/own-",
+        "/power-loss",
+        "/store.toml",
+        "/stale.toml",
+        "echo.py",
+        "/maelstrom-echo",
+    ];
     let lacks = (!command.starts_with("rashomon check") || command.contains("python3"))
         && needs_python.iter().any(|name| command.contains(name))
         && PYTHON.is_none();
@@ -83,13 +100,22 @@ struct Workspace {
 }
 
 impl Workspace {
+    /// Copies the files of every release.
     fn new() -> Self {
-        Self::with_binary(Path::new(env!("CARGO_BIN_EXE_rashomon")))
+        Self::with(current_binary(), &RELEASES)
     }
 
-    fn with_binary(binary: &Path) -> Self {
+    /// Copies the files of the releases that `command` names.
+    fn for_command(binary: &Path, command: &str) -> Self {
+        Self::with(binary, &releases_in(command))
+    }
+
+    fn with(binary: &Path, releases: &[&str]) -> Self {
         let dir = TestDir::new();
-        copy_directory(&data("stored"), dir.path()).expect("the stored files can be copied");
+        for release in releases {
+            copy_directory(&data("stored").join(release), &dir.path().join(release))
+                .expect("the stored files can be copied");
+        }
         let bin = dir.path().join("bin");
         fs::create_dir(&bin).expect("the directory is writable");
         symlink(binary, bin.join("rashomon")).expect("the directory is writable");

@@ -1,7 +1,9 @@
 //! Files written by each release can still be checked, replayed, merged and opened by a node.
 //!
 //! Each row of `stored/index.tsv` has a shell command, its exit code, and text that it must print.
+//! There is a test for each release and [`Group`] of rows, so that rows overlap while they wait.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::thread;
@@ -11,7 +13,9 @@ use flate2::read::GzDecoder;
 use reqwest::StatusCode;
 use serde_json::Value;
 
-use super::{RELEASES, Workspace, assert_no_failures, data, lacks_python, read};
+use super::{
+    RELEASES, Workspace, assert_no_failures, current_binary, data, lacks_python, read, releases_in,
+};
 
 /// The prefix of rows that start a node on a stored data directory and read its keys.
 const READ_NODE: &str = "read-node ";
@@ -19,49 +23,166 @@ const READ_NODE: &str = "read-node ";
 /// Time allowed for a node to start and respond. Only a hang reaches this limit.
 const NODE_DEADLINE: Duration = Duration::from_secs(120);
 
+/// Declares a test for each release and group, and lists these pairs in `TESTED`. The attribute in
+/// square brackets, if any, applies to every test.
+macro_rules! tests {
+    (@test [$($attribute:meta)?] $name:ident $release:literal $group:ident) => {
+        #[test]
+        $(#[$attribute])?
+        fn $name() {
+            assert_rows_pass($release, Group::$group);
+        }
+    };
+    ($attribute:tt $($name:ident: $release:literal $group:ident,)*) => {
+        pub(super) const TESTED: &[(&str, Group)] = &[$(($release, Group::$group)),*];
+        $(tests!(@test $attribute $name $release $group);)*
+    };
+}
+
+/// Rows that start no cluster.
+mod opened {
+    use super::{Group, assert_rows_pass};
+
+    tests! {
+        []
+        files_of_92e839f: "92e839f" Files,
+        simulations_of_92e839f: "92e839f" Simulation,
+        data_directories_of_92e839f: "92e839f" Node,
+        files_of_41b64f6: "41b64f6" Files,
+        simulations_of_41b64f6: "41b64f6" Simulation,
+        data_directories_of_41b64f6: "41b64f6" Node,
+        files_of_d8b315d: "d8b315d" Files,
+        simulations_of_d8b315d: "d8b315d" Simulation,
+        data_directories_of_d8b315d: "d8b315d" Node,
+        files_of_eff7e0c: "eff7e0c" Files,
+        simulations_of_eff7e0c: "eff7e0c" Simulation,
+        data_directories_of_eff7e0c: "eff7e0c" Node,
+    }
+}
+
+/// Rows that repeat a live run or a hunt. Together they wait for minutes.
+mod repeated {
+    use super::{Group, assert_rows_pass};
+
+    tests! {
+        [ignore = "run by .ci/run"]
+        raft_of_92e839f: "92e839f" Raft,
+        other_built_in_stores_of_92e839f: "92e839f" OtherBuiltIn,
+        raft_of_41b64f6: "41b64f6" Raft,
+        other_built_in_stores_of_41b64f6: "41b64f6" OtherBuiltIn,
+        store_files_of_41b64f6: "41b64f6" StoreFile,
+        own_workloads_of_41b64f6: "41b64f6" OwnWorkload,
+        raft_of_d8b315d: "d8b315d" Raft,
+        store_files_of_d8b315d: "d8b315d" StoreFile,
+        own_workloads_of_d8b315d: "d8b315d" OwnWorkload,
+        power_loss_of_d8b315d: "d8b315d" PowerLoss,
+        hunt_of_d8b315d: "d8b315d" Hunt,
+        raft_of_eff7e0c: "eff7e0c" Raft,
+        store_files_of_eff7e0c: "eff7e0c" StoreFile,
+        own_workloads_of_eff7e0c: "eff7e0c" OwnWorkload,
+        hunt_of_eff7e0c: "eff7e0c" Hunt,
+    }
+}
+
+/// A kind of row. A release's rows of one group should take at most about 15 seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Group {
+    /// Checks, converts, lists, merges or simulates stored files.
+    Files,
+    /// Replays a simulated run with `again`.
+    Simulation,
+    /// Starts a node on a stored data directory.
+    Node,
+    /// Repeats a live run of the built-in Raft store.
+    Raft,
+    /// Repeats a live run of another built-in store.
+    OtherBuiltIn,
+    /// Runs the nodes that a store file describes.
+    StoreFile,
+    /// Repeats a run of a user's workload, test commands or Maelstrom node.
+    OwnWorkload,
+    /// Repeats a run with a power loss at a crash point.
+    PowerLoss,
+    /// Resumes a hunt.
+    Hunt,
+}
+
+impl Group {
+    fn of(command: &str) -> Group {
+        match command.split(' ').collect::<Vec<_>>()[..] {
+            _ if command.starts_with(READ_NODE) => Group::Node,
+            ["rashomon", "again", run, ..] => Group::of_repeating(run),
+            ["rashomon", "test", ..] => Group::StoreFile,
+            ["rashomon", "hunt", ..] => Group::Hunt,
+            _ => Group::Files,
+        }
+    }
+
+    /// Returns the group of a row that repeats the stored run in the directory `run`.
+    fn of_repeating(run: &str) -> Group {
+        let is_one_of = |names: &[&str]| names.iter().any(|name| run.contains(name));
+        if data("stored").join(run).join("scenario.toml").exists() {
+            Group::Simulation
+        } else if is_one_of(&["/test-raft"]) {
+            Group::Raft
+        } else if is_one_of(&["/own-store", "/own-client"]) {
+            Group::StoreFile
+        } else if is_one_of(&["/own-model", "/commands", "/maelstrom-"]) {
+            Group::OwnWorkload
+        } else if is_one_of(&["/power-loss"]) {
+            Group::PowerLoss
+        } else {
+            Group::OtherBuiltIn
+        }
+    }
+
+    /// Returns whether the nodes are other programs, most of which need network namespaces.
+    fn has_external_nodes(self) -> bool {
+        matches!(self, Group::StoreFile | Group::OwnWorkload | Group::PowerLoss | Group::Hunt)
+    }
+}
+
 struct Row {
+    release: &'static str,
+    group: Group,
     command: String,
     exit: i32,
     text: String,
 }
 
-/// A group of rows in `stored/index.tsv`. Each group has its own test, so that the groups run in
-/// parallel.
-#[derive(PartialEq)]
-enum Group {
-    Node,
-    /// Runs of nodes written in Python, most of which also need network namespaces.
-    Python,
-    Again,
-    Other,
-}
-
 impl Row {
-    fn group(&self) -> Group {
-        let command = &self.command;
-        let is_again = command.starts_with("rashomon again");
-        if command.starts_with(READ_NODE) {
-            Group::Node
-        } else if command.starts_with("rashomon test --store")
-            || command.starts_with("rashomon hunt")
-            || is_again
-                && ["/own-", "/power-loss", "/maelstrom-"].iter().any(|it| command.contains(it))
-        {
-            Group::Python
-        } else if is_again {
-            Group::Again
-        } else {
-            Group::Other
+    fn parse(line: &str) -> Row {
+        let [command, exit, text] = line.split('\t').collect::<Vec<_>>()[..] else {
+            panic!("expected three columns: {line}");
+        };
+        let [release] = releases_in(command)[..] else {
+            panic!("expected the files of one release: {line}");
+        };
+        Row {
+            release,
+            group: Group::of(command),
+            command: command.to_owned(),
+            exit: exit.parse().expect("an exit code"),
+            text: text.to_owned(),
         }
     }
 
-    /// Runs the command in a fresh workspace. Returns a description of the failure, if any.
+    /// Runs the row in a fresh workspace. Returns a description of the failure, if any.
     fn failure(&self) -> Option<String> {
-        let Row { command, exit, text } = self;
-        let run = Workspace::new().shell(command);
-        let lacks_namespaces =
-            ["no sandbox", "not permitted", "unshare"].iter().any(|it| run.stderr.contains(it));
-        if self.group() == Group::Python && run.code() == Some(4) && lacks_namespaces {
+        let workspace = Workspace::for_command(current_binary(), &self.command);
+        match self.command.strip_prefix(READ_NODE) {
+            Some(directory) => self.failure_of_node(&workspace, directory),
+            None => self.failure_of_command(&workspace),
+        }
+    }
+
+    fn failure_of_command(&self, workspace: &Workspace) -> Option<String> {
+        let Row { command, exit, text, .. } = self;
+        let run = workspace.shell(command);
+        let lacks_namespaces = ["no sandbox", "not permitted", "unshare"]
+            .iter()
+            .any(|message| run.stderr.contains(message));
+        if self.group.has_external_nodes() && run.code() == Some(4) && lacks_namespaces {
             rashomon_prerequisite::missing(run.stderr.trim());
             return None;
         }
@@ -69,52 +190,11 @@ impl Row {
         (run.code() != Some(*exit) || !has_text)
             .then(|| format!("{command}\nexpected exit {exit} and {text:?}: {}", run.full_output()))
     }
-}
 
-fn rows(group: &Group) -> Vec<Row> {
-    let parse = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
-        [command, exit, text] => Row {
-            command: command.to_owned(),
-            exit: exit.parse().expect("an exit code"),
-            text: text.to_owned(),
-        },
-        _ => panic!("expected three columns: {line}"),
-    };
-    let index = read(&data("stored/index.tsv"));
-    let rows: Vec<Row> =
-        index.lines().skip(1).map(parse).filter(|it| it.group() == *group).collect();
-    assert!(!rows.is_empty(), "the index has no rows of this group");
-    assert!(RELEASES.iter().all(|release| index.contains(release)), "a release has no rows");
-    rows
-}
-
-fn failures(group: &Group) -> Vec<String> {
-    rows(group).iter().filter(|row| !lacks_python(&row.command)).filter_map(Row::failure).collect()
-}
-
-#[test]
-fn stored_histories_scenarios_and_campaigns_give_the_same_results() {
-    assert_no_failures(&failures(&Group::Other));
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn stored_runs_of_built_in_stores_can_be_repeated() {
-    assert_no_failures(&failures(&Group::Again));
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn stored_runs_of_external_stores_can_be_repeated() {
-    assert_no_failures(&failures(&Group::Python));
-}
-
-#[test]
-fn nodes_read_stored_data_directories() {
-    for row in rows(&Group::Node) {
-        let directory = &row.command[READ_NODE.len()..];
-        let Workspace { dir, .. } = Workspace::new();
-        let node = dir.path().join(directory);
+    /// Starts the node whose configuration and data are in `directory`, and reads its keys.
+    fn failure_of_node(&self, workspace: &Workspace, directory: &str) -> Option<String> {
+        let Row { command, exit, text, .. } = self;
+        let node = workspace.dir.path().join(directory);
         let compressed = File::open(node.join("data/node.redb.gz")).expect("a stored database");
         let mut database = File::create(node.join("data/node.redb")).expect("a writable copy");
         io::copy(&mut GzDecoder::new(compressed), &mut database).expect("valid gzip");
@@ -123,7 +203,7 @@ fn nodes_read_stored_data_directories() {
         // The node runs until its standard input closes.
         let (stdin, keep_alive) = io::pipe().expect("a pipe");
         let config = format!("{directory}/config.json");
-        let running = dir.start_with(&["node", "--config", &config], stdin);
+        let running = workspace.dir.start_with(&["node", "--config", &config], stdin);
         let started = Instant::now();
         let values = loop {
             let address = fs::read_to_string(node.join("address")).ok();
@@ -135,9 +215,32 @@ fn nodes_read_stored_data_directories() {
         };
         drop(keep_alive);
         let run = running.finish();
-        let expected = (Some(row.exit), Some(row.text));
-        assert_eq!((run.code(), values), expected, "{directory}: {}", run.full_output());
+        (run.code() != Some(*exit) || values.as_ref() != Some(text)).then(|| {
+            let output = run.full_output();
+            format!("{command}\nexpected exit {exit} and {text:?}, but read {values:?}: {output}")
+        })
     }
+}
+
+fn rows() -> Vec<Row> {
+    read(&data("stored/index.tsv")).lines().skip(1).map(Row::parse).collect()
+}
+
+fn assert_rows_pass(release: &str, group: Group) {
+    let mut rows = rows();
+    rows.retain(|row| row.release == release && row.group == group && !lacks_python(&row.command));
+    assert_no_failures(&rows.iter().filter_map(Row::failure).collect::<Vec<_>>());
+}
+
+#[test]
+fn every_row_has_a_test_and_every_test_has_rows() {
+    let rows = rows();
+    for release in RELEASES {
+        assert!(rows.iter().any(|row| row.release == release), "{release} has no rows");
+    }
+    let needed: BTreeSet<_> = rows.iter().map(|row| (row.release, row.group)).collect();
+    let tested: BTreeSet<_> = opened::TESTED.iter().chain(repeated::TESTED).copied().collect();
+    assert_eq!(needed, tested);
 }
 
 /// Reads the three stored keys. Returns `None` while the node is unreachable or has no leader.
