@@ -1,4 +1,4 @@
-//! Escapes untrusted text from histories, nodes and file names for terminals and shells.
+//! Escapes and shortens untrusted text from histories, nodes and file names, for terminals and shells.
 
 use std::borrow::Cow;
 use std::fmt::{Display, Write};
@@ -73,6 +73,42 @@ pub fn quote(word: impl Display) -> String {
     quoted + "'"
 }
 
+/// Returns the first `max_chars` characters of `text`, followed by an ellipsis if it has more.
+///
+/// ```
+/// use rashomon_checker::text::truncate_after;
+///
+/// assert_eq!(truncate_after("größer", 4), "größ…");
+/// assert_eq!(truncate_after("größer", 6), "größer");
+/// ```
+pub fn truncate_after(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// Like [`truncate_after`], but the ellipsis counts as one of the `max_chars` characters.
+pub fn truncate_with_ellipsis(text: &str, max_chars: usize) -> String {
+    match text.chars().nth(max_chars) {
+        Some(_) => truncate_after(text, max_chars.saturating_sub(1)),
+        None => text.to_owned(),
+    }
+}
+
+/// Returns the longest prefix of `text` that has at most `max_bytes` bytes.
+///
+/// ```
+/// use rashomon_checker::text::prefix_within;
+///
+/// assert_eq!(prefix_within("größer", 3), "gr");
+/// assert_eq!(prefix_within("größer", 99), "größer");
+/// ```
+pub fn prefix_within(text: &str, max_bytes: usize) -> &str {
+    let end = (0..=max_bytes.min(text.len())).rfind(|end| text.is_char_boundary(*end));
+    &text[..end.unwrap_or(0)]
+}
+
 /// Maximum number of characters for a value to be shown in full.
 pub(crate) const SHOWN_MAX: usize = 80;
 
@@ -80,7 +116,7 @@ pub(crate) const SHOWN_MAX: usize = 80;
 /// `the same with 7, without 3, 4`. Returns `None` if `value` is short enough to print in full, or
 /// has little in common with `base`.
 pub fn difference(base: &str, value: &str) -> Option<String> {
-    difference_in_pieces(base, value, |_| false)
+    difference_in_pieces(base, value, &|_| false)
 }
 
 /// Like [`difference`]. If two strings differ by an insertion, there may be several ways to delimit
@@ -88,7 +124,7 @@ pub fn difference(base: &str, value: &str) -> Option<String> {
 pub(crate) fn difference_in_pieces(
     base: &str,
     value: &str,
-    is_piece: impl Fn(&str) -> bool,
+    is_piece: &dyn Fn(&str) -> bool,
 ) -> Option<String> {
     let is_long_text = |text: &str| text.starts_with('"') && text.chars().count() > SHOWN_MAX;
     if !(base.starts_with('"') && is_long_text(value)) {

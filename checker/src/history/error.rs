@@ -8,6 +8,7 @@ use std::io;
 
 use super::event::Process;
 use super::formats::detect::Format;
+use crate::common::text::truncate_after;
 
 /// A position in a file. Line and column are 1-based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,10 +153,7 @@ pub(crate) struct SkippedLines {
 pub(super) fn excerpt(text: &str) -> String {
     const MAX_CHARS: usize = 60;
     let line = text.trim_start().lines().next().unwrap_or_default().trim_end();
-    match line.char_indices().nth(MAX_CHARS) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line.to_owned(),
-    }
+    truncate_after(line, MAX_CHARS)
 }
 
 impl SkippedLines {

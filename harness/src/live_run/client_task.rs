@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
+use rashomon_checker::text::truncate_after;
 use rashomon_checker::verdict::{Finding, FindingKind};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
@@ -126,10 +127,7 @@ impl ClientTask {
     /// Records a `result` that the model cannot interpret as a violation. The operation itself is
     /// recorded as indeterminate, so that the rest of the history can be checked.
     fn record_damaged(&mut self, operation: &Operation, result: &Value, answer: &Answer) {
-        let mut shown = redact(&result.to_string());
-        if let Some((end, _)) = shown.char_indices().nth(MAX_VALUE_CHARS) {
-            shown.replace_range(end.., "…");
-        }
+        let shown = truncate_after(&redact(&result.to_string()), MAX_VALUE_CHARS);
         let node =
             self.client.knows_node().then(|| format!(" at {}", self.names.name_of(answer.node)));
         let message = format!(

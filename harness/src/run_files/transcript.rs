@@ -10,6 +10,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, fs};
 
+use rashomon_checker::text::prefix_within;
 use serde::{Deserialize, Serialize};
 
 use super::run_dir::RunDir;
@@ -137,11 +138,10 @@ fn add_to_server(list: fn(&mut Server) -> &mut Vec<String>, text: &dyn fmt::Disp
 
 fn truncated(text: &dyn fmt::Display, limit: usize) -> String {
     let text = super::redaction::redact(&text.to_string());
-    let end = (0..=limit).rev().find(|end| text.is_char_boundary(*end));
-    match end.filter(|_| text.len() > limit) {
-        Some(end) => format!("{}… ({} bytes)", &text[..end], text.len()),
-        None => text,
+    if text.len() <= limit {
+        return text;
     }
+    format!("{}… ({} bytes)", prefix_within(&text, limit), text.len())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -5,6 +5,7 @@ use std::fmt;
 
 use rashomon_checker::consistency::{Clocks, Guarantee, MISMATCH};
 use rashomon_checker::history::Value;
+use rashomon_checker::text::truncate_after;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::{Operation, Outcome, Step};
 use rashomon_harness::workload::ONE_OBJECT;
@@ -266,9 +267,7 @@ pub(super) fn invalid_response(
 
 /// Formats a message body, truncated to 100 characters.
 pub(super) fn excerpt(body: &Json) -> String {
-    let text = exact_json::write(body);
-    let start: String = text.chars().take(100).collect();
-    if start.len() < text.len() { start + "…" } else { start }
+    truncate_after(&exact_json::write(body), 100)
 }
 
 /// Returns the outcome for an error response. Only the error codes that Maelstrom defines as

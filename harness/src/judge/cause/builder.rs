@@ -5,10 +5,11 @@
 
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{History, Operation, Outcome};
+use rashomon_checker::text::truncate_with_ellipsis;
 use rashomon_nemesis::Shutdown;
 
 use super::conflict::{Conflict, Symptom};
-use super::formatting::{format_time, join_with_and, truncate_text};
+use super::formatting::{format_time, join_with_and};
 use super::later_reads::{LaterReads, MissedWrite, is_delete};
 use super::nodes::AffectedComponent;
 use super::suspects::{self, BuiltIn, ViolationFacts};
@@ -216,7 +217,7 @@ impl<'a> CauseBuilder<'a> {
     fn describe_conflicting_operation(&mut self) {
         let Some(other) = self.other else { return };
         let (Some(node), Some(during)) = (other.answered_by(), interval_of(&other)) else { return };
-        let label = truncate_text(&OperationLine::of(self.history, other.id()).label, 40);
+        let label = truncate_with_ellipsis(&OperationLine::of(self.history, other.id()).label, 40);
         let at = format_time(during.to);
         let had = if other.ret() < self.observer.ret() { "had " } else { "" };
         let mut text = match other.outcome() {

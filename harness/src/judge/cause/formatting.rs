@@ -16,11 +16,3 @@ pub(super) fn join_with_and<T: AsRef<str>>(words: &[T]) -> String {
         }
     }
 }
-
-/// Truncates `text` to `max_chars` characters, ending with an ellipsis if it was cut.
-pub(super) fn truncate_text(text: &str, max_chars: usize) -> String {
-    match text.chars().count() > max_chars {
-        true => text.chars().take(max_chars - 1).chain(['…']).collect(),
-        false => text.to_owned(),
-    }
-}

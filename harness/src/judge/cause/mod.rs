@@ -34,13 +34,14 @@ use std::borrow::Cow;
 
 use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::history::History;
+use rashomon_checker::text::truncate_with_ellipsis;
+use rashomon_checker::verdict::Counterexample;
 use serde::{Deserialize, Serialize};
 
 use crate::guarantees::{self, LINEARIZABLE, Row};
-use crate::results::{Coverage, Finding};
+use crate::results::Coverage;
 use builder::CauseBuilder;
 use conflict::Conflict;
-use formatting::truncate_text;
 
 /// The diagnosis of a violation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -84,7 +85,7 @@ pub struct Case<'a> {
     /// The run's faults and leader changes.
     pub coverage: &'a Coverage,
     /// The linearizability violation, if there is one.
-    pub finding: Option<&'a Finding>,
+    pub finding: Option<&'a Counterexample>,
     /// The result of checking each guarantee.
     pub guarantees: &'a [Row],
     /// The system's name and settings; empty if unknown.
@@ -116,7 +117,7 @@ impl Cause {
     /// Adds a violation of one of the store's internal invariants to the diagnosis. `what`
     /// describes the violation, and `suspects` names the likely bugs.
     pub fn add_invariant_violation(&mut self, what: &str, suspects: &[&str]) {
-        let what = truncate_text(what, 120);
+        let what = truncate_with_ellipsis(what, 120);
         self.because.push(Statement::new(
             format!("The first internal invariant violation was: {what}."),
             [],

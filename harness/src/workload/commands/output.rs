@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use rashomon_checker::text::printable;
+use rashomon_checker::text::{printable, truncate_after};
 use regex::Regex;
 
 use crate::system::redaction::redact;
@@ -19,11 +19,7 @@ const MAX_LINE_LENGTH: usize = 500;
 /// Returns `text` as one line of at most `limit` characters, without secrets or control characters.
 pub(crate) fn shortened(text: &str, limit: usize) -> String {
     let text = redact(text).replace(['\n', '\r', '\t'], " ");
-    let mut text = printable(&text).into_owned();
-    if let Some((end, _)) = text.char_indices().nth(limit) {
-        text.replace_range(end.., "…");
-    }
-    text
+    truncate_after(&printable(&text), limit)
 }
 
 /// The standard output and standard error of one execution.

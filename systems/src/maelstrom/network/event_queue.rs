@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use rashomon_checker::text::prefix_within;
 use rashomon_harness::run::messages::{BODY_BYTES, Event, Writer};
 use rashomon_harness::run::run_dir::RunDir;
 
@@ -171,18 +172,13 @@ fn to_recorded_event(time: Duration, entry: NetworkEvent) -> Event {
         NetworkEvent::Begin(nodes) => Event::Begin { time_ns, nodes },
         NetworkEvent::Sent(Envelope { id, src, dest, text }, via) => {
             let kind = exact_json::field(&text, "type").unwrap_or_default().trim_matches('"');
-            let (kind, body) = (truncate(kind, MAX_TYPE_BYTES), truncate(&text, BODY_BYTES));
+            let kind = prefix_within(kind, MAX_TYPE_BYTES).to_owned();
+            let body = prefix_within(&text, BODY_BYTES).to_owned();
             Event::Send { time_ns, id, src, dest, via, kind, body, bytes: text.len() }
         }
         NetworkEvent::Received(Envelope { id, .. }) => Event::Recv { time_ns, id },
         NetworkEvent::Lost(id, reason) => Event::Lost { time_ns, id, reason: reason.to_owned() },
     }
-}
-
-/// Truncates `text` to at most `bytes` bytes, at a character boundary.
-fn truncate(text: &str, bytes: usize) -> String {
-    let end = (0..=bytes.min(text.len())).rfind(|end| text.is_char_boundary(*end));
-    text[..end.unwrap_or(0)].to_owned()
 }
 
 #[cfg(test)]
