@@ -74,6 +74,10 @@ pub use os::memory::{memory_of, own_memory};
 #[doc(hidden)]
 pub use os::namespace::is_real_root;
 pub use os::process::{Launch, NodeProcess, ProcessError};
+#[doc(hidden)]
+pub use os::process_group::ProcessGroup;
+#[doc(hidden)]
+pub use os::runner;
 pub use random::generate::{FaultKind, FaultKinds};
 pub use random::plan::{FaultPlan, Steps};
 pub use random::swarm::Mixture;

@@ -12,9 +12,9 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use rustix::fs::{Mode, OFlags};
-use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::os::child::{Child, SpawnEnvironment};
+use crate::os::process_group::ProcessGroup;
 
 /// The command line and environment of a [`Guest`].
 #[doc(hidden)]
@@ -39,17 +39,9 @@ pub struct Guest {
 
 #[derive(Debug)]
 struct GuestProcess {
+    group: ProcessGroup,
     child: Child,
-    /// The process group, until it has been killed.
-    group: Option<Pid>,
     is_interrupted: bool,
-}
-
-impl GuestProcess {
-    fn kill(&mut self) {
-        // An error means that the group is empty.
-        let _ = self.group.take().map(|group| kill_process_group(group, Signal::KILL));
-    }
 }
 
 fn lock(process: &Mutex<GuestProcess>) -> MutexGuard<'_, GuestProcess> {
@@ -83,7 +75,8 @@ impl Guest {
         };
         let child =
             environment.spawn_beside(beside, (&command.program, &command.args), configure)?;
-        let process = GuestProcess { group: child.pid(), child, is_interrupted: false };
+        let group = ProcessGroup::led_by(child.pid());
+        let process = GuestProcess { group, child, is_interrupted: false };
         Ok(Guest { process: Arc::new(Mutex::new(process)), output: OwnedFd::from(output).into() })
     }
 
@@ -101,7 +94,7 @@ impl Guest {
         let mut process = lock(&self.process);
         // The process is reaped last, so that no other one gets the group's id.
         if process.child.peek_exit().is_some() || process.child.id().is_none() {
-            process.kill();
+            process.group.kill();
             return process.child.try_wait().ok()?;
         }
         None
@@ -114,7 +107,7 @@ impl Guest {
 
     /// Sends SIGKILL to the command's process group, without waiting.
     pub fn kill(&self) {
-        lock(&self.process).kill();
+        lock(&self.process).group.kill();
     }
 }
 
@@ -131,25 +124,26 @@ pub(crate) struct Guests(Mutex<Vec<Weak<Mutex<GuestProcess>>>>);
 impl Guests {
     pub(crate) fn add(&self, guest: &Guest) {
         let mut guests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        guests.retain(|it| it.strong_count() > 0);
+        guests.retain(|process| process.strong_count() > 0);
         guests.push(Arc::downgrade(&guest.process));
     }
 
     fn for_each(&self, action: impl Fn(&mut GuestProcess)) {
         let guests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        guests.iter().filter_map(Weak::upgrade).for_each(|it| action(&mut lock(&it)));
+        guests.iter().filter_map(Weak::upgrade).for_each(|process| action(&mut lock(&process)));
     }
 
     /// Records that a fault is about to end the commands that are still running.
     pub(crate) fn interrupt(&self) {
-        self.for_each(|it| {
-            it.is_interrupted |= it.child.id().is_some() && it.child.peek_exit().is_none();
+        self.for_each(|process| {
+            let is_running = process.child.id().is_some() && process.child.peek_exit().is_none();
+            process.is_interrupted |= is_running;
         });
     }
 
     /// Ends the commands that are still running, because their node has stopped.
     pub(crate) fn end(&self) {
         self.interrupt();
-        self.for_each(GuestProcess::kill);
+        self.for_each(|process| process.group.kill());
     }
 }

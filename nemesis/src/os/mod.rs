@@ -9,5 +9,8 @@ pub(crate) mod mappings;
 pub(crate) mod memory;
 pub(crate) mod namespace;
 pub(crate) mod process;
+pub(crate) mod process_group;
+#[doc(hidden)]
+pub mod runner;
 #[cfg(target_os = "linux")]
 pub(crate) mod tool;

@@ -1,14 +1,12 @@
 //! Finds and runs the external tools that set up networks and disks, such as `ip` and `mount`.
 
 use std::ffi::OsStr;
-use std::io::Write;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use std::sync::mpsc;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::process::Command;
+
+use crate::os::runner::{self, Background, CommandError, Options};
 
 /// Timeout for a tool. It is long, so that only a hang reaches it, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -42,7 +40,7 @@ pub(crate) enum ToolError {
 }
 
 impl ToolError {
-    pub(crate) fn failed(command: &Command, message: String) -> Self {
+    pub(crate) fn failed(command: &std::process::Command, message: String) -> Self {
         let words = std::iter::once(command.get_program()).chain(command.get_args());
         let command = words.map(OsStr::to_string_lossy).collect::<Vec<_>>().join(" ");
         ToolError::Failed { command, message }
@@ -74,25 +72,16 @@ impl Tool {
 /// Runs a command from [`Tool::command`] with the standard input `input`, and returns its standard
 /// output. Kills its process group after [`TIMEOUT`].
 pub(crate) fn run(command: &mut Command, input: &str) -> Result<String, ToolError> {
-    run_within(command, input, TIMEOUT).map_err(|message| ToolError::failed(command, message))
+    run_within(command, input, TIMEOUT)
+        .map_err(|message| ToolError::failed(command.as_std(), message))
 }
 
 fn run_within(command: &mut Command, input: &str, timeout: Duration) -> Result<String, String> {
-    let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = piped.spawn().map_err(|error| error.to_string())?;
-    let (group, input) = (Pid::from_child(&child), input.to_owned());
-    let (sender, outputs) = mpsc::channel();
-    // The thread is not joined, because a process that waits for a frozen disk cannot be killed.
-    let waiter = std::thread::Builder::new().name("tool".into()).spawn(move || {
-        // If the tool exits without reading all input, it reports its own error.
-        let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
-        let _ = sender.send(child.wait_with_output());
-    });
-    let output = waiter.map_err(|error| error.to_string()).and_then(|_| {
-        outputs.recv_timeout(timeout).map_err(|_| format!("it did not end within {timeout:?}"))
-    });
-    let output = output.inspect_err(|_| _ = kill_process_group(group, Signal::KILL))?;
-    let output = output.map_err(|error| error.to_string())?;
+    let options = Options { timeout, input: Some(input), background: Background::Awaited };
+    let output = runner::output_blocking(command, options).map_err(|error| match error {
+        CommandError::TimedOut(_) => format!("it did not end within {timeout:?}"),
+        error => error.to_string(),
+    })?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::system::SystemError;
+use rashomon_nemesis::runner;
 use tokio::process::Command;
 
 use crate::databases::config_file::Configuration;
 use crate::databases::stress_settings::{self, Stress};
 use crate::databases::varied_settings::Chosen;
-use crate::programs::tool;
 
 /// Timeout for a binary to print its version.
 pub(crate) const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -211,7 +211,7 @@ pub(crate) fn settings(text: &str) -> impl Iterator<Item = &str> {
 /// Returns the major and minor version that `program --version` prints after `prefix`.
 pub(crate) fn version(program: &Path, prefix: &str) -> Option<(u32, u32)> {
     let output =
-        tool::run_blocking(Command::new(program).arg("--version"), VERSION_TIMEOUT).ok()?;
+        runner::run_blocking(Command::new(program).arg("--version"), VERSION_TIMEOUT).ok()?;
     let output = String::from_utf8_lossy(&output);
     let mut numbers = output.split_once(prefix)?.1.split('.').map(|it| it.parse().ok());
     Some((numbers.next()??, numbers.next()??))

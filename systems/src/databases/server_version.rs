@@ -10,11 +10,11 @@ use std::path::Path;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::transcript;
 use rashomon_nemesis::Launch;
+use rashomon_nemesis::runner;
 use regex::Regex;
 use tokio::process::Command;
 
 use crate::databases::binary::VERSION_TIMEOUT;
-use crate::programs::tool;
 
 /// Number of bytes that are searched at the start of the first node's log.
 const LOG_BYTES: u64 = 256 << 10;
@@ -75,7 +75,7 @@ impl Component {
     async fn ask(&self, program: &Path) -> Option<String> {
         self.has_flag.then_some(())?;
         let output =
-            tool::run(Command::new(program).arg("--version"), VERSION_TIMEOUT).await.ok()?;
+            runner::run(Command::new(program).arg("--version"), VERSION_TIMEOUT).await.ok()?;
         self.find(&String::from_utf8_lossy(&output))
     }
 }

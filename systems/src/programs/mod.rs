@@ -1,7 +1,6 @@
-//! Runs the user's programs and external tools, and finds the files that they need.
+//! Supports running the user's programs: their command lines, the files that they need, and the
+//! limits on their messages.
 
 pub(crate) mod command_line;
 pub(crate) mod message_limits;
-pub(crate) mod process_group;
 pub(crate) mod supporting_files;
-pub(crate) mod tool;

@@ -62,7 +62,7 @@ impl FsyncInjector {
         fault: FsyncFault,
         journal: &CleanupJournal,
     ) -> Result<Self, DiskError> {
-        let mut command = STRACE.command()?;
+        let mut command = STRACE.command()?.into_std();
         command.args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e"]);
         command.arg(fault.strace_argument()).args(["-p", &pid.to_string()]).envs(journal.mark());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());

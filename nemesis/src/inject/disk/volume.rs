@@ -3,7 +3,6 @@
 use std::fs::{self, File};
 use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,6 +10,7 @@ use procfs::process::Process;
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 use rustix::ioctl::{Setter, ioctl, opcode};
+use tokio::process::Command;
 
 use super::DiskError;
 use crate::os::journal::{CleanupJournal, JournalEntry, Resource};

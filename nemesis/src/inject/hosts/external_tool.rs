@@ -1,7 +1,8 @@
 //! Builds the commands of the networking tools, such as `ip` and `nft`.
 
 use std::ffi::OsStr;
-use std::process::Command;
+
+use tokio::process::Command;
 
 use super::HostsError;
 use crate::os::tool::{self, Tool, ToolError};
@@ -62,7 +63,7 @@ impl ToolCommand {
 
     /// Runs the command without blocking the runtime.
     pub(super) async fn run_async(self) -> Result<String, HostsError> {
-        let program = self.command.get_program().to_string_lossy().into_owned();
+        let program = self.command.as_std().get_program().to_string_lossy().into_owned();
         let result = tokio::task::spawn_blocking(|| self.run()).await;
         result.unwrap_or_else(|error| Err(HostsError::failed(&program, error.to_string())))
     }

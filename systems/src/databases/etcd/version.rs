@@ -2,15 +2,16 @@
 
 use std::path::Path;
 
+use rashomon_nemesis::runner;
+
 use super::TUNING;
 use crate::databases::binary::VERSION_TIMEOUT;
-use crate::programs::tool;
 
 /// Returns whether the etcd binary `program` accepts `flag`. This runs the binary with the flag,
 /// because the help text does not list all flags.
 pub(super) async fn accepts_flag(program: &Path, flag: &str) -> bool {
     let mut command = tokio::process::Command::new(program);
-    tool::run(command.args([flag, "--version"]), VERSION_TIMEOUT).await.is_ok()
+    runner::run(command.args([flag, "--version"]), VERSION_TIMEOUT).await.is_ok()
 }
 
 /// A major and a minor version.

@@ -125,7 +125,7 @@ pub(crate) const REPLICATED_TUNING: Table =
 fn major_version(program: &std::path::Path) -> Option<u32> {
     let mut command = tokio::process::Command::new(program);
     let output =
-        crate::programs::tool::run_blocking(command.arg("--version"), binary::VERSION_TIMEOUT);
+        rashomon_nemesis::runner::run_blocking(command.arg("--version"), binary::VERSION_TIMEOUT);
     let output = String::from_utf8(output.ok()?).ok()?;
     output.split(|it: char| !it.is_ascii_digit()).find_map(|it| it.parse().ok())
 }

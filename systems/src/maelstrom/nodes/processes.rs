@@ -12,8 +12,8 @@ use std::time::Duration;
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
-use rashomon_nemesis::{CleanupJournal, Identity, Node, Resource};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rashomon_nemesis::{CleanupJournal, Identity, Node, ProcessGroup, Resource};
+use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -27,7 +27,6 @@ use crate::maelstrom::network::event_queue::{self, EventConsumer};
 use crate::maelstrom::network::{Message, Router, SendError, is_client};
 use crate::maelstrom::setup::Setup;
 use crate::programs::message_limits::{MAX_MESSAGE_BYTES, MAX_UNDELIVERED_BYTES, MessageBudget};
-use crate::programs::process_group::ProcessGroup;
 
 /// Time that nodes get to exit after their input is closed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -251,8 +250,7 @@ impl NodeProcesses {
     ) -> Result<(), SystemError> {
         let index = usize::from(node.0 - 1);
         let (name, log) = (self.names[index].clone(), self.logs[index].clone());
-        let child = spawn_node(&self.setup, &name, &log, &self.journal)?;
-        let group = ProcessGroup::of(&child);
+        let (child, group) = spawn_node(&self.setup, &name, &log, &self.journal)?;
         let identity = Identity::of(child.id().unwrap_or_default());
         let entry = self.journal.record(Resource::Process { of: name.clone(), identity })?;
         let ((signals, requests), initialized) = (mpsc::channel(1), Arc::new(Notify::new()));
@@ -267,7 +265,7 @@ impl NodeProcesses {
             initialized,
         };
         self.tasks.spawn(async move {
-            relay.run(child, inbox, requests).await;
+            relay.run(child, &group, inbox, requests).await;
             drop((group, entry));
         });
         Ok(())
@@ -306,7 +304,7 @@ fn spawn_node(
     name: &str,
     log: &PathBuf,
     journal: &CleanupJournal,
-) -> Result<Child, SystemError> {
+) -> Result<(Child, ProcessGroup), SystemError> {
     let failed = |what: String| move |source| SystemError::Io { what, source };
     let log_dir = log.parent().unwrap_or(log);
     create_dir_all(log_dir).map_err(failed(format!("cannot create {}", log_dir.display())))?;
@@ -317,13 +315,11 @@ fn spawn_node(
         .map_err(failed(format!("cannot write {}", log.display())))?;
     let mut command = Command::new(&setup.bin);
     command.args(setup.arguments()).envs(journal.mark());
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors).kill_on_drop(true);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors);
+    let what = format!("cannot start {name}: {} must be an executable", setup.bin);
     // A separate process group shields the node from Ctrl-C, because the node still has to serve
     // the final reads after an interrupt.
-    #[cfg(unix)]
-    command.process_group(0);
-    let what = format!("cannot start {name}: {} must be an executable", setup.bin);
-    command.spawn().map_err(failed(what))
+    ProcessGroup::spawn(&mut command).map_err(failed(what))
 }
 
 /// The connection between one node's process and the network.
@@ -346,21 +342,23 @@ impl NodeRelay {
     async fn run(
         &self,
         mut child: Child,
+        group: &ProcessGroup,
         inbox: mpsc::UnboundedReceiver<Message>,
         mut requests: mpsc::Receiver<SignalRequest>,
     ) {
-        let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
         // SIGKILL is sent before the relay is dropped, because the node would otherwise see the end
         // of its input and exit by itself.
         let signal_until_killed = async {
             loop {
                 let (signal, done) = requests.recv().await?;
-                match kill_process_group(group?, signal) {
-                    Ok(()) if signal == Signal::KILL => return Some(done),
-                    Ok(()) => _ = done.send(()),
+                if !group.signal(signal) {
                     // The process group is gone.
-                    Err(_) => {}
+                    continue;
                 }
+                if signal == Signal::KILL {
+                    return Some(done);
+                }
+                let _ = done.send(());
             }
         };
         let done = tokio::select! {

@@ -9,10 +9,10 @@ use rashomon_harness::results::Remarks;
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::hosts::Confinement;
+use rashomon_nemesis::runner::{self, CommandError};
 
 use super::compose::{Condition, Service};
 use crate::cluster::managed_cluster::ProcessState;
-use crate::programs::tool::{self, ToolError};
 use crate::store_file::nodes::cluster::StoreFileCluster;
 
 /// Bounds of the time for which a dependency is awaited. Within them, its health check decides.
@@ -129,19 +129,19 @@ impl StoreFileCluster {
             };
         let mut command = Command::new(program);
         command.args(arguments);
-        let Err(error) = tool::run_beside((pid, &confinement), command, HEALTH_CHECK_TIMEOUT).await
+        let Err(error) = runner::run_beside(pid, &confinement, command, HEALTH_CHECK_TIMEOUT).await
         else {
             self.launched.lock().entry(node).or_default().healthcheck.clear();
             return Ok(());
         };
         // A shell reports a missing program with the status 127.
         let lacks_program = match &error {
-            ToolError::Io(error) => {
+            CommandError::Io(error) => {
                 error.kind() == std::io::ErrorKind::NotFound
                     && std::fs::read_link(format!("/proc/{pid}/root")).is_ok()
             }
-            ToolError::Failed { status, .. } => status.code() == Some(127),
-            ToolError::TimedOut(_) => false,
+            CommandError::Failed { status, .. } => status.code() == Some(127),
+            CommandError::TimedOut(_) => false,
         };
         Err((
             format!("is not healthy: `{}` fails with {error}", healthcheck.join(" ")),

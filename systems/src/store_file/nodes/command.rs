@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_harness::system::{redaction, transcript};
+use rashomon_nemesis::runner;
 use tokio::process::Command;
 
 use super::server_command::exec_server;
 use crate::client::api::{Endpoint, Endpoints};
-use crate::programs::tool;
 use crate::store_file::format::template::{ListFormat, NodePlaceholders, NodeScope, Template};
 
 /// The shell that interprets commands.
@@ -73,5 +73,5 @@ pub(crate) async fn run(
     let mut command = shell(hosts_file);
     command.args(["-c", script]).current_dir(directory);
     command.envs(pid.map(|pid| ("NODE_PID", pid.to_string())));
-    tool::run(&mut command, limit).await.map_err(|error| redaction::redact(&error.to_string()))
+    runner::run(&mut command, limit).await.map_err(|error| redaction::redact(&error.to_string()))
 }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::program::StandardError;
 use rashomon_harness::system::ProblemEffect;
+use rashomon_nemesis::ProcessGroup;
 use serde_json::Value as Json;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
@@ -22,7 +23,6 @@ use super::CLIENT_ERROR_PREFIX;
 use super::protocol::{ResponseHeader, excerpt};
 use crate::client::api::TIMEOUT;
 use crate::programs::message_limits;
-use crate::programs::process_group::ProcessGroup;
 
 /// Extra time for a program's first response, because starting can be slow on a busy machine.
 const STARTUP_ALLOWANCE: Duration = Duration::from_secs(10);
@@ -114,15 +114,13 @@ impl ClientProcess {
     /// Starts `command`, and appends its standard error to `log`.
     pub(super) fn start(mut command: Command, log: &Path) -> io::Result<Self> {
         let (errors, error_pipe) = StandardError::capture(Some(log))?;
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(error_pipe);
         // A separate process group shields the client from Ctrl-C, because the client still has to
         // perform the final reads after an interrupt.
-        #[cfg(unix)]
-        command.process_group(0);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(error_pipe).kill_on_drop(true);
-        let mut child = command.spawn()?;
+        let (mut child, group) = ProcessGroup::spawn(&mut command)?;
         let output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
         Ok(ClientProcess {
-            _group: ProcessGroup::of(&child),
+            _group: group,
             input: child.stdin.take(),
             _child: child,
             output: message_limits::lines(output),

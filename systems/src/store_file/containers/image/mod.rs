@@ -17,11 +17,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{fmt, fs};
 
+use rashomon_nemesis::runner::{self, CommandError};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 use tokio::process::Command;
 
-use crate::programs::tool::{self, ToolError};
 use source::{LocalStores, Reference};
 
 /// Timeout for fetching an image, and for unpacking it.
@@ -172,11 +172,11 @@ fn cannot<E: fmt::Display>(action: &str, path: &Path) -> impl Fn(E) -> String {
 fn run_tool(tool: &str, arguments: &[&str], directory: &Path) -> Result<Vec<u8>, String> {
     let mut command = Command::new(tool);
     command.args(arguments).current_dir(directory);
-    tool::run_blocking(&mut command, TOOL_TIMEOUT).map_err(|error| match error {
-        ToolError::Io(error) if error.kind() == ErrorKind::NotFound => {
+    runner::run_blocking(&mut command, TOOL_TIMEOUT).map_err(|error| match error {
+        CommandError::Io(error) if error.kind() == ErrorKind::NotFound => {
             format!("{tool} is not installed (on Debian and Ubuntu: apt-get install skopeo umoci)")
         }
-        ToolError::Failed { stderr, .. } => format!("{tool} failed: {stderr}"),
+        CommandError::Failed { stderr, .. } => format!("{tool} failed: {stderr}"),
         error => format!("cannot run {tool}: {error}"),
     })
 }
