@@ -33,8 +33,11 @@
 #[doc(hidden)]
 pub mod deprecated;
 pub mod judge;
+#[cfg(test)]
+mod layers;
 mod live_run;
-mod logs;
+#[doc(hidden)]
+pub mod logs;
 pub mod operation;
 pub mod plan;
 pub mod results;
@@ -48,8 +51,6 @@ pub mod workload;
 
 #[doc(hidden)]
 pub use judge::cause;
-#[doc(hidden)]
-pub use logs::fatal;
 #[doc(hidden)]
 pub use plan::streams;
 #[doc(hidden)]

@@ -1,4 +1,20 @@
-//! Interprets the lines of a node's log.
+//! Interprets the lines of a node's log. It reads no files.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`severity`] | the level of a line, and the words that name levels |
+//! | [`templates`] | lines without their variable parts |
+//! | [`fatal`] | the report of why a process died |
+//! | [`ranking`] | the messages that are unusual for a run |
 
-#[doc(hidden)]
 pub mod fatal;
+pub mod ranking;
+pub mod severity;
+pub mod templates;
+
+use regex::bytes::{Regex, RegexBuilder};
+
+/// Compiles alternative patterns. They are ASCII, which compiles and matches faster.
+fn any_of(patterns: &[&str]) -> Regex {
+    RegexBuilder::new(&patterns.join("|")).unicode(false).build().expect("the patterns are valid")
+}

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_harness::logs::severity::Level;
+use rashomon_harness::logs::templates::without_digits;
 use rashomon_harness::run::logs::{self, Line};
 use rashomon_harness::run::run_dir::RunDir;
 
@@ -20,11 +22,6 @@ const MAX_WARNINGS: usize = 6;
 const LINES_BEFORE: usize = 5;
 /// Number of lines that are shown after an identifying line.
 const LINES_AFTER: usize = 2;
-/// The log levels of warnings and errors.
-const SEVERE_LEVELS: [&str; 10] =
-    ["warn", "warning", "wrn", "err", "error", "severe", "critical", "fatal", "ftl", "panic"];
-/// The other log levels.
-const ROUTINE_LEVELS: [&str; 7] = ["trace", "debug", "dbg", "info", "inf", "note", "notice"];
 
 /// The nodes' logs around the time of a violation.
 pub(super) struct Logs {
@@ -79,7 +76,7 @@ impl Logs {
             let period = 1..=self.observed_ns.saturating_add(TIMESTAMP_DELAY_NS);
             let earlier = lines.iter().rev().filter(|it| period.contains(&it.time_ns));
             let warnings: Vec<&Line> = earlier
-                .filter(|it| is_severe(&it.text) && seen.insert(without_digits(&it.text)))
+                .filter(|line| is_warning_or_error(line) && seen.insert(without_digits(&line.text)))
                 .take(MAX_WARNINGS)
                 .collect();
             if !warnings.is_empty() {
@@ -99,16 +96,6 @@ fn write_lines<'a>(page: &mut Page, lines: impl Iterator<Item = &'a Line>) {
     page.block("text", &lines.map(format).collect::<Vec<_>>().join("\n"));
 }
 
-/// Returns whether the first log level in `line` is that of a warning or an error.
-fn is_severe(line: &str) -> bool {
-    let is_in = |levels: &[&str], word: &str| levels.iter().any(|it| it.eq_ignore_ascii_case(word));
-    words(line).take_while(|it| !is_in(&ROUTINE_LEVELS, it)).any(|it| is_in(&SEVERE_LEVELS, it))
-}
-
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|it: char| !it.is_alphanumeric())
-}
-
-fn without_digits(line: &str) -> String {
-    line.trim().replace(|it: char| it.is_ascii_digit(), "")
+fn is_warning_or_error(line: &Line) -> bool {
+    Level::of(&line.text).is_some_and(|level| level >= Level::Warning)
 }

@@ -5,8 +5,9 @@ use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 
-use super::shapes::{Shape, any_of};
+use super::shapes::Shape;
 use super::{MAX_FRAMES, MAX_REPORT_LINES};
+use crate::logs::any_of;
 
 /// The formats of a frame. The only group of each captures the function's name.
 const FRAMES: &[&str] = &[

@@ -11,6 +11,9 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use rashomon_checker::text::prefix_within;
+
+use super::severity;
 use shapes::Shape;
 
 /// Maximum number of frames that identify a failure.
@@ -74,8 +77,7 @@ pub(crate) fn is_fatal_line(line: &str) -> bool {
 }
 
 fn shorten(line: &str) -> &str {
-    let end = (0..=line.len().min(MAX_LINE_BYTES)).rfind(|end| line.is_char_boundary(*end));
-    line[..end.unwrap_or(0)].trim_end()
+    prefix_within(line, MAX_LINE_BYTES).trim_end()
 }
 
 fn is_indented(line: &str) -> bool {
@@ -175,7 +177,7 @@ impl Report {
             if errors[errors.len() - 1] - index > MAX_ERROR_GAP || is_other_failure {
                 break;
             }
-            if shapes::is_error(lines[index]) {
+            if severity::has_error_level(lines[index]) {
                 errors.push(index);
             }
         }

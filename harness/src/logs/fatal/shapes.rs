@@ -1,8 +1,11 @@
-//! Classifies single log lines: the markers of fatal errors, runtime errors and log levels.
+//! Classifies single log lines: the markers of fatal errors and runtime errors.
 
 use std::sync::LazyLock;
 
-use regex::bytes::{Regex, RegexBuilder};
+use regex::bytes::Regex;
+
+use crate::logs::any_of;
+use crate::logs::severity::has_lower_level;
 
 /// The kind of report that a log line marks. A notice can only be explained by an earlier shape in
 /// this order.
@@ -145,16 +148,6 @@ const SECONDARY: &[&str] = &[
     "panic in a (function that cannot unwind|destructor during cleanup)",
 ];
 
-const ERROR_LEVELS: &[&str] =
-    &[r#"\[(?i:error|err|crit|critical)\]|(^|\s)(ERROR|CRITICAL)\b|"level": ?"error"|^E\d{4} "#];
-const LOWER_LEVELS: &[&str] =
-    &[r#"(^|[\[\s"=])(?i:trace|debug|dbg|info|inf|note|notice|warn|warning|wrn)[\]\s"]"#];
-
-/// Compiles alternative patterns. They are ASCII, which compiles and matches faster.
-pub(super) fn any_of(patterns: &[&str]) -> Regex {
-    RegexBuilder::new(&patterns.join("|")).unicode(false).build().expect("the patterns are valid")
-}
-
 impl Shape {
     /// Returns the shape of the report that `line` marks, if it marks one.
     pub(super) fn of(line: &str) -> Option<Shape> {
@@ -178,13 +171,6 @@ impl Shape {
     pub(super) fn is_notice(self) -> bool {
         matches!(self, Shape::Notice | Shape::ParentNotice | Shape::ParentShutdown)
     }
-}
-
-/// Returns whether `line` has a level below error before the offset `end`. Such a line merely
-/// mentions a failure.
-fn has_lower_level(line: &str, end: usize) -> bool {
-    static LOWER: LazyLock<Regex> = LazyLock::new(|| any_of(LOWER_LEVELS));
-    LOWER.is_match(&line.as_bytes()[..end])
 }
 
 /// Returns whether the Java exception at the end of `lines` belongs to a warning, which means that
@@ -214,10 +200,4 @@ pub(super) fn is_routine(line: &str) -> bool {
 pub(super) fn is_secondary(line: &str) -> bool {
     static CAUSED: LazyLock<Regex> = LazyLock::new(|| any_of(SECONDARY));
     CAUSED.is_match(line.as_bytes())
-}
-
-/// Returns whether `line` has the log level of an error.
-pub(super) fn is_error(line: &str) -> bool {
-    static ERROR: LazyLock<Regex> = LazyLock::new(|| any_of(ERROR_LEVELS));
-    ERROR.find(line.as_bytes()).is_some_and(|level| !has_lower_level(line, level.end()))
 }

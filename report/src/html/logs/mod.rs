@@ -3,8 +3,6 @@
 //!
 //! To limit its size, the page includes only unusual lines and those closest to the violation.
 
-pub(crate) mod log_ranking;
-
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -13,14 +11,14 @@ use std::ops::RangeInclusive;
 use rashomon_checker::history::Outcome;
 use rashomon_harness::commands::Properties;
 use rashomon_harness::figures::{self, many};
+use rashomon_harness::logs::ranking::{Rank, RunTimes, rank_lines};
 use rashomon_harness::results::{OperationLine, VerdictKind};
 use rashomon_harness::run::logs;
 use rashomon_harness::run::run_dir::{RunDir, utc};
 use rashomon_nemesis::verbs;
 
-use super::markup::escape_html;
+use crate::document::escape::escape_html;
 use super::{Operations, Page, percent_encode};
-use log_ranking::{Rank, RunTimes, rank_lines};
 
 /// Limits as (log lines on the page, bytes read from each node's log). The first pair applies to a
 /// violation, and the second to other verdicts.

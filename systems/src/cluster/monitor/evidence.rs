@@ -4,7 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::fatal::Fatal;
+use rashomon_harness::logs::fatal::Fatal;
 use rustix::process::Signal;
 
 use super::{Pattern, log};

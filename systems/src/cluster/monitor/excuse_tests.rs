@@ -4,7 +4,7 @@ use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 
 use rashomon_checker::verdict::FindingKind;
-use rashomon_harness::fatal::Fatal;
+use rashomon_harness::logs::fatal::Fatal;
 
 use super::*;
 

@@ -4,7 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::LazyLock;
 
-use rashomon_harness::fatal::Fatal;
+use rashomon_harness::logs::fatal::Fatal;
 use regex::bytes::{Regex, RegexBuilder};
 use rustix::process::Signal;
 use serde::{Deserialize, Deserializer, de::Error as _};

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
+use rashomon_harness::logs::severity::Level;
+
 use super::{Pattern, fatal_report, log};
 
 /// Maximum number of error lines to quote, and number of lines to quote from the end of the log.
 const QUOTED_LINES: usize = 3;
 
-const ERROR_PATTERN: &str = r"(?i)\b(error|fatal|panic|ftl|boot failed)\b|Exception\b| [CE] \| ";
-/// Matches log lines whose level is below error. Such lines may mention harmless errors.
-const NON_ERROR_LEVEL_PATTERN: &str =
-    r#"(?i)[\[ "](debug|info|inf|note|notice|warn|warning|wrn)[\]: "]| [DINW] \| "#;
+/// The heading of RabbitMQ's report of a failed start, which has no level.
+const BOOT_FAILURE: &str = "BOOT FAILED";
 /// Matches the first line of a usage text, which programs print after the line that names the bad
 /// argument.
 const USAGE_PATTERN: &str = r"(?i)^\s*usage( of \S+)?:";
@@ -24,22 +24,27 @@ pub(crate) fn startup_failure_lines(log: &Path) -> Vec<String> {
 }
 
 fn select_failure_lines(text: &[u8]) -> Vec<String> {
-    let [error, harmless, usage, frame] =
-        [ERROR_PATTERN, NON_ERROR_LEVEL_PATTERN, USAGE_PATTERN, STACK_FRAME_PATTERN]
-            .map(Pattern::built_in);
-    let is = |pattern: &Pattern, line: &str| pattern.find_line(line.as_bytes()).is_some();
+    let [usage, frame] = [USAGE_PATTERN, STACK_FRAME_PATTERN].map(Pattern::built_in);
+    let is_frame = |line: &str| frame.find_line(line.as_bytes()).is_some();
     let end = usage.find_line(text).filter(|offset| !text[..*offset].trim_ascii().is_empty());
     let lines: Vec<String> =
-        log::lines(&text[..end.unwrap_or(text.len())]).filter(|line| !is(&frame, line)).collect();
+        log::lines(&text[..end.unwrap_or(text.len())]).filter(|line| !is_frame(line)).collect();
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(QUOTED_LINES));
-    let errors = earlier.iter().filter(|line| is(&error, line) && !is(&harmless, line));
+    let errors = earlier.iter().filter(|line| is_error(line));
     let mut quoted: Vec<String> =
         errors.take(QUOTED_LINES).chain(last).map(|line| line.trim().to_owned()).collect();
-    let fatal = fatal_report(text).and_then(|it| log::lines(it.line.as_bytes()).next());
+    let fatal = fatal_report(text).and_then(|report| log::lines(report.line.as_bytes()).next());
     if let Some(line) = fatal.filter(|line| !quoted.contains(line)) {
         quoted.insert(quoted.len() - last.len(), line);
     }
     quoted
+}
+
+fn is_error(line: &str) -> bool {
+    match Level::of(line) {
+        Some(level) => level == Level::Error,
+        None => line.contains(BOOT_FAILURE),
+    }
 }
 
 #[cfg(test)]
@@ -53,6 +58,8 @@ mod tests {
             ("0 [Warning] error 1\n", "0 [ERROR] unknown variable 'x=1'", "0 [Note] Shutdown\n"),
             ("", "Caused by: java.lang.NumberFormatException: x", "\tat a.B.c(B.java:1)\n"),
             ("", "07:00 [error] <0.1.0> no setting x", "BOOT FAILED\n===\n"),
+            ("", "[7] 10:00:00 [ERR] cannot open info file", "[7] 10:00:00 [INF] Exiting\n"),
+            ("10:00:00 I | no error\n", "10:00:00 C | bad member", "10:00:00 N | stopped\n"),
             ("", "panic: no space", "goroutine 1 [running]:\nmain.main()\n\t/a/b.go:1\n"),
         ] {
             let log = format!("{}{cause}\n{}", before.repeat(5), after.repeat(20));

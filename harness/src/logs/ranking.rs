@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use super::{severity, templates};
+
 /// Time after a fault during which nodes still report its effects, in nanoseconds.
 const AFTER_FAULT_NS: u64 = 1_500_000_000;
 /// A message with a lower score is not worth showing.
@@ -14,71 +16,76 @@ const MIN_SCORE: u32 = 3;
 const FEW: usize = 2;
 
 /// Words that suggest that a node aborted or discarded data.
-const SEVERE_WORDS: &str = "rollback|roll back|rolled back|rolling back|diverg|corrupt|panic|fatal|\
+const DAMAGE_WORDS: &str = "rollback|roll back|rolled back|rolling back|diverg|corrupt|panic|fatal|\
                             assertion|truncating|discard|rewind|data loss";
-const MILD_WORDS: &str =
-    "stepping down|step down|stepped down|expire|conflict|mismatch|exception|error|warn";
+/// Words that suggest a lost leadership, lease or race.
+const DISRUPTION_WORDS: &str = "stepping down|step down|stepped down|expire|conflict|mismatch";
 /// Words with which a node reports a peer that a fault has cut off or stopped.
 const NETWORK_WORDS: &str = "connect|timed out|timeout|deadline exceeded|broken pipe|unreachable|\
                              no route|cannot send|failed to send|dial ";
 
 /// The times that matter in a run, in nanoseconds.
-pub(crate) struct RunTimes {
+#[derive(Debug)]
+pub struct RunTimes {
     /// The time during which each fault was active.
-    pub(crate) faults: Vec<RangeInclusive<u64>>,
+    pub faults: Vec<RangeInclusive<u64>>,
     /// The time around the violation.
-    pub(crate) violation: RangeInclusive<u64>,
+    pub violation: RangeInclusive<u64>,
     /// Whether the store failed to recover.
-    pub(crate) is_stuck: bool,
+    pub is_stuck: bool,
 }
 
 /// The occurrence that stands for an unusual message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Rank {
-    pub(crate) score: u32,
+pub struct Rank {
+    /// How unusual the message is. Higher is more unusual.
+    pub score: u32,
     /// Number of occurrences of the message, on all nodes.
-    pub(crate) count: usize,
+    pub count: usize,
 }
 
-/// Returns `line` without the words that contain digits, so that repetitions of a message are equal.
-fn message_of(line: &str) -> String {
-    // Splits at punctuation too, because a line of JSON may have no spaces.
-    let words = line.split(|it: char| !it.is_alphanumeric());
-    let words =
-        words.filter(|word| !word.is_empty() && !word.contains(|it: char| it.is_ascii_digit()));
-    Vec::from_iter(words.take(32)).join(" ").to_ascii_lowercase()
+/// One line with a certain message.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Occurrence {
+    time: u64,
+    /// The index of the line.
+    index: usize,
 }
 
 /// Ranks the `lines`, each with its time. Returns one line for each unusual message, by its index.
-pub(crate) fn rank_lines(lines: &[(u64, &str)], run: &RunTimes) -> BTreeMap<usize, Rank> {
-    let mut messages: BTreeMap<String, Vec<(u64, usize)>> = BTreeMap::new();
+pub fn rank_lines(lines: &[(u64, &str)], run: &RunTimes) -> BTreeMap<usize, Rank> {
+    let mut messages: BTreeMap<String, Vec<Occurrence>> = BTreeMap::new();
     for (index, (time, text)) in lines.iter().enumerate() {
-        messages.entry(message_of(text)).or_default().push((*time, index));
+        messages
+            .entry(templates::plain_words(text))
+            .or_default()
+            .push(Occurrence { time: *time, index });
     }
     let settled = |fault: &RangeInclusive<u64>| fault.end().saturating_add(AFTER_FAULT_NS);
     let is_in_fault =
-        |time| run.faults.iter().any(|it| (*it.start()..=settled(it)).contains(&time));
+        |time| run.faults.iter().any(|fault| (*fault.start()..=settled(fault)).contains(&time));
     let calm_until =
-        run.faults.iter().map(|it| *it.start()).min().unwrap_or(*run.violation.start());
+        run.faults.iter().map(|fault| *fault.start()).min().unwrap_or(*run.violation.start());
     let healed_at = run.faults.iter().map(settled).max().unwrap_or(calm_until);
-    let rank = |mut occurrences: Vec<(u64, usize)>| {
+    let rank = |mut occurrences: Vec<Occurrence>| {
         occurrences.sort_unstable();
-        let (count, is_new) = (occurrences.len(), occurrences[0].0 >= calm_until.max(1));
-        let late = &occurrences[occurrences.partition_point(|it| it.0 <= healed_at)..];
+        let (count, is_new) = (occurrences.len(), occurrences[0].time >= calm_until.max(1));
+        let late = &occurrences[occurrences.partition_point(|line| line.time <= healed_at)..];
         let is_persistent = run.is_stuck && is_new && late.len() > FEW;
-        let near = || occurrences.iter().find(|it| run.violation.contains(&it.0));
-        let &(time, index) = late.first().filter(|_| is_persistent).or_else(near)?;
-        let text = lines[index].1.to_ascii_lowercase();
+        let near = || occurrences.iter().find(|line| run.violation.contains(&line.time));
+        let &Occurrence { time, index } = late.first().filter(|_| is_persistent).or_else(near)?;
+        let (_, text) = lines[index];
+        let text = text.to_ascii_lowercase();
         let has = |words: &str| words.split('|').any(|word| text.contains(word));
-        let is_ours = has(NETWORK_WORDS) && !has(SEVERE_WORDS) && is_in_fault(time);
+        let is_ours = has(NETWORK_WORDS) && !has(DAMAGE_WORDS) && is_in_fault(time);
         let reasons = [
             (is_persistent, 5),
-            (has(SEVERE_WORDS), 4),
-            (has(MILD_WORDS), 1),
+            (has(DAMAGE_WORDS), 4),
+            (has(DISRUPTION_WORDS) || severity::mentions_problem(&text), 1),
             (is_new, 2),
             (is_new && count <= FEW, 1),
         ];
-        let score = reasons.iter().filter(|it| it.0).map(|it| it.1).sum();
+        let score = reasons.iter().filter(|(applies, _)| *applies).map(|(_, points)| points).sum();
         (score >= MIN_SCORE && !is_ours).then_some((index, Rank { score, count }))
     };
     messages.into_values().filter_map(rank).collect()

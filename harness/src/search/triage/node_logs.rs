@@ -1,15 +1,13 @@
-//! Reduces log lines to templates: their words without numbers and paths. Lines that
-//! one statement of a program logged have the same template.
+//! Reads the nodes' logs for the lines that may identify a finding.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
-
-use regex::Regex;
-use sha2::{Digest, Sha256};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::Identity;
+use crate::logs::severity;
+use crate::logs::templates::{Hash, hash_of_template, message, template};
 use crate::run::logs;
 use crate::run::run_dir::RunDir;
 
@@ -17,86 +15,14 @@ use crate::run::run_dir::RunDir;
 const LOG_BYTES_MAX: u64 = 8 << 20;
 /// Number of bytes of a line that are used.
 const LINE_BYTES_MAX: usize = 600;
-/// Number of words in a template.
-const WORDS_MAX: usize = 24;
 /// Number of templates that are kept of one log.
 const TEMPLATES_MAX: usize = 2_000;
 /// Number of bytes that a [`LogWatch`] reads again, so that it sees a panic with its frames.
 const OVERLAP_BYTES: u64 = 16 << 10;
 
-pub(super) const DATE_WORDS: [&str; 19] = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon",
-    "Tue", "Wed", "Thu", "Fri", "Sat", "Sun",
-];
-
-static SOURCE_LOCATION: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r"[A-Za-z_][\w-]*\.(?:rs|go|c|cc|cpp|h|hpp|py|java|js|erl|zig):\d+").expect("valid")
-});
-static WARNING: LazyLock<Regex> = LazyLock::new(|| {
-    let words = r"(?i)\b(?:wrn|warn|warning|err|error|ftl|fatal|severe|critical|panic)\b|Exception";
-    Regex::new(words).expect("valid")
-});
-
-/// A short hash of a template. It is stored in logs, so it must not change between releases.
-pub(super) type Hash = u32;
-
-/// Returns the level, message and error of a JSON log record, or else the line itself.
-pub(super) fn message(line: &str) -> String {
-    let record = line.starts_with('{').then(|| serde_json::from_str(line).ok()).flatten();
-    let Some(serde_json::Value::Object(record)) = record else { return line.trim().to_owned() };
-    let fields = ["level", "msg", "message", "error"].map(|name| record.get(name)?.as_str());
-    match fields {
-        [_, None, None, _] => line.trim().to_owned(),
-        _ => Vec::from_iter(fields.into_iter().flatten()).join(" "),
-    }
-}
-
-/// Returns the part of `word` that is the same each time its line is logged, if there is one.
-fn constant_part(word: &str) -> Option<&str> {
-    let bare = word.trim_matches(|c: char| ",;:.()[]".contains(c));
-    if word.bytes().any(|byte| byte.is_ascii_digit() || byte == b'/') {
-        let location = word.contains(':').then(|| SOURCE_LOCATION.find(word)).flatten();
-        return location.map(|it| it.as_str());
-    }
-    (!DATE_WORDS.contains(&bare)).then_some(word)
-}
-
-/// Returns the template of a log line.
-pub(super) fn template(line: &str) -> String {
-    let message = message(line);
-    Vec::from_iter(message.split_whitespace().filter_map(constant_part).take(WORDS_MAX)).join(" ")
-}
-
-/// Returns a regular expression that matches the lines with the same template as `line`.
-pub(super) fn pattern(line: &str) -> String {
-    let message = message(line);
-    let (mut pattern, mut end) = (String::new(), 0);
-    for word in message.split_whitespace().filter_map(constant_part).take(WORDS_MAX) {
-        // Line numbers change with every build.
-        let word = word.trim_end_matches(|c: char| c.is_ascii_digit());
-        // The fields of a JSON record may be in any order, or escaped.
-        let Some(gap) = line[end..].find(word) else { continue };
-        if !pattern.is_empty() {
-            pattern += if &line[end..end + gap] == " " { " " } else { ".*" };
-        }
-        pattern += &regex::escape(word).replace(r"\-", "-");
-        end += gap + word.len();
-    }
-    pattern
-}
-
-pub(super) fn hash(line: &str) -> Hash {
-    hash_of_template(&template(line))
-}
-
-fn hash_of_template(template: &str) -> Hash {
-    let digest = Sha256::digest(template);
-    Hash::from_be_bytes([digest[0], digest[1], digest[2], digest[3]])
-}
-
 /// Returns whether `line` is a warning or an error.
 pub(super) fn is_warning(line: &str) -> bool {
-    WARNING.is_match(&message(line))
+    severity::mentions_problem(&message(line))
 }
 
 /// Returns the lines of the log of `node` from the byte `start`, but at most its last
@@ -104,7 +30,7 @@ pub(super) fn is_warning(line: &str) -> bool {
 fn read_lines(run: &RunDir, node: &str, start: u64) -> impl Iterator<Item = String> + use<> {
     let path = run.node(node).join("log");
     let open = || {
-        let length = fs::symlink_metadata(&path).ok().filter(|it| it.is_file())?.len();
+        let length = fs::symlink_metadata(&path).ok().filter(|metadata| metadata.is_file())?.len();
         let mut file = File::open(&path).ok()?;
         file.seek(SeekFrom::Start(start.max(length.saturating_sub(LOG_BYTES_MAX)))).ok()?;
         Some(BufReader::new(file.take(LOG_BYTES_MAX)).split(b'\n').map_while(Result::ok))
@@ -165,7 +91,8 @@ impl<'a> LogWatch<'a> {
     /// Returns whether the evidence is among the lines that were logged since the last call.
     pub(crate) fn has_seen(&mut self, run: &RunDir) -> bool {
         logs::nodes(run).into_iter().any(|node| {
-            let length = fs::metadata(run.node(&node).join("log")).map_or(0, |it| it.len());
+            let length =
+                fs::metadata(run.node(&node).join("log")).map_or(0, |metadata| metadata.len());
             let read = self.lengths.insert(node.clone(), length).unwrap_or(0);
             let lines = || read_lines(run, &node, read.saturating_sub(OVERLAP_BYTES));
             length != read && self.identity.appears_in(&Vec::from_iter(lines()))
