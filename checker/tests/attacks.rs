@@ -1,21 +1,12 @@
 //! Runs the assertions of the fuzz targets on seeded input: random bytes, and mutated histories.
 
-#[path = "support/attack.rs"]
-mod attack;
-#[path = "support/judge.rs"]
-mod judge;
-#[path = "support/recording.rs"]
-mod recording;
-#[path = "support/thorough.rs"]
-mod thorough;
-
 use arbitrary::Unstructured;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::{Event, Format, read_bytes};
 
-use attack::{attack_engines, attack_readers, attack_writers, small_history, written};
-use thorough::cases;
+use crate::attack::{attack_engines, attack_readers, attack_writers, small_history, written};
+use crate::thorough::cases;
 
 fn random_bytes(rng: &mut impl Rng, max_len: usize) -> Vec<u8> {
     let mut bytes = vec![0; rng.random_range(0..max_len)];
@@ -70,7 +61,7 @@ fn readers_handle_random_and_mutated_input() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn readers_handle_mutated_recorded_histories() {
     let Some(directory) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else {
         return;

@@ -6,7 +6,7 @@
 #[path = "../benches/growth/models.rs"]
 mod models;
 #[path = "../benches/growth/script.rs"]
-mod script;
+pub(crate) mod script;
 #[path = "../benches/growth/transactions.rs"]
 mod workloads;
 

@@ -58,7 +58,7 @@ fn assert_undecided(report: &Report, flag: &str) {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn a_search_for_the_order_of_writes_stops_at_either_limit() {
     let mut transactions = serial_transactions(1000);
     transactions.shuffle(&mut ChaCha8Rng::seed_from_u64(2));

@@ -1,6 +1,5 @@
 //! Tests that nothing is left behind after a harness exits normally, or is killed and then cleaned
 //! up by `heal`.
-#![cfg(target_os = "linux")]
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -170,7 +169,7 @@ impl Drop for HealOnDrop<'_> {
 /// Starts a child harness that acquires every kind of resource under `root`.
 fn start_harness(root: &Path) -> KillOnDrop {
     let program = std::env::current_exe().expect("the path of the test binary");
-    let this = ["--exact", "a_normal_shutdown_releases_all_resources", "--nocapture"];
+    let this = ["--exact", "cleanup::a_normal_shutdown_releases_all_resources", "--nocapture"];
     let mut command = Command::new(program);
     command.args(this).env(HARNESS, root).stdin(Stdio::null()).stdout(Stdio::piped());
     command.stderr(Stdio::null());

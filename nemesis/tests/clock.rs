@@ -1,6 +1,5 @@
 //! Tests of clock faults in external processes, checked against the times that those processes
 //! report.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 use std::io::{BufRead, BufReader, Lines, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -41,7 +40,7 @@ impl ClockReporter {
     /// library.
     fn own() -> Self {
         let program = std::env::current_exe().expect("the path of the test binary");
-        let this = ["--exact", "helper_prints_its_clocks", "--nocapture"];
+        let this = ["--exact", "clock::helper_prints_its_clocks", "--nocapture"];
         Self::start(Command::new(program).args(this).env(HELPER, "1"))
     }
 

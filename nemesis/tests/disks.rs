@@ -1,5 +1,4 @@
 //! Tests of disk faults on real volumes and external processes. Most need root.
-#![cfg(target_os = "linux")]
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -81,7 +80,7 @@ fn power_loss_keeps_synced_data_and_loses_unsynced_data() {
 /// Remounting must fail, because it would reuse the shut-down file system that the other namespace
 /// holds.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn restoring_power_fails_while_the_disk_is_mounted_elsewhere() {
     let Some(mut disk) = Disk::new() else { return };
     // Unmount the disks of other tests, so that the namespace holds only this one.

@@ -1,6 +1,5 @@
 //! Tests of `NodeProcess` and `Injector`: injecting and healing faults on real processes, and
 //! cleaning up.
-#![cfg(unix)]
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -291,7 +290,7 @@ async fn pause_returns_only_after_all_threads_have_stopped() {
     if std::env::var_os("BUSY").is_some() {
         return spin_many_threads();
     }
-    let name = "pause_returns_only_after_all_threads_have_stopped";
+    let name = "injector::pause_returns_only_after_all_threads_have_stopped";
     let program = std::env::current_exe().expect("the path of the test binary");
     let script = format!("BUSY=1 exec {} --exact {name} --nocapture", program.display());
     let directory = TempDir::new().expect("create a temporary directory");

@@ -2,8 +2,8 @@
 
 use rashomon_checker::Spec;
 
-use crate::definitions::bank::*;
-use crate::support::*;
+use crate::collections::definitions::bank::*;
+use crate::collections::support::*;
 
 #[test]
 fn a_correct_bank_is_valid() {

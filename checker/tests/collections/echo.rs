@@ -1,7 +1,7 @@
 //! Tests of the `echo` checker.
 
-use crate::definitions::echo::*;
-use crate::support::*;
+use crate::collections::definitions::echo::*;
+use crate::collections::support::*;
 
 #[test]
 fn a_correct_server_is_valid() {

@@ -1,7 +1,7 @@
 //! Tests of the `lease-ttl` checker.
 
-use crate::definitions::lease::*;
-use crate::support::*;
+use crate::collections::definitions::lease::*;
+use crate::collections::support::*;
 
 #[test]
 fn a_correct_store_is_valid() {

@@ -2,7 +2,7 @@
 
 use rashomon_checker::Spec;
 
-use crate::support::*;
+use crate::collections::support::*;
 
 fn reads(first: &str, second: &str) -> String {
     lines(&[("read", "", "null", first), ("read", "", "null", second)])

@@ -1,7 +1,7 @@
 //! Tests of the `total-queue` checker.
 
-use crate::definitions::queue::*;
-use crate::support::*;
+use crate::collections::definitions::queue::*;
+use crate::collections::support::*;
 
 const PROPERTIES: [&str; 3] = ["no-lost-messages", "no-messages-from-nowhere", "no-duplicates"];
 

@@ -1,7 +1,7 @@
 //! Tests of the `set-full` checker.
 
-use crate::definitions::set::*;
-use crate::support::*;
+use crate::collections::definitions::set::*;
+use crate::collections::support::*;
 
 const PROPERTIES: [&str; 4] =
     ["no-lost-elements", "no-elements-from-nowhere", "no-duplicates", "no-stale-reads"];

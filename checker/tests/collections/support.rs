@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::collections::Collection;
-use rashomon_checker::consistency::Finding;
+use rashomon_checker::consistency::GuaranteeResult;
 use rashomon_checker::history::{Event, EventType, History, Process, Value};
 use rashomon_checker::{Report, Spec, VerdictKind};
 
@@ -187,7 +187,10 @@ fn events(ops: &[Op]) -> Vec<Event> {
 fn violated_properties(collection: &Collection, events: &[Event]) -> Names {
     let history = History::from_events(events).expect("a history");
     let properties = collection.check(&history).expect("operations of the collection").into_iter();
-    properties.filter(|it| matches!(it.finding, Finding::Violated(_))).map(|it| it.name).collect()
+    properties
+        .filter(|it| matches!(it.finding, GuaranteeResult::Violated(_)))
+        .map(|it| it.name)
+        .collect()
 }
 
 pub(crate) fn simulate_operations(seed: u64, is_buggy: bool, system: impl Fn(&mut Sim)) -> Vec<Op> {

@@ -1,7 +1,7 @@
 //! Tests of the `unique-ids` checker.
 
-use crate::definitions::unique_ids::*;
-use crate::support::*;
+use crate::collections::definitions::unique_ids::*;
+use crate::collections::support::*;
 
 #[test]
 fn a_correct_generator_is_valid() {

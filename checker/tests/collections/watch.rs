@@ -1,7 +1,7 @@
 //! Tests of the `watch` checker.
 
-use crate::definitions::watch::*;
-use crate::support::*;
+use crate::collections::definitions::watch::*;
+use crate::collections::support::*;
 
 const PROPERTIES: [&str; 8] = [
     "in-order",

@@ -3,8 +3,8 @@
 use rashomon_checker::consistency::Options;
 use rashomon_checker::consistency::atomicity::atomicity;
 
-use crate::figures::parse;
-use crate::hierarchy::atomicity::compare_all;
+use crate::consistency::figures::parse;
+use crate::consistency::hierarchy::atomicity::compare_all;
 use crate::scribe::history;
 use crate::thorough::cases;
 

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Finding, Guarantee, Options, check};
+use rashomon_checker::consistency::{Guarantee, GuaranteeResult, Options, check};
 use rashomon_checker::history::{EventType, Value};
 
+use crate::consistency::CASES;
+use crate::consistency::Tally;
 use crate::scribe::{NODES, Op, history};
-use crate::{CASES, Tally};
 
 /// The functions that insert into a list, a set and a counter.
 const INSERT_FUNCTIONS: [&str; 3] = ["append", "add", "increment"];
@@ -196,7 +197,7 @@ fn lists_sets_and_counters_match_the_definitions() {
                 // Histories of lists, sets and counters must never violate the remaining
                 // guarantees.
                 _ => {
-                    let is_violated = matches!(row.finding, Finding::Violated(_));
+                    let is_violated = matches!(row.finding, GuaranteeResult::Violated(_));
                     assert!(!is_violated, "seed {seed}: {row:?}");
                     continue;
                 }

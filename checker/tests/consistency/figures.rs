@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rashomon_checker::consistency::{
-    Anomaly, Clocks, Finding, Guarantee, MISMATCH, Options, check,
+    Anomaly, Clocks, Guarantee, GuaranteeResult, MISMATCH, Options, check,
 };
 use rashomon_checker::history::{EventType, Value};
 use rashomon_checker::linearizability::{self, Verdict};
 use rashomon_checker::model::{Model, NilRead};
 
-use crate::hierarchy::{MODELS, definitions};
+use crate::consistency::hierarchy::{MODELS, definitions};
 use crate::scribe::{NODES, Op, history};
 
 /// Key names that the examples may use.
@@ -155,9 +155,9 @@ fn verdicts(ops: &[Op], end: Option<u64>) -> (Vec<String>, Vec<String>) {
     }
     for row in check(&history, &Guarantee::ALL, &Options::default()) {
         match row.finding {
-            Finding::Violated(_) => violated.push(row.promise.to_string()),
-            Finding::Unknown { .. } => unknown.push(row.promise.to_string()),
-            Finding::Held { .. } => {}
+            GuaranteeResult::Violated(_) => violated.push(row.promise.to_string()),
+            GuaranteeResult::Unknown { .. } => unknown.push(row.promise.to_string()),
+            GuaranteeResult::Held { .. } => {}
         }
     }
     (violated, unknown)
@@ -231,7 +231,7 @@ fn every_guarantee_and_anomaly_has_an_example() {
     for example in examples() {
         let (ops, end) = parse(&example.text);
         for row in check(&history(&ops, end), &Guarantee::ALL, &Options::default()) {
-            if let Finding::Violated(violation) = row.finding {
+            if let GuaranteeResult::Violated(violation) = row.finding {
                 violated.insert(row.promise);
                 if example.name.starts_with(violation.anomaly.map_or("-", Anomaly::as_str)) {
                     anomalies.extend(violation.anomaly);
@@ -246,7 +246,7 @@ fn every_guarantee_and_anomaly_has_an_example() {
 fn sentence(text: &str, guarantee: Guarantee, options: &Options) -> String {
     let (ops, end) = parse(text);
     match check(&history(&ops, end), &[guarantee], options).remove(0).finding {
-        Finding::Violated(violation) => violation.sentence,
+        GuaranteeResult::Violated(violation) => violation.sentence,
         other => panic!("{other:?}"),
     }
 }
@@ -304,7 +304,7 @@ fn clock_skew_can_explain_a_lost_write() {
     let lost = |clocks| {
         let options = Options { clocks, ..Options::default() };
         let rows = check(&history(&ops, end), &[Guarantee::NoLostWrites], &options);
-        matches!(rows[0].finding, Finding::Violated(_))
+        matches!(rows[0].finding, GuaranteeResult::Violated(_))
     };
     let within = |skew| Clocks::Within(Duration::from_nanos(skew));
     // The first write completes 50 ns before the second is invoked.
@@ -327,7 +327,7 @@ fn a_hybrid_clock_orders_the_operations_of_one_node() {
         let (ops, end) = parse(text);
         let options = Options { clocks: Clocks::Hybrid, ..Options::default() };
         let rows = check(&history(&ops, end), &[Guarantee::NoLostWrites], &options);
-        matches!(rows[0].finding, Finding::Violated(_))
+        matches!(rows[0].finding, GuaranteeResult::Violated(_))
     };
     assert!(lost("1 n1 write 1\n 2 n1 write 2\n end\n 8 n1 read 1"));
     assert!(
@@ -348,7 +348,7 @@ fn a_hybrid_clock_orders_the_operations_of_one_node() {
 fn ambiguous_repeated_values_are_undecided() {
     let (ops, end) = parse("1 n1 write 1\n 2 n2 write 1\n 1 n1 read 1");
     let rows = check(&history(&ops, end), &[Guarantee::ReadYourWrites], &Options::default());
-    let Finding::Unknown { why } = &rows[0].finding else { panic!("{rows:?}") };
+    let GuaranteeResult::Unknown { why } = &rows[0].finding else { panic!("{rows:?}") };
     assert!(why.contains("written more than once") && why.contains("line 6"), "{why}");
 }
 
@@ -368,5 +368,7 @@ fn unsupported_data_types_are_undecided() {
     };
     let history = history(&[op("acquire", 1), op("release", 3)], None);
     let rows = check(&history, &[Guarantee::MonotonicReads], &Options::default());
-    assert!(matches!(&rows[0].finding, Finding::Unknown { why } if why.contains("`acquire`")));
+    assert!(
+        matches!(&rows[0].finding, GuaranteeResult::Unknown { why } if why.contains("`acquire`"))
+    );
 }

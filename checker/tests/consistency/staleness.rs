@@ -6,9 +6,10 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::consistency::{Options, staleness};
 use rashomon_checker::history::EventType;
 
-use crate::figures::parse;
+use crate::consistency::CASES;
+use crate::consistency::figures::parse;
+use crate::consistency::random_history;
 use crate::scribe::{Op, history};
-use crate::{CASES, random_history};
 
 /// Returns the staleness of `read` by definition, in versions and in nanoseconds.
 fn expected_staleness(ops: &[Op], read: &Op) -> Option<(u32, u64)> {

@@ -48,7 +48,7 @@ fn assert_events_and_lines(events: &[Event], lines: &[u32]) {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn large_jsonl_files_are_read_correctly() {
     let (text, lines) = history("", json);
     let whole = read_bytes(text.as_bytes(), "h", None).unwrap();
@@ -69,7 +69,7 @@ fn large_jsonl_files_are_read_correctly() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn large_edn_files_are_read_correctly() {
     let (text, lines) = history("; a comment { [ \"", edn);
     for text in [text.clone(), format!("[{text}]"), format!("({}", text.clone() + ")\n")] {
@@ -116,7 +116,7 @@ fn format_event_positions(history: &History) -> Vec<String> {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn large_files_load_into_the_expected_operations() {
     for (text, _) in [history("", json), history("; a comment { [ \"", edn)] {
         let events = read_bytes(text.as_bytes(), "h", None).unwrap().events;

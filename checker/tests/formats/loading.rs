@@ -10,7 +10,9 @@ use rashomon_checker::history::{
     load_reader, read_bytes_with,
 };
 
-use crate::strategies::{config, edn_history, edn_value, history, mutated, mutations, written};
+use crate::formats::strategies::{
+    config, edn_history, edn_value, history, mutated, mutations, written,
+};
 
 /// All observable fields of an operation.
 #[derive(Clone, Debug, PartialEq)]

@@ -7,7 +7,7 @@ use rashomon_checker::history::{
     Format, ReadOptions, Recording, Value, Warning, read_bytes, read_bytes_with,
 };
 
-use crate::strategies::{
+use crate::formats::strategies::{
     SYNTAX_BYTES, config, edn_history, edn_value, event, file_warnings, history, log_history,
     mutated, mutations, read_unkeyed, value, without_lines, written,
 };

@@ -9,8 +9,8 @@ use rashomon_checker::history::{
     rash, read_bytes, read_file,
 };
 
-use crate::loading::check_both_ways;
-use crate::strategies::{config, event, file_warnings, history, mutated, mutations};
+use crate::formats::loading::check_both_ways;
+use crate::formats::strategies::{config, event, file_warnings, history, mutated, mutations};
 
 /// Events, grouped by block.
 type Blocks = Vec<Vec<Event>>;

@@ -11,9 +11,9 @@ use rashomon_checker::history::{
     read_bytes_with,
 };
 
-/// Returns a configuration with `all` cases in release builds, and a tenth of them in debug builds.
+/// Returns a configuration with `all` cases in the slow tier, and otherwise a tenth of them.
 pub(crate) fn config(all: u32) -> ProptestConfig {
-    let cases = if cfg!(debug_assertions) { all / 10 } else { all };
+    let cases = if rashomon_prerequisite::IS_SLOW_TIER { all } else { all / 10 };
     // A fixed seed makes failures reproducible.
     let rng_seed = RngSeed::Fixed(0x5261_7368_6f6d_6f6e);
     ProptestConfig { cases, rng_seed, failure_persistence: None, ..ProptestConfig::default() }

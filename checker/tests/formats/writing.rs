@@ -7,7 +7,7 @@ use rashomon_checker::history::{
     visit_file,
 };
 
-use crate::strategies::{config, edn_value, event, history, read_unkeyed, without_lines};
+use crate::formats::strategies::{config, edn_value, event, history, read_unkeyed, without_lines};
 
 fn written(events: &[Event], format: Format) -> Vec<u8> {
     let mut writer = Writer::new(Vec::new(), format).unwrap();

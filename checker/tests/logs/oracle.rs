@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rashomon_checker::VerdictKind;
 
-use crate::simulation::{Action, End, KEYS, MESSAGES, OFFSETS, Operation, Record, Step};
+use crate::logs::simulation::{Action, End, KEYS, MESSAGES, OFFSETS, Operation, Record, Step};
 
 pub(crate) fn verdict(operations: &[Operation]) -> VerdictKind {
     let keys: Vec<_> = (0..KEYS).map(|key| KeyOperations::new(operations, key)).collect();

@@ -3,7 +3,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::simulation::{Action, End, Operation, Step};
+use crate::logs::simulation::{Action, End, Operation, Step};
 
 pub(crate) fn lines(operations: &[Operation]) -> Vec<String> {
     let mut events = Vec::new();

@@ -2,11 +2,12 @@
 
 use rashomon_checker::history::{EventType, Value};
 
-use crate::definitions::{bank, echo, lease, queue, set, unique_ids, watch};
-use crate::recording::{CRASHED, each_key, op, with_false_as_failure};
+use crate::collections::definitions::{bank, echo, lease, queue, set, unique_ids, watch};
+use crate::collections::support::{self, End, Sim, per_key, simulate_operations};
+use crate::mutation::logs;
+use crate::mutation::objects;
+use crate::mutation::recording::{CRASHED, each_key, op, with_false_as_failure};
 use crate::scribe::Op;
-use crate::support::{self, End, Sim, per_key, simulate_operations};
-use crate::{logs, objects};
 
 /// Generates a valid history of the collection called `name`.
 pub(crate) fn generate(name: &str, seed: u64) -> Vec<Op> {

@@ -9,9 +9,9 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::{EventType, Format, Process};
 use rashomon_checker::{Report, VerdictKind};
 
-use crate::mutants::mutations;
-use crate::recording::{SEEK, check, events, text, write};
-use crate::subjects::{self, Subject};
+use crate::mutation::mutants::mutations;
+use crate::mutation::recording::{SEEK, check, events, text, write};
+use crate::mutation::subjects::{self, Subject};
 use crate::thorough::cases;
 
 /// Number of mutants of each operation that is chosen from the start, middle or end of a history.

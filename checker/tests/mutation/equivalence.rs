@@ -8,10 +8,10 @@ use rashomon_checker::verdict::CheckError;
 use rashomon_checker::{Report, Spec, VerdictKind};
 use serde_json::json;
 
-use crate::mutants::mutations;
-use crate::recording::{CRASHED, FINAL, SEEK, check, events, write};
+use crate::mutation::mutants::mutations;
+use crate::mutation::recording::{CRASHED, FINAL, SEEK, check, events, write};
+use crate::mutation::subjects::{self, Subject};
 use crate::scribe::Op;
-use crate::subjects::{self, Subject};
 use crate::thorough::cases;
 
 /// Returns the parts of a report that do not depend on lines or on the names of keys.

@@ -52,7 +52,8 @@ fn list(json: &Json) -> &[Json] {
 /// has none.
 pub(crate) fn is_covered(op: &Op) -> bool {
     let (request, response) = (op.input.to_string(), op.output.to_string());
-    let error = crate::support::field(&op.output, "ClientError").and_then(Value::as_text);
+    let error =
+        crate::collections::support::field(&op.output, "ClientError").and_then(Value::as_text);
     !request.contains(" -1")
         && (op.kind != EventType::Ok || !response.contains(r#""Version" 0"#))
         && error.is_none_or(|it| {
@@ -128,7 +129,8 @@ impl Server {
             // Any response but an error acknowledges a compaction or a defragmentation.
             f => {
                 self.compacted = if f == "compact" { Some(at) } else { self.compacted };
-                let is_error = crate::support::field(&op.output, "ClientError").is_some();
+                let is_error =
+                    crate::collections::support::field(&op.output, "ClientError").is_some();
                 let is_echo = op.output == op.input && op.call == 0;
                 return Some(if is_error || is_echo { Value::map([]) } else { op.output.clone() });
             }

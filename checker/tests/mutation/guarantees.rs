@@ -5,10 +5,11 @@ use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_checker::history::{EventType, Value};
 use rashomon_checker::transactions::{self, Level};
 
-use crate::brute::Facts;
-use crate::recording::{FINAL, each_key, events, with_false_as_failure};
+use crate::consistency::brute::Facts;
+use crate::consistency::hierarchy::definitions as hierarchy;
+use crate::mutation::recording::{FINAL, each_key, events, with_false_as_failure};
 use crate::scribe::Op;
-use crate::{hierarchy, txn_oracle};
+use crate::txn_oracle;
 
 /// Returns whether `ops` satisfy `guarantee`, or `None` if its oracle does not cover them.
 pub(crate) fn holds(guarantee: Guarantee, ops: &[Op]) -> Option<bool> {

@@ -4,9 +4,9 @@ use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::history::Value;
 use rashomon_checker::{Model, Spec, VerdictKind};
 
-use crate::recording::check;
+use crate::mutation::recording::check;
+use crate::mutation::subjects::{self, Subject, spec};
 use crate::scribe::Op;
-use crate::subjects::{self, Subject, spec};
 
 /// Checks the operations of one process, given as `f argument result`, separated by semicolons.
 /// Returns the hint of a report with the verdict `expected`.

@@ -3,13 +3,15 @@
 use rashomon_checker::VerdictKind;
 use rashomon_checker::history::{EventType, Value};
 
-use crate::etcd::to_value;
-use crate::recording::{CRASHED, SEEK, op};
-use crate::scribe::Op;
-use crate::simulation::{
+use crate::collections::support;
+use crate::logs::oracle as log_oracle;
+use crate::logs::recording as log_recording;
+use crate::logs::simulation::{
     Action, End, KEYS, MESSAGES, OFFSETS, Operation, Record, Simulation, Step,
 };
-use crate::{log_oracle, log_recording, support};
+use crate::mutation::etcd::to_value;
+use crate::mutation::recording::{CRASHED, SEEK, op};
+use crate::scribe::Op;
 
 const KEY_NAMES: [&str; KEYS] = ["0", "1"];
 

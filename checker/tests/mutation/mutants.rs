@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::{EventType, Value};
 
-use crate::recording::CRASHED;
+use crate::mutation::recording::CRASHED;
 use crate::scribe::{NODES, Op};
 
 /// A change to one operation.
@@ -178,7 +178,7 @@ fn children(value: &Value) -> Vec<(Value, &Value)> {
 fn descend<'v>(value: &'v Value, path: &[Value]) -> Option<&'v Value> {
     path.iter().try_fold(value, |value, step| match value {
         Value::List(items) => items.get(step.as_int()? as usize),
-        _ => crate::support::field(value, step.as_text()?),
+        _ => crate::collections::support::field(value, step.as_text()?),
     })
 }
 

@@ -9,8 +9,8 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::Model;
 use rashomon_checker::history::{EventType, Value};
 
-use crate::etcd;
-use crate::recording::{CRASHED, FINAL, each_key, op, with_false_as_failure};
+use crate::mutation::etcd;
+use crate::mutation::recording::{CRASHED, FINAL, each_key, op, with_false_as_failure};
 use crate::scribe::Op;
 
 /// The state of any object.

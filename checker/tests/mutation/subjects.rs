@@ -9,8 +9,10 @@ use rashomon_checker::transactions::{ElleLevel, Level};
 use rashomon_checker::verdict::subject::Transactions;
 use rashomon_checker::{Model, Spec};
 
+use crate::mutation::collections;
+use crate::mutation::guarantees;
+use crate::mutation::objects;
 use crate::scribe::Op;
-use crate::{collections, guarantees, objects};
 
 type Oracle = dyn Fn(&[Op]) -> Option<bool>;
 

@@ -1,7 +1,7 @@
 //! Generates small random histories. Results are either random, or come from a simulated object and
 //! are then sometimes corrupted.
 
-mod recording;
+pub(crate) mod recording;
 
 use rand::{Rng, RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;

@@ -124,7 +124,10 @@ pub(crate) fn arguments(test: &str) -> [&str; 4] {
 
 /// Runs `test` through `command`, which must already name the test binary.
 pub(crate) fn rerun(test: &str, mark: &str, mut command: Command) -> Output {
-    command.args(arguments(test)).env(INSIDE, mark).output().expect("spawn the process")
+    let output = command.args(arguments(test)).env(INSIDE, mark).output();
+    let output = output.expect("spawn the process");
+    assert!(!combined_output(&output).contains("running 0 tests"), "no test is named {test}");
+    output
 }
 
 pub(crate) fn combined_output(output: &Output) -> String {

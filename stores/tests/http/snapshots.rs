@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Cluster, TIMEOUT};
+use super::cluster::{Cluster, TIMEOUT};
 use rashomon_stores::node::{InFlightMessage, PartBody, SnapshotBody, Snapshots};
 use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Status};

@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::Value;
 
-use crate::support::*;
+use crate::collections::support::*;
 
 fn bank(sim: &mut Sim, key: Option<&'static str>, initial_balance: i64) {
     let mut accounts = [initial_balance; 3];

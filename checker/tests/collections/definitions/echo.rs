@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::Value;
 
-use crate::support::*;
+use crate::collections::support::*;
 
 fn reply(payload: Value) -> Value {
     Value::map([("type".into(), "echo_ok".into()), ("echo".into(), payload)])

@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::Value;
 
-use crate::support::*;
+use crate::collections::support::*;
 
 /// The longest time to live that the simulated store grants, in milliseconds.
 const MAX_TTL: i64 = 70;

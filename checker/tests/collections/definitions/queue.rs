@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::Value;
 
-use crate::support::*;
+use crate::collections::support::*;
 
 /// Number of distinct messages. It is small, so that some are enqueued more than once.
 const DISTINCT_MESSAGES: i64 = 3;

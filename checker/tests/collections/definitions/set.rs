@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::Value;
 
-use crate::support::*;
+use crate::collections::support::*;
 
 const ELEMENTS: i64 = 4;
 

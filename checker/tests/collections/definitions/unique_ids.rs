@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::Value;
 
-use crate::support::*;
+use crate::collections::support::*;
 
 pub(crate) fn simulate_id_generator(sim: &mut Sim) {
     sim.keys(|sim, key| {

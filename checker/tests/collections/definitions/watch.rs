@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::Value;
 
-use crate::support::*;
+use crate::collections::support::*;
 
 const KEYS: [&str; 3] = ["a1", "a2", "b"];
 

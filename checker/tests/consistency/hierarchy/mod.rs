@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Finding, Guarantee, Options, Violation, check};
+use rashomon_checker::consistency::{Guarantee, GuaranteeResult, Options, Violation, check};
 use rashomon_checker::history::{EventType, Value};
 use rayon::prelude::*;
 
@@ -64,33 +64,35 @@ fn compare_seed(seed: u64, max_ops: usize, tally: &mut Tally) {
         if seed.is_multiple_of(2) { plain.clone() } else { history(&with_stale_read(&ops), None) };
     let options = Options::default();
     let rows = [check(&checked, &others, &options), check(&plain, &timed, &options)].concat();
-    let findings: BTreeMap<Guarantee, Finding> =
+    let findings: BTreeMap<Guarantee, GuaranteeResult> =
         rows.into_iter().map(|row| (row.promise, row.finding)).collect();
     for (model, finding) in &findings {
         let count = match finding {
-            Finding::Held { .. } => 0,
-            Finding::Violated(_) => 1,
-            Finding::Unknown { .. } => 2,
+            GuaranteeResult::Held { .. } => 0,
+            GuaranteeResult::Violated(_) => 1,
+            GuaranteeResult::Unknown { .. } => 2,
         };
         tally.entry(*model).or_default()[count] += 1;
         let holds = definitions::holds(&ops, *model);
         match finding {
-            Finding::Held { .. } => {
+            GuaranteeResult::Held { .. } => {
                 assert!(holds, "seed {seed}: {model} is violated: {}", format_ops(&ops));
             }
-            Finding::Violated(violation) => {
+            GuaranteeResult::Violated(violation) => {
                 assert!(!holds, "seed {seed}: {model} holds: {violation:#?} {}", format_ops(&ops));
                 check_violation(seed, *model, &ops, violation);
             }
             // A check may be undecided only if the source of some read is ambiguous.
-            Finding::Unknown { why } => assert!(is_ambiguous(&ops), "seed {seed}: {model}: {why}"),
+            GuaranteeResult::Unknown { why } => {
+                assert!(is_ambiguous(&ops), "seed {seed}: {model}: {why}")
+            }
         }
     }
     for (model, weaker) in MODELS {
         for weaker in weaker {
             let is_violated =
-                |guarantee: &Guarantee| matches!(findings[guarantee], Finding::Violated(_));
-            let is_held = matches!(findings[&model], Finding::Held { .. });
+                |guarantee: &Guarantee| matches!(findings[guarantee], GuaranteeResult::Violated(_));
+            let is_held = matches!(findings[&model], GuaranteeResult::Held { .. });
             assert!(!(is_held && is_violated(weaker)), "seed {seed}: {model} but not {weaker}");
         }
     }
@@ -108,7 +110,7 @@ fn check_violation(seed: u64, model: Guarantee, ops: &[Op], violation: &Violatio
         .map(|id| by_call[id.0 as usize].clone())
         .collect();
     let rows = check(&history(&proof, None), &[model], &Options::default());
-    let is_proof = matches!(rows[0].finding, Finding::Violated(_));
+    let is_proof = matches!(rows[0].finding, GuaranteeResult::Violated(_));
     assert!(
         is_proof,
         "seed {seed}: {model}: {violation:#?} is not a counterexample: {}",

@@ -2,8 +2,6 @@
 //! limits are respected, the result does not depend on the number of threads, and the verifier
 //! rejects invalid witnesses.
 
-mod support;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,8 +13,6 @@ use rashomon_checker::linearizability::{
 };
 use rashomon_checker::model::{Model, ModelError, Part, Specification, Visitor};
 use rashomon_checker::{Bound, History};
-
-use support::WORKLOADS;
 
 fn event(line: u32, process: u64, kind: EventType, f: &str, value: Value) -> Event {
     Event {
@@ -34,6 +30,9 @@ fn event(line: u32, process: u64, kind: EventType, f: &str, value: Value) -> Eve
 }
 
 use EventType::{Fail, Info, Invoke, Ok as Done};
+
+use crate::support;
+use crate::support::WORKLOADS;
 
 /// After a redirect, the responding node differs from the node that received the request.
 #[test]
@@ -291,7 +290,7 @@ fn pathological_history() -> History {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn a_pathological_history_stays_within_the_limits() {
     let history = pathological_history();
     let model: Model = "cas-register".parse().expect("a model");

@@ -1,17 +1,12 @@
 //! Tests predicate reads, deletes and `init` against brute-force definitions of every level.
 
-#[path = "support/thorough.rs"]
-mod thorough;
-#[path = "support/txn_predicates.rs"]
-mod txn_predicates;
-
 use rashomon_checker::transactions::{
     Answer, ElleLevel, Level, Options, Report, check, read_bytes, verify,
 };
 use rashomon_checker::{Spec, VerdictKind};
 
-use thorough::cases;
-use txn_predicates::Case;
+use crate::thorough::cases;
+use crate::txn_predicates::Case;
 
 fn check_and_verify(text: &str) -> Report {
     let history = read_bytes(text.as_bytes(), "h").unwrap_or_else(|it| panic!("{it}\n{text}"));

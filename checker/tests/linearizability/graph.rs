@@ -2,14 +2,6 @@
 //! linearization, so a cycle of such edges proves a violation. Also checks that the Graphviz output
 //! is well-formed.
 
-#[path = "support/structures.rs"]
-mod structures;
-mod support;
-#[path = "support/thorough.rs"]
-mod thorough;
-#[path = "support/unique.rs"]
-mod unique;
-
 use std::collections::BTreeSet;
 
 use petgraph::algo::has_path_connecting;
@@ -20,11 +12,11 @@ use rashomon_checker::history::{NEVER, OpId, Outcome, read_bytes};
 use rashomon_checker::linearizability::{Bound, Examined, Options, Verdict, check, examine};
 use rashomon_checker::model::{Call, Model, Part, Specification, Visitor};
 use rashomon_checker::{Cause, Explanation, History};
-use thorough::cases;
 
-use structures::{STRUCTURES, structure};
-use support::{WORKLOADS, history};
-use unique::{Unique, unique};
+use crate::structures::{STRUCTURES, structure};
+use crate::support::{WORKLOADS, history};
+use crate::thorough::cases;
+use crate::unique::{Unique, unique};
 
 /// Maximum number of operations in a history whose orders are all enumerated.
 const MAX_OPERATIONS: usize = 5;

@@ -10,7 +10,5 @@ mod recorded;
 mod recorders;
 mod saved;
 mod strategies;
-#[path = "../support/thorough.rs"]
-mod thorough;
 mod transaction_readers;
 mod writing;

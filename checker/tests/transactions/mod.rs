@@ -1,16 +1,9 @@
 //! Tests the transaction checker: input formats, anomaly names, and agreement with the definition
 //! of every level.
 
-#[path = "support/thorough.rs"]
-mod thorough;
-#[path = "support/txn_cases.rs"]
-mod txn_cases;
-#[path = "support/txn_compare.rs"]
-mod txn_compare;
-#[path = "support/txn_oracle.rs"]
-mod txn_oracle;
-#[path = "support/txn_store.rs"]
-mod txn_store;
+mod corpus;
+mod elle;
+mod predicates;
 
 use clap::Parser;
 use proptest::prelude::{ProptestConfig, TestCaseError, prop_assert_eq, proptest};
@@ -24,7 +17,10 @@ use rashomon_checker::transactions::{
     Violation, check, read_bytes, verify,
 };
 
-use thorough::cases;
+use crate::thorough::cases;
+use crate::txn_cases;
+use crate::txn_compare;
+use crate::txn_store;
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(2_000) as u32, ..ProptestConfig::default() })]

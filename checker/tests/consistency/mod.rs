@@ -2,27 +2,26 @@
 //! stores, and on example histories.
 
 mod atomicity;
-mod brute;
+pub(crate) mod brute;
 mod collections;
 mod figures;
-mod hierarchy;
-mod scribe;
+pub(crate) mod hierarchy;
+pub(crate) mod scribe;
 mod staleness;
 mod stores;
-#[path = "../support/thorough.rs"]
-mod thorough;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Clocks, Finding, Guarantee, Options, check};
+use rashomon_checker::consistency::{Clocks, Guarantee, GuaranteeResult, Options, check};
 use rashomon_checker::history::{EventType, Value};
 
 use brute::Facts;
 use scribe::{NODES, Op, history};
-use thorough::cases;
+
+use crate::thorough::cases;
 
 /// Number of random histories of each kind.
 const CASES: u64 = cases(40_000);
@@ -138,14 +137,14 @@ impl Tally {
     fn compare(
         &mut self,
         guarantee: Guarantee,
-        finding: &Finding,
+        finding: &GuaranteeResult,
         holds: bool,
         may_miss: bool,
         context: &str,
     ) {
         let name = guarantee.as_str();
         match finding {
-            Finding::Violated(violation) => {
+            GuaranteeResult::Violated(violation) => {
                 assert!(
                     !holds,
                     "{context}: {name} holds, but the checker reported: {}",
@@ -154,11 +153,11 @@ impl Tally {
                 assert!(!violation.proof.is_empty(), "{context}: {name} without proof");
                 self.0.entry(name).or_default()[1] += 1;
             }
-            Finding::Held { .. } => {
+            GuaranteeResult::Held { .. } => {
                 assert!(holds || may_miss, "{context}: the checker missed a violation of {name}");
                 self.0.entry(name).or_default()[0] += 1;
             }
-            Finding::Unknown { .. } => {}
+            GuaranteeResult::Unknown { .. } => {}
         }
     }
 
@@ -290,9 +289,11 @@ fn a_long_valid_history_is_decided() {
             Guarantee::Convergence | Guarantee::NoLostWrites | Guarantee::NoResurrection
         );
         match row.finding {
-            Finding::Held { .. } => assert!(!is_final, "{}", row.promise),
-            Finding::Unknown { .. } => assert!(is_final, "{}", row.promise),
-            Finding::Violated(violation) => panic!("{}: {}", row.promise, violation.sentence),
+            GuaranteeResult::Held { .. } => assert!(!is_final, "{}", row.promise),
+            GuaranteeResult::Unknown { .. } => assert!(is_final, "{}", row.promise),
+            GuaranteeResult::Violated(violation) => {
+                panic!("{}: {}", row.promise, violation.sentence)
+            }
         }
     }
 }

@@ -1,5 +1,4 @@
 //! The limits and hints of model programs.
-#![cfg(feature = "program")]
 
 use std::fs;
 use std::time::Duration;

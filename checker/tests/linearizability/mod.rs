@@ -1,15 +1,13 @@
 //! Compares the engines with a brute-force oracle on tens of thousands of small random histories of
 //! every model.
 
-#[path = "support/judge.rs"]
-mod judge;
-#[path = "support/structures.rs"]
-mod structures;
-mod support;
-#[path = "support/thorough.rs"]
-mod thorough;
-#[path = "support/unique.rs"]
-mod unique;
+mod checking;
+mod corpus;
+mod explanations;
+mod graph;
+#[cfg(feature = "program")]
+mod model_programs;
+mod recorder;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -18,11 +16,12 @@ use rashomon_checker::history::{NEVER, Value};
 use rashomon_checker::linearizability::{Engine, Limit, Options, brute, examine};
 use rashomon_checker::model::Model;
 
-use judge::{hold, rule};
-use structures::{STRUCTURES, structure};
-use support::{WORKLOADS, Workload, history};
-use thorough::cases;
-use unique::{Unique, unique};
+use crate::judge::{hold, rule};
+use crate::structures::{STRUCTURES, structure};
+use crate::support;
+use crate::support::{WORKLOADS, Workload, history};
+use crate::thorough::cases;
+use crate::unique::{Unique, unique};
 
 /// Number of random histories per workload.
 const CASES: u64 = cases(15_000);

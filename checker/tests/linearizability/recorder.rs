@@ -296,7 +296,7 @@ fn the_crate_documentation_quotes_the_real_panic_message() {
     two.invoke(Entry::Read).ok(LogResult::Entries(vec![1]));
     let text =
         panic_message(|| recorder.assert_linearizable(&Log::default())).expect("a violation");
-    let page = include_str!("../src/lib.rs").replace("//!", "");
+    let page = include_str!("../../src/lib.rs").replace("//!", "");
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words(&page).contains(&words(&text)), "{text}");
 }

@@ -10,8 +10,8 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{Breeder, FaultKind, Schedule, Step};
 
-use crate::check_round_trip;
-use crate::strategies::{SIZE, schedule};
+use crate::language::check_round_trip;
+use crate::language::strategies::{SIZE, schedule};
 
 fn breeder() -> impl Strategy<Value = Breeder> {
     let kinds = vec(prop::sample::select(&FaultKind::ALL[..]), 0..4);

@@ -1,7 +1,6 @@
 //! Tests of the client-facing HTTP API on live clusters of one and three nodes.
 
 mod cluster;
-#[path = "http/snapshots.rs"]
 mod snapshots;
 
 use std::time::{Duration, Instant};

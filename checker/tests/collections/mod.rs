@@ -1,12 +1,12 @@
 //! Compares the collection checkers with brute-force oracles, on histories of simulated correct and broken systems.
 
 mod bank;
-mod definitions;
+pub(crate) mod definitions;
 mod echo;
 mod lease;
 mod monotonic;
 mod queue;
 mod set;
-mod support;
+pub(crate) mod support;
 mod unique_ids;
 mod watch;

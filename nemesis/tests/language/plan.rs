@@ -8,7 +8,7 @@ use rand::Rng;
 use rashomon_nemesis::{Fault, FaultKind, FaultKinds, FaultPlan, Mixture, Schedule, Step};
 use serde::{Deserialize, Serialize};
 
-use crate::strategies::schedule;
+use crate::language::strategies::schedule;
 
 fn kinds() -> impl Strategy<Value = FaultKinds> {
     prop::sample::subsequence(&FaultKind::ALL[..], 0..=FaultKind::ALL.len())

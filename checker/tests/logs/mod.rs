@@ -1,21 +1,20 @@
 //! Compares the `log` checker with a brute-force oracle, and with simulated logs that are known to be correct.
 
 mod examples;
-mod oracle;
-mod recording;
-mod simulation;
-#[path = "../support/thorough.rs"]
-mod thorough;
+pub(crate) mod oracle;
+pub(crate) mod recording;
+pub(crate) mod simulation;
 
 use std::collections::BTreeSet;
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::collections::{Collection, Property};
-use rashomon_checker::consistency::Finding;
+use rashomon_checker::consistency::GuaranteeResult;
 use rashomon_checker::history::{ReadOptions, load_reader};
 
 use simulation::{End, Simulation};
-use thorough::cases;
+
+use crate::thorough::cases;
 
 /// Checks the history in `lines`, and returns the results for the required properties.
 fn check(lines: &[String]) -> Vec<Property> {
@@ -27,14 +26,15 @@ fn check(lines: &[String]) -> Vec<Property> {
 }
 
 fn violated(properties: &[Property]) -> Vec<&'static str> {
-    let violated = properties.iter().filter(|it| matches!(it.finding, Finding::Violated(_)));
+    let violated =
+        properties.iter().filter(|it| matches!(it.finding, GuaranteeResult::Violated(_)));
     violated.map(|property| property.name).collect()
 }
 
 fn verdict(properties: &[Property]) -> VerdictKind {
     if !violated(properties).is_empty() {
         VerdictKind::Violation
-    } else if properties.iter().any(|it| matches!(it.finding, Finding::Unknown { .. })) {
+    } else if properties.iter().any(|it| matches!(it.finding, GuaranteeResult::Unknown { .. })) {
         VerdictKind::Unknown
     } else {
         VerdictKind::Valid

@@ -1,0 +1,4 @@
+//! Tests of the built-in stores through their public API.
+
+mod http;
+mod kv;
