@@ -130,8 +130,10 @@ impl<E: Embedded> System for InProcess<E> {
             // Clients call nodes directly, so the address is a placeholder.
             let endpoint = |node| Endpoint { node, address: (Ipv4Addr::LOCALHOST, 0).into() };
             let endpoints = Node::first(plan.nodes).map(endpoint).collect();
+            let running = RunningNodes::<E>(Arc::default());
             let cluster = EmbeddedCluster {
-                handle: ClusterHandle::new(RunningNodes::<E>(Arc::default()), endpoints, plan),
+                handle: ClusterHandle::new(Arc::new(running.clone()), endpoints, plan),
+                running,
                 links: Links::open(Node::first(plan.nodes)).await?,
                 directory: directory.clone(),
                 active: BTreeMap::new(),
@@ -295,7 +297,8 @@ async fn record_panic<T>(future: impl Future<Output = T>, message: &OnceLock<Str
 }
 
 struct EmbeddedCluster<E> {
-    handle: ClusterHandle<RunningNodes<E>>,
+    handle: ClusterHandle,
+    running: RunningNodes<E>,
     links: Links,
     directory: RunDir,
     /// The active faults by id, each with whether it took effect immediately.
@@ -306,11 +309,11 @@ impl<E: Embedded> EmbeddedCluster<E> {
     /// Starts each of `nodes` that is down.
     async fn start(&self, nodes: &BTreeSet<Node>) -> Result<(), SystemError> {
         for &node in nodes {
-            if !self.handle.api.lock_nodes().contains_key(&node) {
+            if !self.running.lock_nodes().contains_key(&node) {
                 let failed =
                     |source| SystemError::Other { what: format!("cannot start {node}"), source };
                 let process = self.start_node(node).await.map_err(failed)?;
-                self.handle.api.lock_nodes().insert(node, process);
+                self.running.lock_nodes().insert(node, process);
             }
         }
         Ok(())
@@ -326,7 +329,7 @@ impl<E: Embedded> EmbeddedCluster<E> {
 
     async fn kill(&self, nodes: impl Iterator<Item = Node>) {
         let killed: Vec<_> =
-            nodes.filter_map(|node| self.handle.api.lock_nodes().remove(&node)).collect();
+            nodes.filter_map(|node| self.running.lock_nodes().remove(&node)).collect();
         for process in killed {
             process.kill().await;
         }
@@ -360,7 +363,7 @@ impl<E: Embedded> EmbeddedCluster<E> {
         action: &Action,
         kept: &KeptFaults,
     ) -> Result<Applied, SystemError> {
-        let (all, mut applied) = (&self.handle.api, Applied::default());
+        let (all, mut applied) = (&self.running, Applied::default());
         let is_any_up =
             |nodes: &BTreeSet<Node>| all.lock_nodes().keys().any(|node| nodes.contains(node));
         match action {
@@ -429,7 +432,7 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
 
     fn take_findings(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
-        for (node, process) in self.handle.api.lock_nodes().iter_mut() {
+        for (node, process) in self.running.lock_nodes().iter_mut() {
             if let Some(panic) = process.panic.get().filter(|_| !process.is_panic_reported) {
                 process.is_panic_reported = true;
                 let message = format!("{node} panicked in an operation\n{panic}");
@@ -448,7 +451,7 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let nodes: Vec<Node> = self.handle.api.lock_nodes().keys().copied().collect();
+            let nodes: Vec<Node> = self.running.lock_nodes().keys().copied().collect();
             self.kill(nodes.into_iter()).await;
         })
     }

@@ -5,7 +5,6 @@
 //! accept a connection. If each operation started a new attempt, no client would ever connect, and
 //! the abandoned attempts would keep the server busy.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -15,13 +14,14 @@ use tokio::task::JoinHandle;
 /// succeeds sooner than the old one's next TCP retransmission.
 const MAX_ATTEMPT_AGE: Duration = Duration::from_secs(5);
 
-/// The pending connection attempts of one client, by server address. `T` is the result of an
+/// The pending connection attempts of one client, at most one per server. `T` is the result of an
 /// attempt.
 #[derive(Debug)]
-pub(crate) struct PendingConnections<T>(BTreeMap<SocketAddr, PendingAttempt<T>>);
+pub(crate) struct PendingConnections<T>(Vec<PendingAttempt<T>>);
 
 #[derive(Debug)]
 struct PendingAttempt<T> {
+    address: SocketAddr,
     started: Instant,
     task: JoinHandle<T>,
 }
@@ -34,7 +34,7 @@ impl<T> Drop for PendingAttempt<T> {
 
 impl<T> Default for PendingConnections<T> {
     fn default() -> Self {
-        PendingConnections(BTreeMap::new())
+        PendingConnections(Vec::new())
     }
 }
 
@@ -47,11 +47,15 @@ impl<T: Send + 'static> PendingConnections<T> {
         limit: Duration,
         open: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
-        self.0.retain(|_, pending| pending.started.elapsed() < MAX_ATTEMPT_AGE);
-        let start = || PendingAttempt { started: Instant::now(), task: tokio::spawn(open) };
-        let pending = self.0.entry(address).or_insert_with(start);
-        let result = tokio::time::timeout(limit, &mut pending.task).await.ok()?;
-        self.0.remove(&address);
+        self.0.retain(|pending| pending.started.elapsed() < MAX_ATTEMPT_AGE);
+        let existing = self.0.iter().position(|pending| pending.address == address);
+        let index = existing.unwrap_or_else(|| {
+            let (started, task) = (Instant::now(), tokio::spawn(open));
+            self.0.push(PendingAttempt { address, started, task });
+            self.0.len() - 1
+        });
+        let result = tokio::time::timeout(limit, &mut self.0[index].task).await.ok()?;
+        self.0.swap_remove(index);
         result.ok()
     }
 }
@@ -70,7 +74,7 @@ mod tests {
             let (accept, accepted) = tokio::sync::oneshot::channel();
             let first = async { accepted.await.unwrap() };
             assert_eq!(connecting.wait(address, Duration::ZERO, first).await, None);
-            connecting.0.get_mut(&address).unwrap().started = started;
+            connecting.0[0].started = started;
             accept.send("first").unwrap();
             let result = connecting.wait(address, Duration::MAX, async { "second" }).await;
             assert_eq!(result, Some(expected));

@@ -448,7 +448,8 @@ async fn start_nodes(
     directory: &RunDir,
 ) -> Result<Box<dyn Cluster>, SystemError> {
     Ok(Box::new(
-        crate::cluster::managed_cluster::ManagedCluster::start(store, plan, directory).await?,
+        crate::cluster::managed_cluster::ManagedCluster::start(Arc::new(store), plan, directory)
+            .await?,
     ))
 }
 
@@ -539,7 +540,7 @@ impl StoreFileDefinition {
         faults.check_ssh_access().await?;
         let traffic = store.traffic.clone();
         Ok(Box::new(ExternalCluster::new(
-            ClusterHandle::new(store, endpoints, plan),
+            ClusterHandle::new(Arc::new(store), endpoints, plan),
             faults,
             traffic,
             self.file.monitoring_rules(),

@@ -15,8 +15,8 @@ use rashomon_harness::system::{BoxFuture, Client, ClientProblem, ProblemEffect, 
 use rashomon_nemesis::Node;
 
 use super::{
-    ClusterHandle, Connection, DatabaseApi, Endpoint, NO_CONNECTION, SessionKind, TIMEOUT,
-    endpoint_or_next, highest_node_number,
+    ClusterHandle, Connection, Endpoint, NO_CONNECTION, SessionKind, TIMEOUT, endpoint_or_next,
+    highest_node_number,
 };
 
 /// Number of operations that a client sends to another node before it tries its own node again.
@@ -56,8 +56,8 @@ impl SessionUse {
 }
 
 /// A client that retries an operation at other nodes until it has an outcome or times out.
-pub(super) struct RetryingClient<A> {
-    handle: ClusterHandle<A>,
+pub(super) struct RetryingClient {
+    handle: ClusterHandle,
     connection: Box<dyn Connection>,
     home: Node,
     is_final_reader: bool,
@@ -73,9 +73,9 @@ pub(super) struct RetryingClient<A> {
     next_race: Option<Instant>,
 }
 
-impl<A: DatabaseApi> RetryingClient<A> {
+impl RetryingClient {
     pub(super) fn new(
-        handle: ClusterHandle<A>,
+        handle: ClusterHandle,
         connection: Box<dyn Connection>,
         home: Node,
         is_final_reader: bool,
@@ -207,7 +207,7 @@ fn end_without_retry(mut retry: RetryState, mut attempt: Attempt) -> Answer {
     }
 }
 
-impl<A: DatabaseApi> Client for RetryingClient<A> {
+impl Client for RetryingClient {
     fn home(&self) -> Node {
         self.detour.map_or(self.home, |(node, _)| node)
     }
@@ -260,11 +260,10 @@ mod tests {
     use rashomon_checker::history::Value;
     use rashomon_harness::system::SystemError;
 
-    use super::super::{Endpoints, SharedMembership};
+    use super::super::{DatabaseApi, Endpoints, SharedMembership};
     use super::*;
 
     /// A store that is never asked for anything, because the tests supply the connection.
-    #[derive(Clone)]
     struct Store;
 
     impl DatabaseApi for Store {
@@ -319,10 +318,10 @@ mod tests {
         connection: impl Connection + 'static,
         session_use: SessionUse,
         rotates_home: bool,
-    ) -> RetryingClient<Store> {
+    ) -> RetryingClient {
         let endpoint = |node| Endpoint { node: Node(node), address: ([127, 0, 0, 1], 0).into() };
         let handle = ClusterHandle {
-            api: Store,
+            api: Arc::new(Store),
             members: SharedMembership::new([1, 2, 3].map(endpoint).into(), [].into()),
             leader_claims: Arc::default(),
             timeout: Duration::from_secs(600),

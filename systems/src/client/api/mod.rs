@@ -178,8 +178,9 @@ pub(crate) struct NodeStatus {
     pub(crate) index: u64,
 }
 
-/// The database-specific part of querying nodes and connecting clients.
-pub(crate) trait DatabaseApi: Clone + Send + Sync + 'static {
+/// The database-specific part of querying nodes and connecting clients. It is used as a trait object,
+/// so that the code that all databases share is compiled once.
+pub(crate) trait DatabaseApi: Send + Sync + 'static {
     /// Queries a node's status. Fails with the reason if the node does not serve, or does not
     /// respond promptly.
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult>;
@@ -309,10 +310,21 @@ pub(crate) trait DatabaseApi: Clone + Send + Sync + 'static {
 /// The status of each node of a cluster; `None` for a node that did not respond.
 pub(crate) type NodeStatuses = BTreeMap<Node, Option<NodeStatus>>;
 
+/// The purpose of a query for the status of all nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum StatusQuery {
+    /// Waits for the [`DatabaseApi::status`] of every node.
+    Current,
+    /// Like `Current`, but waits only briefly for the rest once a majority identifies the leader.
+    Leader,
+    /// Waits for the [`DatabaseApi::final_status`] of every node.
+    Final,
+}
+
 /// A handle for querying the nodes of a running cluster and creating its clients.
-#[derive(Clone, Debug)]
-pub(crate) struct ClusterHandle<A> {
-    pub(crate) api: A,
+#[derive(Clone)]
+pub(crate) struct ClusterHandle {
+    pub(crate) api: Arc<dyn DatabaseApi>,
     pub(crate) members: SharedMembership,
     leader_claims: Arc<Mutex<LeaderClaims>>,
     timeout: Duration,
@@ -326,8 +338,8 @@ pub(crate) struct ClusterHandle<A> {
     session_use: SessionUse,
 }
 
-impl<A: DatabaseApi> ClusterHandle<A> {
-    pub(crate) fn new(api: A, endpoints: Endpoints, plan: &Plan) -> Self {
+impl ClusterHandle {
+    pub(crate) fn new(api: Arc<dyn DatabaseApi>, endpoints: Endpoints, plan: &Plan) -> Self {
         let timeout = Duration::from_millis(plan.operation_timeout_ms);
         let internal =
             endpoints.iter().map(|it| it.node).filter(|it| !api.serves_clients(*it)).collect();
@@ -387,32 +399,22 @@ impl<A: DatabaseApi> ClusterHandle<A> {
     /// Queries the status of all nodes concurrently. Nodes in `unresponsive` are not queried, and
     /// map to `None`.
     pub(crate) async fn statuses(&self, unresponsive: &BTreeSet<Node>) -> NodeStatuses {
-        without_reasons(&self.query_statuses(A::status, unresponsive).await)
+        without_reasons(&self.query_statuses(StatusQuery::Current, unresponsive).await)
     }
 
     async fn query_statuses(
         &self,
-        query: fn(&A, Endpoint) -> BoxFuture<'_, StatusResult>,
+        query: StatusQuery,
         unresponsive: &BTreeSet<Node>,
-    ) -> BTreeMap<Node, StatusResult> {
-        self.query_statuses_until(query, unresponsive, |_, _| false).await
-    }
-
-    /// Queries all nodes, but waits only briefly for the rest once `is_enough` holds for the answers
-    /// and the number of nodes.
-    async fn query_statuses_until(
-        &self,
-        query: fn(&A, Endpoint) -> BoxFuture<'_, StatusResult>,
-        unresponsive: &BTreeSet<Node>,
-        is_enough: impl Fn(&BTreeMap<Node, StatusResult>, usize) -> bool,
     ) -> BTreeMap<Node, StatusResult> {
         let endpoints = self.members.current();
         let queries = endpoints.iter().copied().map(|endpoint| {
             let (api, is_unresponsive) = (self.api.clone(), unresponsive.contains(&endpoint.node));
             let task = async move {
-                match is_unresponsive {
-                    true => Err(NotServing::silent("it is down or paused")),
-                    false => query(&api, endpoint).await,
+                match query {
+                    _ if is_unresponsive => Err(NotServing::silent("it is down or paused")),
+                    StatusQuery::Current | StatusQuery::Leader => api.status(endpoint).await,
+                    StatusQuery::Final => api.final_status(endpoint).await,
                 }
             };
             let answer = tokio::spawn(task);
@@ -420,7 +422,10 @@ impl<A: DatabaseApi> ClusterHandle<A> {
         });
         let (mut queries, mut statuses) = (FuturesUnordered::from_iter(queries), BTreeMap::new());
         loop {
-            let next = match is_enough(&statuses, endpoints.len()) {
+            let is_enough = query == StatusQuery::Leader
+                && self.api.leads_by_majority()
+                && quorum::shows_leader(&statuses, endpoints.len());
+            let next = match is_enough {
                 true => tokio::time::timeout(quorum::GRACE_PERIOD, queries.next()).await.ok(),
                 false => Some(queries.next().await),
             };
@@ -456,10 +461,7 @@ impl<A: DatabaseApi> ClusterHandle<A> {
             return None;
         }
         let sent_at = Instant::now();
-        let is_enough = |answers: &_, nodes| {
-            self.api.leads_by_majority() && quorum::shows_leader(answers, nodes)
-        };
-        let statuses = self.query_statuses_until(A::status, unresponsive, is_enough).await;
+        let statuses = self.query_statuses(StatusQuery::Leader, unresponsive).await;
         let statuses = without_reasons(&statuses);
         let mut claims = self.leader_claims.lock().unwrap_or_else(PoisonError::into_inner);
         claims.observe(&statuses, sent_at)
@@ -477,7 +479,7 @@ impl<A: DatabaseApi> ClusterHandle<A> {
         nodes: &BTreeSet<Node>,
         unresponsive: &BTreeSet<Node>,
     ) -> Result<(), Unsettled> {
-        self.check_agreement(nodes, &self.query_statuses(A::final_status, unresponsive).await)
+        self.check_agreement(nodes, &self.query_statuses(StatusQuery::Final, unresponsive).await)
     }
 
     /// Returns which of `nodes` serve, and whether they must have every acknowledged write. They
@@ -489,7 +491,7 @@ impl<A: DatabaseApi> ClusterHandle<A> {
         nodes: &BTreeSet<Node>,
         unresponsive: &BTreeSet<Node>,
     ) -> Survivors {
-        let results = self.query_statuses(A::final_status, unresponsive).await;
+        let results = self.query_statuses(StatusQuery::Final, unresponsive).await;
         let serves = |node: &Node| results.get(node).is_some_and(Result::is_ok);
         let serving: BTreeSet<Node> = nodes.iter().copied().filter(serves).collect();
         let (replicas, others): (BTreeSet<Node>, BTreeSet<Node>) =

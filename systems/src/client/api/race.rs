@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
-use super::{ClusterHandle, DatabaseApi, Endpoint, Endpoints};
+use super::{ClusterHandle, Endpoint, Endpoints};
 use crate::databases::stress_settings::rng;
 
 /// The name of the admin action.
@@ -49,7 +49,7 @@ pub(crate) async fn race<F: Future<Output = bool>>(
     }
 }
 
-impl<A: DatabaseApi> ClusterHandle<A> {
+impl ClusterHandle {
     /// Starts the admin action [`RACE`] at a random node, if the database has a race interval. Returns
     /// the time at which the next one is due.
     pub(super) fn start_race(&self) -> Option<Instant> {

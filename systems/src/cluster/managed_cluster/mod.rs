@@ -134,7 +134,7 @@ pub(crate) fn confinement(launch: &Launch, working_directory: &Path) -> Confinem
 
 /// Saves the database's documented anomalies in the run directory, so that the verdict can mention
 /// them.
-fn save_caveats(database: &impl Database, directory: &RunDir) -> Result<(), SystemError> {
+fn save_caveats(database: &dyn Database, directory: &RunDir) -> Result<(), SystemError> {
     let caveats = database.caveats();
     if caveats.is_empty() {
         return Ok(());
@@ -157,7 +157,7 @@ fn attach_disk(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), 
 }
 
 /// Returns the endpoint at which clients reach `node`.
-fn endpoint(hosts: &Hosts, database: &impl Database, node: Node) -> Endpoint {
+fn endpoint(hosts: &Hosts, database: &dyn Database, node: Node) -> Endpoint {
     Endpoint { node, address: (hosts.address(node), database.port_of(node)).into() }
 }
 
@@ -183,7 +183,7 @@ fn attach_exchange(hosts: &mut Hosts, node: Node, launch: &Launch) -> Result<(),
 /// Starts a node's process in the node's network namespace.
 fn start_process(
     hosts: &mut Hosts,
-    database: &impl Database,
+    database: &dyn Database,
     supervision: &NodeSupervisors,
     node: Node,
     mut launch: Launch,
@@ -201,9 +201,9 @@ fn start_process(
 }
 
 /// A running cluster of a database.
-#[derive(Debug)]
-pub(crate) struct ManagedCluster<D> {
-    handle: ClusterHandle<D>,
+pub(crate) struct ManagedCluster {
+    database: Arc<dyn Database>,
+    handle: ClusterHandle,
     faults: FaultTracker<Hosts>,
     directory: RunDir,
     /// Whether each node has its own virtual disk.
@@ -219,14 +219,14 @@ pub(crate) struct ManagedCluster<D> {
     jobs: SetupJobs,
 }
 
-impl<D: Database> ManagedCluster<D> {
+impl ManagedCluster {
     /// Starts the nodes of a plan and waits until they serve.
     pub(crate) async fn start(
-        database: D,
+        database: Arc<dyn Database>,
         plan: &Plan,
         directory: &RunDir,
     ) -> Result<Self, SystemError> {
-        save_caveats(&database, directory)?;
+        save_caveats(&*database, directory)?;
         let stages = database.start_groups(plan.nodes);
         let mut hosts = Hosts::open(stages.concat()).await.map_err(InjectError::from)?;
         hosts.add_fixed_addresses(&database.fixed_addresses()).await.map_err(InjectError::from)?;
@@ -236,7 +236,7 @@ impl<D: Database> ManagedCluster<D> {
                 .try_for_each(|node| attach_disk(&mut hosts, directory, node))?;
         }
         let supervision = NodeSupervisors::new(plan, has_disks);
-        let endpoint = |node| endpoint(&hosts, &database, node);
+        let endpoint = |node| endpoint(&hosts, &*database, node);
         let endpoints: Endpoints = Node::first(plan.nodes).map(endpoint).collect();
         let mut rules = database.monitoring_rules();
         if database.faults_that_may_lose_data().contains(&DataLossFault::DamagedFiles) {
@@ -245,7 +245,8 @@ impl<D: Database> ManagedCluster<D> {
         let monitor = Monitor::new(rules);
         let auxiliary = Node::first(plan.nodes).filter(|it| database.is_auxiliary(*it)).collect();
         let mut cluster = ManagedCluster {
-            handle: ClusterHandle::new(database, endpoints, plan),
+            handle: ClusterHandle::new(database.clone(), endpoints, plan),
+            database,
             faults: FaultTracker::new(
                 Injector::new(hosts, Vec::new()).seeded(plan.seed).damaging_any_file(),
                 monitor,
@@ -281,7 +282,7 @@ impl<D: Database> ManagedCluster<D> {
     }
 
     async fn start_in_stages(&mut self, stages: &[Vec<Node>]) -> Result<(), SystemError> {
-        let (database, endpoints) = (self.handle.api.clone(), self.handle.members.current());
+        let (database, endpoints) = (self.database.clone(), self.handle.members.current());
         for nodes in stages {
             for &node in nodes {
                 let launch = || database.launch(node, &endpoints, &self.directory);
@@ -291,7 +292,7 @@ impl<D: Database> ManagedCluster<D> {
                     None => {
                         let hosts = self.faults.injector.hosts_mut();
                         attach_exchange(hosts, node, &launch)?;
-                        self.jobs.start(hosts, &self.handle.api, node, launch)?;
+                        self.jobs.start(hosts, &*self.database, node, launch)?;
                     }
                 }
             }
@@ -309,14 +310,14 @@ impl<D: Database> ManagedCluster<D> {
         server_version::note_launch(&launch);
         self.data.push((node, launch.data.clone()));
         self.faults.monitor.watch(node, launch.log.clone(), Some(address));
-        if self.handle.api.may_complete(node) {
+        if self.database.may_complete(node) {
             self.faults.monitor.allow_completion(node);
         }
         let hosts = self.faults.injector.hosts_mut();
-        let process = start_process(hosts, &self.handle.api, &self.supervision, node, launch)?;
+        let process = start_process(hosts, &*self.database, &self.supervision, node, launch)?;
         self.faults.monitor.set_supervisor(node, hosts.supervisors().get(&node).cloned());
         self.faults.injector.join(process);
-        if let factor @ 2.. = self.handle.api.timer_speed() {
+        if let factor @ 2.. = self.database.timer_speed() {
             self.faults.injector.speed_up_timers(node, factor).await?;
         }
         Ok(())
@@ -336,11 +337,11 @@ impl<D: Database> ManagedCluster<D> {
             }
             // A crash point may have restarted a node.
             for (node, pid) in self.faults.injector.pids() {
-                self.handle.api.on_process(node, ProcessState::Running(pid));
+                self.database.on_process(node, ProcessState::Running(pid));
             }
-            let failed_job = self.jobs.poll(self.faults.injector.hosts(), &self.handle.api)?;
+            let failed_job = self.jobs.poll(self.faults.injector.hosts(), &*self.database)?;
             let is_failure = |(node, status): &(Node, ExitStatus)| {
-                !status.success() || !self.handle.api.may_complete(*node)
+                !status.success() || !self.database.may_complete(*node)
             };
             if let Some((node, status)) =
                 self.faults.injector.crashed()?.into_iter().find(is_failure).or(failed_job)
@@ -371,8 +372,7 @@ impl<D: Database> ManagedCluster<D> {
         let intro = if quoted.is_empty() { "" } else { " and logged" };
         let mut reason = format!("the process ended with {status}{intro}{quoted}");
         reason += &self
-            .handle
-            .api
+            .database
             .startup_advice(node, status)
             .map(|it| format!("\n  {it}"))
             .unwrap_or_default();
@@ -399,7 +399,7 @@ impl<D: Database> ManagedCluster<D> {
         if self.has_disks {
             attach_disk(hosts, &self.directory, node)?;
         }
-        let (hosts, database) = (self.faults.injector.hosts(), &self.handle.api);
+        let (hosts, database) = (self.faults.injector.hosts(), &*self.database);
         let endpoint = endpoint(hosts, database, node);
         self.handle.members.add_joining(endpoint);
         let endpoints = self.handle.members.current();
@@ -415,7 +415,7 @@ impl<D: Database> ManagedCluster<D> {
     /// Detects restarted nodes by comparing their process ids with those in `before`, and starts
     /// their after-restart steps.
     fn start_after_restart_steps(&mut self, before: &[(Node, u32)]) {
-        let (database, endpoints) = (&self.handle.api, self.handle.members.current());
+        let (database, endpoints) = (&*self.database, self.handle.members.current());
         let after = self.faults.injector.pids();
         self.supervision.on_pids_changed(before, &after);
         self.restarts.on_pids_changed(before, &after, |node, progress| {
@@ -434,7 +434,7 @@ impl<D: Database> ManagedCluster<D> {
     }
 }
 
-impl<D: Database> Cluster for ManagedCluster<D> {
+impl Cluster for ManagedCluster {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         self.handle.client(number, process)
     }
@@ -518,7 +518,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
     }
 
     fn admin(&self, action: &str, node: Node) -> BoxFuture<'static, Result<String, String>> {
-        match self.handle.api.upgrade().filter(|_| action == upgrade::UPGRADE_ACTION) {
+        match self.database.upgrade().filter(|_| action == upgrade::UPGRADE_ACTION) {
             Some(upgrade) => Box::pin(std::future::ready(upgrade.switch_to_new_binary(node))),
             None => self.handle.admin(action, node),
         }
@@ -539,11 +539,11 @@ impl<D: Database> Cluster for ManagedCluster<D> {
     }
 
     fn node_names(&self) -> Vec<String> {
-        self.handle.api.node_names()
+        self.database.node_names()
     }
 
     fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
-        self.handle.api.generator(plan)
+        self.database.generator(plan)
     }
 
     fn command_environment(&self) -> CommandEnvironment {
@@ -558,7 +558,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
     fn start_command(&self, node: Node, command: &GuestCommand) -> io::Result<Option<Guest>> {
         let guest = self.faults.injector.start_guest(node, command)?;
         if guest.is_none()
-            && self.handle.api.may_complete(node)
+            && self.database.may_complete(node)
             && !self.unresponsive().contains(&node)
         {
             return Err(io::Error::other(
@@ -577,7 +577,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
     fn patience(&self) -> Duration {
         // Allow at least twice the initial startup time: a restarting node shows no progress, and
         // on a busy machine a restart can take as long as the first start.
-        self.handle.api.recovery_timeout().max(2 * self.startup_duration)
+        self.database.recovery_timeout().max(2 * self.startup_duration)
     }
 
     fn processes(&self) -> Vec<(Node, u32)> {
@@ -585,7 +585,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
     }
 
     fn take_findings(&self) -> Vec<Finding> {
-        let database = &self.handle.api;
+        let database = &*self.database;
         for finding in database.take_findings() {
             self.faults
                 .monitor
@@ -598,7 +598,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         Box::pin(async {
-            let (database, endpoints) = (&self.handle.api, self.handle.members.current());
+            let (database, endpoints) = (&*self.database, self.handle.members.current());
             database.undo_interrupted_admin_action(&endpoints).await;
             if let Some(why) = self.restarts.unfinished() {
                 return Err(Unsettled { why, state: 0 });
@@ -643,9 +643,9 @@ impl<D: Database> Cluster for ManagedCluster<D> {
                 let all = || endpoints.iter().map(|endpoint| endpoint.node).collect();
                 members.push(Member {
                     node: endpoint.node,
-                    leads: self.handle.api.has_leader().then_some(status.leads),
+                    leads: self.database.has_leader().then_some(status.leads),
                     term: status.term,
-                    voters: self.handle.api.voters(*endpoint).await.unwrap_or_else(all),
+                    voters: self.database.voters(*endpoint).await.unwrap_or_else(all),
                     learners: Vec::new(),
                     damaged: false,
                 });
@@ -659,11 +659,11 @@ impl<D: Database> Cluster for ManagedCluster<D> {
         | Task::Remove(target)
         | Task::Retire(target)
         | Task::Transfer(target)) = task;
-        let endpoint = |node| endpoint(self.faults.injector.hosts(), &self.handle.api, node);
+        let endpoint = |node| endpoint(self.faults.injector.hosts(), &*self.database, node);
         let (at, target) = (endpoint(node), endpoint(target));
         let request =
             MembershipRequest { at, task, target, members: self.handle.members.current() };
-        let response = self.handle.api.change_members(request, &self.directory);
+        let response = self.database.change_members(request, &self.directory);
         let (members, monitor) = (self.handle.members.clone(), self.faults.monitor.clone());
         if matches!(task, Task::Remove(_) | Task::Retire(_)) {
             // Mark the node as a non-member now, so that its exit is not reported as a crash. It
@@ -711,7 +711,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
     fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async {
             self.supervision.save_warning(&self.directory);
-            self.handle.api.heal_custom_faults().await;
+            self.database.heal_custom_faults().await;
             self.supervision
                 .save_reached_crash_points(self.faults.injector.hosts(), &self.directory);
             if self.preserves_data && self.has_disks {
@@ -727,7 +727,7 @@ impl<D: Database> Cluster for ManagedCluster<D> {
                     .for_each(|(_, data)| _ = node_data::copy(data, &preserved_data_path(data)));
             }
             // Nodes that did not shut down cleanly were killed, so errors need no handling.
-            let waits = self.preserves_data || self.handle.api.needs_clean_exit();
+            let waits = self.preserves_data || self.database.needs_clean_exit();
             let grace = if waits { SHUTDOWN_TIMEOUT } else { Duration::ZERO };
             let _ = self.faults.injector.stop(grace).await;
             drop(self.jobs);

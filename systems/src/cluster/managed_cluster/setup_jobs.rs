@@ -28,7 +28,7 @@ struct Job {
 
 fn spawn(
     hosts: &Hosts,
-    database: &impl Database,
+    database: &dyn Database,
     node: Node,
     launch: Launch,
 ) -> Result<NodeProcess, SystemError> {
@@ -42,7 +42,7 @@ impl SetupJobs {
     pub(super) fn start(
         &mut self,
         hosts: &Hosts,
-        database: &impl Database,
+        database: &dyn Database,
         node: Node,
         launch: Launch,
     ) -> Result<(), SystemError> {
@@ -56,7 +56,7 @@ impl SetupJobs {
     pub(super) fn poll(
         &mut self,
         hosts: &Hosts,
-        database: &impl Database,
+        database: &dyn Database,
     ) -> Result<Option<(Node, ExitStatus)>, SystemError> {
         for Job { process, first_start, last_start } in &mut self.0 {
             let node = process.node();

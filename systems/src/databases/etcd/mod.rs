@@ -268,7 +268,7 @@ impl System for Etcd {
                 extra_settings,
                 membership_lock,
             };
-            let cluster = ManagedCluster::start(gateway, plan, directory).await?;
+            let cluster = ManagedCluster::start(Arc::new(gateway), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

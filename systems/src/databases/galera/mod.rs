@@ -209,7 +209,7 @@ impl System for Galera {
             let padding = Padding::of(&self.common, plan);
             let galera = Galera { padding, ..self.with_paths_and_config()? };
             galera.common.program.iter().try_for_each(|it| TUNING.check(&self.common, it))?;
-            let cluster = ManagedCluster::start(galera, plan, directory).await?;
+            let cluster = ManagedCluster::start(Arc::new(galera), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

@@ -308,7 +308,7 @@ impl System for Nats {
                 has_logs,
                 last_sequence: Arc::default(),
             };
-            let cluster = ManagedCluster::start(servers, plan, directory).await?;
+            let cluster = ManagedCluster::start(Arc::new(servers), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

@@ -221,7 +221,7 @@ impl System for Patroni {
             let (options, clients) = (SqlOptions::new(&self.common, plan), plan.concurrency);
             let servers =
                 PatroniCluster { binaries, patroni: self.clone(), config, http, options, clients };
-            let cluster = ManagedCluster::start(servers, plan, directory).await?;
+            let cluster = ManagedCluster::start(Arc::new(servers), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

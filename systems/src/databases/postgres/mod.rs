@@ -199,7 +199,7 @@ impl System for Postgres {
             note_level(self.level);
             let (options, clients) = (SqlOptions::new(&self.common, plan), plan.concurrency);
             let server = Server { bin_dir, level: self.level, config, options, clients };
-            let cluster = ManagedCluster::start(server, plan, directory).await?;
+            let cluster = ManagedCluster::start(Arc::new(server), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

@@ -214,7 +214,7 @@ impl System for RabbitMq {
             };
             let servers =
                 RabbitCluster { settings: self.clone(), program, config, drained, client };
-            let cluster = ManagedCluster::start(servers, plan, directory).await?;
+            let cluster = ManagedCluster::start(Arc::new(servers), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

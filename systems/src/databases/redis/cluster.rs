@@ -121,7 +121,7 @@ impl System for RedisCluster {
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
             let cluster = ManagedCluster::start(
-                RedisCluster(self.0.with_paths_and_config(&CLUSTER_TUNING, plan)?),
+                Arc::new(RedisCluster(self.0.with_paths_and_config(&CLUSTER_TUNING, plan)?)),
                 plan,
                 directory,
             )

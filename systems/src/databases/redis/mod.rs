@@ -208,7 +208,7 @@ impl System for Redis {
                 is_standalone: plan.nodes == 1,
                 ..self.with_paths_and_config(&TUNING, plan)?
             };
-            let cluster = ManagedCluster::start(redis, plan, directory).await?;
+            let cluster = ManagedCluster::start(Arc::new(redis), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

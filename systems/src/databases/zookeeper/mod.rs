@@ -212,7 +212,7 @@ impl System for ZooKeeper {
             let (sync, padding) = (self.sync, Padding::of(&self.common, plan));
             let servers =
                 ZooKeeperEnsemble { sync, padding, chosen, extra_settings, java, jar, config };
-            let cluster = ManagedCluster::start(servers, plan, directory).await?;
+            let cluster = ManagedCluster::start(Arc::new(servers), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

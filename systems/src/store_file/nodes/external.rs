@@ -24,13 +24,13 @@ use tokio::task::JoinSet;
 use super::crash_detection::{CrashDetector, PortState, probe};
 use super::faults::CommandFaultInjector;
 use super::request_stats::RequestStats;
-use crate::client::api::{ClusterHandle, Connection, DatabaseApi, Endpoint};
+use crate::client::api::{ClusterHandle, Connection, Endpoint};
 use crate::cluster::monitor::Rules;
 use crate::store_file::clients::smoke_test_filter::map_watch_event_keys;
 
 /// A cluster that was already running before the test.
-pub(crate) struct ExternalCluster<A> {
-    handle: ClusterHandle<A>,
+pub(crate) struct ExternalCluster {
+    handle: ClusterHandle,
     faults: CommandFaultInjector,
     traffic: RequestStats,
     ports: CrashDetector,
@@ -50,9 +50,9 @@ struct ActiveFault {
     effect: Option<String>,
 }
 
-impl<A: DatabaseApi> ExternalCluster<A> {
+impl ExternalCluster {
     pub(crate) fn new(
-        handle: ClusterHandle<A>,
+        handle: ClusterHandle,
         faults: CommandFaultInjector,
         traffic: RequestStats,
         rules: Rules,
@@ -173,7 +173,7 @@ async fn describe_closed_port(endpoints: &[Endpoint]) -> Option<String> {
     None
 }
 
-impl<A: DatabaseApi> Cluster for ExternalCluster<A> {
+impl Cluster for ExternalCluster {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         self.handle.client(number, process)
     }

@@ -1,6 +1,7 @@
 //! Tests the reasons that a cluster gives for not recovering, and its judgement of survivors.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rashomon_harness::run::Recovery;
 use rashomon_harness::system::{BoxFuture, SystemError};
@@ -14,7 +15,6 @@ use crate::client::api::{
 
 /// A cluster with one character per node: `L` leads, `f` follows, `b` is behind, `e` has no leader,
 /// `m` has lost its data and `.` refuses connections.
-#[derive(Clone)]
 struct Scripted {
     design: &'static str,
     nodes: &'static str,
@@ -50,11 +50,11 @@ impl DatabaseApi for Scripted {
     }
 }
 
-fn cluster(design: &'static str, nodes: &'static str) -> (ClusterHandle<Scripted>, BTreeSet<Node>) {
+fn cluster(design: &'static str, nodes: &'static str) -> (ClusterHandle, BTreeSet<Node>) {
     let all: BTreeSet<Node> = Node::first(nodes.len() as u16).collect();
     let endpoints = all.iter().map(|&node| Endpoint { node, address: ([127, 0, 0, 1], 0).into() });
     let handle = ClusterHandle {
-        api: Scripted { design, nodes },
+        api: Arc::new(Scripted { design, nodes }),
         members: SharedMembership::new(endpoints.collect(), BTreeSet::new()),
         leader_claims: Default::default(),
         timeout: Duration::ZERO,
