@@ -1,14 +1,14 @@
-//! The anomalies that a system's documentation describes. They are matched as known issues.
+//! The anomalies that a system's documentation describes, and the violations that they match.
 
 use std::{fs, io};
 
 use rashomon_checker::history::History;
 use serde::{Deserialize, Serialize};
 
+use super::fault_kinds::{self, Kinds};
+use super::violation::{Violation, Waiver, symptoms};
 use crate::results::{Results, VerdictKind};
 use crate::run::run_dir::RunDir;
-use crate::search::campaign::Record;
-use crate::search::triage::{Evidence, KnownIssue, Violation, Waiver, fault_kinds, symptoms};
 
 /// An anomaly that the system's documentation describes. It is shown to the user only if a run has
 /// a violation of the same kind.
@@ -74,49 +74,48 @@ impl Caveat {
         fs::write(directory.caveats(), serde_json::to_vec(caveats)?)
     }
 
-    /// Returns the known issue that this caveat describes.
-    fn to_known_issue(&self) -> KnownIssue {
-        let (symptom, outage) = match self.symptom {
-            Symptom::StaleRead => (symptoms::STALE_READ, None),
-            Symptom::LostWrite => (symptoms::LOST_WRITE, None),
-            Symptom::NoRecovery => (symptoms::NOT_RECOVERED, Some(fault_kinds::MAJORITY_DOWN)),
+    /// Reads the documented anomalies that were saved in the run directory.
+    pub(crate) fn load(directory: &RunDir) -> Vec<Caveat> {
+        // Treat a missing or truncated file as empty, so that it cannot prevent the verdict from
+        // being reported.
+        let file = fs::read(directory.caveats()).unwrap_or_default();
+        serde_json::from_slice(&file).unwrap_or_default()
+    }
+
+    /// Returns the waiver of `violation`, from a run with `events`, if this caveat covers it. A
+    /// store that can lose writes in a power loss can lose anything else too, so such a caveat
+    /// covers every symptom. Its waiver blames the power loss.
+    pub(crate) fn waiver(&self, violation: &Violation, events: &Kinds) -> Option<Waiver> {
+        let mut waiver = Waiver { is_documented: true, ..Waiver::because(&self.text) };
+        if self.trigger == Some(Trigger::PowerLoss) {
+            waiver.blames.insert(fault_kinds::POWER_LOSS.to_owned());
+            return self.is_triggered(violation, events).then_some(waiver);
+        }
+        self.describes(violation, events).then_some(waiver)
+    }
+
+    /// Returns whether `violation`, from a run with `events`, is the documented anomaly.
+    fn describes(&self, violation: &Violation, events: &Kinds) -> bool {
+        let symptom = match self.symptom {
+            Symptom::StaleRead => symptoms::STALE_READ,
+            Symptom::LostWrite => symptoms::LOST_WRITE,
+            Symptom::NoRecovery => symptoms::NOT_RECOVERED,
         };
+        violation.is_named(symptom) && self.is_triggered(violation, events)
+    }
+
+    /// Returns whether everything that the anomaly needs is among the faults before `violation`, or
+    /// among the run's `events`.
+    fn is_triggered(&self, violation: &Violation, events: &Kinds) -> bool {
         let trigger = self.trigger.map(|trigger| match trigger {
             Trigger::Partition => fault_kinds::LINK,
             Trigger::Failover => fault_kinds::FAILOVER,
             Trigger::PowerLoss => fault_kinds::POWER_LOSS,
         });
-        let faults = trigger.into_iter().chain(outage).map(str::to_owned).collect();
-        KnownIssue { symptoms: vec![symptom.to_owned()], faults, ..KnownIssue::default() }
+        let outage = (self.symptom == Symptom::NoRecovery).then_some(fault_kinds::MAJORITY_DOWN);
+        let occurred = &violation.faults | events;
+        trigger.into_iter().chain(outage).all(|kind| fault_kinds::contains(&occurred, kind))
     }
-
-    /// Waives the violations in `evidence` that the caveats saved in `directory` describe. A store
-    /// that can lose writes in a power loss can lose anything else too, so such a caveat covers
-    /// every symptom. Its waiver blames the power loss.
-    pub(crate) fn waive(directory: &RunDir, evidence: &mut Evidence, record: &mut Record) {
-        let caveats = load_caveats(directory);
-        evidence.waive(record, |violation, evidence| {
-            let waiver = |caveat: &Caveat| {
-                let (mut issue, mut waiver) =
-                    (caveat.to_known_issue(), Waiver::because(&caveat.text));
-                if caveat.trigger == Some(Trigger::PowerLoss) {
-                    issue.symptoms = vec![symptoms::ANY.to_owned()];
-                    waiver.blames.insert(fault_kinds::POWER_LOSS.to_owned());
-                }
-                issue
-                    .matches(violation, evidence, None)
-                    .then_some(Waiver { is_documented: true, ..waiver })
-            };
-            caveats.iter().filter_map(waiver).min_by_key(|it| it.blames.len())
-        });
-    }
-}
-
-fn load_caveats(directory: &RunDir) -> Vec<Caveat> {
-    // Treat a missing or truncated file as empty, so that it cannot prevent the verdict from being
-    // reported.
-    let file = fs::read(directory.caveats()).unwrap_or_default();
-    serde_json::from_slice(&file).unwrap_or_default()
 }
 
 /// Returns the descriptions of the documented anomalies, saved in `directory`, that match the
@@ -126,14 +125,13 @@ pub(crate) fn matching_caveats(
     results: &Results,
     history: Option<&History>,
 ) -> Vec<String> {
-    let mut evidence = Evidence::of(results, history);
-    evidence.violations.retain(|it| !it.follows_loss);
-    if let Some(row) = results.explained().filter(|_| results.verdict == VerdictKind::Valid) {
-        evidence.violations = Violation::of_unclaimed(row, results);
-    }
-    let applies = |caveat: &Caveat| {
-        let issue = caveat.to_known_issue();
-        evidence.counted().any(|violation| issue.matches(violation, &evidence, None))
+    let mut violations = match results.explained() {
+        Some(row) if results.verdict == VerdictKind::Valid => Violation::of_unclaimed(row, results),
+        _ => Violation::all(results, history),
     };
-    load_caveats(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
+    violations.retain(|violation| !violation.follows_loss && violation.waiver.is_none());
+    let events = fault_kinds::events_of_run(results, history);
+    let applies =
+        |caveat: &Caveat| violations.iter().any(|violation| caveat.describes(violation, &events));
+    Caveat::load(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
 }

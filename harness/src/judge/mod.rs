@@ -9,8 +9,11 @@ pub mod cause;
 mod caveat;
 mod coverage;
 pub(crate) mod evidence;
+pub(crate) mod fault_kinds;
 mod long_runs;
 mod outage;
+pub(crate) mod signature;
+pub(crate) mod violation;
 pub(crate) mod warnings;
 
 use std::fs;
@@ -39,7 +42,6 @@ pub(crate) use caveat::matching_caveats;
 pub use caveat::{Caveat, Trigger};
 pub use coverage::{coverage, functions};
 pub use long_runs::Digest;
-pub(crate) use outage::majority_was_down;
 #[doc(hidden)]
 pub use warnings::is_about_coverage;
 

@@ -13,7 +13,7 @@ use rashomon_nemesis::{Action, Node};
 use crate::results::{Coverage, Results};
 
 /// Returns whether more than half of the nodes were down at the same time.
-pub(crate) fn majority_was_down(results: &Results, history: &History) -> bool {
+pub(super) fn majority_was_down(results: &Results, history: &History) -> bool {
     let down = max_nodes_down(&results.coverage, history, results.plan.concurrency);
     let names = results.coverage.node_names();
     2 * down > Node::first(results.plan.nodes).filter(|node| names.is_counted(*node)).count()

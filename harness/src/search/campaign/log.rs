@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::plan::{Cell, Plan, Shard};
-use super::record::Record;
+use super::plan::{Plan, Shard};
+use super::{Cell, Record};
 use crate::run_files::version::Versioned;
 use crate::search::triage::Line;
 use crate::text::text_file;
@@ -331,9 +331,9 @@ fn read_json_lines<T: DeserializeOwned>(file: &Path) -> Result<Vec<T>, LogError>
 
 #[cfg(test)]
 mod tests {
+    use super::super::Ending;
     use super::super::Summary;
     use super::super::plan::tests::plan;
-    use super::super::record::Ending;
     use super::*;
 
     fn valid_record(plan: &Plan, seed: u64) -> Record {

@@ -8,7 +8,6 @@
 //! | module | purpose |
 //! |---|---|
 //! | `plan` | lists the runs and assigns them to shards |
-//! | `record` | the result of one run |
 //! | `log` | the files of a campaign |
 //! | `summary` | the verdict, and violations grouped by kind |
 //! | `triaged` | the summary with violations grouped by their evidence |
@@ -20,14 +19,12 @@
 mod log;
 mod missing_shards;
 mod plan;
-mod record;
 mod summary;
 mod trend;
 mod triaged;
 
 pub use log::{Loaded, Log, LogError};
-pub use plan::{Cell, Part, Plan, Shard, ShardError, Slot};
-pub use record::{Ending, Record, Signature};
+pub use plan::{Part, Plan, Shard, ShardError, Slot};
 pub use summary::{Counts, Example, InconclusiveRuns, Kind, Row, Summary, runs_of, runs_of_shard};
 pub use trend::{Past, Trend};
 #[doc(hidden)]
@@ -35,3 +32,5 @@ pub use triaged::{Identified, Triaged, lines_of_shard};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::campaign::*;
+pub use crate::judge::signature::Signature;
+pub use crate::search::triage::record::{Cell, Ending, Record};

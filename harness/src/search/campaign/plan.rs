@@ -7,48 +7,7 @@ use rashomon_nemesis::verbs;
 use serde::{Deserialize, Serialize};
 
 use crate::search::comparison::plan::Mode;
-
-/// One cell of a campaign's test matrix: a combination of store, workload and fault kinds. Each
-/// cell is run with every seed.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Cell {
-    /// The store with its settings.
-    pub store: String,
-    /// The planted bug, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub bug: Option<String>,
-    /// Name of the workload.
-    pub workload: String,
-    /// The fault kinds, as the user specified them.
-    pub faults: String,
-}
-
-impl Cell {
-    /// Returns the store, workload and faults of a single run.
-    #[doc(hidden)]
-    pub fn of(plan: &crate::plan::Plan) -> Self {
-        let (workload, faults) = (plan.workload.to_string(), plan.faults.kinds().to_string());
-        Cell { store: plan.store.clone(), bug: plan.bug.clone(), workload, faults }
-    }
-
-    /// Value of [`Cell::faults`] that marks a campaign as a hunt.
-    pub(crate) const HUNT: &'static str = "hunt";
-
-    #[doc(hidden)]
-    pub fn is_hunt(&self) -> bool {
-        self.faults == Cell::HUNT
-    }
-
-    /// Returns the store's name, followed by its planted bug if it has one.
-    pub fn system(&self) -> String {
-        let store = crate::plan::as_given(&self.store);
-        match &self.bug {
-            Some(bug) => format!("{store} with {bug}"),
-            None => store.to_owned(),
-        }
-    }
-}
+use crate::search::triage::record::Cell;
 
 /// One combination of store, workload and faults (a [`Cell`]), with the command that runs it.
 #[derive(Clone, Debug, Eq, Serialize, Deserialize)]

@@ -7,9 +7,9 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::log::{Loaded, LogError, write_shard_summary};
-use super::plan::{Cell, Plan, Shard, Slot};
-use super::record::{Ending, Record, Signature};
+use super::plan::{Plan, Shard, Slot};
 use super::trend::{Past, Trend};
+use super::{Cell, Ending, Record, Signature};
 use crate::search::comparison::hierarchy::Interval;
 use crate::search::comparison::plan::Mode;
 use crate::search::triage::{self, Identity, Run};

@@ -117,7 +117,7 @@ impl Summary {
 #[cfg(test)]
 mod tests {
     use super::super::plan::tests::plan;
-    use super::super::record::{Ending, Record, Signature};
+    use super::super::{Ending, Record, Signature};
     use super::super::{Plan, Shard};
     use super::*;
 

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::Ending;
 use super::plan::{Plan, Shard};
-use super::record::Ending;
 use super::summary::{Summary, group_violations, shard_records_by_slot};
 use crate::search::triage::{Identity, KnownIssues, Leftovers, Line, Run, Severity};
 

@@ -16,8 +16,8 @@ use super::timeline::Timeline;
 use super::timeline::step::{Step, StepExt};
 use super::trial::{Setup, Trial};
 use super::violation_group::{Trigger, ViolationGroup};
+use crate::judge::fault_kinds::Kinds;
 use crate::search::campaign::{Ending, Record, Signature};
-use crate::search::triage::fault_kinds::Kinds;
 use crate::search::triage::{self, Evidence, Group, Identity, KnownIssues, Line, Run, Severity};
 
 /// One line of a hunt's log, which describes one run. After a run's violation has been minimised,
@@ -337,7 +337,7 @@ impl Hunt {
         let mut pending: Vec<_> =
             examples.map(|it| (it, symptoms.insert(&it.record.kind))).collect();
         pending.retain(|(entry, _)| !entry.is_minimised());
-        pending.sort_by_key(|(_, is_new)| !is_new);
+        rashomon_checker::sort::by(&mut pending, |(_, is_new)| !is_new);
         pending
     }
 

@@ -6,8 +6,8 @@ use rashomon_nemesis::CrashPoint;
 
 use super::state::Entry;
 use super::trial::{Setup, Trial};
+use crate::judge::fault_kinds::{self, Kinds};
 use crate::search::campaign::Ending;
-use crate::search::triage::fault_kinds::{self, Kinds};
 use crate::search::triage::{Group, Identity};
 
 /// The runs and reruns of one finding.

@@ -8,17 +8,19 @@ use rashomon_checker::linearizability::Options;
 use rashomon_checker::verdict::{Counterexample, Finding, FindingKind, Findings};
 use serde::{Deserialize, Serialize};
 
-use super::fault_kinds::{self, Kinds};
 use super::groups::Run;
-use super::templates::{self, Hash, Ordinary};
-use super::violation::{Violation, Waiver, symptoms, without_consequences};
+use super::node_logs::{self, Ordinary};
+use super::record::{Ending, Record};
 use crate::guarantees::LINEARIZABLE;
-use crate::judge::{Judged, Scope, judge_events, majority_was_down};
+use crate::judge::fault_kinds::{self, Kinds};
+use crate::judge::signature::Signature;
+use crate::judge::violation::{Violation, Waiver, symptoms, without_consequences};
+use crate::judge::{Caveat, Judged, Scope, judge_events};
 use crate::logs::fatal::is_fatal_line;
+use crate::logs::templates::{self, Hash};
 use crate::plan::as_given;
 use crate::results::{Results, VerdictKind};
 use crate::run::run_dir::RunDir;
-use crate::search::campaign::{Ending, Record, Signature};
 
 /// Number of log lines that are kept of a run with a violation.
 const LINES_MAX: usize = 24;
@@ -62,16 +64,12 @@ pub struct Evidence {
 impl Evidence {
     /// Extracts the violations and faults from the `results` of a run with `history`.
     pub fn of(results: &Results, history: Option<&History>) -> Self {
-        let failover = (results.coverage.leaders.len() > 1).then_some(fault_kinds::FAILOVER);
-        let outage = history
-            .filter(|it| results.recovery.missing.is_some() && majority_was_down(results, it));
-        let events = failover.into_iter().chain(outage.map(|_| fault_kinds::MAJORITY_DOWN));
         Evidence {
             store: as_given(&results.plan.store).to_owned(),
             workload: results.plan.workload.name.to_owned(),
             violations: Violation::all(results, history),
             faults: fault_kinds::of_run(&results.coverage.faults, u64::MAX),
-            events: events.map(str::to_owned).collect(),
+            events: fault_kinds::events_of_run(results, history),
             ..Evidence::default()
         }
     }
@@ -135,7 +133,7 @@ impl Evidence {
     /// Adds the unusual lines in the logs of `run`, whose result is `record`. The templates of a
     /// valid run are added to `ordinary`.
     pub fn add_logs(&mut self, run: &RunDir, record: &Record, ordinary: &Ordinary) {
-        let mut lines = templates::distinct_lines(run);
+        let mut lines = node_logs::distinct_lines(run);
         let shorten = |line: &str| -> String {
             let is_long = line.len() > LINE_LENGTH_MAX;
             let line = if is_long { templates::message(line) } else { line.to_owned() };
@@ -155,7 +153,7 @@ impl Evidence {
             ordinary.extend(&self.templates);
         } else if !self.violations.is_empty() {
             self.templates = lines.iter().map(|(hash, _)| *hash).collect();
-            lines.sort_by_cached_key(|(_, line)| !templates::is_warning(line));
+            lines.sort_by_cached_key(|(_, line)| !node_logs::is_warning(line));
             self.lines = lines.iter().take(LINES_MAX).map(|it| (it.0, shorten(&it.1))).collect();
         }
     }
@@ -198,6 +196,17 @@ impl Evidence {
         record.why = format!("{reason}: {}", record.why);
         self.update(record);
         true
+    }
+
+    /// Waives the violations that the caveats saved in `directory` describe. Of several matching
+    /// caveats, one that blames no fault is preferred.
+    pub(crate) fn waive_documented(&mut self, directory: &RunDir, record: &mut Record) {
+        let caveats = Caveat::load(directory);
+        self.waive(record, |violation, evidence| {
+            let waivers =
+                caveats.iter().filter_map(|caveat| caveat.waiver(violation, &evidence.events));
+            waivers.min_by_key(|waiver| waiver.blames.len())
+        });
     }
 
     /// Undoes [`KnownIssues::waive`](super::KnownIssues::waive).

@@ -12,12 +12,13 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use rashomon_checker::verdict::FindingKind;
 
 use super::evidence::Evidence;
-use super::fault_kinds::{self, Kinds};
 use super::identity::{Basis, Identity};
-use super::templates::{self, Hash};
-use super::violation::{Severity, Violation, is_part_of};
+use super::node_logs;
+use super::record::{Ending, Record};
 use crate::guarantees::LINEARIZABLE;
-use crate::search::campaign::{Ending, Record};
+use crate::judge::fault_kinds::{self, Kinds};
+use crate::judge::violation::{Severity, Violation, is_part_of};
+use crate::logs::templates::{self, Hash};
 
 /// Number of valid runs without which the absence of a log line means nothing.
 const BASELINE_RUNS_MIN: usize = 3;
@@ -122,7 +123,7 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
     }
     let clusters = clusters.into_iter().map(|it| (it.basis, it.members));
     let group = |(basis, mut members): (Basis, Vec<&Failure<'_>>)| {
-        members.sort_by_key(|it| it.index);
+        rashomon_checker::sort::by(&mut members, |member| member.index);
         members.dedup_by_key(|it| it.index);
         let runs = members.iter().map(|it| it.index).collect();
         let identity = Identity::of(basis, &members);
@@ -131,7 +132,9 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
         Group { worst_runs: worst.map(|it| it.index).collect(), identity, runs }
     };
     let mut groups: Vec<Group> = keyed.into_iter().chain(clusters).map(group).collect();
-    groups.sort_by_key(|it| (Reverse(it.identity.severity()), it.runs[0]));
+    rashomon_checker::sort::by(&mut groups, |group| {
+        (Reverse(group.identity.severity()), group.runs[0])
+    });
     groups
 }
 
@@ -221,7 +224,7 @@ impl<'a> Baseline<'a> {
             });
         // Of equally good lines, the one that was logged first is closest to the cause.
         let best = candidates
-            .min_by_key(|(line, with)| (Reverse(with.len()), !templates::is_warning(line)));
+            .min_by_key(|(line, with)| (Reverse(with.len()), !node_logs::is_warning(line)));
         best.map(|(line, with)| (line.clone(), with))
     }
 
@@ -229,7 +232,7 @@ impl<'a> Baseline<'a> {
     /// `with` are the failures that logged it, and `without` the others.
     fn identifies(&self, line: &str, with: &[&Failure<'_>], without: &[&Failure<'_>]) -> bool {
         let origins = BTreeSet::from_iter(with.iter().map(|it| it.origin));
-        let is_repeated = origins.len() > 1 || with.len() > 1 && templates::is_warning(line);
+        let is_repeated = origins.len() > 1 || with.len() > 1 && node_logs::is_warning(line);
         let is_refuted_by = |rerun: &&Failure<'_>| {
             with.iter().any(|it| {
                 it.origin == rerun.origin && !it.guarantees().is_disjoint(&rerun.guarantees())

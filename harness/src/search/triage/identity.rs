@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_checker::verdict::FindingKind;
 
 use super::evidence::Evidence;
-use super::fault_kinds::{self, Kinds};
 use super::groups::Failure;
 use super::known::KnownIssue;
-use super::templates;
-use super::violation::{Severity, Violation, crash_key, is_part_of, symptoms};
+use crate::judge::fault_kinds::{self, Kinds};
+use crate::judge::signature::Signature;
+use crate::judge::violation::{Severity, Violation, crash_key, is_part_of, symptoms};
 use crate::logs::fatal::Fatal;
-use crate::search::campaign::Signature;
+use crate::logs::templates;
 
 /// Number of characters of a log line in a title.
 const TITLE_LINE_MAX: usize = 110;
@@ -88,7 +88,9 @@ impl Identity {
         }
         let mut symptoms = Vec::from_iter(symptoms.into_values());
         let is_first = |it: &Violation| it.signature == members[0].worst().signature;
-        symptoms.sort_by_key(|(it, runs)| Reverse((it.severity, *runs, is_first(it))));
+        rashomon_checker::sort::by(&mut symptoms, |(symptom, runs)| {
+            Reverse((symptom.severity, *runs, is_first(symptom)))
+        });
         let settings = members.iter().map(|it| it.evidence.settings());
         let has_doubtful_line = matches!(&basis, Basis::Line(line) if {
             let hash = templates::hash(line);

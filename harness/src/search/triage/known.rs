@@ -11,38 +11,33 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::evidence::{self, Evidence, Line};
-use super::fault_kinds::{self, Kinds};
-use super::templates;
-use super::violation::symptoms::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ};
-use super::violation::{Severity, Violation, Waiver};
+use super::node_logs;
+use super::record::Record;
+use crate::judge::fault_kinds::{self, Kinds};
+use crate::judge::violation::symptoms::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ};
+use crate::judge::violation::{Severity, Violation, Waiver};
 use crate::logs::fatal::is_fatal_line;
 use crate::run::run_dir::RunDir;
-use crate::search::campaign::Record;
 use crate::text::text_file;
 
 /// A known issue. A violation matches if it meets every condition.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KnownIssue {
-    pub(crate) name: String,
-    pub(crate) link: String,
+pub(super) struct KnownIssue {
+    name: String,
+    link: String,
     /// The violation has one of these symptoms.
-    pub(crate) symptoms: Vec<String>,
+    symptoms: Vec<String>,
     /// Each pattern matches a log line.
-    pub(crate) log: Vec<Regex>,
+    log: Vec<Regex>,
     /// Each of these kinds of fault took effect before the violation.
-    pub(crate) faults: Vec<String>,
-    pub(crate) store: Option<String>,
-    pub(crate) settings: Kinds,
+    faults: Vec<String>,
+    store: Option<String>,
+    settings: Kinds,
 }
 
 impl KnownIssue {
     /// Returns whether `violation`, from a run with `evidence` and the directory `run`, matches.
-    pub(crate) fn matches(
-        &self,
-        violation: &Violation,
-        evidence: &Evidence,
-        run: Option<&RunDir>,
-    ) -> bool {
+    fn matches(&self, violation: &Violation, evidence: &Evidence, run: Option<&RunDir>) -> bool {
         // In a run with several crashes, the logs do not say which line belongs to which.
         let is_crash = |it: &&Violation| it.severity == Severity::Crash || !it.fatal.is_empty();
         let is_one_of_several =
@@ -50,7 +45,7 @@ impl KnownIssue {
         let is_logged = |pattern: &Regex| {
             let fatal = evidence.violations.iter().flat_map(|it| &it.fatal);
             let stored = fatal.chain(evidence.lines.iter().map(|(_, line)| line)).cloned();
-            let mut lines = stored.chain(run.into_iter().flat_map(templates::all_lines));
+            let mut lines = stored.chain(run.into_iter().flat_map(node_logs::all_lines));
             // A fatal line that is not the crash's own is from a failure that a node survived.
             let counts = |line: &str| !is_crash(&violation) || !is_fatal_line(line);
             violation.fatal.iter().chain([&violation.why]).any(|line| pattern.is_match(line))

@@ -5,9 +5,8 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `violation` | the separate violations of one run, and their severity |
-//! | `fault_kinds` | the names of the kinds of fault that a violation can need |
-//! | `templates` | log lines without their variable parts |
+//! | `record` | what one run tested, and how it ended |
+//! | `node_logs` | the distinct lines in the nodes' logs |
 //! | `evidence` | what is kept of one run, and the verdict that its waivers leave |
 //! | `groups` | groups runs into findings |
 //! | `identity` | what identifies a finding, and its title |
@@ -15,22 +14,20 @@
 //! | `waived` | lists what did not affect the verdict |
 
 mod evidence;
-pub(crate) mod fault_kinds;
 mod groups;
 mod identity;
 mod known;
-mod templates;
+mod node_logs;
+pub(crate) mod record;
 #[cfg(test)]
 pub(crate) mod tests;
-mod violation;
 mod waived;
 
 pub use evidence::{Evidence, Line};
 pub use groups::{Group, Run, group};
 pub use identity::Identity;
-pub(crate) use known::KnownIssue;
 pub use known::KnownIssues;
-pub use templates::{LogWatch, Ordinary};
-pub use violation::Severity;
-pub(crate) use violation::{Violation, Waiver, symptoms};
+pub use node_logs::{LogWatch, Ordinary};
 pub use waived::{FatalLine, Leftovers, WaivedFinding};
+
+pub use crate::judge::violation::Severity;

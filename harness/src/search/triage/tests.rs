@@ -5,12 +5,13 @@ use std::fs;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 
-use super::fault_kinds::{self, Kinds};
-use super::violation::without_consequences;
+use super::record::{Cell, Ending, Record};
 use super::*;
+use crate::judge::fault_kinds::{self, Kinds};
+use crate::judge::signature::Signature;
+use crate::judge::violation::{Violation, without_consequences};
 use crate::judge::{Caveat, Trigger};
 use crate::run::run_dir::RunDir;
-use crate::search::campaign::{Cell, Ending, Record, Signature};
 
 /// One violation of each kind that a known issue must tell apart.
 const SYMPTOMS: [&str; 11] = [
@@ -467,7 +468,7 @@ fn a_documented_weakness_waives_only_its_symptom_after_its_trigger() {
             SYMPTOMS.iter().flat_map(|it| triggers.map(|trigger| (*it, trigger)))
         {
             let Line { mut record, evidence } = run(1, &[symptom], &format!("{fault} {event}"));
-            Caveat::waive(&directory, &mut evidence.unwrap(), &mut record);
+            evidence.unwrap().waive_documented(&directory, &mut record);
             let expected = fault == needed && (symptom == *own || trigger == Trigger::PowerLoss);
             assert_eq!(record.ending == Ending::Valid, expected, "{caveat:?}, {symptom}, {fault}");
         }
@@ -493,7 +494,7 @@ fn the_pattern_of_a_line_matches_the_line() {
         "thread 'main' panicked at src/lib.rs:3:5:",
         "  tabs\tand   spaces, ünïcode $ ^ \\",
     ] {
-        let pattern = super::templates::pattern(line);
+        let pattern = crate::logs::templates::pattern(line);
         assert!(
             !pattern.is_empty() && regex::Regex::new(&pattern).unwrap().is_match(line),
             "{pattern}"

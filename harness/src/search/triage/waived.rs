@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::groups::Run;
 use super::known::KnownIssues;
-use super::templates;
-use super::violation::Violation;
+use crate::judge::violation::Violation;
+use crate::logs::templates;
 
 /// Number of fatal log lines that are listed.
 const FATAL_LINES_MAX: usize = 10;
@@ -117,10 +117,10 @@ impl Leftovers {
         }
         let limit = FEW_RUNS.max((RARE_SHARE * runs.len() as f64) as usize);
         let mut fatal_lines = Vec::from_iter(fatal.into_values().filter(|it| it.seen <= limit));
-        fatal_lines.sort_by_key(|it| it.seen);
+        rashomon_checker::sort::by(&mut fatal_lines, |line| line.seen);
         fatal_lines.truncate(FATAL_LINES_MAX);
         let mut waived = Vec::from_iter(waived.into_values());
-        waived.sort_by_key(|it| !it.is_known_issue);
+        rashomon_checker::sort::by(&mut waived, |violation| !violation.is_known_issue);
         Leftovers { waived, fatal_lines, unmatched_known_issues: known.unmatched(&matched) }
     }
 }

@@ -6,10 +6,10 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{CrashPoint, SeenPoint};
 
+use crate::judge::fault_kinds::Kinds;
 use crate::search::hunt::summary::PointCounts;
 use crate::search::hunt::timeline::step::{Step, StepExt};
 use crate::search::hunt::trial::{Setup, Trial};
-use crate::search::triage::fault_kinds::Kinds;
 use crate::system::Variation;
 
 /// Maximum number of crash points of one class that a run may aim at.
@@ -251,7 +251,7 @@ impl CrashPointCoverage {
                 ranked.push(((score, rng.random::<u32>()), point, stats, needs));
             }
         }
-        ranked.sort_by_key(|(rank, ..)| *rank);
+        rashomon_checker::sort::by(&mut ranked, |(rank, ..)| *rank);
         let mut queues = PointQueues::default();
         for (_, point, stats, needs) in ranked {
             let PointQueues { calls, code, rare, recovery } = &mut queues;

@@ -14,14 +14,15 @@ use super::coverage::properties::{self, PropertyResult};
 use super::timeline::Timeline;
 use super::timeline::step::{Step, StepExt};
 use crate::guarantees::{Row, Status};
-use crate::judge::{Caveat, Judged, matching_caveats};
+use crate::judge::fault_kinds::{self, Kinds};
+use crate::judge::violation::{Violation, Waiver};
+use crate::judge::{Judged, matching_caveats};
 use crate::results::{Results, VerdictKind};
 use crate::run::crash_points::DISK_ERROR;
 use crate::run::fault_log::FaultSpan;
 use crate::run::run_dir::RunDir;
 use crate::search::campaign::{Ending, Record, Signature};
-use crate::search::triage::fault_kinds::{self, Kinds};
-use crate::search::triage::{Evidence, Ordinary, Severity, Violation, Waiver};
+use crate::search::triage::{Evidence, Ordinary, Severity};
 use crate::system::System;
 use crate::workload::commands::Properties;
 
@@ -88,7 +89,7 @@ impl Outcome {
             outcome.weaknesses = permitted_anomalies(results, &documented);
         }
         let evidence = outcome.evidence(record);
-        Caveat::waive(directory, evidence, record);
+        evidence.waive_documented(directory, record);
         let weakness = |violation: &Violation| {
             let waiver = violation
                 .waiver

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::generate::{NO_FAULTS, RANDOM_WALK};
 use super::timeline::step::StepExt;
+use crate::judge::fault_kinds::POWER_LOSS;
 use crate::plan::{as_given, profile};
-use crate::search::triage::fault_kinds::POWER_LOSS;
 use crate::system::{System, Unsuitable};
 use crate::workload::WorkloadName;
 pub(super) use store_config::{Restriction, StoreConfig, UPGRADE};

@@ -9,10 +9,10 @@ use rashomon_nemesis::{
     NodeSet, Partition, Percent, Pick, Rate, Shutdown, Then, When,
 };
 
+use crate::judge::fault_kinds::POWER_LOSS;
 use crate::plan::Capabilities;
 use crate::search::hunt::coverage::point_coverage::write_to_any_file;
 use crate::search::hunt::timeline::step::{Step, StepExt, millis};
-use crate::search::triage::fault_kinds::POWER_LOSS;
 use crate::system::{Profile, System, Unsuitable, Variation};
 use crate::workload::WorkloadName;
 

@@ -11,7 +11,7 @@ use super::minimise::{Attempts, Phase, Simplification};
 use super::outcome::Outcome;
 use super::timeline::step::{self, Step, StepExt};
 use super::timeline::{COOL_DOWN, Timeline, WARM_UP};
-use crate::search::triage::fault_kinds::{Kinds, POWER_LOSS};
+use crate::judge::fault_kinds::{Kinds, POWER_LOSS};
 
 /// Maximum number of candidates for each way of removing steps.
 const CANDIDATES_MAX: usize = 40;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use rashomon_nemesis::{CrashPoint, Fault, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 
+use crate::judge::fault_kinds::{Kinds, POWER_LOSS};
 use crate::plan::Plan;
-use crate::search::triage::fault_kinds::{Kinds, POWER_LOSS};
 use crate::system::Unsuitable;
 use crate::text::shell::quote;
 use step::{Step, StepExt, millis};
@@ -46,7 +46,7 @@ impl Timeline {
     /// Returns a timeline of these steps, which has time for all of them even if every wait lasts
     /// until its deadline.
     pub(super) fn new(seed: u64, mut steps: Vec<Step>) -> Self {
-        steps.sort_by_key(|step| step.follows);
+        rashomon_checker::sort::by(&mut steps, |step| step.follows);
         let timed = steps.iter().filter(|step| !step.follows && !step.is_background());
         let time = |step: &Step| step.wait().map_or(STEP_TIME + step.end(), |it| millis(it.time));
         let sequence =

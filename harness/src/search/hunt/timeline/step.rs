@@ -6,7 +6,7 @@ use rashomon_nemesis::{
     Directive, Event, Fault, NodeFault, NodeSet, Pick, Role, ScheduleLine, Shutdown, Then, Wait,
 };
 
-use crate::search::triage::fault_kinds;
+use crate::judge::fault_kinds;
 
 pub(crate) type Step = ScheduleLine;
 

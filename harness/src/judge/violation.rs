@@ -14,11 +14,11 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use super::fault_kinds::{self, Kinds};
-use super::templates;
+use super::signature::Signature;
 use crate::guarantees::{LINEARIZABLE, Row, Status};
 use crate::logs::fatal::Fatal;
+use crate::logs::templates;
 use crate::results::{Results, VerdictKind};
-use crate::search::campaign::Signature;
 
 /// The names of symptoms that several guarantees share.
 pub(crate) mod symptoms {
@@ -88,7 +88,7 @@ impl Waiver {
     }
 
     /// Returns the waiver of a finding that the run itself waived, such as a deliberate stop.
-    pub(super) fn expected() -> Self {
+    pub(crate) fn expected() -> Self {
         Waiver::because("expected after the injected faults")
     }
 }
@@ -119,7 +119,7 @@ pub(crate) struct Violation {
 
 impl Violation {
     /// Returns the violations in `results`, the most severe first. Waived findings are included.
-    pub(super) fn all(results: &Results, history: Option<&History>) -> Vec<Self> {
+    pub(crate) fn all(results: &Results, history: Option<&History>) -> Vec<Self> {
         let rows = || results.checked_guarantees().filter(|row| row.verdict == Status::Violated);
         // Linearizability implies these guarantees, and only its first violation is reported.
         let is_implied = |row: &Row| {
@@ -166,7 +166,7 @@ impl Violation {
         all
     }
 
-    pub(super) fn of_row(row: &Row, results: &Results) -> Self {
+    pub(crate) fn of_row(row: &Row, results: &Results) -> Self {
         let is_linearizability = row.guarantee == LINEARIZABLE;
         let counterexample = results.finding.as_ref().filter(|_| is_linearizability);
         let is_durable = |row: &Row| is_durability(row) && row.verdict == Status::Held;
@@ -232,7 +232,7 @@ impl Violation {
 
     /// Returns the text that identifies the violation whatever its symptoms and faults: a crash's
     /// message and top frame, or the name of an internal invariant.
-    pub(super) fn key(&self) -> Option<String> {
+    pub(crate) fn key(&self) -> Option<String> {
         match &self.fatal[..] {
             [line, frames @ ..] => Some(crash_key(line, frames)),
             [] => self.is_root_cause.then(|| self.signature.cause.clone()),
@@ -240,7 +240,7 @@ impl Violation {
     }
 
     /// Returns whether one of the user's assertions or commands has failed.
-    pub(super) fn is_about_property(&self) -> bool {
+    pub(crate) fn is_about_property(&self) -> bool {
         crate::workload::commands::names_property(&self.signature.cause)
     }
 
@@ -262,7 +262,7 @@ impl Violation {
     }
 
     /// Returns whether `name` is the symptom, the anomaly or the violated guarantee.
-    pub(super) fn is_named(&self, name: &str) -> bool {
+    pub(crate) fn is_named(&self, name: &str) -> bool {
         let Signature { guarantee, cause } = &self.signature;
         let anomaly = cause.split(" (").next().unwrap_or_default();
         // Lost writes are not known merely because a weaker violation of their guarantee is.
@@ -278,7 +278,7 @@ impl Violation {
 
     /// Returns what is left of the violation's identity if no log line identifies it. One bug
     /// causes many anomalies, so this is the violated guarantee.
-    pub(super) fn guarantee(&self) -> String {
+    pub(crate) fn guarantee(&self) -> String {
         match self.kind {
             FindingKind::Guarantee if self.severity != Severity::DataLoss => {
                 self.signature.guarantee.clone()
@@ -290,7 +290,7 @@ impl Violation {
 
     /// Returns how a crashed process ended, such as `signal 11`. Without a fatal line, only that
     /// tells a segmentation fault from a deliberate exit.
-    pub(super) fn exit(&self) -> Option<&str> {
+    pub(crate) fn exit(&self) -> Option<&str> {
         EXIT.find(&self.why).filter(|_| self.kind == FindingKind::Crash).map(|it| it.as_str())
     }
 
@@ -309,7 +309,7 @@ impl Violation {
 
     /// Returns whether stored data was lost, stale or diverged. Each workload reports that as a
     /// violation of its own guarantees.
-    pub(super) fn is_about_stored_data(&self) -> bool {
+    pub(crate) fn is_about_stored_data(&self) -> bool {
         let Signature { guarantee, cause } = &self.signature;
         self.severity == Severity::DataLoss
             || [LINEARIZABLE, "convergence"].contains(&&**guarantee)
@@ -331,14 +331,14 @@ impl Violation {
 
 /// Returns the template of a fatal `line`, and the top frame. One bug can be reached from several
 /// callers, so the other frames are left out.
-pub(super) fn crash_key(line: &str, frames: &[String]) -> String {
+pub(crate) fn crash_key(line: &str, frames: &[String]) -> String {
     Vec::from_iter([templates::template(line)].into_iter().chain(frames.first().cloned()))
         .join("\n")
 }
 
 /// Returns whether `key` is `whole`, or lacks only its frame. A node can be stopped while it is
 /// writing its stack trace.
-pub(super) fn is_part_of(key: &str, whole: &str) -> bool {
+pub(crate) fn is_part_of(key: &str, whole: &str) -> bool {
     key == whole || whole.split_once('\n').is_some_and(|(line, _)| line == key)
 }
 
@@ -347,8 +347,15 @@ fn is_durability(row: &Row) -> bool {
 }
 
 /// Sorts `all` by severity, removes repetitions, and marks the consequences of lost writes.
-pub(super) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
-    all.sort_by_key(|it| (it.waiver.is_some(), Reverse(it.severity), it.fatal.is_empty(), it.kind));
+pub(crate) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
+    rashomon_checker::sort::by(&mut all, |violation| {
+        (
+            violation.waiver.is_some(),
+            Reverse(violation.severity),
+            violation.fatal.is_empty(),
+            violation.kind,
+        )
+    });
     let line = |it: &Violation| it.fatal.first().map(|line| templates::template(line));
     let mut kept: Vec<Violation> = Vec::new();
     for mut violation in all {

@@ -5,8 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_checker::history::History;
 use rashomon_nemesis::verbs;
 
+use super::outage::majority_was_down;
+use crate::results::Results;
 use crate::run::fault_log::FaultSpan;
 
 pub(crate) type Kinds = BTreeSet<String>;
@@ -57,13 +60,22 @@ pub(crate) fn of_step(text: &str) -> Option<String> {
 }
 
 /// Returns the kinds of the `faults` that took effect, and began no later than `until_ns`.
-pub(super) fn of_run(faults: &[FaultSpan], until_ns: u64) -> Kinds {
+pub(crate) fn of_run(faults: &[FaultSpan], until_ns: u64) -> Kinds {
     let counts = |it: &&FaultSpan| it.took_effect && it.from_ns <= until_ns;
     let kind = |fault: &FaultSpan| match fault.action() {
         Some(action) => of_step(&action.to_string()),
         None => of_step(&fault.asked),
     };
     faults.iter().filter(counts).filter_map(kind).collect()
+}
+
+/// Returns what the faults of a run led to. Only its `history` can show that a majority was down.
+pub(crate) fn events_of_run(results: &Results, history: Option<&History>) -> Kinds {
+    let has_failover = results.coverage.leaders.len() > 1;
+    let has_outage = results.recovery.missing.is_some()
+        && history.is_some_and(|history| majority_was_down(results, history));
+    let events = [has_failover.then_some(FAILOVER), has_outage.then_some(MAJORITY_DOWN)];
+    events.into_iter().flatten().map(str::to_owned).collect()
 }
 
 /// Returns whether `kinds` has the kind `name`, or one of the family `name`.
@@ -74,7 +86,7 @@ pub(crate) fn contains(kinds: &Kinds, name: &str) -> bool {
 }
 
 /// Returns the kinds that each of `sets` [`contains`].
-pub(super) fn common(sets: &BTreeSet<Kinds>) -> Kinds {
+pub(crate) fn common(sets: &BTreeSet<Kinds>) -> Kinds {
     let all = sets.iter().flatten().map(String::as_str).chain([RESTART]);
     let is_common = |kind: &&str| sets.iter().all(|set| contains(set, kind));
     let mut common = Kinds::from_iter(all.filter(is_common).map(str::to_owned));
@@ -85,13 +97,13 @@ pub(super) fn common(sets: &BTreeSet<Kinds>) -> Kinds {
 }
 
 /// Returns whether `name` is a kind, a family or an event.
-pub(super) fn is_name(name: &str) -> bool {
+pub(crate) fn is_name(name: &str) -> bool {
     let is_named = |verb| name.strip_prefix(verb).is_some_and(|it: &str| !it.is_empty());
     is_named("admin ") || is_named("inject ") || names().contains(verbs::current(name))
 }
 
 /// Returns every fixed name.
-pub(super) fn names() -> BTreeSet<&'static str> {
+pub(crate) fn names() -> BTreeSet<&'static str> {
     let families = FAMILIES.iter().flat_map(|(family, members)| members.iter().chain([family]));
     families.copied().chain(OTHERS).collect()
 }

@@ -1,12 +1,51 @@
-//! The record of one finished run, stored as a line in the campaign log.
+//! The record of one finished run: what it tested, and how it ended.
 
-use std::fmt;
-
-use rashomon_checker::verdict::{Finding, FindingKind};
 use serde::{Deserialize, Serialize};
 
-use super::plan::Cell;
+use crate::judge::signature::Signature;
 use crate::results::{Results, VerdictKind};
+
+/// One cell of a campaign's test matrix: a combination of store, workload and fault kinds. Each
+/// cell is run with every seed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Cell {
+    /// The store with its settings.
+    pub store: String,
+    /// The planted bug, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bug: Option<String>,
+    /// Name of the workload.
+    pub workload: String,
+    /// The fault kinds, as the user specified them.
+    pub faults: String,
+}
+
+impl Cell {
+    /// Returns the store, workload and faults of a single run.
+    #[doc(hidden)]
+    pub fn of(plan: &crate::plan::Plan) -> Self {
+        let (workload, faults) = (plan.workload.to_string(), plan.faults.kinds().to_string());
+        Cell { store: plan.store.clone(), bug: plan.bug.clone(), workload, faults }
+    }
+
+    /// Value of [`Cell::faults`] that marks a campaign as a hunt.
+    pub(crate) const HUNT: &'static str = "hunt";
+
+    #[doc(hidden)]
+    pub fn is_hunt(&self) -> bool {
+        self.faults == Cell::HUNT
+    }
+
+    /// Returns the store's name, followed by its planted bug if it has one.
+    pub fn system(&self) -> String {
+        let store = crate::plan::as_given(&self.store);
+        match &self.bug {
+            Some(bug) => format!("{store} with {bug}"),
+            None => store.to_owned(),
+        }
+    }
+}
 
 /// The outcome of a run. Variants are ordered by priority: the greatest wins when runs are
 /// combined.
@@ -52,80 +91,6 @@ impl From<VerdictKind> for Ending {
             VerdictKind::Unknown => Ending::Unknown,
             VerdictKind::Violation => Ending::Violation,
         }
-    }
-}
-
-/// Value of [`Signature::guarantee`] for a store that did not recover in time.
-const RECOVERY: &str = "recovery";
-
-/// Identifies a kind of violation, for grouping violations across runs.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Signature {
-    /// The violated property: a guarantee, `recovery`, `invariant`, or another kind of finding such
-    /// as `crash`.
-    pub guarantee: String,
-    /// The anomaly that violated the property, such as `stale-read` or `G-single`.
-    pub cause: String,
-}
-
-impl Signature {
-    /// Returns the signature of the run's violation, if it has one.
-    pub fn of(results: &Results) -> Option<Self> {
-        if results.verdict != VerdictKind::Violation {
-            return None;
-        }
-        Some(match (results.findings().decisive(), results.first_violated()) {
-            (Some(finding), Some(row)) if finding.kind == FindingKind::Guarantee => {
-                Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
-            }
-            (Some(finding), _) => Signature::of_finding(finding),
-            (None, _) => Signature::of_finding(&results.unlisted_finding()?),
-        })
-    }
-
-    /// Returns the signature of a violation of which only `finding` is known.
-    pub(crate) fn of_finding(finding: &Finding) -> Self {
-        let (kind, name) = (finding.kind.as_str(), finding.name.as_deref());
-        let (guarantee, cause) = match (finding.kind, name) {
-            (FindingKind::Guarantee, Some(name)) => (name, name),
-            (FindingKind::NotRecovered, None) => (RECOVERY, kind),
-            _ => (kind, name.unwrap_or(kind)),
-        };
-        Signature { guarantee: guarantee.into(), cause: cause.into() }
-    }
-
-    /// Returns a finding that has this signature, with the description `why`.
-    pub(crate) fn to_finding(&self, why: &str) -> Finding {
-        match FindingKind::all().find(|kind| kind.as_str() == self.guarantee) {
-            Some(kind) => Finding::new(kind, why).named(&self.cause),
-            None if self.guarantee == RECOVERY => Finding::new(FindingKind::NotRecovered, why),
-            None => Finding::new(FindingKind::Guarantee, why).named(&self.guarantee),
-        }
-    }
-
-    /// Returns whether the violation is only that the store did not become available in time.
-    pub(crate) fn is_recovery_timeout(&self) -> bool {
-        self.guarantee == RECOVERY
-    }
-
-    /// Returns the signature for a violation of the invariant `name`.
-    pub fn invariant(name: &str) -> Self {
-        Signature { guarantee: "invariant".into(), cause: name.into() }
-    }
-}
-
-impl fmt::Display for Signature {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if crate::workload::commands::names_property(&self.cause) {
-            return f.write_str(&self.cause);
-        }
-        let cause = self.cause.replace('-', " ");
-        if self.cause == self.guarantee {
-            let is_finding = FindingKind::all().any(|kind| kind.as_str() == self.cause);
-            return write!(f, "{cause}{}", if is_finding { "" } else { " violated" });
-        }
-        write!(f, "{cause} ({})", self.guarantee)
     }
 }
 

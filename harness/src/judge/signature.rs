@@ -1,0 +1,82 @@
+//! The name of a kind of violation, which is the same in every run that has it.
+
+use std::fmt;
+
+use rashomon_checker::verdict::{Finding, FindingKind};
+use serde::{Deserialize, Serialize};
+
+use crate::results::{Results, VerdictKind};
+
+/// Value of [`Signature::guarantee`] for a store that did not recover in time.
+const RECOVERY: &str = "recovery";
+
+/// Identifies a kind of violation, for grouping violations across runs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Signature {
+    /// The violated property: a guarantee, `recovery`, `invariant`, or another kind of finding such
+    /// as `crash`.
+    pub guarantee: String,
+    /// The anomaly that violated the property, such as `stale-read` or `G-single`.
+    pub cause: String,
+}
+
+impl Signature {
+    /// Returns the signature of the run's violation, if it has one.
+    pub fn of(results: &Results) -> Option<Self> {
+        if results.verdict != VerdictKind::Violation {
+            return None;
+        }
+        Some(match (results.findings().decisive(), results.first_violated()) {
+            (Some(finding), Some(row)) if finding.kind == FindingKind::Guarantee => {
+                Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
+            }
+            (Some(finding), _) => Signature::of_finding(finding),
+            (None, _) => Signature::of_finding(&results.unlisted_finding()?),
+        })
+    }
+
+    /// Returns the signature of a violation of which only `finding` is known.
+    pub(crate) fn of_finding(finding: &Finding) -> Self {
+        let (kind, name) = (finding.kind.as_str(), finding.name.as_deref());
+        let (guarantee, cause) = match (finding.kind, name) {
+            (FindingKind::Guarantee, Some(name)) => (name, name),
+            (FindingKind::NotRecovered, None) => (RECOVERY, kind),
+            _ => (kind, name.unwrap_or(kind)),
+        };
+        Signature { guarantee: guarantee.into(), cause: cause.into() }
+    }
+
+    /// Returns a finding that has this signature, with the description `why`.
+    pub(crate) fn to_finding(&self, why: &str) -> Finding {
+        match FindingKind::all().find(|kind| kind.as_str() == self.guarantee) {
+            Some(kind) => Finding::new(kind, why).named(&self.cause),
+            None if self.guarantee == RECOVERY => Finding::new(FindingKind::NotRecovered, why),
+            None => Finding::new(FindingKind::Guarantee, why).named(&self.guarantee),
+        }
+    }
+
+    /// Returns whether the violation is only that the store did not become available in time.
+    pub(crate) fn is_recovery_timeout(&self) -> bool {
+        self.guarantee == RECOVERY
+    }
+
+    /// Returns the signature for a violation of the invariant `name`.
+    pub fn invariant(name: &str) -> Self {
+        Signature { guarantee: "invariant".into(), cause: name.into() }
+    }
+}
+
+impl fmt::Display for Signature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if crate::workload::commands::names_property(&self.cause) {
+            return f.write_str(&self.cause);
+        }
+        let cause = self.cause.replace('-', " ");
+        if self.cause == self.guarantee {
+            let is_finding = FindingKind::all().any(|kind| kind.as_str() == self.cause);
+            return write!(f, "{cause}{}", if is_finding { "" } else { " violated" });
+        }
+        write!(f, "{cause} ({})", self.guarantee)
+    }
+}
