@@ -16,7 +16,9 @@ use divan::counter::ItemsCount;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::History;
-use rashomon_checker::consistency::{Finding, Guarantee, Options, atomicity, check, staleness};
+use rashomon_checker::consistency::{
+    Guarantee, GuaranteeResult, Options, atomicity, check, staleness,
+};
 use rashomon_checker::history::{Event, EventType, Process, Value};
 use sizes::sizes;
 
@@ -105,7 +107,11 @@ fn one_model(bencher: Bencher<'_, '_>, &BenchmarkCase(model, operations): &Bench
     let rows = check(&history, &[model], &Options::default());
     // This store violates only the models that depend on real time.
     let uses_real_time = matches!(model, Guarantee::Regular | Guarantee::Safe);
-    assert_eq!(matches!(rows[0].finding, Finding::Held { .. }), !uses_real_time, "{rows:?}");
+    assert_eq!(
+        matches!(rows[0].finding, GuaranteeResult::Held { .. }),
+        !uses_real_time,
+        "{rows:?}"
+    );
     bencher
         .counter(ItemsCount::new(operations))
         .bench_local(|| check(&history, &[model], &Options::default()));

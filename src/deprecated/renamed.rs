@@ -32,6 +32,9 @@ pub(crate) mod doctor {
     use crate::doctor::Area;
 
     #[doc(hidden)]
+    pub use crate::doctor::ProbeReport as Finding;
+
+    #[doc(hidden)]
     #[deprecated(note = "use `is_relevant`")]
     pub fn concerns(system: &dyn System, area: Area) -> bool {
         crate::doctor::is_relevant(system, area)

@@ -5,10 +5,10 @@ use std::time::Duration;
 use rashomon_nemesis::{CleanupJournal, ProcessClock};
 
 use super::process_probes::start_idle_process;
-use super::{Area, Finding, ProbeResult, fail};
+use super::{Area, ProbeReport, ProbeResult, fail};
 
-pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<Finding> {
-    vec![Finding::of(Area::Clocks, "leap, drift", probe_clock_jump(journal).await)]
+pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<ProbeReport> {
+    vec![ProbeReport::of(Area::Clocks, "leap, drift", probe_clock_jump(journal).await)]
 }
 
 async fn probe_clock_jump(journal: &CleanupJournal) -> ProbeResult {

@@ -9,14 +9,14 @@ use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, FsyncInjector, Vol
 
 use super::process_probes::start_idle_process;
 use super::scratch_dir::ScratchDir;
-use super::{Area, Failure, Finding, ProbeResult, fail};
+use super::{Area, Failure, ProbeReport, ProbeResult, fail};
 
-pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<Finding> {
+pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<ProbeReport> {
     let (path, journal) = (scratch.path().to_owned(), scratch.journal().clone());
     let volume = tokio::task::spawn_blocking(move || probe_volume_faults(&path, &journal)).await;
     let volume = volume.unwrap_or_else(|error| Err(error.into()));
     vec![
-        Finding::of(
+        ProbeReport::of(
             Area::Disks,
             "power cut, hang, full, read-only",
             append_requirements_to_error(
@@ -24,7 +24,7 @@ pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<Finding> {
                 "root, permission to mount, loop devices and ext4 (BLK_DEV_LOOP, EXT4_FS)",
             ),
         ),
-        Finding::of(
+        ProbeReport::of(
             Area::Disks,
             "fsync late, failing or lying",
             append_requirements_to_error(

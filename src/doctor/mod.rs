@@ -76,7 +76,7 @@ impl Area {
 
 /// The result of probing one fault, or a group of related faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
+pub struct ProbeReport {
     /// The group that the faults belong to.
     pub area: Area,
     /// Names of the faults. Verbs have their [original spelling](rashomon_nemesis::verbs), because
@@ -104,16 +104,16 @@ pub struct Diagnosis {
     /// Whether all probes ran. `false` if a signal interrupted them.
     pub complete: bool,
     /// One result per fault, or per group of faults with the same mechanism.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<ProbeReport>,
 }
 
-impl Finding {
+impl ProbeReport {
     pub(crate) fn of(area: Area, faults: &str, probe: ProbeResult) -> Self {
         let (can, said) = match probe {
             Ok(said) => (true, said),
             Err(error) => (false, error.to_string()),
         };
-        Finding { area, faults: faults.to_owned(), can, said }
+        ProbeReport { area, faults: faults.to_owned(), can, said }
     }
 }
 
@@ -138,7 +138,7 @@ pub async fn examine(stop: &AtomicBool) -> Result<Diagnosis, Failure> {
 }
 
 #[cfg(target_os = "linux")]
-async fn run_linux_probes(root: bool, scratch: &ScratchDir, stop: &AtomicBool) -> Vec<Finding> {
+async fn run_linux_probes(root: bool, scratch: &ScratchDir, stop: &AtomicBool) -> Vec<ProbeReport> {
     let mut findings = network_probes::run_probes(root, scratch.journal(), stop).await;
     if !stop.load(Ordering::Relaxed) {
         findings.extend(clock_probes::run_probes(scratch.journal()).await);
@@ -148,16 +148,20 @@ async fn run_linux_probes(root: bool, scratch: &ScratchDir, stop: &AtomicBool) -
 }
 
 #[cfg(not(target_os = "linux"))]
-async fn run_linux_probes(_root: bool, _scratch: &ScratchDir, _stop: &AtomicBool) -> Vec<Finding> {
+async fn run_linux_probes(
+    _root: bool,
+    _scratch: &ScratchDir,
+    _stop: &AtomicBool,
+) -> Vec<ProbeReport> {
     let areas = [Area::Hosts, Area::HostsAsRoot, Area::Clocks, Area::Disks];
-    let linux = |area| Finding::of(area, "all", Err("needs Linux".into()));
+    let linux = |area| ProbeReport::of(area, "all", Err("needs Linux".into()));
     areas.map(linux).into()
 }
 
 /// Runs the probes that need a sandbox. `rashomon doctor` calls this after re-executing itself in
 /// one.
 #[cfg(target_os = "linux")]
-pub async fn examine_inside(area: Area) -> Vec<Finding> {
+pub async fn examine_inside(area: Area) -> Vec<ProbeReport> {
     network_probes::probe_all(area).await
 }
 
@@ -175,20 +179,20 @@ pub fn is_relevant(system: &dyn System, area: Area) -> bool {
 
 /// Returns `true` if `finding` means that no node can start, rather than that one fault is
 /// unavailable.
-pub(crate) fn prevents_runs(finding: &Finding) -> bool {
+pub(crate) fn prevents_runs(finding: &ProbeReport) -> bool {
     let is_about_all_hosts = finding.area == Area::Hosts && finding.faults == "all";
     !finding.can && (finding.area == Area::Program || is_about_all_hosts)
 }
 
 /// Checks that the binary of `system` is installed, and reports its version. Returns `None` if the
 /// store needs no binary.
-pub fn find_program(system: &dyn System) -> Option<Finding> {
+pub fn find_program(system: &dyn System) -> Option<ProbeReport> {
     let probe = match system.program() {
         Ok(None) => return None,
         Ok(Some(program)) => Ok(format!("{}{}", program.display(), version_suffix(&program))),
         Err(error) => Err(error.into()),
     };
-    Some(Finding::of(Area::Program, &system.name(), probe))
+    Some(ProbeReport::of(Area::Program, &system.name(), probe))
 }
 
 /// Returns `", "` followed by the first line of `program --version`, or an empty string.

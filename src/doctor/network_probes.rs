@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::hosts::{Hosts, HostsError, privileged_sandbox, sandbox};
 use rashomon_nemesis::{Action, CleanupJournal, Identity, Node};
 
-use super::{Area, Failure, Finding, ProbeResult, fail, sandbox_requirement};
+use super::{Area, Failure, ProbeReport, ProbeResult, fail, sandbox_requirement};
 
 const N1: Node = Node(1);
 const N2: Node = Node(2);
@@ -26,17 +26,17 @@ pub(super) async fn run_probes(
     root: bool,
     journal: &CleanupJournal,
     stop: &AtomicBool,
-) -> Vec<Finding> {
+) -> Vec<ProbeReport> {
     let probe_in = async |area, inside, sandbox: Result<Command, Failure>| {
         let findings = match sandbox {
             Ok(sandbox) => run_in_sandbox(sandbox, inside, journal, stop).await,
             Err(error) => Err(error),
         };
-        findings.unwrap_or_else(|error| vec![Finding::of(area, "all", Err(error))])
+        findings.unwrap_or_else(|error| vec![ProbeReport::of(area, "all", Err(error))])
     };
     let program = match std::env::current_exe() {
         Ok(program) => program,
-        Err(error) => return vec![Finding::of(Area::Hosts, "all", Err(error.into()))],
+        Err(error) => return vec![ProbeReport::of(Area::Hosts, "all", Err(error.into()))],
     };
     let mut findings = probe_in(Area::Hosts, "hosts", rootless_sandbox(&program).await).await;
     if !stop.load(Ordering::Relaxed) {
@@ -58,7 +58,7 @@ async fn run_in_sandbox(
     inside: &str,
     journal: &CleanupJournal,
     stop: &AtomicBool,
-) -> Result<Vec<Finding>, Failure> {
+) -> Result<Vec<ProbeReport>, Failure> {
     let mut command = tokio::process::Command::from(sandbox);
     command.args(["doctor", "--inside", inside]).envs(journal.mark());
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -106,26 +106,26 @@ fn error_output(output: &Output) -> String {
 }
 
 /// Probes every network fault. Must run with permission to create network namespaces.
-pub(super) async fn probe_all(area: Area) -> Vec<Finding> {
+pub(super) async fn probe_all(area: Area) -> Vec<ProbeReport> {
     let mut hosts = match Hosts::open([N1, N2]).await {
         Ok(hosts) => hosts,
         Err(error @ HostsError::Missing { .. }) => {
-            return vec![Finding::of(area, "all", Err(error.into()))];
+            return vec![ProbeReport::of(area, "all", Err(error.into()))];
         }
         Err(error) => {
             let needs = "needs root, and permission to create network namespaces and bridges";
-            return vec![Finding::of(area, "all", fail(format!("{error}; {needs}")))];
+            return vec![ProbeReport::of(area, "all", fail(format!("{error}; {needs}")))];
         }
     };
     let addresses = format!("two hosts, {} and {}", hosts.address(N1), hosts.address(N2));
-    let mut findings = vec![Finding::of(area, "a network for each node", Ok(addresses))];
+    let mut findings = vec![ProbeReport::of(area, "a network for each node", Ok(addresses))];
     for (fault, line, kernel, probe) in PROBES {
         let result = inject_and_observe(&mut hosts, line, probe).await;
         let result = result.map_err(|error| match error.downcast_ref() {
             Some(HostsError::Missing { .. }) => error,
             _ => format!("{error}; the kernel needs {kernel}").into(),
         });
-        findings.push(Finding::of(area, fault, result));
+        findings.push(ProbeReport::of(area, fault, result));
     }
     findings
 }

@@ -5,16 +5,24 @@ use std::time::Duration;
 
 use rashomon_nemesis::{CleanupJournal, Launch, Links, Node, NodeProcess};
 
-use super::{Area, Failure, Finding, ProbeResult};
+use super::{Area, Failure, ProbeReport, ProbeResult};
 
-pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<Finding> {
+pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<ProbeReport> {
     let links = "cut, hold, slow, lose, limit, reset, strand";
     let built_in = "always available: the built-in nodes implement these faults".to_owned();
     vec![
-        Finding::of(Area::Links, links, probe_proxies().await),
-        Finding::of(Area::Processes, "kill, stop, pause, throttle", probe_signals(journal).await),
-        Finding::of(Area::Processes, "squeeze", probe_memory_limit(journal).await),
-        Finding::of(Area::Nodes, "leap, drift, strobe, stall, fill, balk, unplug", Ok(built_in)),
+        ProbeReport::of(Area::Links, links, probe_proxies().await),
+        ProbeReport::of(
+            Area::Processes,
+            "kill, stop, pause, throttle",
+            probe_signals(journal).await,
+        ),
+        ProbeReport::of(Area::Processes, "squeeze", probe_memory_limit(journal).await),
+        ProbeReport::of(
+            Area::Nodes,
+            "leap, drift, strobe, stall, fill, balk, unplug",
+            Ok(built_in),
+        ),
     ]
 }
 

@@ -28,7 +28,7 @@ use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
 use crate::common::vocabulary;
-use crate::consistency::{Finding, Guarantee, Violation};
+use crate::consistency::{Guarantee, GuaranteeResult, Violation};
 use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
 use crate::linearizability::Budget;
 use crate::model::FunctionUsage;
@@ -82,7 +82,7 @@ pub struct Property {
     /// Whether the property must hold. Otherwise its result is only informational.
     pub is_required: bool,
     /// The result of the check.
-    pub finding: Finding,
+    pub finding: GuaranteeResult,
 }
 
 impl Property {
@@ -373,10 +373,10 @@ impl PropertyTally {
                 if self.violations > 1 {
                     sentence += &format!("; {} more like this", self.violations - 1);
                 }
-                Finding::Violated(Violation::new(sentence, proof))
+                GuaranteeResult::Violated(Violation::new(sentence, proof))
             }
-            (None, Some(why)) => Finding::Unknown { why },
-            (None, None) => Finding::Held { tested: self.tested },
+            (None, Some(why)) => GuaranteeResult::Unknown { why },
+            (None, None) => GuaranteeResult::Held { tested: self.tested },
         };
         Property { name: self.name, is_required: self.is_required, finding }
     }
@@ -404,13 +404,13 @@ mod tests {
         log: &str,
     ) -> (Vec<&'static str>, Vec<&'static str>) {
         let properties = check_properties(collection, log);
-        let names = |matching: fn(&Finding) -> bool| {
+        let names = |matching: fn(&GuaranteeResult) -> bool| {
             let matching = properties.iter().filter(|property| matching(&property.finding));
             matching.map(|property| property.name).collect()
         };
         (
-            names(|finding| matches!(finding, Finding::Violated(_))),
-            names(|finding| matches!(finding, Finding::Held { tested: 1.. })),
+            names(|finding| matches!(finding, GuaranteeResult::Violated(_))),
+            names(|finding| matches!(finding, GuaranteeResult::Held { tested: 1.. })),
         )
     }
 
@@ -424,7 +424,7 @@ mod tests {
     pub(super) fn violation_message(collection: &str, name: &str, log: &str) -> String {
         let property = check_properties(collection, log).into_iter().find(|it| it.name == name);
         match property.map(|property| property.finding) {
-            Some(Finding::Violated(violation)) => violation.sentence,
+            Some(GuaranteeResult::Violated(violation)) => violation.sentence,
             other => panic!("{name}: {other:?}"),
         }
     }

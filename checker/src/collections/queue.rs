@@ -230,7 +230,7 @@ fn queue_was_emptied(operations: &[Operation<'_>]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::super::tests::{check_properties, violated_and_held, violation_message};
-    use crate::consistency::Finding;
+    use crate::consistency::GuaranteeResult;
 
     fn history_text(steps: &[&str]) -> String {
         let step = |step: &&str| match step.strip_prefix('+') {
@@ -257,7 +257,7 @@ mod tests {
         for still in [history_text(&["+1", "+2", "2"]), history_text(&["+1", "nil", "+2", "2"])] {
             let lost = &check_properties("total-queue", &still)[0];
             assert!(
-                matches!(&lost.finding, Finding::Unknown { why } if why.contains("was emptied"))
+                matches!(&lost.finding, GuaranteeResult::Unknown { why } if why.contains("was emptied"))
             );
         }
         // An indeterminate drain may have removed the message.
@@ -270,7 +270,9 @@ mod tests {
         let unknown = "2 :invoke :dequeue nil\n2 :info :dequeue nil\n";
         let one = history_text(&["+1", "+2", "2"]) + unknown + &history_text(&["[]"]);
         let lost = &check_properties("total-queue", &one)[0];
-        assert!(matches!(&lost.finding, Finding::Unknown { why } if why.contains("indeterminate")));
+        assert!(
+            matches!(&lost.finding, GuaranteeResult::Unknown { why } if why.contains("indeterminate"))
+        );
         let two = history_text(&["+1", "+2", "+3", "2"]) + unknown + &history_text(&["[]"]);
         let message = violation_message("total-queue", "no-lost-messages", &two);
         assert!(message.contains("2 messages are missing"), "{message}");
@@ -284,11 +286,11 @@ mod tests {
                 sent + "2 :invoke :dequeue nil\n" + &format!("2 :fail :dequeue nil {error}\n");
             check_properties("total-queue", &(lines + &history_text(then))).remove(0).finding
         };
-        assert!(matches!(failed(":exhausted", &[]), Finding::Violated(_)));
-        assert!(matches!(failed(":timeout", &[]), Finding::Unknown { .. }));
+        assert!(matches!(failed(":exhausted", &[]), GuaranteeResult::Violated(_)));
+        assert!(matches!(failed(":timeout", &[]), GuaranteeResult::Unknown { .. }));
         // The message may be awaiting redelivery when the next dequeue returns nothing.
-        assert!(matches!(failed(":timeout", &["nil"]), Finding::Unknown { .. }));
-        assert!(matches!(failed(":timeout", &["nil", "[]"]), Finding::Violated(_)));
+        assert!(matches!(failed(":timeout", &["nil"]), GuaranteeResult::Unknown { .. }));
+        assert!(matches!(failed(":timeout", &["nil", "[]"]), GuaranteeResult::Violated(_)));
     }
 
     #[test]

@@ -9,14 +9,14 @@
 use std::borrow::Cow;
 
 use super::objects::{DataType, Object, ObjectsByKey, Read};
-use super::{Finding, FindingAccumulator, Violation};
+use super::{GuaranteeResult, ResultAccumulator, Violation};
 use crate::history::{OpId, ValueId};
 
-pub(super) fn check(objects: &ObjectsByKey<'_>) -> Finding {
+pub(super) fn check(objects: &ObjectsByKey<'_>) -> GuaranteeResult {
     if !objects.has_final_reads {
         return unknown_without_final_reads();
     }
-    let mut tally = FindingAccumulator::default();
+    let mut tally = ResultAccumulator::default();
     for object in &objects.all {
         let reads = object.final_reads();
         if reads.len() < 2 {
@@ -28,7 +28,7 @@ pub(super) fn check(objects: &ObjectsByKey<'_>) -> Finding {
         }
         tally.tested += reads.len() as u64;
         if let Some(violation) = find_divergence(objects, object, &reads) {
-            return Finding::Violated(violation);
+            return GuaranteeResult::Violated(violation);
         }
     }
     if tally.tested == 0 {
@@ -39,9 +39,11 @@ pub(super) fn check(objects: &ObjectsByKey<'_>) -> Finding {
 
 /// Returns the unknown result for a history without final reads (reads made after all faults are
 /// healed and writes have stopped).
-pub(super) fn unknown_without_final_reads() -> Finding {
+pub(super) fn unknown_without_final_reads() -> GuaranteeResult {
     let mark = super::FINAL_READS;
-    Finding::Unknown { why: format!("the history has no final reads: it lacks a `{mark}` event") }
+    GuaranteeResult::Unknown {
+        why: format!("the history has no final reads: it lacks a `{mark}` event"),
+    }
 }
 
 fn find_divergence(

@@ -8,6 +8,9 @@ use crate::History;
 pub use super::Guarantee as Promise;
 
 #[doc(hidden)]
+pub use super::GuaranteeResult as Finding;
+
+#[doc(hidden)]
 #[deprecated(note = "use `UnknownGuarantee`")]
 pub use super::UnknownGuarantee as UnknownPromise;
 

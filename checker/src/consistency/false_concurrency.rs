@@ -8,11 +8,11 @@
 
 use super::objects::{DataType, Object, ObjectsByKey, Read};
 use super::sibling_causality::{CertainReplacements, unique_write_of};
-use super::{Finding, FindingAccumulator, Violation};
+use super::{GuaranteeResult, ResultAccumulator, Violation};
 use crate::linearizability::{Budget, Resource};
 
-pub(super) fn check(objects: &ObjectsByKey<'_>, budget: &Budget) -> Finding {
-    let mut tally = FindingAccumulator::default();
+pub(super) fn check(objects: &ObjectsByKey<'_>, budget: &Budget) -> GuaranteeResult {
+    let mut tally = ResultAccumulator::default();
     for object in &objects.all {
         if object.kind != DataType::Siblings {
             continue;
@@ -22,8 +22,8 @@ pub(super) fn check(objects: &ObjectsByKey<'_>, budget: &Budget) -> Finding {
             tally.tested += 1;
             match check_read(objects, object, &contexts, read, budget) {
                 Ok(None) => {}
-                Ok(Some(violation)) => return Finding::Violated(violation),
-                Err(limit) => return Finding::Unknown { why: limit.undecided() },
+                Ok(Some(violation)) => return GuaranteeResult::Violated(violation),
+                Err(limit) => return GuaranteeResult::Unknown { why: limit.undecided() },
             }
         }
     }

@@ -27,7 +27,7 @@ use super::convergence::unknown_without_final_reads;
 use super::objects::{DataType, Object, ObjectsByKey, Read, Write};
 use super::sibling_causality::{CertainReplacements, PossibleReplacements, unique_write_of};
 use super::version_graph::VersionGraph;
-use super::{Finding, FindingAccumulator, Options, Violation};
+use super::{GuaranteeResult, Options, ResultAccumulator, Violation};
 use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Resource};
 
@@ -45,11 +45,11 @@ pub(super) fn check(
     target: LostWriteKind,
     options: &Options,
     budget: &Budget,
-) -> Finding {
+) -> GuaranteeResult {
     if !objects.has_final_reads {
         return unknown_without_final_reads();
     }
-    let mut tally = FindingAccumulator::default();
+    let mut tally = ResultAccumulator::default();
     let mut has_reads = false;
     for object in &objects.all {
         let final_reads = object.final_reads();
@@ -80,7 +80,7 @@ pub(super) fn check(
             _ => None,
         };
         if let Some(violation) = violation {
-            return Finding::Violated(violation);
+            return GuaranteeResult::Violated(violation);
         }
     }
     if !has_reads {

@@ -275,7 +275,7 @@ impl Options {
 /// The result of checking one guarantee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "verdict")]
-pub enum Finding {
+pub enum GuaranteeResult {
     /// No violation was found.
     Held {
         /// Number of reads or acknowledged writes that could have violated the guarantee.
@@ -336,7 +336,7 @@ pub struct Row {
     pub promise: Guarantee,
     /// The result of the check.
     #[serde(flatten)]
-    pub finding: Finding,
+    pub finding: GuaranteeResult,
 }
 
 /// Checks `history` against each of `guarantees`, and returns one row for each, in the same order.
@@ -378,7 +378,7 @@ struct GuaranteeChecker<'a, 'h> {
 }
 
 impl GuaranteeChecker<'_, '_> {
-    fn check_guarantee(&self, guarantee: Guarantee, budget: &Budget) -> Finding {
+    fn check_guarantee(&self, guarantee: Guarantee, budget: &Budget) -> GuaranteeResult {
         let &GuaranteeChecker { objects, options, initial, .. } = self;
         let check_model = |model| {
             self.hierarchy
@@ -436,16 +436,16 @@ impl GuaranteeChecker<'_, '_> {
 /// Accumulates the result for one guarantee over the keys that have no violation. The result is
 /// unknown if any key could not be checked.
 #[derive(Debug, Default)]
-struct FindingAccumulator {
+struct ResultAccumulator {
     tested: u64,
     unknown: Option<String>,
 }
 
-impl FindingAccumulator {
-    fn finish(self) -> Finding {
+impl ResultAccumulator {
+    fn finish(self) -> GuaranteeResult {
         match self.unknown {
-            Some(why) => Finding::Unknown { why },
-            None => Finding::Held { tested: self.tested },
+            Some(why) => GuaranteeResult::Unknown { why },
+            None => GuaranteeResult::Held { tested: self.tested },
         }
     }
 

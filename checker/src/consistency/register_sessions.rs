@@ -20,7 +20,7 @@ use rustc_hash::FxHashMap;
 use super::objects::{Object, ObjectsByKey, OperationSpan, Read};
 use super::sessions::SessionGuarantee;
 use super::version_graph::{CycleStep, OrderReason, VersionGraph, VersionNode};
-use super::{Clocks, FindingAccumulator, Violation};
+use super::{Clocks, ResultAccumulator, Violation};
 use crate::history::{OpId, ValueId};
 
 /// The write that a read returned, as far as the read's value identifies it.
@@ -84,7 +84,7 @@ pub(super) fn check(
     object: &Object<'_>,
     guarantee: SessionGuarantee,
     clocks: Clocks,
-    tally: &mut FindingAccumulator,
+    tally: &mut ResultAccumulator,
 ) -> Option<Violation> {
     let mut checker = SessionChecker {
         objects,

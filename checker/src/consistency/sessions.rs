@@ -10,7 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::objects::{DataType, Object, ObjectsByKey, Read};
 use super::sibling_causality::PossibleReplacements;
-use super::{Finding, FindingAccumulator, Options, Violation, register_sessions};
+use super::{GuaranteeResult, Options, ResultAccumulator, Violation, register_sessions};
 use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Resource};
 
@@ -28,8 +28,8 @@ pub(super) fn check(
     guarantee: SessionGuarantee,
     options: &Options,
     budget: &Budget,
-) -> Finding {
-    let mut tally = FindingAccumulator::default();
+) -> GuaranteeResult {
+    let mut tally = ResultAccumulator::default();
     for object in &objects.all {
         let violation = match object.kind {
             DataType::Register => {
@@ -63,7 +63,7 @@ pub(super) fn check(
             }
         };
         if let Some(violation) = violation {
-            return Finding::Violated(violation);
+            return GuaranteeResult::Violated(violation);
         }
     }
     tally.finish()
@@ -90,7 +90,7 @@ fn check_visibility(
     objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
     by: RequiredValues,
-    tally: &mut FindingAccumulator,
+    tally: &mut ResultAccumulator,
     budget: &Budget,
 ) -> Result<Option<Violation>, Resource> {
     let visibility = VisibilityRule::new(object, budget)?;

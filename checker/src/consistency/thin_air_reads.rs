@@ -5,11 +5,11 @@
 //! *thin-air reads* (Bouajjani et al., "On Verifying Causal Consistency", POPL 2017).
 
 use super::objects::{DataType, Object, ObjectsByKey, Read, Write};
-use super::{Finding, FindingAccumulator, Violation};
+use super::{GuaranteeResult, ResultAccumulator, Violation};
 use crate::history::ValueId;
 
-pub(super) fn check(objects: &ObjectsByKey<'_>) -> Finding {
-    let mut tally = FindingAccumulator::default();
+pub(super) fn check(objects: &ObjectsByKey<'_>) -> GuaranteeResult {
+    let mut tally = ResultAccumulator::default();
     for object in &objects.all {
         if let Some(why) = object.unsupported_reason() {
             tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
@@ -23,7 +23,7 @@ pub(super) fn check(objects: &ObjectsByKey<'_>) -> Finding {
                 _ => read.seen.iter().find_map(|value| check_value(objects, object, read, *value)),
             };
             if let Some(violation) = violation {
-                return Finding::Violated(violation);
+                return GuaranteeResult::Violated(violation);
             }
         }
     }

@@ -154,15 +154,15 @@ pub struct Evidence {
 /// A cause of a violation, with its proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[doc(hidden)]
-pub struct Finding {
+pub struct ProvenCause {
     /// The kind of violation.
     pub cause: Cause,
     /// The operations that prove the cause.
     pub proof: Vec<Evidence>,
 }
 
-impl Finding {
-    /// Creates a finding whose proof is `evidence` followed by `unplaced`, the operation that
+impl ProvenCause {
+    /// Creates a cause whose proof is `evidence` followed by `unplaced`, the operation that
     /// cannot be linearized.
     pub(super) fn new(
         cause: Cause,
@@ -171,7 +171,7 @@ impl Finding {
     ) -> Self {
         let evidence = evidence.into_iter().filter(|&(id, _)| id != unplaced);
         let proof = evidence.chain([(unplaced, Role::Unplaced)]);
-        Finding {
+        ProvenCause {
             cause,
             proof: proof.map(|(operation, role)| Evidence { operation, role }).collect(),
         }

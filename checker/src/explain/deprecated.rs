@@ -3,3 +3,6 @@
 #[doc(hidden)]
 #[deprecated(note = "use `Alternative`")]
 pub type Other = super::Alternative;
+
+#[doc(hidden)]
+pub use super::ProvenCause as Finding;

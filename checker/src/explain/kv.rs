@@ -1,7 +1,7 @@
 //! Diagnoses violations in a key-value store with appends. The result of a get is compared with
 //! earlier appends and with the results of other gets, provided that no put could have intervened.
 
-use super::cause::{Case, Cause, Finding, Role};
+use super::cause::{Case, Cause, ProvenCause, Role};
 use super::register;
 use crate::history::{NEVER, OpId, ValueId};
 use crate::model::{Call, Content, KvOperation, RegisterOperation};
@@ -14,7 +14,7 @@ type Op = Call<KvOperation>;
 const MAX_LISTED_APPENDS: usize = 5;
 
 /// Returns the cause of a violation on one key, if a cause can be proved.
-pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<Finding> {
+pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
     let Get(got) = &case.stuck.operation else { return None };
     // If the start of the history was dropped, the write of a value may be missing from `case`, so
     // nothing can be proved.
@@ -34,7 +34,7 @@ pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<Finding> {
 }
 
 /// Diagnoses a key that has only puts and gets, by treating it as a register.
-fn diagnose_as_register(case: &Case<'_, KvOperation>) -> Option<Finding> {
+fn diagnose_as_register(case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
     let translate = |call: &Op| {
         let operation = match call.operation {
             Get(Content::Whole(value)) => RegisterOperation::Read(value),
@@ -77,7 +77,7 @@ fn writes_item(call: &Op, item: ValueId) -> bool {
 
 /// Finds a list item that the failing get returned, but that no operation had written by the time
 /// the get completed.
-fn find_unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
+fn find_unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
     let made = |item: ValueId| case.calls.iter().any(|call| writes_item(call, item));
     let item = *items.iter().find(|&&item| !made(item))?;
     let writer =
@@ -87,11 +87,11 @@ fn find_unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Optio
         (None, Some(later)) => (Cause::ValueFromTheFuture, Some((later, Role::Later))),
         (None, None) => (Cause::ValueFromNowhere, None),
     };
-    Some(Finding::new(cause, writer, case.stuck.id))
+    Some(ProvenCause::new(cause, writer, case.stuck.id))
 }
 
 /// Finds a list item that the failing get returned more times than it was written.
-fn find_duplicated_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
+fn find_duplicated_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
     let got = Content::List(items.into());
     let made = |item| {
         case.calls
@@ -104,12 +104,12 @@ fn find_duplicated_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Opti
     let writers = case.calls.iter().filter(|call| writes_item(call, item));
     let proof: Vec<(OpId, Role)> = writers.map(|call| (call.id, Role::Made)).collect();
     (proof.len() <= MAX_LISTED_APPENDS)
-        .then(|| Finding::new(Cause::DuplicateEffect, proof, case.stuck.id))
+        .then(|| ProvenCause::new(Cause::DuplicateEffect, proof, case.stuck.id))
 }
 
 /// Finds an append that completed before the failing get was invoked, but is missing from the get's
 /// result.
-fn find_lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
+fn find_lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
     let last_put = last_put_completion(case);
     let is_lost = |call: &&Op| match &call.operation {
         Append(content) => {
@@ -123,12 +123,15 @@ fn find_lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Findi
         _ => false,
     });
     let cause = if seen.is_some() { Cause::StaleRead } else { Cause::LostUpdate };
-    Some(Finding::new(cause, [(lost.id, Role::Missed)], case.stuck.id))
+    Some(ProvenCause::new(cause, [(lost.id, Role::Missed)], case.stuck.id))
 }
 
 /// Finds an earlier get whose result is not a prefix of `got`, the failing get's result. Appends
 /// only extend a value, so it should be a prefix.
-fn find_earlier_get_not_a_prefix(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
+fn find_earlier_get_not_a_prefix(
+    got: &Content,
+    case: &Case<'_, KvOperation>,
+) -> Option<ProvenCause> {
     let last_put = last_put_completion(case);
     let contradicts = |call: &&Op| match &call.operation {
         Get(seen) => {
@@ -147,11 +150,11 @@ fn find_earlier_get_not_a_prefix(got: &Content, case: &Case<'_, KvOperation>) ->
         }
         _ => Cause::LostUpdate,
     };
-    Some(Finding::new(cause, [(earlier.id, Role::Newer)], case.stuck.id))
+    Some(ProvenCause::new(cause, [(earlier.id, Role::Newer)], case.stuck.id))
 }
 
 /// Finds two items whose order in the result contradicts the real-time order of their appends.
-fn find_reordered_appends(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
+fn find_reordered_appends(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
     let appended_once = |&item: &ValueId| {
         let mut writers = case.calls.iter().filter(|call| writes_item(call, item));
         let only = writers.next()?;
@@ -166,7 +169,7 @@ fn find_reordered_appends(items: &[ValueId], case: &Case<'_, KvOperation>) -> Op
         match latest {
             Some(earlier) if append.ret < earlier.call => {
                 let proof = [(append.id, Role::Made), (earlier.id, Role::Made)];
-                return Some(Finding::new(Cause::OutOfOrder, proof, case.stuck.id));
+                return Some(ProvenCause::new(Cause::OutOfOrder, proof, case.stuck.id));
             }
             Some(earlier) if earlier.call >= append.call => {}
             _ => latest = Some(append),

@@ -23,11 +23,12 @@ mod visible_states;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
+use crate::common::{sort, text};
 use crate::history::{History, NEVER, OpId, Place, Value};
 use crate::linearizability::{Budget, Limit, Outcome, Problem, decide_without_pruning};
 use crate::model::{Call, Part, Specification};
 
-pub use cause::{Case, Cause, Evidence, Finding, Role};
+pub use cause::{Case, Cause, Evidence, ProvenCause, Role};
 #[doc(hidden)]
 pub use deprecated::*;
 pub use graph::{ConflictGraph, Node, Relation, precedence};
@@ -192,29 +193,14 @@ pub(crate) fn explain<S: Specification>(
             let calls = &ops_after_truncation(smallest.truncated_at, &smallest.calls, case.calls);
             part.specification.diagnose(&Case { calls, whole: false, ..case })
         })
-        .unwrap_or(Finding { cause: Cause::NoOrder, proof: Vec::new() });
+        .unwrap_or(ProvenCause { cause: Cause::NoOrder, proof: Vec::new() });
     let states = &states[..states.len().min(MAX_LISTED_STATES)];
     let (states, legal) = part.specification.alternatives(history, states, &stuck.operation);
-    // A long read differs from the expected result in only a few elements. Abbreviating would hide
-    // them, so show the difference instead.
     let seen = part
         .specification
         .is_read(&stuck.operation)
         .then(|| history.operation(stuck.id).output().to_string());
-    let is_written = |text: &str| history.values().find(&Value::text(text)).is_some();
-    let abbreviate = |words: &String| {
-        abbreviate_value(
-            seen.as_ref()
-                .and_then(|seen| crate::common::text::difference_in_pieces(seen, words, is_written))
-                .as_ref()
-                .unwrap_or(words),
-        )
-    };
-    let format_list = |mut words: Vec<String>| {
-        // Sort by length first, so that non-negative integers appear in numeric order.
-        words.sort_by(|one, other| (one.len(), one).cmp(&(other.len(), other)));
-        words.iter().take(MAX_LISTED_STATES).map(abbreviate).collect::<Vec<String>>()
-    };
+    let format_list = |values| format_values(history, seen.as_deref(), values);
     let minimal: Vec<OpId> = smallest.calls.iter().map(|call| call.id).collect();
     let start = state_after(part, &smallest.before);
     let describe =
@@ -244,11 +230,26 @@ pub(crate) fn explain<S: Specification>(
         proof: finding.proof,
         minimal,
         is_minimal: smallest.is_minimal,
-        also_violated: also_violated.iter().map(|key| key_name(key)).collect(),
+        also_violated: also_violated.iter().copied().map(key_name).collect(),
         sentence: String::new(),
     };
     explanation.sentence = sentence::sentence(&explanation);
     explanation
+}
+
+/// Sorts and abbreviates a list of states or results. `seen` is the result of the operation that
+/// cannot be linearized, if that is a read.
+fn format_values(history: &History, seen: Option<&str>, mut values: Vec<String>) -> Vec<String> {
+    let is_written = |text: &str| history.values().find(&Value::text(text)).is_some();
+    // A long read differs from the expected result in only a few elements. Abbreviating would hide
+    // them, so show the difference instead.
+    let abbreviate = |value: &String| {
+        let difference = seen.and_then(|seen| text::difference_in_pieces(seen, value, &is_written));
+        abbreviate_value(difference.as_ref().unwrap_or(value))
+    };
+    // Sort by length first, so that non-negative integers appear in numeric order.
+    sort::with(&mut values, |one, other| (one.len(), one).cmp(&(other.len(), other)));
+    values.iter().take(MAX_LISTED_STATES).map(abbreviate).collect()
 }
 
 /// Returns all possible states just before `stuck` completes, including those reached only through
@@ -283,12 +284,28 @@ fn ops_after_truncation<O: Clone>(
 
 /// Returns the state after applying `operations` to the initial state, skipping impossible ones.
 fn state_after<S: Specification>(part: &Part<S>, operations: &[OpId]) -> S::State {
-    let calls: FxHashMap<OpId, &Call<S::Operation>> =
-        part.calls.iter().map(|call| (call.id, call)).collect();
-    operations.iter().fold(part.specification.init(), |state, id| {
-        let next = calls.get(id).and_then(|call| part.specification.step(&state, &call.operation));
-        next.unwrap_or(state)
-    })
+    let indices = indices_by_id(&part.calls, operations);
+    let mut state = part.specification.init();
+    for id in operations {
+        if let Some(&index) = indices.get(id)
+            && let Some(next) = part.specification.step(&state, &part.calls[index].operation)
+        {
+            state = next;
+        }
+    }
+    state
+}
+
+/// Returns the index in `calls` of each of the `wanted` operations that is there.
+fn indices_by_id<O>(calls: &[Call<O>], wanted: &[OpId]) -> FxHashMap<OpId, usize> {
+    let wanted: FxHashSet<OpId> = wanted.iter().copied().collect();
+    let mut indices = FxHashMap::default();
+    for (index, call) in calls.iter().enumerate() {
+        if wanted.contains(&call.id) {
+            indices.insert(call.id, index);
+        }
+    }
+    indices
 }
 
 /// Returns records of the operations that an explanation mentions, in invocation order.
@@ -299,24 +316,23 @@ fn operation_records<S: Specification>(
     proof: &[Evidence],
 ) -> Vec<OperationRecord> {
     let mentioned = mentioned_operations(history, minimal, proof);
-    let ids: FxHashSet<OpId> = mentioned.iter().copied().collect();
-    let calls = part.calls.iter().filter(|call| ids.contains(&call.id));
-    let calls: FxHashMap<OpId, &Call<S::Operation>> = calls.map(|call| (call.id, call)).collect();
-    let record = |&id: &OpId| {
+    let indices = indices_by_id(&part.calls, &mentioned);
+    let mut records = Vec::with_capacity(mentioned.len());
+    for id in mentioned {
         let mut record = OperationRecord::new(history.operation(id));
-        if let Some(call) = calls.get(&id) {
-            part.specification.tell(&call.operation, &mut record);
+        if let Some(&index) = indices.get(&id) {
+            part.specification.tell(&part.calls[index].operation, &mut record);
         }
-        record
-    };
-    mentioned.iter().map(record).collect()
+        records.push(record);
+    }
+    records
 }
 
 /// Returns the union of `minimal` and the operations in `proof`, in invocation order.
 fn mentioned_operations(history: &History, minimal: &[OpId], proof: &[Evidence]) -> Vec<OpId> {
     let mut mentioned: Vec<OpId> = minimal.to_vec();
     mentioned.extend(proof.iter().map(|evidence| evidence.operation));
-    crate::common::sort::by_key(&mut mentioned, |&id| history.operation(id).call());
+    sort::by_key(&mut mentioned, |&id| history.operation(id).call());
     mentioned.dedup();
     mentioned
 }

@@ -1,6 +1,6 @@
 //! Diagnoses violations of a mutex.
 
-use super::cause::{Case, Cause, Finding, Role};
+use super::cause::{Case, Cause, ProvenCause, Role};
 use crate::history::NEVER;
 use crate::model::{Call, MutexOperation};
 
@@ -10,7 +10,7 @@ const MAX_OPS_IN_PROOF: usize = 6;
 /// Returns the cause of a mutex violation, if a cause can be proved. There are two proofs for
 /// acquires: no release could lie between two of them, or there are too few releases in total. The
 /// proofs for releases are symmetric.
-pub(crate) fn diagnose(case: &Case<'_, MutexOperation>) -> Option<Finding> {
+pub(crate) fn diagnose(case: &Case<'_, MutexOperation>) -> Option<ProvenCause> {
     let stuck = case.stuck;
     let kind = |kind: MutexOperation| case.calls.iter().filter(move |call| call.operation == kind);
     let (opposite, cause, allowed) = match stuck.operation {
@@ -25,10 +25,10 @@ pub(crate) fn diagnose(case: &Case<'_, MutexOperation>) -> Option<Finding> {
     let certain = || kind(stuck.operation).filter(|call| call.ret != NEVER);
     let too_many = || certain().count() > kind(opposite).count() + allowed;
     if let Some(same) = certain().filter(is_unseparated).max_by_key(|call| call.call) {
-        return Some(Finding::new(cause, [(same.id, Role::Same)], stuck.id));
+        return Some(ProvenCause::new(cause, [(same.id, Role::Same)], stuck.id));
     }
     let all = certain().map(|call| (call.id, Role::Same));
     let all = all.chain(kind(opposite).map(|call| (call.id, Role::Other)));
     let small = certain().count() + kind(opposite).count() <= MAX_OPS_IN_PROOF;
-    (small && too_many()).then(|| Finding::new(cause, all, stuck.id))
+    (small && too_many()).then(|| ProvenCause::new(cause, all, stuck.id))
 }

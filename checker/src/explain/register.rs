@@ -3,7 +3,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::cause::{Case, Cause, Finding, Role};
+use super::cause::{Case, Cause, ProvenCause, Role};
 use crate::history::{NEVER, OpId, ValueId};
 use crate::model::{Call, RegisterOperation};
 
@@ -18,7 +18,10 @@ const MAX_OPS_IN_PROOF: usize = 6;
 const MAX_STALE_READ_CANDIDATES: usize = 64;
 
 /// Returns the cause of a violation in one register, if a cause can be proved.
-pub(crate) fn diagnose(initial: ValueId, case: &Case<'_, RegisterOperation>) -> Option<Finding> {
+pub(crate) fn diagnose(
+    initial: ValueId,
+    case: &Case<'_, RegisterOperation>,
+) -> Option<ProvenCause> {
     let (Read(wanted) | Cas(wanted, _)) = case.stuck.operation else { return None };
     // If the start of the history was dropped, the write of a value may be missing from `case`, so
     // nothing can be proved.
@@ -106,7 +109,7 @@ struct ObservedWrite<'a> {
 
 /// Diagnoses a read of a value that had not been written when the read completed: the write failed,
 /// was invoked later, or does not exist.
-fn diagnose_unwritten_value(wanted: ValueId, case: &Case<'_, RegisterOperation>) -> Finding {
+fn diagnose_unwritten_value(wanted: ValueId, case: &Case<'_, RegisterOperation>) -> ProvenCause {
     let made = |call: &&Op| call.operation.produces() == Some(wanted);
     let failed = case.failed.iter().find(made);
     let later = case.all.iter().filter(made).find(|call| call.id != case.stuck.id);
@@ -115,7 +118,7 @@ fn diagnose_unwritten_value(wanted: ValueId, case: &Case<'_, RegisterOperation>)
         (None, Some(later)) => (Cause::ValueFromTheFuture, Some((later.id, Role::Later))),
         (None, None) => (Cause::ValueFromNowhere, None),
     };
-    Finding::new(cause, producer, case.stuck.id)
+    ProvenCause::new(cause, producer, case.stuck.id)
 }
 
 /// Detects a lost update: more compare-and-sets replaced the value `wanted` than there were writes
@@ -124,7 +127,7 @@ fn find_lost_update(
     wanted: ValueId,
     sources: &ValueSources<'_>,
     case: &Case<'_, RegisterOperation>,
-) -> Option<Finding> {
+) -> Option<ProvenCause> {
     let replaces = |call: &&Op| {
         matches!(call.operation, Cas(from, to) if from == wanted && to != wanted)
             && call.ret != NEVER
@@ -134,7 +137,7 @@ fn find_lost_update(
     let took = replacers.iter().map(|call| (call.id, Role::Took));
     let small = sources.producers.len() + replacers.len() <= MAX_OPS_IN_PROOF;
     (replacers.len() > sources.count() && replaces(&case.stuck) && small)
-        .then(|| Finding::new(Cause::LostUpdate, made.chain(took), case.stuck.id))
+        .then(|| ProvenCause::new(Cause::LostUpdate, made.chain(took), case.stuck.id))
 }
 
 /// Detects a stale read of the value `wanted`: an operation that completed before the read was
@@ -143,7 +146,7 @@ fn find_stale_read(
     wanted: ValueId,
     sources: &ValueSources<'_>,
     case: &Case<'_, RegisterOperation>,
-) -> Option<Finding> {
+) -> Option<ProvenCause> {
     // Look for an operation that shows that the value was replaced. Try the most recent ones first,
     // because fewer writes could have restored the value after them. Prefer updates, which are
     // clearer evidence than reads.
@@ -168,7 +171,7 @@ fn find_stale_read(
             observed_write.map(|write| write.reader).filter(|reader| reader.id != newer.id);
         let reader = reader.map(|call| (call.id, Role::Saw));
         let proof = cleared.into_iter().chain(made).chain(reader).chain([(newer.id, Role::Newer)]);
-        Some(Finding::new(Cause::StaleRead, proof, case.stuck.id))
+        Some(ProvenCause::new(Cause::StaleRead, proof, case.stuck.id))
     })
 }
 
@@ -254,7 +257,7 @@ fn find_order_cycle(
     wanted: ValueId,
     initial: ValueId,
     case: &Case<'_, RegisterOperation>,
-) -> Option<Finding> {
+) -> Option<ProvenCause> {
     let mut zones: FxHashMap<ValueId, ValueInterval<'_>> = FxHashMap::default();
     let mut order: Vec<ValueId> = Vec::new();
     for call in case.calls {
@@ -288,6 +291,6 @@ fn find_order_cycle(
                 proof.push((call.id, role));
             }
         }
-        Some(Finding::new(Cause::OrderCycle, proof, case.stuck.id))
+        Some(ProvenCause::new(Cause::OrderCycle, proof, case.stuck.id))
     })
 }

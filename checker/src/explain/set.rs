@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashSet;
 
-use super::cause::{Case, Cause, Finding, Role};
+use super::cause::{Case, Cause, ProvenCause, Role};
 use crate::history::ValueId;
 use crate::model::{Call, GrowOnlySetOperation};
 
@@ -11,7 +11,7 @@ use GrowOnlySetOperation::{Add, Read};
 type Op = Call<GrowOnlySetOperation>;
 
 /// Returns the cause of a violation in a set, if a cause can be proved.
-pub(crate) fn diagnose(case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
+pub(crate) fn diagnose(case: &Case<'_, GrowOnlySetOperation>) -> Option<ProvenCause> {
     let Read(got) = &case.stuck.operation else { return None };
     // If the start of the history was dropped, the addition of an element may be missing from
     // `case`, so nothing can be proved.
@@ -24,7 +24,7 @@ pub(crate) fn diagnose(case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding>
 fn find_unexpected_element(
     got: &[ValueId],
     case: &Case<'_, GrowOnlySetOperation>,
-) -> Option<Finding> {
+) -> Option<ProvenCause> {
     let adds = case.calls.iter().filter(|call| matches!(call.operation, Add(_)));
     let added: FxHashSet<&ValueId> = adds.flat_map(known_elements).collect();
     let add = Add(*got.iter().find(|element| !added.contains(element))?);
@@ -34,13 +34,16 @@ fn find_unexpected_element(
         (None, Some(later)) => (Cause::ValueFromTheFuture, Some((later, Role::Later))),
         (None, None) => (Cause::ValueFromNowhere, None),
     };
-    Some(Finding::new(cause, adder, case.stuck.id))
+    Some(ProvenCause::new(cause, adder, case.stuck.id))
 }
 
 /// Finds an element that the read did not return, although it was added or observed before the read
 /// was invoked. The cause is a stale read if a later read returns the element, and otherwise a lost
 /// update.
-fn find_missing_element(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
+fn find_missing_element(
+    got: &[ValueId],
+    case: &Case<'_, GrowOnlySetOperation>,
+) -> Option<ProvenCause> {
     let is_read = |call: &Op| matches!(call.operation, Read(_));
     let first_missing =
         |call: &Op| known_elements(call).iter().copied().find(|it| got.binary_search(it).is_err());
@@ -51,7 +54,7 @@ fn find_missing_element(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) 
     let reappears = later.any(|call| known_elements(call).binary_search(&element).is_ok());
     let cause = if reappears { Cause::StaleRead } else { Cause::LostUpdate };
     let role = if is_read(evidence) { Role::Newer } else { Role::Missed };
-    Some(Finding::new(cause, [(evidence.id, role)], case.stuck.id))
+    Some(ProvenCause::new(cause, [(evidence.id, role)], case.stuck.id))
 }
 
 /// Returns the elements that are known to be present after `call`, sorted.

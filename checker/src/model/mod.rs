@@ -13,6 +13,7 @@ mod built_in;
 mod deprecated;
 mod etcd;
 mod inference;
+mod interned;
 pub(crate) mod objects;
 #[cfg(feature = "program")]
 mod program;
@@ -27,7 +28,7 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::common::vocabulary::{COLLECTIONS, collection_operations};
-use crate::explain::{Case, Finding, OperationRecord};
+use crate::explain::{Case, OperationRecord, ProvenCause};
 use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem};
 
@@ -36,6 +37,7 @@ pub use built_in::{Model, NilRead, ParseModelError};
 pub use deprecated::*;
 pub(crate) use etcd::{EtcdWrite, etcd_writes};
 pub(crate) use inference::FunctionUsage;
+pub(crate) use interned::{InternedObject, InternedSpecification};
 pub(crate) use objects::cas_register::RegisterDecoder;
 pub use objects::cas_register::{CasRegister, RegisterOperation};
 pub use objects::container::{Container, ContainerOperation, Discipline};
@@ -201,7 +203,7 @@ pub trait Specification: Debug + Send + Sync + Sized {
     }
 
     /// Classifies a violation, if the operations prove a specific anomaly.
-    fn diagnose(&self, _case: &Case<'_, Self::Operation>) -> Option<Finding> {
+    fn diagnose(&self, _case: &Case<'_, Self::Operation>) -> Option<ProvenCause> {
         None
     }
 
@@ -262,6 +264,13 @@ pub struct Call<O> {
     /// Position of the completion in the history's real-time order, or
     /// [`NEVER`](crate::history::NEVER) if the operation is indeterminate.
     pub ret: u32,
+}
+
+impl<O> Call<O> {
+    /// Returns a call with the same ID and positions, and another `operation`.
+    pub(crate) fn with_operation<Other>(&self, operation: Other) -> Call<Other> {
+        Call { id: self.id, operation, call: self.call, ret: self.ret }
+    }
 }
 
 /// The sub-history of one object, with its specification.

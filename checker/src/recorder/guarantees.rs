@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::typed::event;
 use super::{Recorder, TypedHistory};
-use crate::consistency::{self, Finding, Guarantee};
+use crate::consistency::{self, Guarantee, GuaranteeResult};
 use crate::history::{Event, EventType, History, Outcome, Process, Value};
 
 /// An operation as a history file records it: the function (such as `read` or `write`), the key and
@@ -51,14 +51,16 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
     fn first_failure(&self, guarantees: &[Guarantee], history: &History) -> Option<String> {
         let rows = consistency::check(history, guarantees, &consistency::Options::default());
         rows.into_iter().find_map(|row| match row.finding {
-            Finding::Held { tested: 0 } => {
+            GuaranteeResult::Held { tested: 0 } => {
                 Some(format!("{} was not tested: no operation could have violated it", row.promise))
             }
-            Finding::Held { .. } => None,
-            Finding::Violated(violation) => {
+            GuaranteeResult::Held { .. } => None,
+            GuaranteeResult::Violated(violation) => {
                 Some(format!("{} is violated: {}", row.promise, violation.sentence))
             }
-            Finding::Unknown { why } => Some(format!("{} cannot be checked: {why}", row.promise)),
+            GuaranteeResult::Unknown { why } => {
+                Some(format!("{} cannot be checked: {why}", row.promise))
+            }
         })
     }
 }

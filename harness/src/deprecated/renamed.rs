@@ -148,6 +148,11 @@ pub(crate) mod campaign {
     pub type Doubt = crate::search::campaign::InconclusiveRuns;
 }
 
+pub(crate) mod hunt {
+    #[doc(hidden)]
+    pub use crate::search::hunt::SuspectedBug as Finding;
+}
+
 pub(crate) mod workload {
     #[doc(hidden)]
     #[deprecated(note = "use `MAELSTROM_ONLY`")]

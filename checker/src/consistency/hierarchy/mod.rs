@@ -45,7 +45,7 @@ use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
 use super::objects::ObjectsByKey;
-use super::{Edge, Finding, Violation};
+use super::{Edge, GuaranteeResult, Violation};
 use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Limit, Resource};
 use causal::CausalOrder;
@@ -206,7 +206,7 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
         HierarchyChecker { objects, initial, certain, guessed: OnceCell::new() }
     }
 
-    pub(super) fn check(&self, model: ConsistencyModel, budget: &Budget) -> Finding {
+    pub(super) fn check(&self, model: ConsistencyModel, budget: &Budget) -> GuaranteeResult {
         let reads_from = &self.certain.reads_from;
         if let Some(read) = reads_from.thin_air {
             let sentence = append_anomaly_name(
@@ -215,7 +215,10 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             );
             let anomaly = Some(Anomaly::ThinAirRead);
             let proof = reads_from.add_reads_of_indeterminate_writes([read]);
-            return Finding::Violated(Violation { anomaly, ..Violation::new(sentence, proof) });
+            return GuaranteeResult::Violated(Violation {
+                anomaly,
+                ..Violation::new(sentence, proof)
+            });
         }
         match (
             self.certain.check(model, budget),
@@ -223,17 +226,17 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             &reads_from.ambiguous_read,
         ) {
             (CheckResult::Violated(counterexample), ..) => {
-                Finding::Violated(self.to_violation(&counterexample))
+                GuaranteeResult::Violated(self.to_violation(&counterexample))
             }
-            (_, Some(why), _) => Finding::Unknown { why: why.clone() },
-            (CheckResult::Unknown(why), None, _) => Finding::Unknown { why },
-            (CheckResult::Holds, None, None) => Finding::Held { tested: reads_from.reads },
+            (_, Some(why), _) => GuaranteeResult::Unknown { why: why.clone() },
+            (CheckResult::Unknown(why), None, _) => GuaranteeResult::Unknown { why },
+            (CheckResult::Holds, None, None) => GuaranteeResult::Held { tested: reads_from.reads },
             (CheckResult::Holds, None, Some(why)) => {
                 match self.checker_with_guessed_reads().check(model, budget) {
-                    CheckResult::Holds => {
-                        Finding::Held { tested: self.checker_with_guessed_reads().reads_from.reads }
-                    }
-                    _ => Finding::Unknown { why: why.clone() },
+                    CheckResult::Holds => GuaranteeResult::Held {
+                        tested: self.checker_with_guessed_reads().reads_from.reads,
+                    },
+                    _ => GuaranteeResult::Unknown { why: why.clone() },
                 }
             }
         }

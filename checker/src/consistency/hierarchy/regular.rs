@@ -13,7 +13,7 @@
 use rustc_hash::FxHashMap;
 
 use super::super::objects::{DataType, Object, ObjectsByKey, OperationSpan};
-use super::super::{Edge, Finding, FindingAccumulator, Violation};
+use super::super::{Edge, GuaranteeResult, ResultAccumulator, Violation};
 use super::describe::ViolationFormatter;
 use super::{Anomaly, Reason};
 use crate::history::ValueId;
@@ -33,8 +33,8 @@ pub(in crate::consistency) fn check(
     objects: &ObjectsByKey<'_>,
     initial: Option<ValueId>,
     semantics: RegisterSemantics,
-) -> Finding {
-    let mut tally = FindingAccumulator::default();
+) -> GuaranteeResult {
+    let mut tally = ResultAccumulator::default();
     for object in &objects.all {
         if object.kind != DataType::Register {
             tally.mark_unknown(|| object.not_a_register_message(objects));
@@ -47,7 +47,12 @@ pub(in crate::consistency) fn check(
             }
             tally.tested += 1;
             if let Some(error) = register.find_read_error(&observation) {
-                return Finding::Violated(read_violation(objects, object, &observation, error));
+                return GuaranteeResult::Violated(read_violation(
+                    objects,
+                    object,
+                    &observation,
+                    error,
+                ));
             }
         }
     }

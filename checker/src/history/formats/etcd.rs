@@ -171,7 +171,7 @@ fn convert_watch_response(response: &Value, has_is_create: bool) -> Option<Optio
 #[cfg(test)]
 mod tests {
     use crate::collections::Collection;
-    use crate::consistency::Finding;
+    use crate::consistency::GuaranteeResult;
     use crate::history::{History, read_bytes};
 
     fn watch_json(revisions: &[u32]) -> String {
@@ -194,7 +194,8 @@ mod tests {
             let history = History::from_events(&recording.events).expect("a history");
             let collection = Collection::suggest(&history).expect("a collection");
             let rows = collection.check(&history).expect("watches");
-            let violated = rows.iter().filter(|row| matches!(row.finding, Finding::Violated(_)));
+            let violated =
+                rows.iter().filter(|row| matches!(row.finding, GuaranteeResult::Violated(_)));
             violated.map(|row| row.name).collect()
         };
         assert_eq!(violated(watch_json(&[2, 3, 5])), [""; 0]);

@@ -4,7 +4,7 @@ use std::hint::select_unpredictable;
 
 use rustc_hash::FxHashSet;
 
-use crate::explain::{self, Case, Finding};
+use crate::explain::{self, Case, ProvenCause};
 use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem};
 use crate::model::{
@@ -284,7 +284,7 @@ impl Specification for CasRegister {
         }
     }
 
-    fn diagnose(&self, case: &Case<'_, RegisterOperation>) -> Option<Finding> {
+    fn diagnose(&self, case: &Case<'_, RegisterOperation>) -> Option<ProvenCause> {
         explain::diagnose_register(self.initial, case)
     }
 

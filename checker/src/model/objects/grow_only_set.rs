@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use crate::explain::{self, Case, Finding};
+use crate::explain::{self, Case, ProvenCause};
 use crate::history::{History, NEVER, Operation, Outcome, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_grow_only_set};
 use crate::model::{
@@ -121,7 +121,7 @@ impl Specification for GrowOnlySet {
         decide_grow_only_set(problem, budget)
     }
 
-    fn diagnose(&self, case: &Case<'_, Self::Operation>) -> Option<Finding> {
+    fn diagnose(&self, case: &Case<'_, Self::Operation>) -> Option<ProvenCause> {
         explain::diagnose_set(case)
     }
 

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use crate::explain::{self, Case, Finding};
+use crate::explain::{self, Case, ProvenCause};
 use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem};
 use crate::model::{
@@ -322,7 +322,7 @@ impl Specification for Kv {
         }
     }
 
-    fn diagnose(&self, case: &Case<'_, KvOperation>) -> Option<Finding> {
+    fn diagnose(&self, case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
         explain::diagnose_kv(case)
     }
 

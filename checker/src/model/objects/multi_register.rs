@@ -8,7 +8,7 @@
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use crate::explain::{self, Case, Finding};
+use crate::explain::{self, Case, ProvenCause};
 use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
 use crate::model::{
     Accesses, Call, ModelError, NilRead, Part, RegisterOperation, Specification, decode_part,
@@ -274,7 +274,7 @@ impl Specification for MultiRegister {
 
     /// Looks for an anomaly on each register separately, by reducing every transaction to its
     /// effect on that register.
-    fn diagnose(&self, case: &Case<'_, Vec<MicroOperation>>) -> Option<Finding> {
+    fn diagnose(&self, case: &Case<'_, Vec<MicroOperation>>) -> Option<ProvenCause> {
         (0..self.registers.len()).find_map(|register| {
             let project =
                 |call: &Call<Vec<MicroOperation>>| project_onto_register(call, register as u32);

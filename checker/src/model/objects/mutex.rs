@@ -1,7 +1,7 @@
 //! Mutex model with `acquire` and `release`. As in Knossos, the holder is not tracked: any process
 //! may release a held mutex.
 
-use crate::explain::{self, Case, Finding};
+use crate::explain::{self, Case, ProvenCause};
 use crate::history::History;
 use crate::linearizability::{self, Budget, Engine, Problem, decide_mutex};
 use crate::model::{
@@ -71,7 +71,7 @@ impl Specification for Mutex {
         decide_mutex(problem, budget)
     }
 
-    fn diagnose(&self, case: &Case<'_, MutexOperation>) -> Option<Finding> {
+    fn diagnose(&self, case: &Case<'_, MutexOperation>) -> Option<ProvenCause> {
         explain::diagnose_mutex(case)
     }
 

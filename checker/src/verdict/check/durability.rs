@@ -6,7 +6,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::consistency::{Clocks, FINAL_READS, Finding, Guarantee, NOT_READ, Violation};
+use crate::consistency::{Clocks, FINAL_READS, Guarantee, GuaranteeResult, NOT_READ, Violation};
 use crate::history::{self, Outcome, Value};
 use crate::transactions::{self, History, Isolation, Level, MicroOp, Order, Transaction};
 use crate::verdict::guarantees::{Guarantees, Row};
@@ -47,7 +47,7 @@ fn check(
     transactions: &History,
     finals: &FxHashSet<u32>,
     follows_real_time: bool,
-) -> Finding {
+) -> GuaranteeResult {
     let committed = || transactions.transactions().filter(|it| it.outcome() == Outcome::Ok);
     let mut states: FxHashMap<Value, FinalReads> = FxHashMap::default();
     let mut first_read = u32::MAX;
@@ -64,7 +64,7 @@ fn check(
         }
     }
     if states.is_empty() {
-        return Finding::Unknown { why: NOT_READ.to_owned() };
+        return GuaranteeResult::Unknown { why: NOT_READ.to_owned() };
     }
     let writers = final_value_writers(transactions, &states);
     let initial: FxHashMap<&Value, Value> = transactions.initial_state().collect();
@@ -95,13 +95,13 @@ fn check(
                 "the transaction on line {line} {verb} {value} to {key} and committed, but {result}"
             );
             let proof = [line, state.line].map(|line| transactions::operation_at(history, line));
-            return Finding::Violated(Violation::new(
+            return GuaranteeResult::Violated(Violation::new(
                 sentence,
                 proof.into_iter().flatten().collect(),
             ));
         }
     }
-    Finding::Held { tested }
+    GuaranteeResult::Held { tested }
 }
 
 /// Returns the transaction that wrote each final value of a register, by key and value.

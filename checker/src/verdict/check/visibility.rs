@@ -8,7 +8,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::collections::CollectionError;
-use crate::consistency::{Finding, Violation};
+use crate::consistency::{GuaranteeResult, Violation};
 use crate::history::{History, Operation, Outcome, Value, ValueId};
 use crate::verdict::guarantees::Row;
 
@@ -63,13 +63,16 @@ fn malformed_read_error(read: Operation<'_>, expected: &str) -> CollectionError 
     CollectionError { place: read.return_place().unwrap_or(read.call_place()), what }
 }
 
-fn violation_finding(read: Operation<'_>, what: &str, writes: &[Operation<'_>]) -> Finding {
+fn violation_finding(read: Operation<'_>, what: &str, writes: &[Operation<'_>]) -> GuaranteeResult {
     let place = read.return_place().unwrap_or(read.call_place());
     let proof = writes.iter().chain([&read]).map(|it| it.id()).collect();
-    Finding::Violated(Violation::new(format!("{} read {what} ({place})", read.client()), proof))
+    GuaranteeResult::Violated(Violation::new(
+        format!("{} read {what} ({place})", read.client()),
+        proof,
+    ))
 }
 
-fn check_comments_workload(history: &History) -> Result<Finding, CollectionError> {
+fn check_comments_workload(history: &History) -> Result<GuaranteeResult, CollectionError> {
     // Collect the first attempt to write each ID, and each key's acknowledged writes in completion
     // order.
     let mut attempts = FxHashMap::default();
@@ -107,10 +110,10 @@ fn check_comments_workload(history: &History) -> Result<Finding, CollectionError
             return Ok(violation_finding(read, &what, &[*missing, *latest]));
         }
     }
-    Ok(Finding::Held { tested })
+    Ok(GuaranteeResult::Held { tested })
 }
 
-fn check_sequential_workload(history: &History) -> Result<Finding, CollectionError> {
+fn check_sequential_workload(history: &History) -> Result<GuaranteeResult, CollectionError> {
     let mut tested = 0;
     for read in successful_reads(history) {
         let output = read.output();
@@ -133,5 +136,5 @@ fn check_sequential_workload(history: &History) -> Result<Finding, CollectionErr
             return Ok(violation_finding(read, &what, &[]));
         }
     }
-    Ok(Finding::Held { tested })
+    Ok(GuaranteeResult::Held { tested })
 }

@@ -13,7 +13,9 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::collections::{Collection, CollectionError, Property};
-use crate::consistency::{self, Anomaly, Clocks, Edge, Finding, Guarantee, Options, Reason};
+use crate::consistency::{
+    self, Anomaly, Clocks, Edge, Guarantee, GuaranteeResult, Options, Reason,
+};
 use crate::history::{History, OpId};
 use crate::linearizability::{Budget, Verdict};
 use crate::transactions::{self, Isolation, Level, Order, UnknownLevel};
@@ -262,13 +264,20 @@ impl Row {
     }
 
     /// Creates a row from `finding`, including the operations that prove a violation.
-    pub fn of(guarantee: &'static str, given: bool, finding: Finding, history: &History) -> Self {
+    pub fn of(
+        guarantee: &'static str,
+        given: bool,
+        finding: GuaranteeResult,
+        history: &History,
+    ) -> Self {
         let line = |id: &OpId| OperationLine::of(history, *id);
         let row = Row::new(guarantee, given, Status::Held);
         match finding {
-            Finding::Held { tested } => Row { tested: Some(tested), ..row },
-            Finding::Unknown { why } => Row { verdict: Status::Unknown, why: Some(why), ..row },
-            Finding::Violated(violation) => {
+            GuaranteeResult::Held { tested } => Row { tested: Some(tested), ..row },
+            GuaranteeResult::Unknown { why } => {
+                Row { verdict: Status::Unknown, why: Some(why), ..row }
+            }
+            GuaranteeResult::Violated(violation) => {
                 let before = |edge: &Edge| OrderConstraint {
                     from: line(&edge.from),
                     to: line(&edge.to),
@@ -356,9 +365,9 @@ impl GuaranteeCheck<'_> {
 
 pub(super) fn linearizability_row(given: bool, history: &History, verdict: &Verdict) -> Row {
     let finding = match verdict {
-        Verdict::Valid(_) => Finding::Held { tested: history.len() as u64 },
-        Verdict::Unknown(bound) => Finding::Unknown { why: bound.to_string() },
-        Verdict::Invalid(explanation) => Finding::Violated(consistency::Violation::new(
+        Verdict::Valid(_) => GuaranteeResult::Held { tested: history.len() as u64 },
+        Verdict::Unknown(bound) => GuaranteeResult::Unknown { why: bound.to_string() },
+        Verdict::Invalid(explanation) => GuaranteeResult::Violated(consistency::Violation::new(
             explanation.sentence().to_owned(),
             explanation.minimal.clone(),
         )),

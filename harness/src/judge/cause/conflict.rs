@@ -8,10 +8,10 @@ use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::explain::{self, Role};
 use rashomon_checker::history::{History, OpId};
 use rashomon_checker::transactions::{self, Dependency};
+use rashomon_checker::verdict::Counterexample;
 
 use crate::guarantees::Row;
 use crate::operation::is_read;
-use crate::results::Finding;
 
 /// The class of a violation, used to suggest likely bugs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +68,7 @@ pub(super) struct Conflict {
 
 impl Conflict {
     /// Extracts the conflict from a linearizability violation.
-    pub(super) fn from_linearizability_violation(finding: &Finding) -> Self {
+    pub(super) fn from_linearizability_violation(finding: &Counterexample) -> Self {
         let explanation = &finding.explanation;
         let with = |roles: &[Role]| {
             let of = |role: &Role| explanation.proof.iter().find(|evidence| evidence.role == *role);

@@ -83,7 +83,7 @@ fn diagnose_events(
     let guarantee_check = GuaranteeCheck { guarantees: &given, all: false, options: &options };
     let rows = guarantee_check.rows(&history, given.linearizable.then_some(&verdict));
     let finding = match &verdict {
-        Verdict::Invalid(explanation) => Some(Finding::of(&history, explanation)),
+        Verdict::Invalid(explanation) => Some(Counterexample::of(&history, explanation)),
         _ => None,
     };
     let coverage = coverage(&history);

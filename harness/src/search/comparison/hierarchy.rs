@@ -4,11 +4,12 @@ use std::borrow::Cow;
 
 use rashomon_checker::consistency::{Anomaly, Guarantee};
 use rashomon_checker::transactions;
+use rashomon_checker::verdict::Counterexample;
 use serde::{Deserialize, Serialize};
 
 use crate::guarantees::{Guarantees, LINEARIZABLE, OrderConstraint, Row, Status};
 use crate::isolation;
-use crate::results::{Coverage, Finding, OperationLine, Results};
+use crate::results::{Coverage, OperationLine, Results};
 use crate::subject::Subject;
 use crate::workload::WorkloadName;
 
@@ -33,7 +34,7 @@ pub struct Example {
     pub transactions: Option<Box<transactions::Violation>>,
     /// The full explanation, if the guarantee is linearizability.
     #[serde(skip)]
-    pub finding: Option<Finding>,
+    pub finding: Option<Counterexample>,
     /// The faults and leader changes of the run.
     #[serde(skip)]
     pub coverage: Coverage,

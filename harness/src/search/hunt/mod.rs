@@ -44,10 +44,12 @@ pub use outcome::{Outcome, Weakness};
 pub use search_space::Finder;
 pub use search_space::{Choices, Space};
 pub use state::{Entry, Hunt, Note, Reproduction};
-pub use summary::{Covered, Finding, PointCounts, Summary, WeaknessSeen};
+pub use summary::{Covered, PointCounts, Summary, SuspectedBug, WeaknessSeen};
 pub use timeline::Timeline;
 pub use trial::{Setup, Trial};
 
+#[doc(hidden)]
+pub use crate::deprecated::renamed::hunt::*;
 use crate::search::campaign::{Cell, Part, Plan, Shard};
 use crate::search::comparison::plan::Mode;
 pub use crate::search::triage::{FatalLine, Severity, WaivedFinding};

@@ -26,7 +26,7 @@ pub struct Summary {
     #[serde(flatten)]
     pub counts: Counts,
     /// The distinct violations that were found, the most severe first.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<SuspectedBug>,
     /// The anomalies that were seen but are documented or permitted by the store.
     pub weaknesses: Vec<WeaknessSeen>,
     /// The violations that do not affect the verdict: known issues, and those that a fault excuses.
@@ -49,10 +49,10 @@ pub struct Summary {
     pub missing: Vec<Shard>,
 }
 
-/// A group of violations that the evidence attributes to one bug.
+/// A group of violations that the evidence attributes to one bug. Reports call it a finding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct Finding {
+pub struct SuspectedBug {
     /// One line that names the symptom, its evidence and the faults that it was shown to need.
     pub title: String,
     /// The harm done by the worst symptom.
@@ -155,7 +155,7 @@ pub struct PointCounts {
     pub hit: usize,
 }
 
-impl Finding {
+impl SuspectedBug {
     fn of(group: &ViolationGroup<'_>) -> Self {
         let ViolationGroup { identity, entries, example, witness } = group;
         let reproduction = example.note.reproduction.as_ref();
@@ -168,7 +168,7 @@ impl Finding {
         let is_logged =
             |run: &&String| entries.iter().any(|it| it.record.run.as_ref() == Some(run));
         let rerun = reproduction.and_then(|it| it.run.as_ref()).filter(|run| !is_logged(run));
-        Finding {
+        SuspectedBug {
             title: identity.title(point.as_deref()),
             severity: identity.severity(),
             evidence: identity.lines().to_vec(),
@@ -216,7 +216,7 @@ impl Hunt {
             }
         }
         let groups = self.violation_groups();
-        let mut findings: Vec<Finding> = groups.iter().map(Finding::of).collect();
+        let mut findings: Vec<SuspectedBug> = groups.iter().map(SuspectedBug::of).collect();
         let titles = Vec::from_iter(findings.iter().map(|it| it.title.clone()));
         for (finding, group) in findings.iter_mut().zip(&groups) {
             let faults = Vec::from_iter(group.identity.common_faults()).join(", ");
