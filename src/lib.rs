@@ -58,6 +58,7 @@
 //! any system, `rashomon-nemesis` defines faults, and `rashomon-simulator` runs a protocol in virtual
 //! time.
 
+mod campaign_runner;
 #[doc(hidden)]
 pub mod cli;
 #[doc(hidden)]

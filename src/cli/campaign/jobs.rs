@@ -1,92 +1,27 @@
-//! Expands a campaign's options into jobs: one for each supported combination of store, workload
-//! and fault kinds. A job is equivalent to a `rashomon test` or `rashomon sim` command, run once
-//! per seed.
-
-use std::collections::BTreeSet;
-use std::num::NonZeroU16;
+//! Expands a campaign's options into jobs.
 
 use rashomon_harness::campaign::{Cell, Part};
-use rashomon_harness::hunt::scheduler::Hunter;
-use rashomon_harness::plan::{self, Capabilities, Nemesis, Plan, Request};
+use rashomon_harness::plan::{self, Nemesis, Request};
 use rashomon_harness::workload;
-use rashomon_nemesis::{Fault, NodeFault, Step};
-use rashomon_simulator::Settings;
 use rashomon_systems::NO_NODES;
 
 use super::{CampaignArguments, Failure};
+use crate::campaign_runner::jobs::{
+    Job, JobKind, Rejected, build_live_run_plan, needs_disks, skip_rejected,
+};
 use crate::cli::shared::system::SelectedStore;
 use crate::cli::sim::SettingsArguments;
 use crate::exit::Exit;
 
-/// One combination of store, workload and faults, which is run once per seed.
-#[derive(Debug)]
-pub(in crate::cli) struct Job {
-    /// The job's entry in the campaign plan: its store, workload and faults, and the equivalent
-    /// command.
-    pub(in crate::cli) part: Part,
-    /// Whether the job's runs are simulated or use real processes, and their settings.
-    pub(in crate::cli) work: JobKind,
-}
-
-/// The way a job's runs are executed.
-#[derive(Debug)]
-pub(in crate::cli) enum JobKind {
-    /// Runs in the simulator.
-    Sim(Box<Settings>),
-    /// Runs on real processes.
-    Live(SelectedStore, Box<Request>),
-    /// Runs on real processes, with a workload and faults that `rashomon hunt` chooses for each
-    /// seed.
-    Hunt(Box<Hunter>),
-}
-
-impl Job {
-    /// Re-executes the command in a sandbox if the job's nodes need network namespaces, and returns
-    /// its exit code. Returns `None` if this process should run the job.
-    pub(super) fn enter_sandbox(&self) -> Option<Exit> {
-        match &self.work {
-            // A power loss is simulated even for root, but a full disk needs a volume.
-            JobKind::Live(store, request) => {
-                let fills = |step: &Step| matches!(step.fault, Fault::Node(NodeFault::Fill, _));
-                let needs_disks = matches!(&request.nemesis, Some(Nemesis::Schedule(it)) if it.steps().iter().any(fills));
-                store.enter_sandbox(needs_disks)
-            }
-            JobKind::Sim(_) | JobKind::Hunt(_) => None,
+/// Re-executes the command in a sandbox if the nodes of `job` need network namespaces, and returns
+/// its exit code. Returns `None` if this process should run the job.
+pub(super) fn enter_sandbox(job: &Job) -> Option<Exit> {
+    match &job.work {
+        JobKind::Live(store, request) => {
+            SelectedStore(store.clone()).enter_sandbox(needs_disks(request))
         }
+        JobKind::Sim(_) | JobKind::Hunt(_) => None,
     }
-}
-
-/// Lowers `concurrent`, the number of concurrent runs, to what the stores of `jobs` allow. Returns
-/// a note for each default that a store cannot meet.
-pub(super) fn fit_to_stores(
-    jobs: &[Job],
-    concurrent: &mut Option<NonZeroU16>,
-) -> Result<Vec<String>, Failure> {
-    let (mut notes, mut stores, requested) = (BTreeSet::new(), Vec::new(), *concurrent);
-    for job in jobs {
-        let JobKind::Live(store, request) = &job.work else { continue };
-        let plan = build_live_run_plan(store, request, 0)?;
-        let capabilities = Capabilities::of(&*store.0, Some(plan.nodes))?;
-        if let Some((limit, note)) = capabilities.job_limit(requested)? {
-            *concurrent = Some(limit);
-            notes.insert(note);
-        }
-        notes.extend(request.notes(&plan));
-        stores.push(capabilities);
-    }
-    Capabilities::check_together(&stores)?;
-    Ok(notes.iter().map(|note| format!("note: {note}")).collect())
-}
-
-/// Builds the plan of a run on real processes, for `seed`.
-pub(super) fn build_live_run_plan(
-    store: &SelectedStore,
-    request: &Request,
-    seed: u64,
-) -> Result<Plan, Failure> {
-    let mut request = request.clone();
-    request.seed = Some(seed);
-    Ok(request.plan(&*store.0)?)
 }
 
 /// Returns the requested jobs, and a message for each skipped combination. A combination that a
@@ -125,7 +60,7 @@ pub(super) fn expand_jobs(
         [] => vec![None],
         list => list.iter().map(|kinds| Some(kinds.as_str())).collect(),
     };
-    let (mut jobs, mut rejected): (Vec<Job>, Vec<(String, String, Failure)>) = Default::default();
+    let (mut jobs, mut rejected) = (Vec::new(), Vec::new());
     let default_store = if arguments.commands.has_commands() { NO_NODES } else { "raft" };
     for (store, bug) in
         pair_stores_with_bugs(&or_default(&arguments.store, default_store), &arguments.bug)?
@@ -134,27 +69,17 @@ pub(super) fn expand_jobs(
             for faults in &faults {
                 match build_job(arguments, &store, bug.as_deref(), workload, *faults) {
                     Ok(job) => jobs.push(job),
-                    Err(error) => rejected.push((store.to_string(), workload.clone(), error)),
+                    Err(error) => rejected.push(Rejected {
+                        store: store.to_string(),
+                        workload: workload.clone(),
+                        error,
+                    }),
                 }
             }
         }
     }
-    let is_run = |store: &str, workload: &str| {
-        let mut cells = jobs.iter().map(|job| &job.part.cell);
-        cells.clone().any(|cell| cell.store == store)
-            && (is_all || cells.any(|cell| cell.workload == workload))
-    };
-    let never_run = rejected.iter().position(|(store, workload, _)| !is_run(store, workload));
-    match never_run {
-        Some(index) => Err(rejected.swap_remove(index).2),
-        None if is_all => Ok((jobs, Vec::new())),
-        None => {
-            let describe = |(store, workload, error): (String, String, Failure)| {
-                format!("skipped {store} with {workload}: {error}")
-            };
-            Ok((jobs, rejected.into_iter().map(describe).collect()))
-        }
-    }
+    let skipped = skip_rejected(&jobs, rejected, is_all)?;
+    Ok((jobs, skipped))
 }
 
 fn build_job(
@@ -187,8 +112,8 @@ fn build_job(
         request.time_limit = size.time_limit.unwrap_or(request.time_limit);
         request.operation_timeout = size.operation_timeout;
         request.expect.clone_from(&arguments.expect);
-        let plan = build_live_run_plan(store, &request, 0)?;
-        let work = JobKind::Live(store.clone(), Box::new(request));
+        let plan = build_live_run_plan(&*store.0, &request, 0)?;
+        let work = JobKind::Live(store.0.clone(), Box::new(request));
         (work, plan.command(), plan.faults.kinds().to_string())
     };
     let default = if arguments.size.schedule.is_some() { "schedule".to_owned() } else { default };

@@ -1,23 +1,23 @@
 //! `rashomon campaign`: executes many runs and summarises them in one verdict.
 
 mod config_file;
-pub(super) mod executor;
-pub(super) mod jobs;
+pub(super) mod interrupts;
+mod jobs;
 pub(super) mod pages;
 mod progress;
-pub(super) mod stored;
 
 use std::fs;
 use std::num::NonZeroU16;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
 use rashomon_harness::campaign::{Loaded, Log, LogError, Plan, Shard, Summary, Triaged};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::shell::quote;
 use rashomon_harness::triage::Line;
 use rashomon_nemesis::parse_duration;
 use rashomon_report::campaign as report;
@@ -30,12 +30,16 @@ use super::shared::system;
 use super::sim::seeds;
 use super::test::parse_rate;
 use super::{print, print_error, print_json, print_summary, printable, write_stderr};
+pub(super) use crate::campaign_runner::Failure;
+use crate::campaign_runner::jobs::{Job, fit_to_stores};
+use crate::campaign_runner::{
+    CampaignExecutor, CampaignLimits, ShardRuns, Stored, write_violation_reports,
+};
 use crate::exit::Exit;
 use crate::output::OutputKind;
-use executor::{CampaignExecutor, CampaignLimits};
-use jobs::{Job, expand_jobs, fit_to_stores};
-use rashomon_harness::shell::quote;
-use stored::Stored;
+use interrupts::InterruptibleRuntime;
+use jobs::{enter_sandbox, expand_jobs};
+use progress::Progress;
 
 /// Test many combinations of stores, workloads, faults and seeds
 ///
@@ -224,19 +228,30 @@ impl CampaignArguments {
     fn mode(&self) -> Mode {
         if self.sim { Mode::Sim } else { Mode::Live }
     }
-}
 
-pub(super) type Failure = Box<dyn std::error::Error>;
+    /// Returns the campaign's limits. The time budget starts now.
+    fn limits(&self) -> CampaignLimits {
+        let default = CampaignLimits::for_campaign(self.mode());
+        CampaignLimits {
+            jobs: self.jobs.map_or(default.jobs, |jobs| jobs.get().into()),
+            deadline: self.time_budget.map(|budget| Instant::now() + budget),
+            until_violation: self.until_violation,
+            tries: self.retries.map_or(default.tries, |retries| u32::from(retries) + 1),
+            keep_valid: self.keep_valid,
+            recovery_timeout: self.recovery.timeout,
+        }
+    }
+}
 
 pub(super) fn run(arguments: CampaignArguments) -> Exit {
     let resolved = resolve_arguments(arguments).and_then(|(mut arguments, warning)| {
-        let mut jobs = expand_jobs(&arguments)?;
-        jobs.1.extend(warning);
-        jobs.1.extend(fit_to_stores(&jobs.0, &mut arguments.jobs)?);
+        let (jobs, mut notes) = expand_jobs(&arguments)?;
+        notes.extend(warning);
+        notes.extend(fit_to_stores(&jobs, &mut arguments.jobs)?);
         let baseline = arguments.summary_options.baseline()?;
-        Ok((arguments, jobs, baseline))
+        Ok((arguments, jobs, notes, baseline))
     });
-    let (arguments, (jobs, skipped), baseline) = match resolved {
+    let (arguments, jobs, notes, baseline) = match resolved {
         Ok(resolved) => resolved,
         Err(error) => {
             print_error(&*error, None);
@@ -245,10 +260,10 @@ pub(super) fn run(arguments: CampaignArguments) -> Exit {
     };
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
-    if let Some(exit) = jobs.iter().find_map(Job::enter_sandbox) {
+    if let Some(exit) = jobs.iter().find_map(enter_sandbox) {
         return exit;
     }
-    skipped.iter().for_each(|why| print_stderr!("{why}"));
+    notes.iter().for_each(|note| print_stderr!("{note}"));
     run_campaign(&arguments, &jobs, baseline.as_ref())
         .unwrap_or_else(|error| report_failure(&error))
 }
@@ -340,15 +355,20 @@ fn run_campaign(
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let plan = campaign_plan(arguments, jobs, shard);
     let (log, _) = Log::open(&directory, &plan, shard)?;
-    let (limits, known) = (CampaignLimits::of(arguments), arguments.summary_options.known.issues());
-    let executor = CampaignExecutor::new(&directory, jobs, limits, known.clone())?;
-    let (lines, written) = executor.run_shard(&plan, shard, log, Loaded::lines(&directory)?);
-    let signal = executor.signal_exit_code();
+    let (limits, known) = (arguments.limits(), arguments.summary_options.known.issues());
+    let runtime = InterruptibleRuntime::start()?;
+    let earlier = Loaded::lines(&directory)?;
+    let progress = Progress::begin(&plan, shard, &directory);
+    let environment = runtime.environment(&progress);
+    let executor = CampaignExecutor::new(&directory, jobs, limits, known.clone(), environment);
+    let ShardRuns { lines, written } = executor.run_shard(&plan, shard, log, earlier);
+    progress.end();
+    let signal = runtime.signal_exit_code();
     let stored = Stored::of_campaign(plan, lines, known);
     let mut triaged = stored.triage(Summary::of(&stored.plan, shard, &stored.records()), shard);
     let saved = written.map_err(Failure::from).and_then(|()| {
         if arguments.sim {
-            pages::write_violation_reports(&directory, jobs, &triaged.summary)?;
+            write_violation_reports(&directory, jobs, &triaged.summary)?;
         }
         report::link(&mut triaged.summary, &directory);
         // A shard has only some of the results, so the index page of a sharded campaign is written

@@ -7,11 +7,14 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use rashomon_harness::campaign::{Counts, Ending, Plan, Record, Row, Shard};
+use rashomon_harness::campaign::{Cell, Counts, Ending, Plan, Record, Row, Shard};
 use rashomon_harness::figures::{count, many};
+use rashomon_harness::results::Results;
 use rashomon_report::campaign::{short, table};
 
+use crate::campaign_runner::Observer;
 use crate::cli::printable;
+use crate::cli::shared::live_run::print_new_warnings;
 
 /// Interval between progress lines when standard error is not a terminal.
 const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(15);
@@ -65,15 +68,29 @@ impl Progress {
         Progress { bar, state: Mutex::new(state) }
     }
 
+    fn print_line(&self, line: &str) {
+        if self.bar.is_hidden() {
+            status!("{line}");
+        } else {
+            self.bar.println(line);
+        }
+    }
+
+    pub(super) fn end(&self) {
+        self.bar.finish_and_clear();
+    }
+}
+
+impl Observer for Progress {
     /// Counts a run that finished before the campaign was resumed.
-    pub(super) fn count_run_from_before_resume(&self, record: &Record) {
+    fn run_skipped(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.count_run(record);
         self.bar.inc(1);
     }
 
     /// Counts a finished run, and prints it if it is the first failure of its kind.
-    pub(super) fn count_finished_run(&self, record: &Record) {
+    fn run_finished(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.count_run(record);
         if record.ending != Ending::Valid {
@@ -92,8 +109,9 @@ impl Progress {
         } else if state.last_printed.elapsed() >= PROGRESS_LINE_INTERVAL {
             state.last_printed = Instant::now();
             let sum =
-                |of: &dyn Fn(&Counts) -> u64| state.cells.iter().map(|it| of(&it.counts)).sum();
-            let (runs, violations): (u64, u64) = (sum(&Counts::runs), sum(&|it| it.violations));
+                |of: &dyn Fn(&Counts) -> u64| state.cells.iter().map(|row| of(&row.counts)).sum();
+            let (runs, violations): (u64, u64) =
+                (sum(&Counts::runs), sum(&|counts| counts.violations));
             let violations = many(violations as usize, "violation");
             status!(
                 "{} of {} runs, {violations}",
@@ -103,16 +121,12 @@ impl Progress {
         }
     }
 
-    fn print_line(&self, line: &str) {
-        if self.bar.is_hidden() {
-            status!("{line}");
-        } else {
-            self.bar.println(line);
-        }
+    fn live_run_checked(&self, cell: &Cell, results: &Results) {
+        print_new_warnings(results, cell.is_hunt());
     }
 
-    pub(super) fn end(&self) {
-        self.bar.finish_and_clear();
+    fn save_failed(&self, message: &str) {
+        print_stderr!("warning: {message}");
     }
 }
 

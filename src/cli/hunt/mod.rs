@@ -1,9 +1,9 @@
 //! `rashomon hunt`: searches a store for bugs by choosing workloads and faults automatically, and
 //! minimises the fault schedule of each violation.
 
-mod executor;
 mod format_summary;
 mod output;
+mod progress;
 pub(super) mod shrink;
 
 use std::num::NonZeroU16;
@@ -12,10 +12,10 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_harness::campaign::{self, Loaded, Log, LogError, Shard};
+use rashomon_harness::campaign::{self, Loaded, Log, Shard};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::scheduler::{Hunter, Limits, Stores};
-use rashomon_harness::hunt::{self, Hunt, Space};
+use rashomon_harness::hunt::{self, Space};
 use rashomon_harness::plan::{self, Capabilities};
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::shell::quote;
@@ -25,9 +25,7 @@ use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKinds, parse_duration};
 use rashomon_report::hunt::elapsed;
 
-use super::campaign::executor::{CampaignExecutor, CampaignLimits};
-use super::campaign::jobs::{Job, JobKind};
-use super::campaign::stored::Stored;
+use super::campaign::interrupts::InterruptibleRuntime;
 use super::campaign::{Failure, prepare_output_directory, report_failure};
 use super::print_error;
 use super::shared::command_options::CommandOptions;
@@ -35,8 +33,13 @@ use super::shared::known::KnownOption;
 use super::shared::live_run::RecoveryTimeout;
 use super::shared::system::{self, SelectedStore};
 use super::test::StoreOptions;
+use crate::campaign_runner::jobs::{Job, JobKind};
+use crate::campaign_runner::{
+    CampaignExecutor, CampaignLimits, ShardRuns, Stored, input_changed_since_last_run, load_hunt,
+};
 use crate::exit::Exit;
 pub(super) use output::report_hunt;
+use progress::HuntProgress;
 
 /// Search a store for bugs, and find a short fault schedule that reproduces each
 #[derive(Clone, Debug, Args)]
@@ -244,9 +247,13 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
         Limits { budget, until_violation, base_jobs, is_simulated },
     );
     let jobs = [Job { part: plan.parts[0].clone(), work: JobKind::Hunt(Box::new(hunter)) }];
-    let executor = CampaignExecutor::new(&directory, &jobs, limits, KnownIssues::default())?;
-    let (lines, written) = executor.run_shard(&plan, shard, log, Loaded::lines(&directory)?);
-    let signal = executor.signal_exit_code();
+    let runtime = InterruptibleRuntime::start()?;
+    let environment = runtime.environment(&HuntProgress);
+    let executor =
+        CampaignExecutor::new(&directory, &jobs, limits, KnownIssues::default(), environment);
+    let ShardRuns { lines, written } =
+        executor.run_shard(&plan, shard, log, Loaded::lines(&directory)?);
+    let signal = runtime.signal_exit_code();
     let [Job { work: JobKind::Hunt(hunter), .. }] = &jobs else {
         unreachable!("the only job is the hunt")
     };
@@ -264,60 +271,4 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     }
     status!("to continue the hunt, repeat the command with --out {}", quote(directory.display()));
     Ok(signal.map_or(exit, |signal| signal.worst(exit)))
-}
-
-/// Returns a file of the store that is newer than the log of the hunt in `directory`.
-fn input_changed_since_last_run(inputs: &Inputs, directory: &Path) -> Option<PathBuf> {
-    let modified = |file: &Path| file.metadata().and_then(|it| it.modified()).ok();
-    let is_log = |file: &PathBuf| file.extension().is_some_and(|it| it == "jsonl");
-    let logs = directory.read_dir().ok()?.flatten().map(|it| it.path()).filter(is_log);
-    inputs.modified_after(logs.filter_map(|it| modified(&it)).max()?)
-}
-
-/// Rebuilds the state of the hunt `plan` from the logs in `directories`.
-pub(super) fn load_hunt(
-    plan: &campaign::Plan,
-    directories: &[PathBuf],
-    known: KnownIssues,
-) -> Result<Hunt, LogError> {
-    let mut hunt = Hunt::with_known_issues(known, directories);
-    for directory in directories {
-        let entries: Vec<hunt::Entry> = Loaded::lines_of(directory, &plan.parts[0].cell, "hunt")?;
-        entries.into_iter().for_each(|entry| hunt.add(entry));
-    }
-    Ok(hunt)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs::File;
-    use std::time::UNIX_EPOCH;
-
-    use super::*;
-
-    #[test]
-    fn only_an_input_that_is_newer_than_the_last_run_has_changed() {
-        let directory = tempfile::tempdir().unwrap();
-        let create = |name: &str, seconds| {
-            let (path, time) = (directory.path().join(name), Duration::from_secs(seconds));
-            File::create(&path).unwrap().set_modified(UNIX_EPOCH + time).unwrap();
-            path
-        };
-        let mut inputs = Inputs::default();
-        inputs.files.push(create("store.toml", 10));
-        inputs.programs.extend(["missing".into(), create("server", 10)]);
-        inputs.supporting_files.push(create("module.py", 10));
-        let changed = || input_changed_since_last_run(&inputs, directory.path());
-        assert_eq!(changed(), None, "a new hunt");
-        create("runs.jsonl", 20);
-        for name in ["store.toml", "server", "module.py"] {
-            assert_eq!(changed(), None);
-            let file = create(name, 30);
-            assert_eq!(changed(), Some(file));
-            create(name, 10);
-        }
-        inputs.programs.push("sh".into());
-        let in_path = inputs.modified_after(UNIX_EPOCH + Duration::from_secs(20));
-        assert!(in_path.is_some_and(|it| it.is_absolute() && it.ends_with("sh")));
-    }
 }

@@ -5,20 +5,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign;
-use rashomon_harness::hunt::{Finding, Summary};
+use rashomon_harness::hunt::{Summary, SuspectedBug};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::{finding, html, terminal};
+use rashomon_report::summary::BUG_REPORT_FILE;
+use rashomon_report::terminal::{self, Look};
+use rashomon_report::{finding, hunt};
 
-use super::format_summary::format_summary;
-use crate::cli::campaign::stored::Stored;
+use crate::campaign_runner::Stored;
 use crate::cli::campaign::{pages, write_junit};
-use crate::cli::{print_json, print_summary, printable, write_stderr};
+use crate::cli::{print_json, print_summary, write_stderr};
 use crate::exit::Exit;
 use crate::output::{FINDING_HEADER, OutputKind, path_stays_inside_root};
-
-/// Name of the bug report in a finding's directory.
-pub(super) const FINDING_FILE: &str = "finding.md";
 
 /// Reports the hunt that is stored in `directories`, and returns the exit code. `has_page` says
 /// whether the first directory has all runs, which the page's links need.
@@ -33,13 +31,14 @@ pub(in crate::cli) fn report_hunt(
     let mut summary = hunt.summary(campaign);
     summary.findings.iter_mut().for_each(|it| _ = prove_worst_symptom(it, directories));
     write_findings(&summary, directories);
+    let store = stored.plan.parts.first().map_or(String::new(), |part| part.cell.system());
+    let view = hunt::view(&summary, &store, &|run| find_run(run, directories));
     if has_page {
-        let store = stored.plan.parts[0].cell.system();
-        pages::write_page(&directories[0], "hunt", &html::hunt::render(&summary, &store));
+        pages::write_page(&directories[0], "hunt", &view.page());
     }
-    let text = format_summary(&summary, directories);
+    let text = view.text(&Look::default());
     if json {
-        write_stderr(&printable(&text));
+        write_stderr(&text);
         print_json(&summary);
     } else {
         print_summary(&text, summary.verdict.into());
@@ -55,7 +54,7 @@ pub(super) fn find_run(run: &str, directories: &[PathBuf]) -> Option<PathBuf> {
 
 /// Replaces the stored counterexample, if it is to another guarantee than the finding's worst
 /// symptom violates.
-fn prove_worst_symptom(finding: &mut Finding, directories: &[PathBuf]) -> Option<()> {
+fn prove_worst_symptom(finding: &mut SuspectedBug, directories: &[PathBuf]) -> Option<()> {
     let run = RunDir::open(find_run(finding.run.as_ref()?, directories)?);
     let mut results = Results::read(&run).ok()??;
     if results.first_violated()?.guarantee != finding.signature.guarantee {
@@ -75,7 +74,7 @@ fn write_findings(summary: &Summary, directories: &[PathBuf]) {
     for found in &summary.findings {
         if let Some(run) = found.run.as_ref().and_then(|run| find_run(run, directories)) {
             let report = finding::markdown(found, Some(&RunDir::open(&run)));
-            reports.entry(run.join(FINDING_FILE)).or_default().push(report);
+            reports.entry(run.join(BUG_REPORT_FILE)).or_default().push(report);
         }
     }
     for (path, reports) in reports {

@@ -13,8 +13,10 @@ use rashomon_harness::triage::KnownIssues;
 use rashomon_report::hunt::elapsed;
 
 use super::format_summary;
+use super::progress::HuntProgress;
+use crate::campaign_runner::{CampaignExecutor, CampaignLimits};
 use crate::cli::again::{print_commands_to_be_executed, read_plan};
-use crate::cli::campaign::executor::{CampaignExecutor, CampaignLimits};
+use crate::cli::campaign::interrupts::InterruptibleRuntime;
 use crate::cli::campaign::{Failure, prepare_output_directory, report_failure};
 use crate::cli::{print_error, print_json, print_text};
 use crate::exit::Exit;
@@ -48,12 +50,14 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
             elapsed(budget.as_secs_f64()),
             out.display()
         );
+        let runtime = InterruptibleRuntime::start()?;
         let executor = CampaignExecutor::new(
             &out,
             &[],
             CampaignLimits::for_hunt(1, stored.recovery_timeout()),
             KnownIssues::default(),
-        )?;
+            runtime.environment(&HuntProgress),
+        );
         let reproduction = scheduler::shrink(&executor, (&store.0, plan), (&run, &results), budget);
         if json {
             print_json(&reproduction);

@@ -7,7 +7,7 @@ use clap::Args;
 use rashomon_harness::campaign::{Loaded, LogError, Shard};
 use rashomon_report::campaign::link;
 
-use crate::cli::campaign::stored::Stored;
+use crate::campaign_runner::Stored;
 use crate::cli::campaign::{SummaryOptions, pages};
 use crate::cli::shared::shards::{Mergeable, merge};
 use crate::cli::{check, hunt, print_error, sim};

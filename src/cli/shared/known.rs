@@ -10,7 +10,7 @@ use rashomon_harness::triage::{self, Evidence, KnownIssues, Leftovers, Line};
 use rashomon_report::known as report;
 use rashomon_report::terminal::Detail;
 
-use crate::cli::campaign::executor::record_with_verdict;
+use crate::campaign_runner::record_with_verdict;
 use crate::cli::look;
 
 #[derive(Clone, Debug, Default, Args)]

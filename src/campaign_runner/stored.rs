@@ -9,26 +9,24 @@ use rashomon_harness::campaign::{
 use rashomon_harness::hunt::{Entry, Hunt, is_hunt};
 use rashomon_harness::triage::{KnownIssues, Line};
 
-use crate::cli::hunt::load_hunt;
-
 /// The log of a campaign or a hunt.
-pub(in crate::cli) struct Stored {
-    pub(in crate::cli) plan: Plan,
+pub(crate) struct Stored {
+    pub(crate) plan: Plan,
     lines: Vec<Line>,
     /// One rerun for each finding of a hunt that only reruns showed.
     reruns: Vec<Line>,
     known: KnownIssues,
-    pub(in crate::cli) hunt: Option<Hunt>,
+    pub(crate) hunt: Option<Hunt>,
 }
 
 impl Stored {
     /// `lines` are already checked against `known`.
-    pub(super) fn of_campaign(plan: Plan, lines: Vec<Line>, known: KnownIssues) -> Self {
+    pub(crate) fn of_campaign(plan: Plan, lines: Vec<Line>, known: KnownIssues) -> Self {
         Stored { plan, lines, reruns: Vec::new(), known, hunt: None }
     }
 
     /// `lines` supply the runs that `hunt` lacks, such as one that panicked.
-    pub(in crate::cli) fn of_hunt(
+    pub(crate) fn of_hunt(
         plan: Plan,
         mut lines: Vec<Line>,
         known: KnownIssues,
@@ -42,7 +40,7 @@ impl Stored {
 
     /// Reads the evidence of the campaign that was `loaded` from `directories`. Also returns the
     /// summary of all its shards.
-    pub(in crate::cli) fn read(
+    pub(crate) fn read(
         mut loaded: Loaded,
         directories: &[PathBuf],
         known: KnownIssues,
@@ -62,13 +60,13 @@ impl Stored {
         Ok((stored, Summary::merged(&loaded)))
     }
 
-    pub(in crate::cli) fn records(&self) -> Vec<Record> {
+    pub(crate) fn records(&self) -> Vec<Record> {
         self.lines.iter().map(|line| line.record.clone()).collect()
     }
 
     /// Returns one line for each finished run, in the order of the plan, and the reruns that have
     /// findings of their own.
-    pub(in crate::cli) fn runs(&self) -> Vec<&Line> {
+    pub(crate) fn runs(&self) -> Vec<&Line> {
         lines_of_shard(&self.plan, Shard::WHOLE, &self.lines)
             .into_iter()
             .chain(&self.reruns)
@@ -76,7 +74,7 @@ impl Stored {
     }
 
     /// Groups the violations in `summary`, the summary of `shard`, by their evidence.
-    pub(in crate::cli) fn triage(&self, summary: Summary, shard: Shard) -> Triaged {
+    pub(crate) fn triage(&self, summary: Summary, shard: Shard) -> Triaged {
         let runs = match &self.hunt {
             Some(hunt) => hunt.runs(),
             None => lines_of_shard(&self.plan, shard, &self.lines)
@@ -86,4 +84,18 @@ impl Stored {
         };
         Triaged::of(summary, &runs, &self.known)
     }
+}
+
+/// Rebuilds the state of the hunt `plan` from the logs in `directories`.
+pub(crate) fn load_hunt(
+    plan: &Plan,
+    directories: &[PathBuf],
+    known: KnownIssues,
+) -> Result<Hunt, LogError> {
+    let mut hunt = Hunt::with_known_issues(known, directories);
+    for directory in directories {
+        let entries: Vec<Entry> = Loaded::lines_of(directory, &plan.parts[0].cell, "hunt")?;
+        entries.into_iter().for_each(|entry| hunt.add(entry));
+    }
+    Ok(hunt)
 }

@@ -1,0 +1,110 @@
+//! The jobs of a campaign: one for each supported combination of store, workload and fault kinds. A
+//! job is equivalent to a `rashomon test` or `rashomon sim` command, run once per seed.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use rashomon_harness::campaign::Part;
+use rashomon_harness::hunt::scheduler::Hunter;
+use rashomon_harness::plan::{Capabilities, Nemesis, Plan, Request};
+use rashomon_harness::system::System;
+use rashomon_nemesis::{Fault, NodeFault, Step};
+use rashomon_simulator::Settings;
+
+use super::Failure;
+
+/// One combination of store, workload and faults, which is run once per seed.
+pub(crate) struct Job {
+    /// The job's entry in the campaign plan: its store, workload and faults, and the equivalent
+    /// command.
+    pub(crate) part: Part,
+    /// Whether the job's runs are simulated or use real processes, and their settings.
+    pub(crate) work: JobKind,
+}
+
+/// The way a job's runs are executed.
+pub(crate) enum JobKind {
+    /// Runs in the simulator.
+    Sim(Box<Settings>),
+    /// Runs on real processes.
+    Live(Arc<dyn System>, Box<Request>),
+    /// Runs on real processes, with a workload and faults that `rashomon hunt` chooses for each
+    /// seed.
+    Hunt(Box<Hunter>),
+}
+
+/// A combination that cannot be run.
+pub(crate) struct Rejected {
+    pub(crate) store: String,
+    pub(crate) workload: String,
+    pub(crate) error: Failure,
+}
+
+/// Returns a message for each `rejected` combination, which the campaign of `jobs` skips. If the
+/// user asked for all workloads, there are no messages.
+///
+/// # Errors
+/// Fails if a store, or a workload that the user named, has no job at all.
+pub(crate) fn skip_rejected(
+    jobs: &[Job],
+    mut rejected: Vec<Rejected>,
+    is_all_workloads: bool,
+) -> Result<Vec<String>, Failure> {
+    let is_run = |Rejected { store, workload, .. }: &Rejected| {
+        let mut cells = jobs.iter().map(|job| &job.part.cell);
+        cells.clone().any(|cell| cell.store == *store)
+            && (is_all_workloads || cells.any(|cell| cell.workload == *workload))
+    };
+    let describe = |Rejected { store, workload, error }: Rejected| {
+        format!("skipped {store} with {workload}: {error}")
+    };
+    match rejected.iter().position(|combination| !is_run(combination)) {
+        Some(never_run) => Err(rejected.swap_remove(never_run).error),
+        None if is_all_workloads => Ok(Vec::new()),
+        None => Ok(rejected.into_iter().map(describe).collect()),
+    }
+}
+
+/// Returns whether the runs of `request` need real volumes. A power loss is simulated even for
+/// root, but a full disk is not.
+pub(crate) fn needs_disks(request: &Request) -> bool {
+    let fills_disk = |step: &Step| matches!(step.fault, Fault::Node(NodeFault::Fill, _));
+    match &request.nemesis {
+        Some(Nemesis::Schedule(schedule)) => schedule.steps().iter().any(fills_disk),
+        _ => false,
+    }
+}
+
+/// Lowers `concurrent`, the number of concurrent runs, to what the stores of `jobs` allow. Returns
+/// a note for each default that a store cannot meet.
+pub(crate) fn fit_to_stores(
+    jobs: &[Job],
+    concurrent: &mut Option<NonZeroU16>,
+) -> Result<Vec<String>, Failure> {
+    let (mut notes, mut stores, requested) = (BTreeSet::new(), Vec::new(), *concurrent);
+    for job in jobs {
+        let JobKind::Live(store, request) = &job.work else { continue };
+        let plan = build_live_run_plan(&**store, request, 0)?;
+        let capabilities = Capabilities::of(&**store, Some(plan.nodes))?;
+        if let Some((limit, note)) = capabilities.job_limit(requested)? {
+            *concurrent = Some(limit);
+            notes.insert(note);
+        }
+        notes.extend(request.notes(&plan));
+        stores.push(capabilities);
+    }
+    Capabilities::check_together(&stores)?;
+    Ok(notes.iter().map(|note| format!("note: {note}")).collect())
+}
+
+/// Builds the plan of a run on real processes, for `seed`.
+pub(crate) fn build_live_run_plan(
+    store: &dyn System,
+    request: &Request,
+    seed: u64,
+) -> Result<Plan, Failure> {
+    let mut request = request.clone();
+    request.seed = Some(seed);
+    Ok(request.plan(store)?)
+}

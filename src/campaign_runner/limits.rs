@@ -1,0 +1,54 @@
+//! The limits within which a campaign runs.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rashomon_harness::comparison::plan::Mode;
+
+/// Concurrency, stop conditions and retry policy of a campaign.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CampaignLimits {
+    /// Number of concurrent runs.
+    pub(crate) jobs: usize,
+    /// Time after which no new run starts.
+    pub(crate) deadline: Option<Instant>,
+    /// Whether the campaign stops at the first violation.
+    pub(crate) until_violation: bool,
+    /// Maximum number of attempts for a run that hits an infrastructure failure.
+    pub(crate) tries: u32,
+    /// Whether to keep the directories of valid runs.
+    pub(crate) keep_valid: bool,
+    pub(crate) recovery_timeout: Option<Duration>,
+}
+
+impl CampaignLimits {
+    /// Returns the limits of a campaign in `mode` for which the user has set none.
+    pub(crate) fn for_campaign(mode: Mode) -> Self {
+        let cpus = thread::available_parallelism().map_or(1, usize::from);
+        // The nodes and clients of a live run use more than one CPU.
+        let jobs = match mode {
+            Mode::Sim => cpus,
+            Mode::Live => (cpus / 2).max(1),
+        };
+        CampaignLimits {
+            jobs,
+            deadline: None,
+            until_violation: false,
+            tries: 3,
+            keep_valid: false,
+            recovery_timeout: None,
+        }
+    }
+
+    /// Returns the limits for a hunt, which decides for itself when to stop.
+    pub(crate) fn for_hunt(jobs: usize, recovery_timeout: Option<Duration>) -> Self {
+        CampaignLimits {
+            jobs,
+            deadline: None,
+            until_violation: false,
+            tries: 2,
+            keep_valid: false,
+            recovery_timeout,
+        }
+    }
+}

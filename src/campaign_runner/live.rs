@@ -1,0 +1,166 @@
+//! Executes one run on real processes: retries it, stops it, and keeps or deletes its files.
+
+use std::fs;
+use std::time::Duration;
+
+use rashomon_harness::campaign::{Cell, Ending, Record};
+use rashomon_harness::hunt::scheduler::EarlyEnd;
+use rashomon_harness::judge::Judged;
+use rashomon_harness::plan::Plan;
+use rashomon_harness::results::{Results, VerdictKind};
+use rashomon_harness::run::live::with_causes;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::run::{Finished, Runner, RunnerError};
+use rashomon_harness::system::System;
+use rashomon_harness::triage::{Evidence, Line};
+use rashomon_report::save;
+use tokio::sync::watch;
+
+use super::records::{record_with_error, record_with_verdict};
+use super::{CampaignExecutor, Failure};
+
+/// Interval at which a run is checked for a reason to stop it.
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// An attempt at a run that ended without a verdict.
+struct FailedAttempt {
+    ending: Ending,
+    error: Failure,
+}
+
+impl FailedAttempt {
+    fn infrastructure(error: impl Into<Failure>) -> Self {
+        FailedAttempt { ending: Ending::Infrastructure, error: error.into() }
+    }
+}
+
+impl CampaignExecutor<'_> {
+    /// Executes a campaign's run on real processes.
+    pub(super) fn run_with_evidence(
+        &self,
+        cell: &Cell,
+        system: &dyn System,
+        plan: &Plan,
+    ) -> Option<Line> {
+        let mut evidence = None;
+        let mut review = |run: &RunDir, results: &Results, record: &mut Record| {
+            evidence.insert(Evidence::of_run(results, run)).add_logs(run, record, &self.ordinary);
+            self.limits.keep_valid
+        };
+        let record = self.run_live(cell, system, plan, EarlyEnd::default(), &mut review)?;
+        Some(Line { record, evidence })
+    }
+
+    /// Executes a run on real processes, and retries it after infrastructure failures. A violation
+    /// is never retried. `review` can inspect the run's files and modify the record, and returns
+    /// whether to keep the files even if the run is valid.
+    pub(super) fn run_live(
+        &self,
+        cell: &Cell,
+        system: &dyn System,
+        plan: &Plan,
+        early_end: EarlyEnd<'_>,
+        review: &mut dyn FnMut(&RunDir, &Results, &mut Record) -> bool,
+    ) -> Option<Record> {
+        let mut tries = 1;
+        loop {
+            let directory = RunDir::create_for(plan, self.directory);
+            let ended = match &directory {
+                Ok(directory) => self.run_live_once(system, plan, early_end, directory),
+                Err(error) => Err(FailedAttempt::infrastructure(error.to_string())),
+            };
+            let name = || directory.as_ref().map_or(String::new(), RunDir::name);
+            let remove = || directory.as_ref().map(|run| fs::remove_dir_all(run.path()));
+            match ended {
+                Ok(None) => {
+                    let _ = (!self.is_stopped()).then(remove);
+                    return None;
+                }
+                // Discard an interrupted run, unless it found a violation. Resuming the campaign
+                // repeats it.
+                Ok(Some(judged))
+                    if self.is_stopped() && judged.results.verdict != VerdictKind::Violation =>
+                {
+                    let _ = remove();
+                    return None;
+                }
+                Ok(Some(judged)) => {
+                    let results = &judged.results;
+                    self.environment.observer.live_run_checked(cell, results);
+                    let mut record = Record { tries, ..record_with_verdict(cell, results) };
+                    let keeps = directory.iter().any(|run| review(run, results, &mut record));
+                    if record.ending == Ending::Valid && !keeps {
+                        let _ = remove();
+                    } else {
+                        record.run = Some(name());
+                        if let (VerdictKind::Valid, Ok(directory)) = (results.verdict, &directory)
+                            && let Err(error) = save(&judged, directory)
+                        {
+                            self.environment.observer.save_failed(&with_causes(&error));
+                        }
+                    }
+                    return Some(record);
+                }
+                Err(FailedAttempt { ending: Ending::Infrastructure, .. })
+                    if tries < self.limits.tries && !self.is_stopped() =>
+                {
+                    let _ = remove();
+                    tries += 1;
+                }
+                Err(FailedAttempt { ending, error }) => {
+                    let record =
+                        record_with_error(cell, plan.seed, ending, &*error, &plan.command());
+                    return Some(Record { tries, run: Some(name()), ..record });
+                }
+            }
+        }
+    }
+
+    /// Makes one attempt at a run on real processes, and returns its results. A violation is
+    /// returned even if the run, or saving its report, failed afterwards. A valid run's report is
+    /// not saved, because most such runs are deleted.
+    fn run_live_once(
+        &self,
+        system: &dyn System,
+        plan: &Plan,
+        early_end: EarlyEnd<'_>,
+        directory: &RunDir,
+    ) -> Result<Option<Judged>, FailedAttempt> {
+        let (sender, stop) = watch::channel(false);
+        let stop_when_done = async {
+            while !self.is_stopped() && !early_end.is_done.is_some_and(|is_done| is_done(directory))
+            {
+                tokio::time::sleep(STOP_POLL_INTERVAL).await;
+            }
+            sender.send_replace(true);
+            std::future::pending().await
+        };
+        let runner =
+            Runner::new(system, plan).stop_on(stop).until_violation(early_end.at_violation);
+        let run = runner.recovery_timeout(self.limits.recovery_timeout).run(directory);
+        let run = async {
+            tokio::select! {
+                finished = run => finished,
+                never = stop_when_done => never,
+            }
+        };
+        let Finished { judged, failure, .. } = match self.environment.runtime.block_on(run) {
+            Ok(finished) => finished,
+            Err(RunnerError::Stopped) => return Ok(None),
+            Err(error) if error.is_bug(plan) => {
+                return Err(FailedAttempt { ending: Ending::Bug, error: error.into() });
+            }
+            Err(error) => return Err(FailedAttempt::infrastructure(error)),
+        };
+        if failure.is_none() && judged.results.verdict == VerdictKind::Valid {
+            return Ok(Some(judged));
+        }
+        let saved = save(&judged, directory).map_err(Failure::from);
+        match failure.map(Failure::from).or(saved.err()) {
+            Some(error) if judged.results.verdict != VerdictKind::Violation => {
+                Err(FailedAttempt::infrastructure(error))
+            }
+            _ => Ok(Some(judged)),
+        }
+    }
+}

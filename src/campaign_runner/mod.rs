@@ -1,0 +1,65 @@
+//! Executes the runs of a campaign or a hunt.
+//!
+//! This module needs the simulator and the reports, so it cannot be part of the harness. It parses
+//! no flags, prints nothing and handles no signals: its caller supplies an [`Environment`].
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `jobs` | the combinations of store, workload and faults that can be run |
+//! | `limits` | concurrency, stop conditions and retries |
+//! | `executor` | runs a shard in parallel, and logs each run |
+//! | `live`, `simulated` | one run on real processes, or in the simulator |
+//! | `hunt` | executes the runs that a hunt's scheduler chooses |
+//! | `records` | the record of a finished run |
+//! | `stored` | the runs in a log, with their known issues waived |
+
+mod executor;
+mod hunt;
+pub(crate) mod jobs;
+mod limits;
+mod live;
+mod records;
+mod simulated;
+mod stored;
+
+use rashomon_harness::campaign::{Cell, Record};
+use rashomon_harness::hunt::scheduler::Progress;
+use rashomon_harness::results::Results;
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+
+pub(crate) use executor::{CampaignExecutor, ShardRuns};
+pub(crate) use hunt::input_changed_since_last_run;
+pub(crate) use limits::CampaignLimits;
+pub(crate) use records::record_with_verdict;
+pub(crate) use simulated::write_violation_reports;
+pub(crate) use stored::{Stored, load_hunt};
+
+pub(crate) type Failure = Box<dyn std::error::Error>;
+
+/// What the executor needs from the program that runs it.
+pub(crate) struct Environment<'a> {
+    /// The multi-threaded runtime for runs on real processes.
+    pub(crate) runtime: &'a Runtime,
+    /// Becomes `true` to interrupt the runs in progress, and to start no more.
+    pub(crate) stop: watch::Receiver<bool>,
+    pub(crate) observer: &'a dyn Observer,
+}
+
+/// Receives progress and warnings from the executor's threads.
+pub(crate) trait Observer: Sync {
+    /// Called for each run that is not repeated, because the log already has its verdict.
+    fn run_skipped(&self, _record: &Record) {}
+
+    /// Called for each run that finishes, after its known issues have been waived.
+    fn run_finished(&self, _record: &Record) {}
+
+    /// Called when a hunt's scheduler has something to report.
+    fn hunt_progressed(&self, _progress: Progress<'_>) {}
+
+    /// Called with the results of each run on real processes, which may contain warnings.
+    fn live_run_checked(&self, cell: &Cell, results: &Results);
+
+    /// Called if a run's files cannot be saved, and that does not affect its verdict.
+    fn save_failed(&self, message: &str);
+}
