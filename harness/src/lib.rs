@@ -52,6 +52,8 @@ pub mod workload;
 #[doc(hidden)]
 pub use judge::cause;
 #[doc(hidden)]
+pub use logs::fatal;
+#[doc(hidden)]
 pub use plan::streams;
 #[doc(hidden)]
 pub use run_files::format1;

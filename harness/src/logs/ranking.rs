@@ -81,7 +81,7 @@ pub fn rank_lines(lines: &[(u64, &str)], run: &RunTimes) -> BTreeMap<usize, Rank
         let reasons = [
             (is_persistent, 5),
             (has(DAMAGE_WORDS), 4),
-            (has(DISRUPTION_WORDS) || severity::mentions_problem(&text), 1),
+            (has(DISRUPTION_WORDS) || severity::hints_at_problem(&text), 1),
             (is_new, 2),
             (is_new && count <= FEW, 1),
         ];

@@ -73,7 +73,9 @@ impl Level {
     }
 
     fn of_first_word(text: &str) -> Option<Level> {
-        let is_separator = |character: char| !character.is_alphanumeric() && character != '_';
+        // Parts of identifiers and paths, as in `log_error` or `/data/info`, are not levels.
+        let is_separator =
+            |character: char| !character.is_alphanumeric() && !matches!(character, '_' | '/');
         text.split(is_separator).find_map(Level::of_word)
     }
 
@@ -104,6 +106,12 @@ pub(crate) fn mentions_problem(text: &str) -> bool {
         Regex::new(&format!(r"(?i)\b(?:{words})\b|{EXCEPTION}")).expect("the pattern is valid")
     });
     PROBLEM.is_match(text)
+}
+
+/// Like [`mentions_problem`], but also finds the longer names of levels inside other words, as in
+/// `IOError` or `warnings`.
+pub(super) fn hints_at_problem(lowercase: &str) -> bool {
+    lowercase.contains("error") || lowercase.contains("warn") || mentions_problem(lowercase)
 }
 
 /// Returns whether `line` has a level field below error before the offset `end`. Such a line merely
@@ -182,10 +190,24 @@ mod tests {
     }
 
     #[test]
+    fn a_part_of_a_path_is_not_a_level() {
+        assert_eq!(Level::of("cannot open /data/info: error 13"), Some(Level::Error));
+        assert_eq!(Level::of("logging to /var/log/error"), None);
+    }
+
+    #[test]
     fn a_line_of_any_level_can_mention_a_problem() {
         assert!(WARNING_LINES.into_iter().chain(ERROR_LINES).all(mentions_problem));
         assert!(!LINES_WITHOUT_LEVEL.into_iter().any(mentions_problem));
         assert_eq!(ROUTINE_LINES.map(mentions_problem), [false, false, false, false, true, true]);
+    }
+
+    #[test]
+    fn a_hint_may_be_part_of_a_word() {
+        for text in ["ioerror: short read", "3 errors", "error_code=5", "[wrn] slow"] {
+            assert!(hints_at_problem(text), "{text}");
+        }
+        assert!(!hints_at_problem("leadership transferred"));
     }
 
     #[test]

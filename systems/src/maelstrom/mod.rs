@@ -5,16 +5,11 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `setup`, `options`, `node_names`, `topology` | settings |
-//! | `network` | message delivery, with latency, loss and partitions |
-//! | `exact_json` | JSON with exact numbers |
-//! | `event_queue`, `console` | the message record, and the `--log-*` options |
-//! | `node_arguments`, `processes` | the nodes' processes |
-//! | `process_faults` | kills, restarts and pauses |
-//! | `services` | stores that nodes can build on |
-//! | `protocol`, `kafka` | the requests and responses of each workload |
-//! | `client`, `exchange` | clients |
-//! | `acknowledged_writes` | acknowledged writes, and how long they took to propagate |
+//! | `setup`, `options` | settings |
+//! | `nodes` | the nodes' processes, and their kills, restarts and pauses |
+//! | `network` | message delivery, with latency, loss and partitions, and the services that nodes use |
+//! | `protocol` | the requests and responses of each workload |
+//! | `client` | clients, and the writes that they saw acknowledged |
 //! | `success_rules` | rules on how many operations must succeed |
 //! | `violation_advice` | advice on violations that Maelstrom does not check for |
 //!

@@ -7,16 +7,10 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `file`, `validation`, `placeholder_check`, `settings`, `environment`, `vary`, `address`, `template`, `response` | parsing and validating the file |
-//! | `custom_workloads`, `generator`, `test_commands` | custom operations and workloads, and the user's own commands |
-//! | `roles`, `launch`, `server_command`, `host_names` | starting nodes |
-//! | `image`, `image_user`, `container` | running container images |
-//! | `compose`, `services`, `dependencies` | reading Compose files, and running their services as roles |
-//! | `cluster`, `command`, `leader`, `custom_faults` | querying nodes and running the file's commands |
-//! | `http_client`, `client_program`, `sql`, `tls`, `outcome` | the clients |
-//! | `steps`, `smoke_test`, `smoke_test_filter` | setup and smoke test, before the workload |
-//! | `external`, `faults` | external nodes, and fault injection into them |
-//! | `request_stats`, `crash_detection` | observing fault effects and crashes on external nodes |
+//! | `format` | parsing and validating the file |
+//! | `nodes` | starting and probing nodes, external nodes, and their faults |
+//! | `containers` | container images and Compose files |
+//! | `clients` | clients, custom workloads, the user's own commands and the smoke test |
 
 pub(crate) mod clients;
 pub(crate) mod containers;

@@ -8,9 +8,9 @@
 //! | module | purpose |
 //! |---|---|
 //! | `search_space` | the settings, workloads and faults that a store supports |
-//! | `trial`, `timeline`, `step` | the settings and fault schedule of one run |
+//! | `trial`, `timeline` | the settings and fault schedule of one run |
 //! | `generate`, `walk` | random settings, and faults as a random walk over the cluster's state |
-//! | `tally`, `point_coverage` | how often each fault and crash point was tested, and which to try next |
+//! | `coverage` | how often each fault and crash point was tested, and which to try next |
 //! | `outcome` | classifies a run's result as a finding or a documented weakness |
 //! | `state`, `violation_group` | the log entries, grouped into findings |
 //! | `minimise`, `shrinker` | simplifies the run of a finding, and measures how often it reproduces |
