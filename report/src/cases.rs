@@ -4,6 +4,8 @@ use std::fmt::Write;
 
 #[doc(hidden)]
 pub use crate::deprecated::cases::*;
+use crate::document::escape::escape_xml;
+use crate::document::{Block, Column, Table, to_markdown};
 
 /// A test case: one history, run or campaign, and its result.
 #[derive(Clone, Debug)]
@@ -112,69 +114,23 @@ fn write_testcase(xml: &mut String, suite: &str, case: &Case) {
     );
 }
 
-/// Escapes text for XML content or a quoted attribute. XML cannot represent control characters, so
-/// they become Rust escapes.
-fn escape_xml(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
-        match character {
-            '&' => escaped += "&amp;",
-            '<' => escaped += "&lt;",
-            '>' => escaped += "&gt;",
-            '"' => escaped += "&quot;",
-            '\n' | '\t' => escaped.push(character),
-            '\u{FFFE}' | '\u{FFFF}' => escaped.push('\u{FFFD}'),
-            control if control.is_control() => escaped.extend(control.escape_default()),
-            other => escaped.push(other),
-        }
-    }
-    escaped
-}
-
 /// Formats `cases` as a Markdown table for a CI job summary, followed by their counterexamples.
 pub fn markdown(cases: &[Case]) -> String {
-    let mut text = String::from("| Verdict | History | Operations | Why |\n|---|---|--:|---|\n");
+    let mut table = Table::new([
+        Column::new("Verdict"),
+        Column::new("History"),
+        Column::numeric("Operations"),
+        Column::new("Why"),
+    ]);
     for case in cases {
-        let _ = writeln!(
-            text,
-            "| {} | {} | {} | {} |",
-            case.ending.as_str(),
-            escape_markdown_cell(&case.name),
-            case.operations,
-            escape_markdown_cell(&case.why)
-        );
+        let operations = case.operations.to_string();
+        table.push([case.ending.as_str(), &*case.name, &*operations, &*case.why]);
     }
+    let mut blocks = vec![Block::Table(table)];
     for case in cases.iter().filter(|case| !case.details.trim().is_empty()) {
-        text += &collapsible_code_block(&case.name, &case.details);
+        blocks.push(Block::fold(&case.name, [Block::preformatted(&case.details)]));
     }
-    text
-}
-
-/// Formats `details` as a collapsible Markdown code block titled `name`.
-pub(crate) fn collapsible_code_block(name: &str, details: &str) -> String {
-    // Make the code fence longer than any sequence of backticks in the text, so that the text
-    // cannot close the block.
-    let longest = details.split(|c| c != '`').map(str::len).max().unwrap_or(0);
-    let fence = "`".repeat(longest.max(2) + 1);
-    let (details, name) = (details.trim_end(), escape_xml(name).replace(['\n', '\t'], " "));
-    format!(
-        "\n<details><summary>{name}</summary>\n\n{fence}text\n{details}\n{fence}\n\n</details>\n"
-    )
-}
-
-/// Escapes text for a Markdown table cell.
-pub(crate) fn escape_markdown_cell(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
-        match character {
-            '<' => escaped += "&lt;",
-            '&' => escaped += "&amp;",
-            '|' | '\\' | '`' | '*' | '_' | '[' | ']' | '~' => escaped.extend(['\\', character]),
-            control if control.is_control() => escaped.push(' '),
-            other => escaped.push(other),
-        }
-    }
-    escaped
+    to_markdown(&blocks)
 }
 
 #[cfg(test)]

@@ -1,8 +1,6 @@
 //! The index of all runs and campaigns in a directory, as a text table and as data for the index
 //! page.
 
-use std::fmt::Write;
-
 use rashomon_harness::campaign::{Ending, Plan, Record, Signature, Summary, runs_of};
 use rashomon_harness::figures::count;
 use rashomon_harness::results::{Results, VerdictKind};
@@ -10,7 +8,8 @@ use rashomon_nemesis::verbs;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::{sentence, short};
-use crate::unclaimed;
+use crate::document::{Block, Column, Table, Text, to_plain_text};
+use crate::wording::unclaimed;
 
 #[doc(hidden)]
 pub use crate::deprecated::home::*;
@@ -224,11 +223,21 @@ pub struct Home {
 
 /// Formats `entries` as a text table. `now` is in seconds since the Unix epoch.
 pub fn table(entries: &[&Entry], now: u64) -> String {
-    let line = |entry: &&Entry| {
+    let mut table = Table::new([
+        Column::new("age"),
+        Column::new("verdict"),
+        Column::new("store"),
+        Column::new("workload"),
+        Column::numeric("seed"),
+        Column::numeric("operations"),
+        Column::new("cause"),
+        Column::new("run"),
+    ]);
+    for entry in entries {
         let why = if entry.cause.is_empty() { &entry.why } else { &entry.cause };
         let why = why.lines().next().unwrap_or_default();
         let why = if entry.state == State::Valid { "" } else { why };
-        [
+        let cells = [
             format_age(now.saturating_sub(entry.at)),
             entry.state.as_str().to_owned(),
             entry.store.clone(),
@@ -237,29 +246,10 @@ pub fn table(entries: &[&Entry], now: u64) -> String {
             count(entry.operations),
             why.to_owned(),
             entry.run.clone(),
-        ]
-        .map(crate::terminal::one_line)
-    };
-    let header = ["age", "verdict", "store", "workload", "seed", "operations", "cause", "run"]
-        .map(str::to_owned);
-    let lines: Vec<[String; 8]> = [header].into_iter().chain(entries.iter().map(line)).collect();
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max();
-    let widths: Vec<usize> = (0..7).map(|column| width(column).unwrap_or(0)).collect();
-    let mut text = String::new();
-    for line in &lines {
-        let mut row = String::new();
-        for (index, cell) in line.iter().enumerate() {
-            let width = widths.get(index).copied().unwrap_or(0);
-            // Right-align the numeric columns. Writing to a string cannot fail.
-            let _ = match index {
-                4 | 5 => write!(row, "{cell:>width$}  "),
-                _ => write!(row, "{cell:width$}  "),
-            };
-        }
-        text += row.trim_end();
-        text.push('\n');
+        ];
+        table.push(cells.map(Text::name));
     }
-    text
+    to_plain_text(&[Block::Table(table)])
 }
 
 /// Formats an age in the most suitable unit, such as `4 min`.

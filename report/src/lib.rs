@@ -21,9 +21,9 @@ pub mod campaign;
 pub mod cases;
 #[doc(hidden)]
 pub mod comparison;
-mod crash_points;
 mod deprecated;
-mod final_readers;
+#[doc(hidden)]
+pub mod document;
 #[doc(hidden)]
 pub mod finding;
 #[doc(hidden)]
@@ -33,13 +33,11 @@ pub mod html;
 #[doc(hidden)]
 pub mod hunt;
 #[doc(hidden)]
-pub mod known;
-#[doc(hidden)]
-pub mod properties;
+pub mod summary;
 pub mod terminal;
 #[doc(hidden)]
 pub mod topics;
-mod unclaimed;
+mod wording;
 
 use std::fs;
 use std::io;
@@ -50,6 +48,9 @@ use rashomon_harness::results::OperationLine;
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::version::Versioned;
+
+#[doc(hidden)]
+pub use wording::known;
 
 /// An error writing a report file.
 #[derive(Debug, thiserror::Error)]

@@ -1,45 +1,44 @@
 //! Formats the results of `rashomon zoo` as a table, and the bug catalogue as text or Markdown.
 
-use std::fmt::Write as _;
-
+use rashomon_report::document::{Block, Column, Row, Table, Text, to_markdown, to_plain_text};
 use rashomon_simulator::labels;
 use rashomon_stores::catalogue::{BugSymptom, Mutant};
 
 use super::Report;
 
+/// Width of the label before the command that replays a run, in characters.
+const REPLAY_LABEL_WIDTH: usize = 8;
+/// Width of the indented labels in the catalogue, in characters.
+const CATALOGUE_LABEL_WIDTH: usize = 10;
+
 /// Formats `reports` as a table with a summary line. Only the wall-clock times, in the last column
 /// and the summary, depend on the machine.
 pub fn render(reports: &[Report], control_seeds: u64) -> String {
-    let rows: Vec<[String; 8]> = reports.iter().map(format_row).collect();
-    let head = ["bug", "seeds", "virtual", "seen as", "ops", "invariant", "outcome", "wall"];
-    let head = head.map(str::to_owned);
-    let width = |column: usize| {
-        let cells = rows.iter().chain([&head]).map(|row| row[column].chars().count());
-        cells.max().unwrap_or_default()
-    };
-    let widths: [usize; 8] = std::array::from_fn(width);
-    let mut text = String::new();
-    for row in [&head].into_iter().chain(&rows) {
-        let cells = row.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
-            // Right-align the numeric columns.
-            if [1, 2, 4, 7].contains(&column) {
-                format!("{cell:>width$}")
-            } else {
-                format!("{cell:width$}")
-            }
-        });
-        let line = cells.collect::<Vec<_>>().join("  ");
-        let _ = writeln!(text, "{}", line.trim_end());
+    let mut table = Table::new([
+        Column::new("bug"),
+        Column::numeric("seeds"),
+        Column::numeric("virtual"),
+        Column::new("seen as"),
+        Column::numeric("ops"),
+        Column::new("invariant"),
+        Column::new("outcome"),
+        Column::numeric("wall"),
+    ]);
+    for report in reports {
+        table.push(format_row(report));
     }
+    let mut blocks = vec![Block::Table(table)];
     for report in reports.iter().filter(|report| !report.fate.is_good()) {
         let what = report.sentence.as_deref().unwrap_or("not found within the time limit");
-        let _ = writeln!(text, "\n{}: {what}", report.mutant.name);
-        if let Some(replay) = &report.replay {
-            let _ = writeln!(text, "replay  {replay}");
-        }
+        let rows = vec![Row::lines("replay", report.replay.as_deref())];
+        blocks.extend([
+            Block::Gap,
+            Block::line(format!("{}: {what}", report.mutant.name)),
+            Block::Rows { rows, label_width: REPLAY_LABEL_WIDTH },
+        ]);
     }
-    let _ = writeln!(text, "\n{}", format_summary(reports, control_seeds));
-    text
+    blocks.extend([Block::Gap, Block::line(format_summary(reports, control_seeds))]);
+    to_plain_text(&blocks)
 }
 
 fn format_row(report: &Report) -> [String; 8] {
@@ -89,27 +88,34 @@ fn describe_symptom(mutant: &Mutant) -> String {
 
 /// Formats the catalogue for a terminal.
 pub fn catalogue<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
-    let mut text = String::new();
+    let mut blocks = Vec::new();
     for mutant in entries {
         let kind = if mutant.is_control() { "control" } else { "mutant" };
-        let _ = writeln!(text, "{} ({kind}, {})", mutant.name, mutant.area.name());
-        let _ = writeln!(text, "  does    {}", mutant.broken);
-        let _ = writeln!(text, "  source  {}", mutant.wild);
-        let _ = writeln!(text, "  shows   {}", describe_symptom(mutant));
-        let _ = writeln!(text, "  fault   {}", mutant.fault);
+        blocks.push(Block::line(format!("{} ({kind}, {})", mutant.name, mutant.area.name())));
+        let rows = vec![
+            Row::text("  does", mutant.broken),
+            Row::text("  source", mutant.wild),
+            Row::text("  shows", describe_symptom(mutant)),
+            Row::text("  fault", mutant.fault),
+        ];
+        blocks.push(Block::Rows { rows, label_width: CATALOGUE_LABEL_WIDTH });
     }
-    text
+    to_plain_text(&blocks)
 }
 
 /// Formats the catalogue as the Markdown table in `docs/zoo.md`.
 pub fn markdown<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
-    let mut text =
-        String::from("| name | area | what it does | source | what it shows | fault |\n");
-    text += "|---|---|---|---|---|---|\n";
+    let headings = ["name", "area", "what it does", "source", "what it shows", "fault"];
+    let mut table = Table::new(headings.map(Column::new));
     for mutant in entries {
-        let Mutant { name, broken, wild, fault, .. } = mutant;
-        let (area, shows) = (mutant.area.name(), describe_symptom(mutant));
-        let _ = writeln!(text, "| `{name}` | {area} | {broken} | {wild} | {shows} | {fault} |");
+        table.push([
+            Text::code(mutant.name),
+            Text::markdown(mutant.area.name()),
+            Text::markdown(mutant.broken),
+            Text::markdown(mutant.wild),
+            Text::markdown(describe_symptom(mutant)),
+            Text::markdown(mutant.fault),
+        ]);
     }
-    text
+    to_markdown(&[Block::Table(table)])
 }

@@ -1,7 +1,5 @@
 //! The details that `compare --verbose` adds: every guarantee and measurement, one column per store.
 
-use std::fmt::Write;
-
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
 use rashomon_harness::comparison::summary::{Cost, RequestStats, StoreSummary};
@@ -11,8 +9,10 @@ use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::Latency;
 
 use super::{
-    common_status, differing_guarantees, format_worst_recovery, headline, unmet_guarantee_status,
+    common_status, differing_guarantees, format_worst_recovery, headline, store_row,
+    unmet_guarantee_status,
 };
+use crate::document::{Block, Column, Table, to_plain_text};
 
 /// Width of the first column, which holds the row labels.
 const LABEL_WIDTH: usize = 33;
@@ -30,27 +30,25 @@ PACELC: in a partition (P), a store favours consistency (C) or availability (A);
 /// Formats the detailed tables, their legend and the summary sentences.
 pub(super) fn format_details(comparison: &Comparison) -> String {
     let stores = &comparison.standings;
-    let mut out = format!("{}\n\n", headline(stores));
+    let mut blocks = vec![Block::line(headline(stores)), Block::Gap];
     let guarantees = differing_guarantees(stores);
     for stores in split_by_width(stores) {
-        write_table(&mut out, stores, &guarantees);
-        out.push('\n');
+        blocks.extend([Block::Table(table(stores, &guarantees)), Block::Gap]);
     }
-    // Writing to a string cannot fail.
     for (status, names) in guarantees_with_common_status(stores) {
-        let _ = writeln!(out, "{status} in all stores: {}", names.join(", "));
+        blocks.push(Block::line(format!("{status} in all stores: {}", names.join(", "))));
     }
-    let _ = writeln!(out, "{LEGEND}");
-    for sentence in &comparison.sentences {
-        let _ = writeln!(out, "{sentence}");
-    }
-    let _ = writeln!(
-        out,
+    blocks.extend([
+        Block::preformatted(LEGEND),
+        Block::Gap,
+        Block::sentences(&comparison.sentences),
+    ]);
+    blocks.push(Block::line(format!(
         "All stores got the same operations and faults (digest {}). Each had a pool of {} clients.",
         comparison.digest,
         comparison.plan.pool(),
-    );
-    out
+    )));
+    to_plain_text(&blocks)
 }
 
 /// Returns the guarantees that have the same status in all stores, grouped by that status.
@@ -86,31 +84,34 @@ fn column_width(store: &StoreSummary) -> usize {
     store.name.len().max(MIN_COLUMN_WIDTH) + 2
 }
 
-fn write_table(out: &mut String, stores: &[StoreSummary], guarantees: &[usize]) {
+fn table(stores: &[StoreSummary], guarantees: &[usize]) -> Table {
+    let column = |heading: &str, width: usize| Column::new(heading).fixed_width(width - 1).gap(1);
+    let columns = stores.iter().map(|store| column(&store.name, column_width(store)));
+    let mut table = Table::new([column("", LABEL_WIDTH)].into_iter().chain(columns));
     let mut row = |label: &str, cell: &dyn Fn(&StoreSummary) -> String| {
-        let mut line = format!("{label:LABEL_WIDTH$}");
-        for store in stores {
-            let _ = write!(line, "{:1$} ", cell(store), column_width(store) - 1);
-        }
-        let _ = writeln!(out, "{}", line.trim_end());
+        table.push(store_row(label, stores, cell));
     };
-    row("", &|store| store.name.clone());
     for &index in guarantees {
         row(&stores[0].ladder.0[index].name, &|store| format_status(&store.ladder.0[index]));
     }
     row("", &|_| String::new());
 
-    let mut cost = |label: &str, cell: &dyn Fn(&Cost) -> String| row(label, &|it| cell(&it.cost));
+    let mut cost =
+        |label: &str, cell: &dyn Fn(&Cost) -> String| row(label, &|store| cell(&store.cost));
     cost("availability before faults", &|cost| percent(&cost.before));
     cost("  during faults", &|cost| percent(&cost.during));
     cost("  after faults", &|cost| percent(&cost.after));
     cost("  on the majority side", &|cost| percent(&cost.majority));
     cost("  on the minority side", &|cost| percent(&cost.minority));
     cost("responses per second", &|cost| format!("{:.0}", cost.answers_per_s));
-    cost("median latency before faults", &|cost| format_latency(&cost.before, |it| it.p50_ns));
-    cost("  during faults", &|cost| format_latency(&cost.during, |it| it.p50_ns));
-    cost("p99 latency before faults", &|cost| format_latency(&cost.before, |it| it.p99_ns));
-    cost("  during faults", &|cost| format_latency(&cost.during, |it| it.p99_ns));
+    cost("median latency before faults", &|cost| {
+        format_latency(&cost.before, |latency| latency.p50_ns)
+    });
+    cost("  during faults", &|cost| format_latency(&cost.during, |latency| latency.p50_ns));
+    cost("p99 latency before faults", &|cost| {
+        format_latency(&cost.before, |latency| latency.p99_ns)
+    });
+    cost("  during faults", &|cost| format_latency(&cost.during, |latency| latency.p99_ns));
     cost("longest recovery from a fault", &|cost| {
         format_worst_recovery(cost.recovery, cost.not_recovered)
     });
@@ -120,7 +121,7 @@ fn write_table(out: &mut String, stores: &[StoreSummary], guarantees: &[usize]) 
 
     // Staleness is not measured for transactions and collections.
     if stores.iter().all(|store| store.age.reads == 0) {
-        return;
+        return table;
     }
     row("stale reads", &|store| format!("{} of {}", store.age.stale, store.age.reads));
     row("staleness, p99", &|store| span(store.age.behind.p99_ns));
@@ -128,6 +129,7 @@ fn write_table(out: &mut String, stores: &[StoreSummary], guarantees: &[usize]) 
     row("k-atomicity (writes)", &|store| writes(store.age.k));
     row("delta-atomicity (time)", &|store| store.age.delta_ns.map_or("–".into(), span));
     row("PACELC", &|store| store.reading.pacelc());
+    table
 }
 
 /// Formats a guarantee's status, with the number of runs if there are several: `held 20/20 *`.

@@ -12,6 +12,7 @@ use rashomon_harness::figures::{many, span};
 use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::{Latency, VerdictKind};
 
+use crate::document::Cell;
 use crate::terminal::{Detail, Ink, Look};
 
 /// Formats a comparison with all details, without colours or wrapping.
@@ -46,6 +47,16 @@ pub fn text(comparison: &Comparison, look: &Look) -> String {
         out += &look.field(ink, store.verdict.as_str(), &format!("{}: {}", store.name, store.why));
     }
     out
+}
+
+/// Returns the cells of a row in a table that has one column per store.
+pub(crate) fn store_row<C: Into<Cell>>(
+    label: &str,
+    stores: &[StoreSummary],
+    cell: impl Fn(&StoreSummary) -> C,
+) -> Vec<Cell> {
+    let cells = stores.iter().map(|store| cell(store).into());
+    [Cell::from(label)].into_iter().chain(cells).collect()
 }
 
 /// Returns the first line of a comparison: the number of stores, the workload and the faults.

@@ -1,6 +1,5 @@
 //! The one-screen summary of a comparison: a table with one row per store, and its legend.
 
-use rashomon_checker::text::printable;
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::comparison::tradeoff::percent;
@@ -11,54 +10,55 @@ use super::{
     gentle_load_note, group_store_names, has_partition_sides, healthy_latency, join_names,
     overload_warning, sticky_notes, strongest_held_guarantee,
 };
+use crate::document::{Block, Column, Row, Table, to_plain_text, to_terminal};
 use crate::terminal::{Ink, Look};
 
-/// Number of spaces between columns.
-const COLUMN_GAP: usize = 2;
+/// Width of the labels in the legend, in characters.
+const LEGEND_LABEL_WIDTH: usize = 14;
 /// Headings of the columns that are omitted, in this order, while the terminal is too narrow.
 const OPTIONAL_COLUMNS: [&str; 4] = ["p99", "max age", "claimed", "in faults"];
 
 /// A column's heading, and the function that formats its cell for a store.
-type Column = (&'static str, fn(&StoreSummary) -> String);
+type Measure = (&'static str, fn(&StoreSummary) -> String);
 
 /// Returns the table's columns, in groups under a shared heading.
-fn column_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Column>)> {
+fn column_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Measure>)> {
     let (plan, stores) = (&comparison.plan, &comparison.standings);
     let only_partitions = plan.schedule.is_none() && plan.nemesis.to_string() == "partition";
-    let mut availability: Vec<(&str, Vec<Column>)> = Vec::new();
+    let mut availability: Vec<(&str, Vec<Measure>)> = Vec::new();
     if !has_partition_sides(stores) {
         availability.push((
             "during faults",
             vec![
-                ("reads", |it| percent(&it.reads.during)),
-                ("writes", |it| percent(&it.writes.during)),
+                ("reads", |store| percent(&store.reads.during)),
+                ("writes", |store| percent(&store.writes.during)),
             ],
         ));
     } else {
         if !only_partitions {
-            availability.push(("", vec![("in faults", |it| percent(&it.cost.during))]));
+            availability.push(("", vec![("in faults", |store| percent(&store.cost.during))]));
         }
         availability.push((
             "majority side",
             vec![
-                ("reads", |it| percent(&it.reads.majority)),
-                ("writes", |it| percent(&it.writes.majority)),
+                ("reads", |store| percent(&store.reads.majority)),
+                ("writes", |store| percent(&store.writes.majority)),
             ],
         ));
         availability.push((
             "minority side",
             vec![
-                ("reads", |it| percent(&it.reads.minority)),
-                ("writes", |it| percent(&it.writes.minority)),
+                ("reads", |store| percent(&store.reads.minority)),
+                ("writes", |store| percent(&store.writes.minority)),
             ],
         ));
     }
-    let latency: Vec<Column> = vec![
+    let latency: Vec<Measure> = vec![
         ("median", |store| healthy_latency(store).map_or("–".into(), |it| span(it.p50_ns))),
         ("p99", |store| healthy_latency(store).map_or("–".into(), |it| span(it.p99_ns))),
     ];
-    let mut groups: Vec<(&str, Vec<Column>)> = vec![
-        ("", vec![("store", |store| printable(&store.name).to_string())]),
+    let mut groups: Vec<(&str, Vec<Measure>)> = vec![
+        ("", vec![("store", |store| store.name.clone())]),
         ("consistency", vec![("claimed", strongest_claimed), ("observed", strongest_observed)]),
     ];
     groups.extend(availability);
@@ -76,13 +76,13 @@ fn was_staleness_measured(stores: &[StoreSummary]) -> bool {
 
 fn strongest_claimed(store: &StoreSummary) -> String {
     let strongest = store.ladder.0.iter().find(|guarantee| guarantee.given);
-    strongest.map_or("none".into(), |guarantee| printable(&guarantee.name).to_string())
+    strongest.map_or("none".into(), |guarantee| guarantee.name.to_string())
 }
 
 fn strongest_observed(store: &StoreSummary) -> String {
     let is_decided = store.ladder.0.iter().any(|guarantee| guarantee.status() != Status::Unknown);
     match strongest_held_guarantee(store) {
-        Some((_, held)) => printable(&held.name).to_string(),
+        Some((_, held)) => held.name.to_string(),
         None if is_decided => "none".into(),
         None => "undecided".into(),
     }
@@ -115,62 +115,72 @@ pub(super) fn format_table(comparison: &Comparison, look: &Look) -> String {
 
 /// Formats two lines of headings, then one line per store, without the columns named in `omitted`.
 fn format_table_omitting_columns(comparison: &Comparison, omitted: &[&str]) -> String {
-    let stores = &comparison.standings;
-    let mut lines = vec![String::new(); stores.len() + 2];
-    let pad = |lines: &mut [String]| {
-        let width = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0) + COLUMN_GAP;
-        lines.iter_mut().for_each(|line| *line = format!("{line:width$}"));
-    };
-    for (group, mut columns) in column_groups(comparison) {
-        columns.retain(|(heading, _)| !omitted.contains(heading));
-        if columns.is_empty() {
-            continue;
+    let (mut columns, mut formatters) = (Vec::new(), Vec::new());
+    for (group, mut measures) in column_groups(comparison) {
+        measures.retain(|(heading, _)| !omitted.contains(heading));
+        for (index, (heading, formatter)) in measures.into_iter().enumerate() {
+            let column = Column::new(heading);
+            columns.push(if index == 0 { column.starting_group(group) } else { column });
+            formatters.push(formatter);
         }
-        lines[0] += group;
-        for (index, (heading, cell)) in columns.into_iter().enumerate() {
-            if index > 0 {
-                pad(&mut lines[1..]);
-            }
-            lines[1] += heading;
-            lines[2..].iter_mut().zip(stores).for_each(|(line, store)| *line += &cell(store));
-        }
-        pad(&mut lines);
     }
-    lines.iter().map(|line| format!("{}\n", line.trim_end())).collect()
+    let mut table = Table::new(columns);
+    for store in &comparison.standings {
+        table.push(formatters.iter().map(|formatter| formatter(store)));
+    }
+    to_plain_text(&[Block::Table(table)])
 }
 
 /// Formats the legend, the guarantees that did not hold, and any warning about the measurement.
 pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
     let stores = &comparison.standings;
-    let mut out = String::from(
-        "consistency   the strongest guarantee that is claimed, and that held in all runs\n",
-    );
-    out += match has_partition_sides(stores) {
-        true => "sides         requests served on the larger and smaller side of a partition\n",
-        false => "during faults requests served while a fault was active\n",
-    };
-    out += "latency       response time without faults\n";
-    if was_staleness_measured(stores) {
-        out += "stale reads   reads that returned a value which had already been overwritten\n";
-    }
-    let mut notes = String::new();
+    let mut notes = Vec::new();
     for store in stores {
-        let seen = store.anomalies.iter().filter(|it| it.count > 0);
-        let seen =
-            Vec::from_iter(seen.map(|it| many(it.count as usize, it.kind.noun()))).join(", ");
+        let seen = store.anomalies.iter().filter(|anomaly| anomaly.count > 0);
+        let seen = seen.map(|anomaly| many(anomaly.count as usize, anomaly.kind.noun()));
+        let seen = Vec::from_iter(seen).join(", ");
         let when = if store.contention_runs.is_empty() { "" } else { " under contention" };
         if !seen.is_empty() {
-            notes += &look.field(Ink::Name, "anomalies", &format!("{}{when}: {seen}", store.name));
+            let text = format!("{}{when}: {seen}", store.name);
+            notes.push(Row::text("anomalies", text).styled(Ink::Name));
         }
     }
+    let note = |text: &str| Row::text("note", text).styled(Ink::Name);
     for (guarantees, names) in group_store_names(stores, list_unmet_unclaimed_guarantees) {
-        let note = format!("not claimed and not met by {}: {guarantees}", join_names(&names));
-        notes += &look.field(Ink::Name, "note", &note);
+        let names = join_names(&names);
+        notes.push(note(&format!("not claimed and not met by {names}: {guarantees}")));
     }
-    notes.extend(sticky_notes(stores).map(|note| look.field(Ink::Name, "note", &note)));
-    notes.extend(gentle_load_note(stores).map(|note| look.field(Ink::Name, "note", note)));
-    notes.extend(overload_warning(comparison).map(|it| look.field(Ink::Open, "warning", &it)));
-    if notes.is_empty() { out } else { format!("{out}\n{notes}") }
+    notes.extend(sticky_notes(stores).map(|text| note(&text)));
+    notes.extend(gentle_load_note(stores).map(note));
+    if let Some(warning) = overload_warning(comparison) {
+        notes.push(Row::text("warning", warning).styled(Ink::Open));
+    }
+    let mut blocks = vec![legend(stores)];
+    if !notes.is_empty() {
+        blocks.extend([Block::Gap, Block::rows(notes)]);
+    }
+    to_terminal(&blocks, look)
+}
+
+fn legend(stores: &[StoreSummary]) -> Block {
+    let mut rows = vec![
+        Row::text(
+            "consistency",
+            "the strongest guarantee that is claimed, and that held in all runs",
+        ),
+        match has_partition_sides(stores) {
+            true => {
+                Row::text("sides", "requests served on the larger and smaller side of a partition")
+            }
+            false => Row::text("during faults", "requests served while a fault was active"),
+        },
+        Row::text("latency", "response time without faults"),
+    ];
+    if was_staleness_measured(stores) {
+        let meaning = "reads that returned a value which had already been overwritten";
+        rows.push(Row::text("stale reads", meaning));
+    }
+    Block::Rows { rows, label_width: LEGEND_LABEL_WIDTH }
 }
 
 /// Lists the guarantees that a store does not claim and that have a counterexample, unless its

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::hunt::Finding;
+use rashomon_harness::hunt::SuspectedBug;
 use rashomon_harness::plan::as_given;
 use rashomon_harness::system::transcript::Server;
 
@@ -50,7 +50,11 @@ pub(super) fn describe_isolation(page: &Page, example: &Example<'_>) -> Option<S
 }
 
 /// Returns the server's name and version, as Markdown.
-pub(super) fn server_name(page: &Page, finding: &Finding, example: Option<&Example<'_>>) -> String {
+pub(super) fn server_name(
+    page: &Page,
+    finding: &SuspectedBug,
+    example: Option<&Example<'_>>,
+) -> String {
     let versions = example.map_or(&[][..], |it| &it.server.versions);
     if !versions.is_empty() {
         return page.escape(&versions.join(", "));
@@ -61,7 +65,7 @@ pub(super) fn server_name(page: &Page, finding: &Finding, example: Option<&Examp
     format!("{} (version not recorded{remark})", page.code(as_given(&store)))
 }
 
-pub(super) fn write(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+pub(super) fn write(page: &mut Page, finding: &SuspectedBug, example: Option<&Example<'_>>) {
     page.heading(2, "Configuration");
     let store = example.map_or(&finding.setup.store, |it| &it.results.plan.store);
     page.paragraph(format!("Rashomon's store and settings: {}.", page.code(as_given(store))));

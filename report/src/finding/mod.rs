@@ -22,7 +22,7 @@ mod timeline;
 
 use rashomon_checker::text::quote;
 use rashomon_harness::figures::many;
-use rashomon_harness::hunt::Finding;
+use rashomon_harness::hunt::SuspectedBug;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::inputs::{self, NeededBinary};
 use rashomon_harness::run::run_dir::RunDir;
@@ -50,7 +50,7 @@ struct Example<'a> {
 }
 
 impl<'a> Example<'a> {
-    fn read(directory: &'a RunDir, finding: &Finding) -> Option<Self> {
+    fn read(directory: &'a RunDir, finding: &SuspectedBug) -> Option<Self> {
         let mut results = Results::read(directory).ok().flatten()?;
         results.focus_on(&finding.signature.guarantee);
         if let Some(legal) = results.finding.as_mut().map(|it| &mut it.explanation.legal)
@@ -70,7 +70,7 @@ impl<'a> Example<'a> {
 }
 
 /// Returns the contents of `finding.md`. `run` is the directory of the finding's example run.
-pub fn markdown(finding: &Finding, run: Option<&RunDir>) -> String {
+pub fn markdown(finding: &SuspectedBug, run: Option<&RunDir>) -> String {
     let example = run.and_then(|run| Example::read(run, finding));
     let example = example.as_ref();
     let mut page = Page::new(&finding.setup.store, example);
@@ -109,7 +109,7 @@ pub fn markdown(finding: &Finding, run: Option<&RunDir>) -> String {
     page.finish()
 }
 
-fn write_reproduction(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+fn write_reproduction(page: &mut Page, finding: &SuspectedBug, example: Option<&Example<'_>>) {
     page.heading(2, "How to repeat it");
     let rate = match finding.attempts {
         0 => "The reproduction rate was not measured.".to_owned(),
@@ -182,7 +182,7 @@ fn write_reproduction(page: &mut Page, finding: &Finding, example: Option<&Examp
 /// Returns a shell command that repeats the run in `directory` until the violation recurs, followed
 /// by a comment with the expected time. Returns `None` unless the finding was rerun, and recurred
 /// in fewer than half of the reruns.
-pub fn repeat_advice(finding: &Finding, directory: &str) -> Option<String> {
+pub fn repeat_advice(finding: &SuspectedBug, directory: &str) -> Option<String> {
     let (reproduced, attempts) = (f64::from(finding.reproduced), f64::from(finding.attempts));
     if 2.0 * reproduced >= attempts {
         return None;

@@ -3,7 +3,7 @@
 use rashomon_checker::verdict::{self, FindingKind, VerdictKind};
 use rashomon_harness::campaign::Signature;
 use rashomon_harness::figures::many;
-use rashomon_harness::hunt::Finding;
+use rashomon_harness::hunt::SuspectedBug;
 use rashomon_harness::results::Results;
 
 use super::Example;
@@ -23,7 +23,7 @@ const CONVERGENCE: &str = "convergence";
 /// Returns the time at which the example run observed the violation, if that is known.
 pub(super) fn write(
     page: &mut Page,
-    finding: &Finding,
+    finding: &SuspectedBug,
     example: Option<&Example<'_>>,
 ) -> Option<u64> {
     page.heading(2, "What went wrong");
@@ -150,7 +150,7 @@ fn write_details(page: &mut Page, details: &[String]) {
     }
 }
 
-fn write_counterexample(page: &mut Page, finding: &Finding, example: Option<&Example<'_>>) {
+fn write_counterexample(page: &mut Page, finding: &SuspectedBug, example: Option<&Example<'_>>) {
     let proof = match example.map(|it| &it.results) {
         Some(results) if results.first_violated().is_none() => return,
         Some(results) => terminal::counterexample(results),

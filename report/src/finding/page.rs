@@ -7,7 +7,8 @@ use std::path::Path;
 use rashomon_checker::text::{one_line, printable};
 
 use super::Example;
-use crate::cases::escape_markdown_cell;
+use crate::document::escape::{code_span, escape_markdown};
+use crate::document::{Block, CodeKind, Text, to_markdown};
 
 /// Maximum number of lines in a code block.
 const MAX_BLOCK_LINES: usize = 120;
@@ -44,7 +45,7 @@ const HIDDEN: &str = "HIDDEN";
 
 /// A Markdown document under construction.
 pub(super) struct Page {
-    text: String,
+    blocks: Vec<Block>,
     /// Long paths and their replacements, longest first.
     short_names: Vec<(String, String)>,
 }
@@ -64,32 +65,31 @@ impl Page {
             let long = forms.flatten().filter(|it| it.components().count() > 1);
             short_names.extend(long.map(|it| (format!("{}/", it.display()), String::new())));
         }
-        short_names.sort_by_key(|(long, _)| Reverse(long.len()));
-        Page { text: String::new(), short_names }
+        rashomon_checker::sort::by(&mut short_names, |(long, _)| Reverse(long.len()));
+        Page { blocks: Vec::new(), short_names }
     }
 
     pub(super) fn finish(self) -> String {
-        self.text.trim_start().to_owned()
+        to_markdown(&self.blocks)
     }
 
     /// Adds a heading with the untrusted `text`.
     pub(super) fn heading(&mut self, level: usize, text: &str) {
-        self.paragraph(format!("{} {}", "#".repeat(level), self.escape(text)));
+        self.blocks.push(Block::heading(level, Text::markdown(self.escape(text))));
     }
 
     /// Adds trusted Markdown after an empty line.
     pub(super) fn paragraph(&mut self, markdown: impl AsRef<str>) {
-        self.text.push('\n');
-        self.line(markdown);
+        self.blocks.push(Block::paragraph(Text::markdown(markdown.as_ref())));
     }
 
     /// Adds a line of trusted Markdown.
     pub(super) fn line(&mut self, markdown: impl AsRef<str>) {
-        self.text.extend([markdown.as_ref(), "\n"]);
+        self.blocks.push(Block::line(Text::markdown(markdown.as_ref())));
     }
 
     /// Adds a code block with shortened paths and a limited size.
-    pub(super) fn block(&mut self, language: &str, text: &str) {
+    pub(super) fn block(&mut self, language: &'static str, text: &str) {
         let text = self.shorten(text);
         let clip = |line: &str| match line.char_indices().nth(MAX_LINE_CHARS) {
             Some((end, _)) => format!("{}…", &line[..end]),
@@ -102,11 +102,11 @@ impl Page {
     }
 
     /// Adds a code block that is meant to be copied, so its paths and length are kept.
-    pub(super) fn verbatim(&mut self, language: &str, text: &str) {
+    pub(super) fn verbatim(&mut self, language: &'static str, text: &str) {
         self.fenced(language, &hide_secrets(&printable(text.trim_end())));
     }
 
-    /// Calls `write`, which adds `text`. If that is long, it is folded under the trusted `summary`.
+    /// Calls `write`, which adds `text`. If that is long, it is folded under `summary`.
     pub(super) fn fold_if_long(
         &mut self,
         summary: &str,
@@ -116,9 +116,10 @@ impl Page {
         if text.chars().count() <= MAX_UNFOLDED_CHARS {
             return write(self);
         }
-        self.paragraph(format!("<details><summary>{summary}</summary>"));
+        let start = self.blocks.len();
         write(self);
-        self.paragraph("</details>");
+        let folded = self.blocks.split_off(start);
+        self.blocks.push(Block::fold(summary, folded));
     }
 
     /// Replaces the directories of the store's files in `command` with `/path/to`. Files that share
@@ -146,9 +147,8 @@ impl Page {
         self.fenced("toml", &lines.join("\n"));
     }
 
-    fn fenced(&mut self, language: &str, text: &str) {
-        let fence = "`".repeat(longest_backtick_run(text).max(2) + 1);
-        self.paragraph(format!("{fence}{language}\n{text}\n{fence}"));
+    fn fenced(&mut self, language: &'static str, text: &str) {
+        self.blocks.push(Block::code(CodeKind::Source(language), text));
     }
 
     /// Returns untrusted `text` as one line of Markdown. Pairs of backticks, which Rashomon's own
@@ -158,9 +158,8 @@ impl Page {
         let parts: Vec<&str> = text.split('`').collect();
         let is_paired = parts.len() % 2 == 1 && !text.contains("``");
         // An invisible word joiner keeps trackers from notifying users or linking issues.
-        let plain = |text: &str| {
-            escape_markdown_cell(text).replace('@', "@&#8288;").replace('#', "#&#8288;")
-        };
+        let plain =
+            |text: &str| escape_markdown(text).replace('@', "@&#8288;").replace('#', "#&#8288;");
         if !is_paired {
             return plain(&text);
         }
@@ -173,10 +172,7 @@ impl Page {
 
     /// Returns untrusted `text` as a code span.
     pub(super) fn code(&self, text: &str) -> String {
-        let text = one_line(hide_secrets(&self.shorten(text)));
-        let ticks = "`".repeat(longest_backtick_run(&text) + 1);
-        let space = if text.contains('`') || text.is_empty() { " " } else { "" };
-        format!("{ticks}{space}{text}{space}{ticks}")
+        code_span(&one_line(hide_secrets(&self.shorten(text))))
     }
 
     fn shorten(&self, text: &str) -> String {
@@ -207,10 +203,6 @@ pub(super) fn abbreviate(line: &str) -> String {
     format!("{head} …({} characters)… {tail}", omitted.len())
 }
 
-fn longest_backtick_run(text: &str) -> usize {
-    text.split(|it| it != '`').map(str::len).max().unwrap_or(0)
-}
-
 /// Hides the passwords in URLs and after [`USER_FLAGS`], and the values of settings with one of [`SECRET_NAMES`].
 pub(super) fn hide_secrets(text: &str) -> String {
     let lower = text.to_ascii_lowercase().replace('-', "_");
@@ -232,7 +224,7 @@ pub(super) fn hide_secrets(text: &str) -> String {
     let in_settings = names.filter_map(|(at, name)| secret_value(text, at, name));
     let mut ranges: Vec<_> =
         in_urls.chain(in_logins).chain(in_settings).filter(|it| !it.is_empty()).collect();
-    ranges.sort_by_key(|range| range.start);
+    rashomon_checker::sort::by(&mut ranges, |range| range.start);
     let (mut hidden, mut end) = (String::new(), 0);
     for range in ranges {
         if range.start >= end {

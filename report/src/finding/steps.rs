@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rashomon_harness::commands::Commands;
 use rashomon_harness::figures::{count, many, span};
-use rashomon_harness::hunt::Finding;
+use rashomon_harness::hunt::SuspectedBug;
 use rashomon_harness::run::fault_log::FaultSpan;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::verbs;
@@ -45,7 +45,7 @@ const EXPLANATIONS: [(&str, &str); 8] = [
 
 pub(super) fn write(
     page: &mut Page,
-    finding: &Finding,
+    finding: &SuspectedBug,
     example: Option<&Example<'_>>,
     observed_ns: Option<u64>,
 ) {
@@ -60,7 +60,7 @@ pub(super) fn write(
     let is_missed_point = |it: &FaultSpan| it.kind == CRASH_POINT && it.done == CRASH_POINT;
     let mut injected: Vec<&FaultSpan> =
         faults.iter().filter(|it| it.is_fault() && !is_missed_point(it)).collect();
-    injected.sort_by_key(|it| (it.from_ns, it.id));
+    rashomon_checker::sort::by(&mut injected, |fault| (fault.from_ns, fault.id));
     if let Some(observed_ns) = observed_ns.filter(|_| !injected.is_empty()) {
         page.paragraph(describe_last_faults(page, &injected, observed_ns));
     }
@@ -99,7 +99,7 @@ pub(super) fn write(
     }
 }
 
-fn describe_clients(page: &Page, finding: &Finding, example: Option<&Example<'_>>) -> String {
+fn describe_clients(page: &Page, finding: &SuspectedBug, example: Option<&Example<'_>>) -> String {
     let setup = &finding.setup;
     let plan = example.map(|it| &it.results.plan);
     let (clients, rate, roams) = plan

@@ -12,7 +12,7 @@ use super::*;
 
 const STORE: &str = "etcd:program=/opt/releases/3.5.1/etcd";
 
-fn finding(changes: Value) -> Finding {
+fn finding(changes: Value) -> SuspectedBug {
     let mut fields = json!({
         "title": "stale read after a partition", "severity": "wrong-result", "evidence": [],
         "proof": "the stored diagram", "symptoms": [], "is_minimised": true, "seconds_per_run": 8.0,
@@ -48,7 +48,7 @@ fn stale_read() -> Results {
 }
 
 /// Formats `finding` with a run that has `results` and `files`.
-fn format(finding: &Finding, results: &Results, files: &[(&str, String)]) -> String {
+fn format(finding: &SuspectedBug, results: &Results, files: &[(&str, String)]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let run = RunDir::open(directory.path());
     fs::create_dir_all(run.node("n1")).unwrap();

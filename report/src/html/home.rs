@@ -4,7 +4,8 @@
 use std::fmt::Write;
 
 use super::assets;
-use super::markup::{escape_html, script_safe_json};
+use super::markup::script_safe_json;
+use crate::document::escape::escape_html;
 use crate::home::Home;
 use rashomon_harness::figures::count;
 

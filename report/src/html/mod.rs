@@ -3,7 +3,7 @@
 //! The verdict, the counterexample, the tables and the plots are static HTML and SVG. Scripts
 //! (`assets/`) add only the interactive parts, such as the timeline.
 //!
-//! Text from a history is never interpreted as markup. `markup` escapes it, the scripts insert the
+//! Text from a history is never interpreted as markup. `document` escapes it, the scripts insert the
 //! output of `script_data` and `encode` only as text nodes, and the Content Security Policy in
 //! `assets` forbids any other script.
 
@@ -11,9 +11,8 @@ mod assets;
 pub mod campaign;
 pub mod comparison;
 pub(crate) mod counterexample;
+pub(crate) mod frame;
 pub mod home;
-#[doc(hidden)]
-pub mod hunt;
 mod logs;
 mod markup;
 pub(crate) mod messages;
@@ -30,11 +29,13 @@ use std::fmt::Write;
 
 use counterexample::allowed_anomaly::AllowedAnomaly;
 use counterexample::displayed_operations::DisplayedOperation;
-use markup::{escape_html, with_glossary_tooltip};
+use frame::{verdict_class_and_icon, write_page_start};
 pub use timeline::operations::Operations;
 pub use timeline::process_stride::stride;
 
-use crate::unclaimed;
+use crate::document::escape::escape_html;
+use crate::document::html::with_glossary_tooltip;
+use crate::wording::unclaimed;
 use rashomon_harness::cause::Cause;
 use rashomon_harness::commands::{Properties, SELF_CHECKED};
 use rashomon_harness::figures;
@@ -177,45 +178,9 @@ pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
     html
 }
 
-/// Returns a verdict's CSS class and SVG icon. The icon serves readers who cannot distinguish the
-/// colours.
-fn verdict_class_and_icon(verdict: VerdictKind) -> (&'static str, &'static str) {
-    match verdict {
-        VerdictKind::Valid => {
-            ("valid", r#"<circle cx="12" cy="12" r="11"/><path d="m6.5 12.5 4 4 7-8"/>"#)
-        }
-        VerdictKind::Violation => (
-            "violation",
-            r#"<path class="shape" d="M7.5 1h9L23 7.5v9L16.5 23h-9L1 16.5v-9z"/><path d="m8 8 8 8m0-8-8 8"/>"#,
-        ),
-        VerdictKind::Unknown => (
-            "unknown",
-            r#"<path class="shape" d="M12 .5 23.5 12 12 23.5.5 12z"/><path d="M9 9.3c.3-3.8 6-3.8 6 0 0 2-3 2.2-3 4.7m0 3v.5"/>"#,
-        ),
-    }
-}
-
 fn write_report_start(html: &mut String, page: &Page<'_>) {
     let title = format!("{} · {}", page.verdict.as_str(), page.name);
     write_page_start(html, &title, page.verdict, &assets::report_script());
-}
-
-/// Writes the start of an HTML page, with a Content Security Policy that allows only `script` and
-/// the style sheet.
-fn write_page_start(html: &mut String, title: &str, verdict: VerdictKind, script: &str) {
-    let (class, _) = verdict_class_and_icon(verdict);
-    // Writing to a string cannot fail.
-    let _ = write!(
-        html,
-        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
-         <meta http-equiv=\"Content-Security-Policy\" content=\"{}\">\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
-         <meta name=\"color-scheme\" content=\"light dark\"><link rel=\"icon\" href=\"data:,\">\
-         <title>{} · Rashomon</title><style>{}</style></head><body class=\"{class}\">\n",
-        assets::content_security_policy(script, assets::STYLE),
-        escape_html(title),
-        assets::STYLE,
-    );
 }
 
 /// Writes the sticky header: the verdict, its cause, and the name of the run.
@@ -284,7 +249,8 @@ fn write_crash_points(html: &mut String, page: &Page<'_>, shown: &[DisplayedOper
         return;
     }
     let proof = shown.iter().map(|shown| shown.line);
-    for (fault, stack) in crate::crash_points::last_crash_point_hits(page.coverage, proof, MAX_HITS)
+    for (fault, stack) in
+        crate::wording::crash_points::last_crash_point_hits(page.coverage, proof, MAX_HITS)
     {
         let (at, point) = (figures::instant(fault.from_ns), escape_html(&fault.sentence));
         let _ = write!(html, "<p>Crash point at {at}: <code>{point}</code></p>");

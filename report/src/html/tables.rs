@@ -7,9 +7,12 @@ use rashomon_checker::verdict::Finding;
 
 use super::Page;
 use super::counterexample::displayed_operations::DisplayedOperation;
-use super::markup::{escape_html, truncate_with_ellipsis, with_glossary_tooltip};
-use crate::properties::outcome_words;
-use crate::{client_name, unclaimed};
+use super::markup::truncate_with_ellipsis;
+use crate::client_name;
+use crate::document::escape::escape_html;
+use crate::document::{Block, Cell, Column, Table, Text, to_html};
+use crate::wording::properties::outcome_words;
+use crate::wording::unclaimed;
 use rashomon_harness::commands::SELF_CHECKED;
 use rashomon_harness::figures::{count, instant, many, span};
 use rashomon_harness::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
@@ -85,20 +88,14 @@ pub(super) fn render_findings(page: &Page<'_>) -> String {
     if findings.iter().all(|it| it.message == page.why && it.details.is_empty()) {
         return String::new();
     }
-    let mut html = String::from("<section id=\"findings\"><h2>Findings</h2>");
+    let mut blocks = Vec::new();
     for Finding { kind, message, details, waived, .. } in findings {
-        let (kind, waived) = (kind.as_str(), if waived { " (waived)" } else { "" });
-        let _ = write!(
-            html,
-            "<p><b>{}</b>{waived}: {}</p>",
-            with_glossary_tooltip(kind, kind),
-            escape_html(message)
-        );
-        if !details.is_empty() {
-            let _ = write!(html, "<pre>{}</pre>", escape_html(details.join("\n")));
-        }
+        let waived = if waived { " (waived)" } else { "" };
+        let kind = Text::strong(Text::term(kind.as_str()));
+        blocks.push(Block::paragraph(kind + format!("{waived}: {message}")));
+        blocks.push(Block::preformatted(details.join("\n")));
     }
-    html + "</section>"
+    to_html(&[Block::section_with_id("findings", "Findings", blocks)])
 }
 
 /// Renders the result for each guarantee, with counterexamples. Returns an empty string if only one
@@ -111,26 +108,20 @@ pub(super) fn render_guarantees(page: &Page<'_>) -> String {
     // Show the guarantees that are claimed or were not met, and collapse the rest.
     let is_prominent = |row: &&Row| row.given || row.verdict == Status::Violated;
     let (prominent, others): (Vec<&Row>, Vec<&Row>) = rows().partition(is_prominent);
-    let mut html = String::from("<section id=\"guarantees\"><h2>Guarantees</h2>");
+    let mut blocks = Vec::new();
     if !prominent.is_empty() {
-        html += &guarantee_table(&prominent);
+        blocks.push(guarantee_table(&prominent));
     }
     if !others.is_empty() {
-        let _ = write!(
-            html,
-            "<details><summary>{} that the store does not claim</summary>{}</details>",
-            many(others.len(), "other guarantee"),
-            guarantee_table(&others)
-        );
+        let summary =
+            format!("{} that the store does not claim", many(others.len(), "other guarantee"));
+        blocks.push(Block::fold(summary, [guarantee_table(&others)]));
     }
-    html + "</section>"
+    to_html(&[Block::section_with_id("guarantees", "Guarantees", blocks)])
 }
 
-fn guarantee_table(rows: &[&Row]) -> String {
-    let mut html = String::from(
-        "<div class=\"scroll\"><table><thead><tr><th>Guarantee</th>\
-         <th>Claimed</th><th>Result</th><th>Details</th></tr></thead><tbody>",
-    );
+fn guarantee_table(rows: &[&Row]) -> Block {
+    let mut table = Table::new(["Guarantee", "Claimed", "Result", "Details"].map(Column::new));
     for row in rows {
         let claimed = if row.given { "yes" } else { "no" };
         let why = match (&row.why, row.tested) {
@@ -141,16 +132,14 @@ fn guarantee_table(rows: &[&Row]) -> String {
                 tested.map_or(String::new(), |tested| format!("tested {tested} times"))
             }
         };
-        let _ = write!(
-            html,
-            "<tr><td>{}</td><td>{claimed}</td><td>{}</td><td>{}{}</td></tr>",
-            with_glossary_tooltip(&row.guarantee, &row.guarantee),
-            unclaimed::guarantee_status(row),
-            escape_html(why),
-            render_counterexample_list(row),
-        );
+        table.push([
+            Cell::from(Text::term(&row.guarantee)),
+            Cell::from(claimed),
+            Cell::from(unclaimed::guarantee_status(row)),
+            Cell::from(why).with_details(counterexample_list(row)),
+        ]);
     }
-    html + "</tbody></table></div>"
+    Block::Table(table)
 }
 
 /// Renders a cycle of ordering constraints, each with its reason.
@@ -176,21 +165,19 @@ pub(super) fn render_order_cycle(cycle: &[OrderConstraint]) -> String {
     html + "</ol>"
 }
 
-/// Lists the operations of a guarantee's counterexample. Returns an empty string for
-/// linearizability and isolation levels, whose counterexamples have a figure.
-fn render_counterexample_list(row: &Row) -> String {
+/// Lists the operations of a guarantee's counterexample. Returns nothing for linearizability and
+/// isolation levels, whose counterexamples have a figure.
+fn counterexample_list(row: &Row) -> Vec<Block> {
     if row.guarantee == LINEARIZABLE || row.transactions.is_some() || row.operations.is_empty() {
-        return String::new();
+        return Vec::new();
     }
-    let mut html = String::from("<ul>");
-    for line in &row.operations {
+    let describe = |line: &OperationLine| {
         let node = line.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
         let label = truncate_with_ellipsis(&line.label, MAX_LABEL_CHARS);
-        let description =
-            format!("{}{node}: {label} (line {})", client_name(line), line.display_line());
-        let _ = write!(html, "<li>{}</li>", escape_html(description));
-    }
-    html + "</ul>" + &render_order_cycle(&row.cycle)
+        format!("{}{node}: {label} (line {})", client_name(line), line.display_line())
+    };
+    let cycle = Block::Figure(render_order_cycle(&row.cycle));
+    vec![Block::list(row.operations.iter().map(describe)), cycle]
 }
 
 /// Renders the table of faults, with their effects and the leaders elected during them.

@@ -1,14 +1,16 @@
 //! The `--verbose` details of a run: operation counts, faults, guarantees and the counterexample.
 
 use std::cmp::Reverse;
-use std::fmt::{self, Write};
+use std::fmt::Write;
 use std::time::Duration;
 
 use super::Detail;
-use crate::{client_name, unclaimed};
+use crate::client_name;
+use crate::document::{Block, Column, Row, Table, to_plain_text};
+use crate::wording::unclaimed;
 use rashomon_checker::explain::diagram::{self, Bar, Style};
 use rashomon_harness::figures::{many, size};
-use rashomon_harness::guarantees::{LINEARIZABLE, Row, Status};
+use rashomon_harness::guarantees::{self, LINEARIZABLE, Status};
 use rashomon_harness::results::{
     Coverage, Finding, NODE_DATA_NOTE, OperationLine, Results, SERVICES_NOTE, VerdictKind,
 };
@@ -17,21 +19,48 @@ use rashomon_nemesis::verbs;
 
 /// Maximum width of a diagram, in columns. If it would be wider, the operations are listed instead.
 const MAX_DIAGRAM_WIDTH: usize = 120;
+/// Width of the column of operation types, in characters.
+const FUNCTION_WIDTH: usize = 7;
+/// Width of the column of guarantees, in characters.
+const GUARANTEE_WIDTH: usize = 22;
 
 /// Formats all details of a run as plain text, except the verdict line.
 pub(super) fn format_details(results: &Results) -> String {
-    let mut text = String::new();
-    // Writing to a string cannot fail.
-    let _ = write_details(&mut text, results);
-    text
+    let mut rows = vec![operations_row(results)];
+    rows.extend(fault_and_election_rows(&results.coverage, results.plan.time_limit()));
+    rows.push(recovery_row(results));
+    rows.push(Row::lines("memory", format_memory_use(&results.coverage.memory)));
+    rows.extend(results.warnings.iter().map(|warning| Row::text("documented", warning)));
+    for (index, figure) in results.measurements().enumerate() {
+        rows.push(Row::text(measurement_label(index, figure), figure));
+    }
+    if let Some(signal) = &results.stopped_by {
+        rows.push(Row::text("stopped", format!("early, by {signal}")));
+    }
+    rows.push(guarantees_row(results));
+    let mut blocks = vec![Block::Gap, Block::rows(rows)];
+    let shown = counterexample(results);
+    if !shown.is_empty() {
+        blocks.extend([Block::Gap, Block::line(shown.trim_end())]);
+    }
+    // Print the full explanation, because the verdict line abbreviates it.
+    if results.verdict == VerdictKind::Violation {
+        blocks.extend([Block::Gap, Block::line(&results.why)]);
+    }
+    // Explain a counterexample to a guarantee that the store does not claim. Isolation levels need
+    // no explanation, because their counterexamples name the anomaly.
+    let allowed = results.explained().filter(|row| !row.given && row.transactions.is_none());
+    if let Some(why) = allowed.and_then(|row| row.why.as_ref()) {
+        blocks.extend([Block::Gap, Block::rows([Row::text("allowed", why)])]);
+    }
+    to_plain_text(&blocks)
 }
 
-fn write_details(out: &mut String, results: &Results) -> fmt::Result {
+fn operations_row(results: &Results) -> Row {
     let [operations, ok, fail, info] = results.totals();
-    let plan = &results.plan;
-    writeln!(out)?;
-    let outcomes = format!("{ok} ok, {fail} failed, {info} indeterminate");
-    write_field(out, "operations", &format!("{operations}: {outcomes}"))?;
+    let totals = format!("{operations}: {ok} ok, {fail} failed, {info} indeterminate");
+    let mut table =
+        Table::new([Column::new("").fixed_width(FUNCTION_WIDTH).gap(1), Column::new("")]);
     for function in &results.functions {
         let (ok, fail, info) = (function.ok, function.fail, function.info);
         let counts = format!("{ok} ok, {fail} failed, {info} indeterminate");
@@ -40,9 +69,12 @@ fn write_details(out: &mut String, results: &Results) -> fmt::Result {
             let (p50, p99, max) = (ms(latency.p50_ns), ms(latency.p99_ns), ms(latency.max_ns));
             format!("; p50 {p50:.1} ms, p99 {p99:.1} ms, max {max:.0} ms")
         });
-        write_field(out, "", &format!("{:7} {counts}{latency}", function.f))?;
+        table.push([function.f.to_string(), counts + &latency]);
     }
-    write_faults_and_elections(out, &results.coverage, plan.time_limit())?;
+    Row::new("operations", [Block::line(totals), Block::Table(table)])
+}
+
+fn recovery_row(results: &Results) -> Row {
     let recovery = match (results.recovery.took_ms, &results.recovery.missing) {
         (Some(ms), _) => format!(
             "all nodes were serving and in agreement {:.1} s after the workload ended",
@@ -53,36 +85,7 @@ fn write_details(out: &mut String, results: &Results) -> fmt::Result {
         }
         (None, None) => "unknown: the run ended before recovery was checked".to_owned(),
     };
-    write_field(out, "recovery", &recovery)?;
-    if let Some(memory) = format_memory_use(&results.coverage.memory) {
-        write_field(out, "memory", &memory)?;
-    }
-    for warning in &results.warnings {
-        write_field(out, "documented", warning)?;
-    }
-    for (index, figure) in results.measurements().enumerate() {
-        write_field(out, measurement_label(index, figure), figure)?;
-    }
-    if let Some(signal) = &results.stopped_by {
-        write_field(out, "stopped", &format!("early, by {signal}"))?;
-    }
-    write_guarantees(out, results)?;
-    let shown = counterexample(results);
-    if !shown.is_empty() {
-        writeln!(out, "\n{}", shown.trim_end())?;
-    }
-    // Print the full explanation, because the verdict line abbreviates it.
-    if results.verdict == VerdictKind::Violation {
-        writeln!(out, "\n{}", results.why)?;
-    }
-    // Explain a counterexample to a guarantee that the store does not claim. Isolation levels need
-    // no explanation, because their counterexamples name the anomaly.
-    let allowed = results.explained().filter(|row| !row.given && row.transactions.is_none());
-    if let Some(why) = allowed.and_then(|row| row.why.as_ref()) {
-        writeln!(out)?;
-        write_field(out, "allowed", why)?;
-    }
-    Ok(())
+    Row::text("recovery", recovery)
 }
 
 /// Formats each process's memory use at the first and the last sample: `n1 9.1 to 9.6 MiB`.
@@ -98,18 +101,16 @@ fn format_memory_use(readings: &[MemoryUse]) -> Option<String> {
     Some(last.bytes.iter().filter_map(process).collect::<Vec<_>>().join(", "))
 }
 
-fn write_field(out: &mut String, name: &str, text: &str) -> fmt::Result {
-    writeln!(out, "{name:11}{text}")
-}
-
-/// Lists the guarantees that are claimed or were not met. Writes nothing if only one guarantee was
+/// Lists the guarantees that are claimed or were not met. The row is empty if only one guarantee was
 /// checked.
-fn write_guarantees(out: &mut String, results: &Results) -> fmt::Result {
-    let mut name = "guarantees";
+fn guarantees_row(results: &Results) -> Row {
+    let mut table =
+        Table::new([Column::new("").fixed_width(GUARANTEE_WIDTH).gap(1), Column::new("")]);
     let explained = results.explained();
     let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
-    let is_listed =
-        |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Status::Violated);
+    let is_listed = |row: &&guarantees::Row| {
+        rows().count() > 1 && (row.given || row.verdict == Status::Violated)
+    };
     for row in rows().filter(is_listed) {
         // The explanation for this guarantee is printed after the table, so do not repeat it here.
         let is_repeated = Some(row) == explained;
@@ -121,10 +122,9 @@ fn write_guarantees(out: &mut String, results: &Results) -> fmt::Result {
             None if row.verdict == Status::Held => row.summary(),
             None => status,
         };
-        write_field(out, name, &format!("{:22} {remark}", row.guarantee))?;
-        name = "";
+        table.push([row.guarantee.to_string(), remark]);
     }
-    Ok(())
+    Row::new("guarantees", [Block::Table(table)])
 }
 
 /// Maximum number of faults that are listed individually.
@@ -176,17 +176,12 @@ pub(super) fn count_elections(coverage: &Coverage, workload_time: Duration) -> O
     coverage.leaders.iter().filter(is_during_workload).count().checked_sub(1)
 }
 
-/// Writes the faults and elections, which show whether a passing run really stressed the store.
-fn write_faults_and_elections(
-    out: &mut String,
-    coverage: &Coverage,
-    workload_time: Duration,
-) -> fmt::Result {
+/// Returns the faults and elections, which show whether a passing run really stressed the store.
+fn fault_and_election_rows(coverage: &Coverage, workload_time: Duration) -> [Row; 2] {
     let overlapping = format!("; {} operations overlapped a fault", coverage.overlapping);
     let faults = coverage.actual_faults().count();
     let overlapping = if faults == 0 { String::new() } else { overlapping };
-    let text = format_fault_count(coverage) + &overlapping;
-    write_field(out, "faults", &text)?;
+    let mut lines = vec![format_fault_count(coverage) + &overlapping];
     // Faults that had no effect, and any beyond `MAX_FAULTS_LISTED`, appear only in the HTML
     // report.
     let shown = coverage.faults.iter().filter(|fault| fault.took_effect).take(MAX_FAULTS_LISTED);
@@ -208,14 +203,14 @@ fn write_faults_and_elections(
             elected => format!("; elected: {}", elected.join(", ")),
         };
         let from = seconds(fault.from_ns);
-        write_field(out, "", &format!("{from:.1}s-{until} {}{elected}", fault.sentence))?;
+        lines.push(format!("{from:.1}s-{until} {}{elected}", fault.sentence));
     }
     if omitted > 0 {
-        write_field(out, "", &format!("and {omitted} more in the report"))?;
+        lines.push(format!("and {omitted} more in the report"));
     }
     let elections = count_elections(coverage, workload_time)
         .map_or("unknown".to_owned(), |elections| format!("{elections} after the initial one"));
-    write_field(out, "elections", &elections)
+    [Row::lines("faults", lines), Row::text("elections", elections)]
 }
 
 /// Formats a linearizability counterexample: a diagram, and the results that would have been valid.
@@ -253,7 +248,9 @@ pub fn short_counterexample(finding: &Finding) -> String {
         finding.is_stuck(line) || finding.explanation.proof.iter().any(|it| it.operation == line.id)
     };
     short.minimal.append(&mut short.beside);
-    short.minimal.sort_by_key(|it| Reverse((finding.is_stuck(it), is_proof(it), it.call)));
+    rashomon_checker::sort::by(&mut short.minimal, |operation| {
+        Reverse((finding.is_stuck(operation), is_proof(operation), operation.call))
+    });
     short.minimal.truncate(OPERATIONS_MAX);
     for line in short.minimal.iter_mut().filter(|it| it.label.len() > MAX_DIAGRAM_WIDTH) {
         line.label = super::counterexample_diagram::elide_middle(&line.label);
@@ -321,7 +318,7 @@ fn allowed_anomaly_heading(guarantee: &str) -> String {
 /// Formats the counterexample to the guarantee in `row` as a diagram, or as text if it consists of
 /// transactions.
 #[doc(hidden)]
-pub fn evidence(row: &Row) -> String {
+pub fn evidence(row: &guarantees::Row) -> String {
     if let Some(violation) = &row.transactions {
         return violation.to_string();
     }
@@ -396,7 +393,6 @@ mod tests {
     #[test]
     fn only_the_first_effective_faults_are_listed() {
         let render = |faults: Vec<FaultSpan>| {
-            let mut text = String::new();
             let tested = Coverage {
                 faults,
                 leaders: Vec::new(),
@@ -404,9 +400,7 @@ mod tests {
                 overlapping: 5,
                 successful_reads: 0,
             };
-            write_faults_and_elections(&mut text, &tested, Duration::from_secs(1))
-                .expect("writing to a string cannot fail");
-            text
+            to_plain_text(&[Block::rows(fault_and_election_rows(&tested, Duration::from_secs(1)))])
         };
         let text = render((1..=60).map(|id| pause_fault(id, id % 2 == 0)).collect());
         assert!(text.contains("60, 30 took effect; 5 operations overlapped a fault"), "{text}");

@@ -2,13 +2,11 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `style` | colours, wrapping and the level of detail |
 //! | `counterexample_diagram` | the counterexample as a timeline, with nodes and faults |
 //! | `details` | the additional output of `--verbose` |
 
 mod counterexample_diagram;
 mod details;
-mod style;
 #[cfg(test)]
 mod tests;
 
@@ -21,19 +19,20 @@ use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 
-use crate::crash_points::last_crash_point_hits;
-use crate::properties::{self, PropertyRow};
-use crate::unclaimed;
+use crate::document::{self, Block, to_plain_text, to_terminal};
+use crate::wording::crash_points::last_crash_point_hits;
+use crate::wording::properties::{self, PropertyRow};
+use crate::wording::{final_readers, unclaimed};
 
 pub use details::{counterexample, evidence, linearizability_counterexample};
 #[doc(hidden)]
 pub use details::{counterexample_in, fit_on_screen, short_counterexample};
 #[doc(hidden)]
 pub use rashomon_checker::text::one_line;
-pub use style::{Detail, Ink, Look};
 
 #[doc(hidden)]
 pub use crate::deprecated::terminal::*;
+pub use crate::document::look::{Detail, Ink, Look};
 
 /// Escapes control characters and Unicode bidirectional controls, so that a message is safe to
 /// print. Newlines and tabs are kept.
@@ -67,7 +66,7 @@ pub fn render(results: &Results, look: &Look) -> String {
     headline.extend(results.verdict_warnings().map(|it| look.field(Ink::Open, "warning", it)));
     let mut text = String::new();
     if look.detail == Detail::Verbose {
-        text += &printable(&details::format_details(results));
+        text += &details::format_details(results);
         text.push('\n');
     }
     text += &headline;
@@ -120,7 +119,7 @@ fn counterexample_and_cause(results: &Results, look: &Look, room: usize) -> Stri
     let Some(cause) = &results.cause else {
         return format_counterexample_diagram(results, look, room);
     };
-    let why = format_likely_cause(cause, look);
+    let why = format_row(likely_cause(cause), look);
     let room = room.saturating_sub(line_count(&why));
     // The store's documentation warns about this behaviour, so do not suggest bugs to look for.
     if !results.warnings.is_empty() {
@@ -128,8 +127,8 @@ fn counterexample_and_cause(results: &Results, look: &Look, room: usize) -> Stri
     }
     // Reserve at least one line for the suggested bugs (the `look for` line).
     let picture = format_counterexample_diagram(results, look, room.saturating_sub(1));
-    let look_for = format_suspected_bugs(cause, look, room.saturating_sub(line_count(&picture)));
-    picture + &why + &look_for
+    let look_for = suspected_bugs(cause, look, room.saturating_sub(line_count(&picture)));
+    picture + &why + &format_row(look_for, look)
 }
 
 fn line_count(text: &str) -> usize {
@@ -168,7 +167,8 @@ fn format_properties(results: &Results, look: &Look) -> String {
     let Some(table) = table.filter(|it| !it.is_empty()) else { return String::new() };
     let rows = PropertyRow::of_run(&table);
     let limit = if look.detail == Detail::Verbose { usize::MAX } else { MAX_ROWS };
-    let lines = properties::lines(&rows, limit).into_iter().map(|line| look.command("", &line));
+    let table = to_plain_text(&properties::terminal_table(&rows, limit));
+    let lines = table.lines().map(|line| look.command("", line));
     look.field(Ink::Name, "properties", &properties::totals(&rows)) + &String::from_iter(lines)
 }
 
@@ -225,7 +225,7 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
 }
 
 /// Returns the colour of a verdict.
-fn verdict_colour(verdict: VerdictKind) -> Ink {
+pub(crate) fn verdict_colour(verdict: VerdictKind) -> Ink {
     match verdict {
         VerdictKind::Valid => Ink::Good,
         VerdictKind::Violation => Ink::Bad,
@@ -239,7 +239,7 @@ fn verdict_headline(results: &Results) -> String {
     match (&results.finding, results.first_violated()) {
         _ if decisive.is_some_and(|kind| kind != FindingKind::Guarantee) => results.why.clone(),
         (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
-            crate::final_readers::named(finding, &finding.explanation.brief())
+            final_readers::named(finding, &finding.explanation.brief())
         }
         _ => unclaimed::verdict_sentence(results.verdict, &results.why).to_owned(),
     }
@@ -259,7 +259,7 @@ fn format_counterexample_diagram(results: &Results, look: &Look, room: usize) ->
             lines.extend(finding.shown().into_iter().map(|line| (line, finding.is_stuck(line))));
             // Put the operation that cannot be linearized first, then the rest of the proof, and
             // then the latest operations, which are the most relevant.
-            lines.sort_by_key(|(line, is_marked)| {
+            rashomon_checker::sort::by(&mut lines, |(line, is_marked)| {
                 (!is_marked, !is_proof(line.id), std::cmp::Reverse(line.call))
             });
         }
@@ -276,24 +276,35 @@ fn format_counterexample_diagram(results: &Results, look: &Look, room: usize) ->
 /// Formats a violation's diagnosis: its likely cause (`why`) and the bugs to look for (`look for`).
 #[doc(hidden)]
 pub fn diagnosis(cause: &Cause, look: &Look) -> String {
-    format_likely_cause(cause, look) + &format_suspected_bugs(cause, look, usize::MAX)
+    to_terminal(&[Block::rows(diagnosis_rows(cause, look))], look)
 }
 
-fn format_likely_cause(cause: &Cause, look: &Look) -> String {
+/// Returns the rows of [`diagnosis`].
+#[doc(hidden)]
+pub fn diagnosis_rows(cause: &Cause, look: &Look) -> Vec<document::Row> {
+    likely_cause(cause).into_iter().chain(suspected_bugs(cause, look, usize::MAX)).collect()
+}
+
+fn format_row(row: Option<document::Row>, look: &Look) -> String {
+    to_terminal(&[Block::rows(row)], look)
+}
+
+fn likely_cause(cause: &Cause) -> Option<document::Row> {
     let why = one_line(cause.explanation());
-    if why.is_empty() { why } else { look.field(Ink::Name, "why", &why) }
+    (!why.is_empty()).then(|| document::Row::text("why", why).styled(Ink::Name))
 }
 
-/// Formats the `look for` line, which suggests bugs that could explain the violation. If space is
+/// Returns the `look for` row, which suggests bugs that could explain the violation. If space is
 /// short, it first drops the references to known bugs, and then all but the most likely suggestion.
-fn format_suspected_bugs(cause: &Cause, look: &Look, room: usize) -> String {
+fn suspected_bugs(cause: &Cause, look: &Look, room: usize) -> Option<document::Row> {
+    let row = |text: &str| Some(document::Row::text("look for", text).styled(Ink::Name));
     let suspects: Vec<&str> = cause.look_for.iter().map(|suspect| &*suspect.what).collect();
-    let Some(likeliest) = suspects.first() else { return String::new() };
+    let likeliest = *suspects.first()?;
     if look.detail == Detail::Verbose || look.fits_on_one_line(&cause.hints()) {
-        return look.field(Ink::Name, "look for", &cause.hints());
+        return row(&cause.hints());
     }
-    let all = look.field(Ink::Name, "look for", &suspects.join("; or "));
-    if line_count(&all) <= room { all } else { look.field(Ink::Name, "look for", likeliest) }
+    let all = row(&suspects.join("; or "));
+    if line_count(&format_row(all.clone(), look)) <= room { all } else { row(likeliest) }
 }
 
 /// Formats the `also` line, which lists further claimed guarantees that were violated, and further

@@ -2,7 +2,6 @@
 //! summary, as text or JSON.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::fs;
 
 use rashomon_checker::Report;
@@ -12,6 +11,7 @@ use rashomon_harness::figures::size;
 use rashomon_harness::guarantees::{self, LINEARIZABLE};
 use rashomon_harness::results::VerdictKind;
 use rashomon_report::cases::{Case, CaseOutcome};
+use rashomon_report::document::{Block, Column, Row, Table, Text, to_plain_text};
 use rashomon_report::terminal::{
     Detail, Ink, Look, diagnosis, evidence, findings, fit_on_screen,
     linearizability_counterexample, one_line, printable, short_counterexample,
@@ -24,6 +24,8 @@ use super::sources::{HistorySource, SkippedFile};
 /// Schema version of the `--json` output. Adding a field keeps the version; changing a field's
 /// meaning increments it.
 const SCHEMA_VERSION: u32 = 3;
+/// Minimum width of the column of guarantees, in characters.
+const MIN_GUARANTEE_WIDTH: usize = 22;
 
 /// The `--json` output, described in `docs/checker.md`.
 #[derive(Debug, Serialize)]
@@ -196,7 +198,7 @@ pub(super) fn format_details(
     if look.detail == Detail::Quiet {
         return headline;
     }
-    let mut text = String::new();
+    let mut details = Vec::new();
     // Omit the table of guarantees if only linearizability was checked.
     let rows = match &*checked.guarantees {
         [only] if only.guarantee == LINEARIZABLE => &[],
@@ -205,34 +207,33 @@ pub(super) fn format_details(
     if let Some(finding) = checked.findings().decisive() {
         let is_of_row = matches!(finding.kind, FindingKind::Guarantee | FindingKind::Undecided);
         if rows.is_empty() || !is_of_row || finding.name.is_none() {
-            let _ = writeln!(text, "           {}", finding.message);
+            details.push(Block::line(&finding.message));
         }
     }
     if let (Some(true), Some(took)) = (checked.certified, checked.milliseconds.certify) {
-        let _ = writeln!(
-            text,
-            "           certified: the verifier accepts the order of operations found ({})",
+        details.push(Block::line(format!(
+            "certified: the verifier accepts the order of operations found ({})",
             format_duration(took)
-        );
+        )));
     }
-    let names = rows.iter().map(|row| row.guarantee.len());
-    let width = names.max().unwrap_or(0).max(22);
+    let mut table =
+        Table::new([Column::new("").min_width(MIN_GUARANTEE_WIDTH).gap(1), Column::new("")]);
     for row in rows {
-        let _ = writeln!(text, "           {:width$} {}", row.guarantee, row.summary());
+        table.push([row.guarantee.to_string(), row.summary()]);
     }
+    details.push(Block::Table(table));
     let counterexample = match (checked.verdict(), look.detail) {
         (VerdictKind::Valid, Detail::Verbose) => format_allowed_anomaly(checked),
         (VerdictKind::Valid, _) => String::new(),
         (_, Detail::Verbose) => format_counterexample(checked),
         _ => format_short_proof(checked),
     };
-    for line in counterexample.lines() {
-        let _ = writeln!(text, "           {line}");
-    }
+    details.extend(counterexample.lines().map(Block::line));
+    let details = to_plain_text(&[Block::rows([Row::new("", details)])]);
     let cause = cause.as_ref().map_or(String::new(), |cause| diagnosis(cause, look));
     let hint = checked.hint.as_ref().map_or(String::new(), |hint| format!("\nhint: {hint}\n"));
     let findings = findings(checked.findings(), look);
-    format!("{headline}{}{cause}{findings}{}", printable(&text), printable(&hint))
+    format!("{headline}{details}{cause}{findings}{}", printable(&hint))
 }
 
 /// Formats the operations that prove a violation. Returns an empty string for a valid history.
@@ -272,43 +273,66 @@ fn format_counterexample(checked: &Report) -> String {
 
 /// Formats one line of the table of histories. `width` is the width of the file name column.
 pub(super) fn format_table_row(entry: &HistoryResult, width: usize) -> String {
-    let checked = match entry {
-        HistoryResult::Checked(checked) => &checked.report,
-        HistoryResult::Failed(failed) => {
-            return format!("{:10} {}\n", "ERROR", one_line(&failed.file));
-        }
+    // The widths are fixed, because each line is printed before the next history is checked.
+    let text = |width: usize| Column::new("").fixed_width(width);
+    let number = |width: usize| Column::numeric("").fixed_width(width);
+    let [verdict, file] = [text(10).gap(1), text(width)];
+    let [operations, operations_unit] = [number(9).gap(1), text(3)];
+    let [keys, keys_unit] = [number(5).gap(1), text(4)];
+    let [engines, time, memory, remark] = [text(14), number(9), number(9), text(0)];
+    let mut table = Table::new([
+        verdict,
+        file,
+        operations,
+        operations_unit,
+        keys,
+        keys_unit,
+        engines,
+        time,
+        memory,
+        remark,
+    ]);
+    let cells = match entry {
+        HistoryResult::Checked(checked) => table_cells(&checked.report),
+        HistoryResult::Failed(failed) => vec!["ERROR".to_owned(), failed.file.clone()],
     };
-    let keys = match checked.keys {
-        0 => String::new(),
-        1 => "    1 key".to_owned(),
-        keys => format!("{keys:>5} keys"),
+    table.push(cells.into_iter().map(Text::name));
+    to_plain_text(&[Block::Table(table)])
+}
+
+/// Returns the cells of a checked history's line in the table.
+fn table_cells(checked: &Report) -> Vec<String> {
+    let (keys, keys_unit) = match checked.keys {
+        0 => (String::new(), ""),
+        1 => ("1".to_owned(), "key"),
+        keys => (keys.to_string(), "keys"),
     };
     let violated = guarantees::first_violated(&checked.guarantees);
     let remark = match (&checked.counterexample, &checked.bound, checked.certified) {
-        (None, ..) if violated.is_some() => {
-            violated.map_or(String::new(), |row| format!("  {}", guarantees::sentence(row)))
-        }
+        (None, ..) if violated.is_some() => violated.map_or(String::new(), guarantees::sentence),
         (Some(finding), ..) if checked.verdict() != VerdictKind::Valid => {
             let explanation = &finding.explanation;
-            format!("  {} at {}", explanation.cause, explanation.place)
+            format!("{} at {}", explanation.cause, explanation.place)
         }
         (_, Some(bound), _) if checked.verdict() != VerdictKind::Valid => {
-            format!("  undecided within {}", bound.resource)
+            format!("undecided within {}", bound.resource)
         }
-        _ if checked.verdict() != VerdictKind::Valid => format!("  {}", checked.why()),
-        (_, _, Some(true)) => "  certified".to_owned(),
+        _ if checked.verdict() != VerdictKind::Valid => checked.why().to_owned(),
+        (_, _, Some(true)) => "certified".to_owned(),
         _ => String::new(),
     };
-    let remark = one_line(remark);
-    format!(
-        "{:10} {:width$}  {:>9} ops  {keys:10}  {:14}  {:>9}  {:>9}{remark}\n",
-        checked.verdict().as_str(),
-        one_line(&checked.file),
-        checked.operations,
+    vec![
+        checked.verdict().as_str().to_owned(),
+        checked.file.clone(),
+        checked.operations.to_string(),
+        "ops".to_owned(),
+        keys,
+        keys_unit.to_owned(),
         engine_names(&checked.engines),
         format_duration(checked.milliseconds.total()),
         format_memory(checked).unwrap_or_default(),
-    )
+        remark,
+    ]
 }
 
 /// Returns the memory used by the check. Only the linearizability engines measure it.

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +10,9 @@ use rashomon_harness::figures::many;
 use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::fault_log::SEQUENCE;
 use rashomon_nemesis::verbs;
-use rashomon_report::terminal::{self, Detail, Ink, Look, printable};
+use rashomon_report::document::{Block, Row, to_plain_text};
+use rashomon_report::summary::{Entry, Fact, Layout, SummaryView};
+use rashomon_report::terminal::{self, Ink, Look};
 use rashomon_simulator::Scenario;
 use rashomon_simulator::explore::{Coverage, Exploration};
 use rashomon_simulator::labels;
@@ -86,165 +87,174 @@ pub(super) fn describe_scenario(scenario: &Scenario) -> String {
     let operations = &scenario.operations;
     let values = format!("{:?}", scenario.values).to_lowercase();
     let limits = if scenario.small_limits { "small" } else { "default" };
-    format!(
-        "scenario   seed {seed}: {} operations by {} clients on {nodes} nodes, {} fault steps\n\
-         store      {store} with {limits} limits\n\
-         clients    {workload}; values: {values}; {sessionless} clients without a session\n\
-         conditions {climate}\n",
+    let size = format!(
+        "seed {seed}: {} operations by {} clients on {nodes} nodes, {} fault steps",
         operations.operations().len(),
         operations.clients(),
         scenario.schedule.steps().len(),
-    ) + &scenario.mixture.as_ref().map_or(String::new(), |it| format!("fault mix  {it}\n"))
+    );
+    let clients = format!("{workload}; values: {values}; {sessionless} clients without a session");
+    to_plain_text(&[Block::rows([
+        Row::text("scenario", size),
+        Row::text("store", format!("{store} with {limits} limits")),
+        Row::text("clients", clients),
+        Row::text("conditions", climate.to_string()),
+        Row::lines("fault mix", scenario.mixture.as_ref().map(ToString::to_string)),
+    ])])
 }
 
 /// Prints `summary` as text or JSON.
 pub(super) fn print_summary(summary: &Summary, json: bool) {
-    if json { print_results(summary) } else { print(&format_summary(summary, &look())) }
+    if json {
+        return print_results(summary);
+    }
+    let look = look();
+    print(&view(summary, &look).text(&look));
 }
 
-/// Formats the summary and the first violation.
-fn format_summary(summary: &Summary, look: &Look) -> String {
-    let mut text = String::new();
-    // Writing to a string cannot fail.
-    let _ = write_coverage(&mut text, &summary.coverage);
-    let _ = write_unknown_and_violating_seeds(&mut text, summary);
-    let shown = summary.first.as_deref().map(|it| terminal::counterexample_in(it, look.detail));
-    let shown = shown.unwrap_or_default();
-    if !shown.is_empty() {
-        text += &format!("\n{shown}\n");
-    }
-    if look.detail == Detail::Quiet {
-        text.clear();
-    }
-    printable(&text).into_owned() + &verdict_line(summary, look)
+/// Fills the summary of many runs. `look` decides how much of the first violation it has.
+fn view(summary: &Summary, look: &Look) -> SummaryView {
+    let mut view =
+        SummaryView::new(Layout::FirstViolation, summary.verdict.into(), sentence(summary));
+    let coverage = &summary.coverage;
+    view.tested.extend(outcome_rows(coverage));
+    view.tested.extend(fault_rows(coverage));
+    view.tested.extend(rarest_counter_rows(&coverage.sometimes));
+    view.tested.extend(seed_rows(summary));
+    view.kinds.extend(summary.first.as_deref().map(|results| violation_entry(results, look)));
+    view
 }
 
-fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
-    let Coverage { traffic, hardship, .. } = coverage;
+/// Explains the overall verdict.
+fn sentence(summary: &Summary) -> String {
+    if let Some(results) = &summary.first {
+        return format!("seed {}: {} ({})", results.plan.seed, results.why, results.model);
+    }
+    let sentence = match summary.verdict {
+        VerdictKind::Unknown if summary.unknown.is_empty() => {
+            "nothing was tested: no fault took effect, or no read succeeded"
+        }
+        VerdictKind::Unknown => "the check was undecided for some seeds",
+        _ => "no seed has a violation",
+    };
+    sentence.to_owned()
+}
+
+/// Returns a violation's counterexample, its cause, and the command that replays it.
+fn violation_entry(results: &Results, look: &Look) -> Entry {
+    let diagnosis = results.cause.iter().flat_map(|cause| terminal::diagnosis_rows(cause, look));
+    let replay = Row::text("replay", &results.reproduce).styled(Ink::Name);
+    Entry {
+        counterexample: terminal::counterexample_in(results, look.detail),
+        facts: diagnosis.chain([replay]).map(Fact::in_terminal).collect(),
+        ..Entry::default()
+    }
+}
+
+/// Returns the outcomes of the seeds and of their operations.
+fn outcome_rows(coverage: &Coverage) -> Vec<Row> {
     let Coverage { seeds, valid, violations, unknown, untested, .. } = coverage;
     let violations = many(*violations as usize, "violation");
-    write!(out, "seeds      {seeds}: {valid} valid, {violations}, {unknown} unknown")?;
     let untested = match untested {
         0 => String::new(),
         _ => format!(", {untested} in which nothing was tested"),
     };
-    writeln!(out, "{untested}")?;
+    let outcomes = format!("{seeds}: {valid} valid, {violations}, {unknown} unknown{untested}");
+    let mut rows = vec![Row::text("seeds", outcomes)];
     for (guarantee, count) in &coverage.not_guaranteed {
-        writeln!(out, "not met    {guarantee} in {count} of {seeds} seeds (not claimed)")?;
+        let text = format!("{guarantee} in {count} of {seeds} seeds (not claimed)");
+        rows.push(Row::text("not met", text));
     }
-    let Coverage { operations, ok, fail, info, overlapping, .. } = coverage;
-    writeln!(out, "operations {operations}: {ok} ok, {fail} failed, {info} indeterminate")?;
+    let Coverage { operations, ok, fail, info, .. } = coverage;
+    let outcomes = format!("{operations}: {ok} ok, {fail} failed, {info} indeterminate");
+    rows.push(Row::text("operations", outcomes));
+    rows
+}
+
+/// Returns the faults, and what they did to messages and nodes.
+fn fault_rows(coverage: &Coverage) -> [Row; 4] {
+    let Coverage { seeds, overlapping, traffic, hardship, .. } = coverage;
     // Count the old and new names of a fault together, such as `leap` and `clock-jump`.
     let mut by_verb = BTreeMap::new();
     for (kind, (injected, effective)) in &coverage.faults {
-        let counts = by_verb.entry(verbs::current(kind)).or_insert((0, 0));
-        *counts = (counts.0 + injected, counts.1 + effective);
+        let (all_injected, all_effective) = by_verb.entry(verbs::current(kind)).or_insert((0, 0));
+        *all_injected += *injected;
+        *all_effective += *effective;
     }
-    let unfinished = by_verb.remove(SEQUENCE);
+    let unfinished = by_verb.remove(SEQUENCE).map(|(count, _)| {
+        format!("unfinished in {count} of {seeds} seeds; use a longer --time-limit")
+    });
     let faults: Vec<String> = by_verb
         .iter()
         .map(|(kind, (injected, effective))| format!("{injected} {kind}, {effective} took effect"))
         .collect();
     let faults = if faults.is_empty() { "none".to_owned() } else { faults.join("; ") };
-    writeln!(out, "faults     {faults}; {overlapping} operations overlapped a fault")?;
-    if let Some((count, _)) = unfinished {
-        writeln!(
-            out,
-            "sequence   unfinished in {count} of {seeds} seeds; use a longer --time-limit"
-        )?;
-    }
-    writeln!(
-        out,
-        "messages   {}: {} lost, {} dropped by link faults, {} duplicated, {} delayed, {} held \
-         until healed",
+    let messages = format!(
+        "{}: {} lost, {} dropped by link faults, {} duplicated, {} delayed, {} held until healed",
         traffic.sent,
         traffic.lost,
         traffic.stopped,
         traffic.duplicated,
         traffic.held,
         traffic.waited
-    )?;
-    writeln!(
-        out,
-        "nodes      {} crashes, {} of which lost unsynced data ({} batches), {} after disk failures; {} \
-         nodes lost to bit rot; {} pauses",
+    );
+    let nodes = format!(
+        "{} crashes, {} of which lost unsynced data ({} batches), {} after disk failures; {} nodes \
+         lost to bit rot; {} pauses",
         hardship.crashes,
         hardship.crashes_with_loss,
         hardship.lost_batches,
         hardship.disk_failures,
         hardship.lost_nodes,
         hardship.pauses
-    )?;
-    write_rarest_counters(out, &coverage.sometimes)
+    );
+    [
+        Row::text("faults", format!("{faults}; {overlapping} operations overlapped a fault")),
+        Row::lines("sequence", unfinished),
+        Row::text("messages", messages),
+        Row::text("nodes", nodes),
+    ]
 }
 
-/// Writes the simulator's coverage counters that are zero or lowest, because the events that they
+/// Returns the simulator's coverage counters that are zero or lowest, because the events that they
 /// count may be undertested. The JSON output lists all counters.
-fn write_rarest_counters(
-    out: &mut String,
-    seen: &BTreeMap<Cow<'static, str>, u64>,
-) -> std::fmt::Result {
+fn rarest_counter_rows(seen: &BTreeMap<Cow<'static, str>, u64>) -> Vec<Row> {
     const MAX_LISTED_COUNTERS: usize = 5;
     let mut seen: Vec<(u64, &str)> =
         seen.iter().map(|(event, count)| (*count, labels::counter(event))).collect();
     seen.sort_unstable();
     let never: Vec<&str> =
         seen.extract_if(.., |(count, _)| *count == 0).map(|(_, event)| event).collect();
+    let mut rows = Vec::new();
     if !never.is_empty() {
-        writeln!(out, "never      {}", never.join(", "))?;
+        rows.push(Row::text("never", never.join(", ")));
     }
     let rarest =
         seen.iter().take(MAX_LISTED_COUNTERS).map(|(count, event)| format!("{event} ({count})"));
     let rarest = rarest.collect::<Vec<_>>().join(", ");
     match seen.len().saturating_sub(MAX_LISTED_COUNTERS) {
-        _ if seen.is_empty() => Ok(()),
-        0 => writeln!(out, "rarest     {rarest}"),
-        more => writeln!(out, "rarest     {rarest}; use --json to see {more} more"),
+        _ if seen.is_empty() => {}
+        0 => rows.push(Row::text("rarest", rarest)),
+        more => rows.push(Row::text("rarest", format!("{rarest}; use --json to see {more} more"))),
     }
+    rows
 }
 
 /// Maximum number of seeds listed for each verdict.
 const MAX_LISTED_SEEDS: usize = 10;
 
 /// Lists the seeds with an UNKNOWN verdict, and the violating seeds if there is more than one.
-fn write_unknown_and_violating_seeds(out: &mut String, summary: &Summary) -> std::fmt::Result {
-    for (seed, why) in summary.unknown.iter().take(MAX_LISTED_SEEDS) {
-        writeln!(out, "unknown    seed {seed}: {why}")?;
-    }
+fn seed_rows(summary: &Summary) -> Vec<Row> {
+    let unknown = summary.unknown.iter().take(MAX_LISTED_SEEDS);
+    let mut rows: Vec<Row> =
+        unknown.map(|(seed, why)| Row::text("unknown", format!("seed {seed}: {why}"))).collect();
     if summary.violations.len() > 1 {
         let seeds = summary.violations.iter().take(MAX_LISTED_SEEDS).map(u64::to_string);
+        let seeds = seeds.collect::<Vec<_>>().join(", ");
         let more = if summary.violations.len() > MAX_LISTED_SEEDS { ", ..." } else { "" };
-        writeln!(out, "violations seeds {}{more}", seeds.collect::<Vec<_>>().join(", "))?;
+        rows.push(Row::text("violations", format!("seeds {seeds}{more}")));
     }
-    Ok(())
-}
-
-/// Formats the overall verdict, with the cause of the first violation and the command that replays
-/// it.
-fn verdict_line(summary: &Summary, look: &Look) -> String {
-    let word = summary.verdict.as_str();
-    let Some(results) = &summary.first else {
-        return match summary.verdict {
-            VerdictKind::Unknown if summary.unknown.is_empty() => {
-                let why = "nothing was tested: no fault took effect, or no read succeeded";
-                look.field(Ink::Open, word, why)
-            }
-            VerdictKind::Unknown => {
-                look.field(Ink::Open, word, "the check was undecided for some seeds")
-            }
-            _ => look.field(Ink::Good, word, "no seed has a violation"),
-        };
-    };
-    let why = format!("seed {}: {} ({})", results.plan.seed, results.why, results.model);
-    let mut text = look.field(Ink::Bad, word, &why);
-    if look.detail == Detail::Quiet {
-        return text;
-    }
-    if let Some(cause) = &results.cause {
-        text += &terminal::diagnosis(cause, look);
-    }
-    text += &look.field(Ink::Name, "replay", &results.reproduce);
-    text
+    rows
 }
 
 #[cfg(test)]
@@ -254,10 +264,8 @@ mod tests {
     #[test]
     fn lists_the_rarest_coverage_events() {
         let render = |seen: &[(&'static str, u64)]| {
-            let mut text = String::new();
             let seen = seen.iter().map(|(event, count)| (Cow::from(*event), *count)).collect();
-            write_rarest_counters(&mut text, &seen).expect("a string");
-            text
+            to_plain_text(&[Block::rows(rarest_counter_rows(&seen))])
         };
         assert_eq!(render(&[]), "");
         assert_eq!(

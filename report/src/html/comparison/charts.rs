@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::html::markup::escape_html;
+use crate::document::escape::escape_html;
 use crate::html::plots::fault_bands::fault_band;
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::summary::StoreSummary;

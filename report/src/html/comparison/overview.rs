@@ -10,7 +10,8 @@ use rashomon_harness::figures::span;
 
 use super::charts::WIDTH;
 use crate::comparison::{has_partition_sides, healthy_latency, strongest_held_guarantee};
-use crate::html::markup::{escape_html, truncate_with_ellipsis};
+use crate::document::escape::escape_html;
+use crate::html::markup::truncate_with_ellipsis;
 
 /// Height of the headings, and of each store's row.
 const HEADER_HEIGHT: f64 = 50.0;
@@ -27,7 +28,7 @@ const MAX_NAME_CHARS: usize = 28;
 /// Appends the chart to `page`.
 pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
     let mut rows: Vec<&StoreSummary> = stores.iter().collect();
-    rows.sort_by_key(|store| {
+    rashomon_checker::sort::by(&mut rows, |store| {
         strongest_held_guarantee(store).map_or(usize::MAX, |(index, _)| index)
     });
     let height = HEADER_HEIGHT + ROW_HEIGHT * rows.len() as f64;

@@ -6,9 +6,9 @@ use rashomon_harness::guarantees::LINEARIZABLE;
 use rashomon_harness::results::{Finding, VerdictKind};
 
 use super::{cycle, displayed_operations, step_table};
-use crate::html::markup::escape_html;
+use crate::document::escape::escape_html;
 use crate::html::{Page, render_counterexample_figure, tables};
-use crate::unclaimed;
+use crate::wording::unclaimed;
 
 /// A counterexample to a guarantee that the store does not claim.
 pub(crate) enum AllowedAnomaly<'a> {
@@ -53,7 +53,7 @@ impl<'a> AllowedAnomaly<'a> {
                 format!(
                     "<p>{}</p>{}<details><summary>The operations in a table</summary>\
                      <div class=\"scroll\">{}</div></details>{}",
-                    escape_html(crate::final_readers::named(
+                    escape_html(crate::wording::final_readers::named(
                         finding,
                         finding.explanation.sentence()
                     )),

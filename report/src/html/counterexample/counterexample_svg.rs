@@ -6,7 +6,8 @@ use std::fmt::Write;
 use super::displayed_operations::DisplayedOperation;
 use super::nonlinear_axis::{BarSpan, HistoryPoint, NonlinearAxis};
 use crate::client_name;
-use crate::html::markup::{escape_html, truncate_with_ellipsis};
+use crate::document::escape::escape_html;
+use crate::html::markup::truncate_with_ellipsis;
 use crate::html::plots::fault_bands::{assign_rows, fault_band};
 use crate::html::timeline::axis_unit::AxisUnit;
 use rashomon_checker::history::Outcome;
@@ -287,7 +288,7 @@ impl<'a> FigureLayout<'a> {
             points.extend(span.to.map(|to| (to, important)));
         }
         // Time labels may not all fit, so give priority to the operations that prove the anomaly.
-        points.sort_by_key(|&(key, important)| (!important, key));
+        rashomon_checker::sort::by(&mut points, |&(key, important)| (!important, key));
         let half_label_width = 29.0;
         let mut taken: Vec<(f64, String)> = Vec::new();
         for (key, _) in points {

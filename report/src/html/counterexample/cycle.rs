@@ -5,7 +5,8 @@ use std::fmt::Write;
 
 use rashomon_checker::transactions::{Dependency, Participant, Step, Violation};
 
-use crate::html::markup::{escape_html, truncate_with_ellipsis};
+use crate::document::escape::escape_html;
+use crate::html::markup::truncate_with_ellipsis;
 
 /// Layout in pixels: character width, line height, padding inside a box, and the gap between boxes.
 const CHAR_WIDTH: usize = 7;

@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use crate::html::markup::escape_html;
+use crate::document::escape::escape_html;
 use rashomon_harness::cause::{Cause, Statement, Suspect};
 
 /// Renders a violation's likely cause (`Why`) and the bugs to look for (`Look for`). Returns an

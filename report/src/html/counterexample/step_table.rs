@@ -8,7 +8,8 @@ use rashomon_checker::explain::{Alternative, Step};
 use rashomon_checker::history::OpId;
 
 use crate::client_name;
-use crate::html::markup::{escape_html, truncate_with_ellipsis};
+use crate::document::escape::escape_html;
+use crate::html::markup::truncate_with_ellipsis;
 use rashomon_harness::results::{Finding, OperationLine};
 
 /// Maximum length of a label, in characters.

@@ -17,8 +17,8 @@ use rashomon_harness::run::logs;
 use rashomon_harness::run::run_dir::{RunDir, utc};
 use rashomon_nemesis::verbs;
 
-use crate::document::escape::escape_html;
 use super::{Operations, Page, percent_encode};
+use crate::document::escape::escape_html;
 
 /// Limits as (log lines on the page, bytes read from each node's log). The first pair applies to a
 /// violation, and the second to other verdicts.
@@ -102,7 +102,7 @@ impl<'a> SelectedLogs<'a> {
             .filter(|it| chosen.contains(&it.0))
             .map(|it| it.1)
             .collect();
-        lines.sort_by_key(|line| line.time_ns);
+        rashomon_checker::sort::by(&mut lines, |line| line.time_ns);
         Some(SelectedLogs { page, directory, evidence, focus, nodes, lines, omitted })
     }
 
@@ -112,9 +112,11 @@ impl<'a> SelectedLogs<'a> {
             |line: &LogLine| self.evidence.iter().any(|it| it.node.as_ref() == Some(&line.node));
         let mut marked: Vec<(usize, &LogLine)> =
             self.lines.iter().enumerate().filter(|(_, it)| it.rank.is_some()).collect();
-        marked.sort_by_key(|(_, line)| (Reverse(line.rank.map(|it| it.score)), !is_involved(line)));
+        rashomon_checker::sort::by(&mut marked, |(_, line)| {
+            (Reverse(line.rank.map(|it| it.score)), !is_involved(line))
+        });
         marked.truncate(MAX_HIGHLIGHTS);
-        marked.sort_by_key(|(number, _)| *number);
+        rashomon_checker::sort::by(&mut marked, |(number, _)| *number);
         if marked.is_empty() || self.page.verdict != VerdictKind::Violation {
             return String::new();
         }
@@ -148,7 +150,7 @@ impl<'a> SelectedLogs<'a> {
         events.extend(leaders.map(|it| {
             (it.time_ns, "leader", format!("{} is leader{}", it.node, it.term_text(", ", "")))
         }));
-        events.sort_by_key(|(time, ..)| time.abs_diff(*self.focus.end()));
+        rashomon_checker::sort::by(&mut events, |(time, ..)| time.abs_diff(*self.focus.end()));
         events.truncate(MAX_INTERLEAVED_EVENTS);
         for operation in &self.evidence {
             let at = operation.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
@@ -209,7 +211,7 @@ impl<'a> SelectedLogs<'a> {
             .into_iter()
             .map(|(time, class, line)| row(time, format!("class=\"{class}\""), class, &line));
         let mut rows: Vec<(u64, String)> = events.chain(lines).collect();
-        rows.sort_by_key(|(time, _)| *time);
+        rashomon_checker::sort::by(&mut rows, |(time, _)| *time);
         rows.iter().fold(html, |html, (_, row)| html + row) + "</div></section>"
     }
 }
@@ -218,7 +220,9 @@ impl<'a> SelectedLogs<'a> {
 /// lines that are closest to one of the timestamps `anchors` or to a highlighted line.
 fn select_lines(lines: &[LogLine], mut anchors: Vec<u64>, max_lines: usize) -> BTreeSet<usize> {
     let mut unusual: Vec<usize> = (0..lines.len()).filter(|it| lines[*it].rank.is_some()).collect();
-    unusual.sort_by_key(|it| (Reverse(lines[*it].rank.map(|it| it.score)), lines[*it].time_ns));
+    rashomon_checker::sort::by(&mut unusual, |it| {
+        (Reverse(lines[*it].rank.map(|it| it.score)), lines[*it].time_ns)
+    });
     unusual.truncate(max_lines / 4);
     anchors.extend(unusual.iter().take(MAX_HIGHLIGHTS).map(|it| lines[*it].time_ns));
     let mut nearest: Vec<usize> = (0..lines.len()).collect();

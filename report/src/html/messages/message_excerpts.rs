@@ -11,8 +11,9 @@ use rashomon_harness::results::{OperationLine, VerdictKind};
 use super::message_diagram::{Delivery, DiagramRow, Participant, RowSymbol, draw_message_diagram};
 use super::message_record::{MessageRecord, RecordedMessage};
 use super::simulated_messages::operation_rows;
+use crate::document::escape::escape_html;
 use crate::html::counterexample::displayed_operations::DisplayedOperation;
-use crate::html::markup::{escape_html, truncate_with_ellipsis};
+use crate::html::markup::truncate_with_ellipsis;
 use crate::html::{Operations, Page};
 
 /// Maximum number of messages for a run to be shown in full. For a longer run, the excerpt from its

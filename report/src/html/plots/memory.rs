@@ -7,7 +7,7 @@ use rashomon_harness::figures;
 use rashomon_harness::run::fault_log::MemoryUse;
 
 use super::axis::{self, LEFT_MARGIN, RIGHT_MARGIN, WIDTH};
-use crate::html::markup::escape_html;
+use crate::document::escape::escape_html;
 
 const TOP_MARGIN: f64 = 10.0;
 /// Minimum y coordinate of the time axis. The plot grows if its labels need more room.
@@ -76,7 +76,7 @@ fn svg_path_data(points: impl Iterator<Item = Option<(f64, f64)>>) -> String {
 /// Moves `labels` apart vertically, keeping their order and keeping them between [`TOP_MARGIN`] and
 /// `bottom`. Returns them from the lowest to the highest.
 fn spread_labels<T>(mut labels: Vec<(f64, T)>, bottom: f64) -> Vec<(f64, T)> {
-    labels.sort_by(|a, b| b.0.total_cmp(&a.0));
+    rashomon_checker::sort::with(&mut labels, |a, b| b.0.total_cmp(&a.0));
     let mut max_y = bottom;
     for (y, _) in &mut labels {
         *y = y.min(max_y);

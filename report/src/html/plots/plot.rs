@@ -7,7 +7,7 @@ use rashomon_checker::history::Outcome;
 
 use super::axis::{self, LEFT_MARGIN, RIGHT_MARGIN, WIDTH};
 use super::fault_bands::fault_band;
-use crate::html::markup::escape_html;
+use crate::document::escape::escape_html;
 use crate::html::timeline::operations::OperationTimes;
 use rashomon_harness::figures;
 use rashomon_harness::results::Coverage;

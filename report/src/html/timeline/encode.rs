@@ -16,7 +16,8 @@ use rashomon_checker::history::Outcome;
 use serde::Serialize;
 
 use super::axis_unit::AxisUnit;
-use crate::html::markup::{replace_unsafe_chars, truncate_with_ellipsis};
+use crate::document::escape::replace_unsafe_chars;
+use crate::html::markup::truncate_with_ellipsis;
 use rashomon_harness::results::OperationLine;
 
 /// Maximum length of a label, in characters. The history file has the full value.

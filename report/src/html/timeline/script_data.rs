@@ -6,9 +6,9 @@ use serde::Serialize;
 
 use super::axis_unit::AxisUnit;
 use super::encode::to_timeline_units;
+use crate::document::escape::replace_unsafe_chars;
 use crate::html::Page;
 use crate::html::counterexample::displayed_operations::DisplayedOperation;
-use crate::html::markup::replace_unsafe_chars;
 use crate::html::plots::fault_bands::pattern_index;
 use rashomon_harness::cause::clocks::offsets;
 use rashomon_harness::cause::nodes::{Condition, affected_nodes};
@@ -157,6 +157,6 @@ fn timeline_nodes(page: &Page<'_>, operations: &[OperationLine]) -> Vec<String> 
     }
     let mut nodes: Vec<String> = nodes.into_iter().collect();
     // Sort by length first, so that n10 comes after n9.
-    nodes.sort_by_key(|node| (node.len(), node.clone()));
+    rashomon_checker::sort::by(&mut nodes, |node| (node.len(), node.clone()));
     if nodes.len() > MAX_NODES { Vec::new() } else { nodes }
 }

@@ -5,11 +5,11 @@
 use std::fmt::Write;
 
 use rashomon_harness::figures::many;
-use rashomon_harness::hunt::Finding;
+use rashomon_harness::hunt::SuspectedBug;
 
-use crate::html::markup::escape_html;
+use super::elapsed;
+use crate::document::escape::escape_html;
 use crate::html::plots::axis::{round_tick_interval, time_ticks};
-use crate::hunt::elapsed;
 
 /// Height of the plot above the time axis, in pixels.
 const HEIGHT: f64 = 150.0;
@@ -17,9 +17,11 @@ const HEIGHT: f64 = 150.0;
 const MAX_INTERVALS: f64 = 5.0;
 
 /// Draws the plot for a hunt that ran for `seconds`.
-pub(super) fn draw(findings: &[Finding], seconds: f64) -> String {
-    let mut found: Vec<(usize, &Finding)> = (1..).zip(findings).collect();
-    found.sort_by(|(_, a), (_, b)| a.found_after.total_cmp(&b.found_after));
+pub(super) fn draw(findings: &[SuspectedBug], seconds: f64) -> String {
+    let mut found: Vec<(usize, &SuspectedBug)> = (1..).zip(findings).collect();
+    rashomon_checker::sort::with(&mut found, |(_, a), (_, b)| {
+        a.found_after.total_cmp(&b.found_after)
+    });
     let last = found.last().map(|(_, finding)| finding.found_after);
     let end = seconds.max(last.unwrap_or(0.0)).max(1.0);
     let step = round_tick_interval((found.len() as f64 / MAX_INTERVALS).max(1.0)) as usize;

@@ -2,97 +2,28 @@
 //!
 //! Violations come last, once per kind, each with the command that reproduces it.
 
+mod view;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
 
 use rashomon_harness::campaign::{
-    Cell, Counts, Ending, Identified, InconclusiveRuns, Kind, Past, Record, Row, Shard, Summary,
-    Trend, Triaged,
+    Cell, Ending, InconclusiveRuns, Kind, Record, Row, Shard, Summary, Triaged,
 };
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::triage::{Evidence, Line};
+pub(crate) use view::view;
 
-use crate::cases::{self, Case, Suite, collapsible_code_block, escape_markdown_cell};
-use crate::comparison::format_interval;
-use crate::known::{field, known_clause, leftovers_text};
-
-/// Legend for the symbols in a campaign's table of outcomes.
-pub(crate) const LEGEND: &str =
-    "ok: valid   ✗ violation   ? unknown   ! setup error or a bug in rashomon\n";
-
-/// Formats the outcome counts for one combination of store, workload and faults: `48 ok  2 ✗`.
-fn format_outcome_counts(counts: &Counts) -> String {
-    let parts = [
-        (counts.valid, "ok"),
-        (counts.violations, "✗"),
-        (counts.unknown, "?"),
-        (counts.infrastructure + counts.bugs, "!"),
-    ];
-    let parts = parts.into_iter().filter(|(runs, _)| *runs > 0);
-    let text = parts.map(|(runs, sign)| format!("{} {sign}", count(runs as usize)));
-    let text = text.collect::<Vec<_>>().join("  ");
-    if text.is_empty() { "–".into() } else { text }
-}
-
-/// A campaign's outcome counts as a grid, with one row per store and fault set, and one column per
-/// workload.
-pub(crate) struct OutcomeGrid<'a> {
-    pub(crate) workloads: Vec<&'a str>,
-    pub(crate) lines: Vec<(String, Vec<String>)>,
-}
-
-impl<'a> OutcomeGrid<'a> {
-    pub(crate) fn of(cells: &'a [Row]) -> Self {
-        let mut workloads: Vec<&str> = Vec::new();
-        let mut lines: Vec<(String, BTreeMap<&str, &Counts>)> = Vec::new();
-        let has_many_faults = cells.iter().any(|row| row.cell.faults != cells[0].cell.faults);
-        for Row { cell, counts } in cells {
-            if !workloads.contains(&&*cell.workload) {
-                workloads.push(&cell.workload);
-            }
-            let name = match has_many_faults {
-                true => format!("{}, {}", cell.system(), cell.faults),
-                false => cell.system(),
-            };
-            if !lines.iter().any(|(known, _)| *known == name) {
-                lines.push((name.clone(), BTreeMap::new()));
-            }
-            let line = lines.iter_mut().find(|(known, _)| *known == name);
-            line.expect("the row was inserted above").1.insert(&cell.workload, counts);
-        }
-        let text = |by: &BTreeMap<&str, &Counts>| {
-            let cell = |workload: &&str| {
-                by.get(workload).map_or(String::new(), |it| format_outcome_counts(it))
-            };
-            workloads.iter().map(cell).collect()
-        };
-        let lines = lines.iter().map(|(name, by)| (name.clone(), text(by))).collect();
-        OutcomeGrid { workloads, lines }
-    }
-}
+use crate::cases::{self, Case, Suite};
+use crate::document::to_plain_text;
+use crate::summary::outcomes::OutcomeGrid;
+use crate::terminal::Look;
 
 /// Formats a campaign's outcome counts as a text table, by store and workload.
 pub fn table(cells: &[Row]) -> String {
-    let grid = OutcomeGrid::of(cells);
-    let length = |text: &str| text.chars().count();
-    let names = grid.lines.iter().map(|(name, _)| length(name)).max().unwrap_or(0) + 3;
-    let width = |column: usize| {
-        let cells = grid.lines.iter().map(|(_, cells)| length(&cells[column]));
-        cells.max().unwrap_or(0).max(length(grid.workloads[column])) + 3
-    };
-    let widths: Vec<usize> = (0..grid.workloads.len()).map(width).collect();
-    let line = |name: &str, cells: &mut dyn Iterator<Item = &str>| {
-        let mut text = format!("{name:names$}");
-        for (cell, width) in cells.zip(&widths) {
-            let _ = write!(text, "{cell:width$}");
-        }
-        format!("{}\n", text.trim_end())
-    };
-    let head = line("", &mut grid.workloads.iter().copied());
-    let lines = grid.lines.iter().map(|(name, it)| line(name, &mut it.iter().map(String::as_str)));
-    head + &lines.collect::<String>()
+    to_plain_text(&[OutcomeGrid::of(cells).text_table()])
 }
 
 /// Formats a campaign's summary for the terminal. `place` is the campaign's directory.
@@ -103,22 +34,7 @@ pub fn text(summary: &Summary, place: &str) -> String {
 /// Like [`text`], with the evidence of each violation and the known issues.
 #[doc(hidden)]
 pub fn triaged_text(triaged: &Triaged, place: &str) -> String {
-    let summary = &triaged.summary;
-    let mut out = format!("\n{}\n{LEGEND}", table(&summary.cells));
-    // Writing to a string cannot fail.
-    for inconclusive in &summary.doubts {
-        let _ = write!(out, "\n{}", self::format_inconclusive_runs(inconclusive));
-    }
-    for past in &summary.past {
-        let _ = write!(out, "\n{}", self::format_past_violation(past));
-    }
-    out += &leftovers_text(&triaged.leftovers, &|run| format!("{place}/{run}/report.html"));
-    for (index, kind) in summary.kinds.iter().enumerate() {
-        let _ = write!(out, "\n{}", self::format_violation_kind(kind, place));
-        out.extend(triaged.findings.get(index).map(format_identity));
-    }
-    let _ = writeln!(out, "\n{:10} {}", summary.verdict.as_str(), triaged_sentence(triaged));
-    out
+    view(triaged, Some(place)).text(&Look::default())
 }
 
 /// Summarises the campaign's result in one line.
@@ -126,7 +42,7 @@ pub fn sentence(summary: &Summary) -> String {
     triaged_sentence(&summary.into())
 }
 
-pub(crate) fn triaged_sentence(Triaged { summary, leftovers, .. }: &Triaged) -> String {
+fn triaged_sentence(Triaged { summary, leftovers, .. }: &Triaged) -> String {
     let runs = many(summary.counts.runs() as usize, "run");
     let mut text = match summary.kinds.len() {
         0 if summary.verdict == Ending::Valid => format!("{runs} without a violation"),
@@ -136,7 +52,10 @@ pub(crate) fn triaged_sentence(Triaged { summary, leftovers, .. }: &Triaged) -> 
             format!("{violations} of {} in {runs}", many(kinds, "kind"))
         }
     };
-    text += &known_clause(leftovers);
+    let known_issues = leftovers.waived.iter().filter(|waived| waived.is_known_issue).count();
+    if known_issues > 0 {
+        let _ = write!(text, ", apart from {}", many(known_issues, "known issue"));
+    }
     if summary.left_out() > 0 {
         let _ = write!(
             text,
@@ -186,42 +105,8 @@ pub fn short(why: &str) -> String {
 
 /// Truncates each line of the reason why a run has no verdict. A run that fails to start has no
 /// report, and the node's error is on the last line.
-#[doc(hidden)]
-pub fn short_lines(why: &str) -> Vec<String> {
+pub(crate) fn short_lines(why: &str) -> Vec<String> {
     why.lines().map(short).collect()
-}
-
-/// Formats the frequency of a kind of violation: `in 3 of 50 runs (2–17 %)`.
-pub(crate) fn format_frequency(kind: &Kind) -> String {
-    let rate = kind.rate.map_or(String::new(), |rate| format!(" ({})", format_interval(rate)));
-    format!("in {} of {}{rate}", count(kind.violations as usize), many(kind.runs as usize, "run"))
-}
-
-fn format_violation_kind(kind: &Kind, place: &str) -> String {
-    let Kind { system, signature, first, .. } = kind;
-    let trend = kind.trend.map_or(String::new(), |trend| format!("{}: ", trend.as_str()));
-    let mut out = format!("{trend}{system}: {signature}, {}\n", format_frequency(kind));
-    let why = short(&first.why);
-    let _ = writeln!(out, "{:11}{}, seed {}: {why}", "first", first.workload, first.seed);
-    // Print only the counterexample's diagram, which ends at the first empty line. The HTML report
-    // has the rest.
-    for line in first.proof.lines().take_while(|line| !line.is_empty()) {
-        let _ = writeln!(out, "           {line}");
-    }
-    if let Some(run) = &first.run {
-        let _ = writeln!(out, "{:11}{place}/{run}/report.html", "report");
-    }
-    let _ = writeln!(out, "{:11}{}", "again", first.command);
-    out
-}
-
-/// Formats what tells a kind of violation from others with the same symptom.
-pub(crate) fn format_identity(found: &Identified) -> String {
-    let faults = Vec::from_iter(found.faults.iter().map(String::as_str)).join(", ");
-    field("finding", [&found.title])
-        + &field("logged", found.evidence.iter().map(|line| short(line)))
-        + &field("after", (!faults.is_empty()).then_some(faults))
-        + &field("--known", found.known_issue.lines())
 }
 
 /// Returns the heading for a group of runs without a verdict.
@@ -234,38 +119,6 @@ pub(crate) fn inconclusive_heading(inconclusive: &InconclusiveRuns) -> String {
     format!("{}: {} {outcome}", inconclusive.system, many(inconclusive.runs as usize, "run"))
 }
 
-fn format_inconclusive_runs(inconclusive: &InconclusiveRuns) -> String {
-    let first = &inconclusive.first;
-    let why = short_lines(&first.why).join(&format!("\n{:11}", ""));
-    format!(
-        "{}\n{:11}{}, seed {}: {why}\n{:11}{}\n",
-        inconclusive_heading(inconclusive),
-        "first",
-        first.workload,
-        first.seed,
-        "again",
-        first.command
-    )
-}
-
-/// Describes a kind of violation that a previous campaign found, but the current campaign did not.
-pub(crate) fn format_past_violation(past: &Past) -> String {
-    let Kind { system, signature, .. } = &past.kind;
-    let now = many(past.runs_now as usize, "run");
-    let status = match past.trend {
-        Trend::Untested => "not tested in this campaign".into(),
-        Trend::Gone => format!("not seen in this campaign's {now}"),
-        _ => {
-            let missed = (past.missed * 100.0).round();
-            format!(
-                "not seen in this campaign's {now}, which had a {missed} % chance of missing it"
-            )
-        }
-    };
-    let then = format_frequency(&past.kind);
-    format!("{}: {system}: {signature}, earlier {then}; {status}\n", past.trend.as_str())
-}
-
 /// Formats the summary as Markdown, for a CI job.
 pub fn markdown(summary: &Summary) -> String {
     triaged_markdown(&summary.into())
@@ -274,52 +127,7 @@ pub fn markdown(summary: &Summary) -> String {
 /// Like [`markdown`], with the evidence of each violation and the known issues.
 #[doc(hidden)]
 pub fn triaged_markdown(triaged: &Triaged) -> String {
-    let summary = &triaged.summary;
-    let grid = OutcomeGrid::of(&summary.cells);
-    let mut out = format!(
-        "**{}**: {}\n\n| |",
-        summary.verdict.as_str(),
-        escape_markdown_cell(&triaged_sentence(triaged))
-    );
-    for workload in &grid.workloads {
-        let _ = write!(out, " {} |", escape_markdown_cell(workload));
-    }
-    let _ = write!(out, "\n|---|{}\n", "---|".repeat(grid.workloads.len()));
-    for (name, cells) in &grid.lines {
-        let _ = writeln!(out, "| {} | {} |", escape_markdown_cell(name), cells.join(" | "));
-    }
-    let _ = write!(out, "\n{LEGEND}");
-    for (index, kind) in summary.kinds.iter().enumerate() {
-        let trend = kind.trend.map_or(String::new(), |trend| format!(" {}", trend.as_str()));
-        let title = format!("{}: {}, {}", kind.system, kind.signature, format_frequency(kind));
-        let first = &kind.first;
-        let identity = triaged.findings.get(index).map_or(String::new(), format_identity);
-        let details = format!("{}\n\n{}\n{}\n{identity}", first.why, first.proof, first.command);
-        let _ = write!(
-            out,
-            "\n- **violation{trend}**: {}\n{}",
-            escape_markdown_cell(&title),
-            collapsible_code_block("why", &details)
-        );
-    }
-    for inconclusive in &summary.doubts {
-        let _ = write!(
-            out,
-            "\n- {}",
-            escape_markdown_cell(&self::format_inconclusive_runs(inconclusive))
-        );
-    }
-    for past in &summary.past {
-        let _ = write!(out, "\n- {}", escape_markdown_cell(&self::format_past_violation(past)));
-    }
-    let leftovers = leftovers_text(&triaged.leftovers, &|run| format!("{run}/report.html"));
-    if !leftovers.is_empty() {
-        out += &format!(
-            "\n{}",
-            collapsible_code_block("known issues and waived violations", &leftovers)
-        );
-    }
-    out + "\n"
+    view(triaged, None).markdown()
 }
 
 /// Formats the runs as JUnit XML, with one suite per store and one case per run.

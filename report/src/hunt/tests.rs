@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 
+use super::coverage::coverage_rows;
 use super::*;
+use crate::document::{Block, to_plain_text};
+use crate::terminal::Look;
 
 fn finding(title: &str, severity: &str, found_after: f64) -> Value {
     json!({
@@ -69,6 +72,10 @@ fn with(mut object: Value, changes: Value) -> Value {
 
 fn parse(summary: Value) -> Summary {
     serde_json::from_value(summary).unwrap()
+}
+
+fn render(summary: &Summary, store: &str) -> String {
+    view(summary, store, &|_| None).page()
 }
 
 fn page_of(summary: Value) -> String {
@@ -245,13 +252,37 @@ fn the_sentence_mentions_waived_violations_and_missing_shards() {
 fn coverage_has_a_row_for_each_list_that_is_not_empty() {
     let rows = coverage_rows(&parse(quiet()).coverage);
     assert_eq!(
-        Vec::from_iter(rows.iter().map(|(label, lines)| format!("{label}: {}", lines.join(" / ")))),
+        Vec::from_iter(to_plain_text(&[Block::Rows { rows, label_width: 16 }]).lines()),
         [
-            "workloads: set / not tested: bank, log",
-            "fault patterns: staggered node failures",
-            "disk calls: 12 crash points seen (1 of them only during initial start-up); \
+            "workloads       set",
+            "                not tested: bank, log",
+            "fault patterns  staggered node failures",
+            "disk calls      12 crash points seen (1 of them only during initial start-up); \
              faults were scheduled at 3 and injected at 2",
-            "crash points: 4 faults scheduled at crash points; 2 injected",
+            "crash points    4 faults scheduled at crash points; 2 injected",
         ]
     );
+}
+
+#[test]
+fn the_terminal_shows_every_part_in_order() {
+    let text = view(&parse(full()), "galera", &|_| None).text(&Look::default());
+    let mut rest = &*text;
+    for part in [
+        "\nFinding 1: lost writes, seen in 3 runs\n",
+        "VIOLATION  16 acknowledged elements are missing\n           add 7  |--|\n",
+        "logged     Reversing history: 509 -> 122\nschedule   at 1s cut n2 | rest\n",
+        "again      rashomon test --seed 1\nrate       reproduced in 5 of 5 runs\n",
+        "report     runs/7 (missing)\nalso seen  ",
+        "--known    [[issue]]\n",
+        "\nDocumented weaknesses\n\nstale read, seen in 4 runs\nexample    n2 returned 1\n",
+        ": empty tc.log, seen in 2 runs\nexample    n1 cannot start\nwaived     a known issue\n",
+        "\nFatal log line in 1 run without a violation\nlogged     FATAL: no space\n",
+        "unmatched  fixed long ago\n",
+        "\n2 runs ended with the outcome UNKNOWN\nfirst      no read succeeded\n",
+        "\nCoverage\nworkloads       set\n",
+        "\nVIOLATION  2 findings in 15 runs",
+    ] {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in {rest}")).1;
+    }
 }

@@ -1,4 +1,4 @@
-//! Terminal formatting: colours, word wrapping, and escaping of control characters.
+//! The options of terminal output, and the colours and word wrapping that they control.
 
 use rashomon_checker::text::printable;
 
@@ -75,7 +75,7 @@ impl Look {
     }
 
     /// Returns `true` if `text` fits on one line after a label.
-    pub(super) fn fits_on_one_line(&self, text: &str) -> bool {
+    pub(crate) fn fits_on_one_line(&self, text: &str) -> bool {
         self.width.is_none_or(|width| text.chars().count() + LABEL_COLUMN_WIDTH <= width)
     }
 

@@ -1,0 +1,122 @@
+//! Writes a document for a terminal. Control characters are escaped, and styles and links are
+//! reduced to their text.
+
+use std::iter;
+
+use rashomon_checker::text::{one_line, printable};
+
+use super::look::Look;
+use super::table::Width;
+use super::text::Span;
+use super::{Block, Column, Row, Table, Text};
+
+/// Writes `blocks` with the colours and the width of `look`. Every line ends in a newline.
+pub fn to_terminal(blocks: &[Block], look: &Look) -> String {
+    all_lines(blocks, look).into_iter().map(|line| line + "\n").collect()
+}
+
+/// Writes `blocks` without colours or wrapping.
+pub fn to_plain_text(blocks: &[Block]) -> String {
+    to_terminal(blocks, &Look::default())
+}
+
+fn all_lines(blocks: &[Block], look: &Look) -> Vec<String> {
+    blocks.iter().flat_map(|block| block_lines(block, look)).collect()
+}
+
+fn block_lines(block: &Block, look: &Look) -> Vec<String> {
+    let titled = |title: String, blocks: &[Block]| {
+        let lines = all_lines(blocks, look);
+        if lines.is_empty() { lines } else { iter::once(title).chain(lines).collect() }
+    };
+    match block {
+        Block::Line(text) | Block::Paragraph { text, .. } | Block::Heading { text, .. } => {
+            vec![inline(text)]
+        }
+        Block::Gap => vec![String::new()],
+        Block::Rows { rows, label_width } => {
+            rows.iter().flat_map(|row| row_lines(row, *label_width, look)).collect()
+        }
+        Block::List { items, .. } => items.iter().map(inline).collect(),
+        Block::Table(table) => table_lines(table),
+        Block::Code { text, .. } => {
+            text.trim_end().lines().map(|line| printable(line).into_owned()).collect()
+        }
+        Block::Fold { summary, blocks } => titled(inline(summary), blocks),
+        Block::Section { title, blocks, .. } => titled(printable(title).into_owned(), blocks),
+        Block::Figure(_) => Vec::new(),
+    }
+}
+
+fn inline(text: &Text) -> String {
+    let write = |span: &Span| match span {
+        Span::Plain(text) | Span::Code(text) | Span::Term(text) | Span::Markdown(text) => {
+            printable(text).into_owned()
+        }
+        Span::Name(name) => one_line(name),
+        Span::LineBreak => " ".to_owned(),
+        Span::Styled(_, text) => inline(text),
+    };
+    text.0.iter().map(write).collect()
+}
+
+/// Returns the lines of the row's value in a column, with the label before the first.
+fn row_lines(row: &Row, label_width: usize, look: &Look) -> Vec<String> {
+    let label = one_line(&row.label);
+    let labels = iter::once(label.as_str()).chain(iter::repeat(""));
+    let write = |(label, line): (&str, String)| {
+        // A label that fills its column is still followed by a space.
+        let label = format!("{label:width$} ", width = label_width.saturating_sub(1));
+        let Some(ink) = row.ink else { return label + &line };
+        let field = look.field(ink, &label, &line);
+        field.strip_suffix('\n').unwrap_or(&field).to_owned()
+    };
+    labels.zip(all_lines(&row.value, look)).map(write).collect()
+}
+
+fn table_lines(table: &Table) -> Vec<String> {
+    let columns = &table.columns;
+    let mut rows: Vec<Vec<String>> = Vec::new();
+    if columns.iter().any(|column| !column.heading.is_empty()) {
+        rows.push(columns.iter().map(|column| printable(&column.heading).into_owned()).collect());
+    }
+    for cells in &table.rows {
+        rows.push(cells.iter().map(|cell| inline(&cell.text)).collect());
+    }
+    let width_of = |(index, column): (usize, &Column)| match column.width {
+        Width::Fixed(width) => width,
+        Width::AtLeast(width) => {
+            let cells = rows.iter().filter_map(|row| row.get(index));
+            cells.map(|cell| cell.chars().count()).fold(width, usize::max)
+        }
+    };
+    let mut widths: Vec<usize> = columns.iter().enumerate().map(width_of).collect();
+    let group_headings = fit_group_headings(columns, &mut widths);
+    let align = |cells: &Vec<String>| {
+        let mut line = String::new();
+        for ((cell, column), &width) in cells.iter().zip(columns).zip(&widths) {
+            line += &match column.is_numeric {
+                true => format!("{cell:>width$}"),
+                false => format!("{cell:width$}"),
+            };
+            line += &" ".repeat(column.gap);
+        }
+        line.trim_end().to_owned()
+    };
+    group_headings.into_iter().chain(rows.iter().map(align)).collect()
+}
+
+/// Returns the line with the headings of the groups of columns, if there are any. Widens the last
+/// column of each group that is narrower than its heading.
+fn fit_group_headings(columns: &[Column], widths: &mut [usize]) -> Option<String> {
+    let (mut line, mut start) = (String::new(), 0);
+    for group in columns.chunk_by(|_, next| next.group.is_none()) {
+        let (heading, last) = (group[0].group.unwrap_or_default(), start + group.len() - 1);
+        let gaps: usize = group[..group.len() - 1].iter().map(|column| column.gap).sum();
+        let width = widths[start..=last].iter().sum::<usize>() + gaps;
+        widths[last] += heading.chars().count().saturating_sub(width);
+        line += &format!("{heading:width$}{}", " ".repeat(columns[last].gap));
+        start = last + 1;
+    }
+    Some(line.trim_end().to_owned()).filter(|line| !line.is_empty())
+}

@@ -1,0 +1,51 @@
+//! The terminal summary and the page of a hunt.
+
+mod coverage;
+mod discoveries;
+#[cfg(test)]
+mod tests;
+mod view;
+
+use rashomon_harness::campaign::{Ending, Shard};
+use rashomon_harness::figures::many;
+use rashomon_harness::hunt::Summary;
+pub use view::{FindRun, reproduction_text, view};
+
+/// Summarises the hunt's result in one line.
+fn sentence(summary: &Summary) -> String {
+    let runs = many(summary.counts.runs() as usize, "run");
+    let waived: usize = summary.waived.iter().map(|waived| waived.seen).sum();
+    let mut sentence = match (summary.findings.len(), summary.verdict) {
+        (0, Ending::Valid) => format!("no finding in {runs}"),
+        (0, _) if summary.counts.valid == 0 && waived == 0 => {
+            format!("nothing was tested in {runs}")
+        }
+        (0, _) => format!("no finding in {runs}, {} of them valid", summary.counts.valid),
+        (findings, _) => format!("{} in {runs}", many(findings, "finding")),
+    };
+    if waived > 0 {
+        let verb = if waived == 1 { "was" } else { "were" };
+        let violations = many(waived, "violation");
+        sentence += &format!("; {violations} {verb} waived as known or excused by a fault");
+    }
+    if let Some(incomplete) = Shard::finding(&summary.missing) {
+        sentence += &format!("; {}", incomplete.message);
+    }
+    sentence
+}
+
+/// Formats the number of reruns that reproduced a violation.
+pub fn reproduction_rate(reproduced: u32, runs: u32) -> String {
+    match runs {
+        0 => "there was no time left to measure how often the violation reproduces".into(),
+        runs => format!("reproduced in {reproduced} of {}", many(runs as usize, "run")),
+    }
+}
+
+/// Formats a time in whole seconds: `9m 05s`.
+pub fn elapsed(seconds: f64) -> String {
+    match seconds as u64 {
+        seconds @ ..60 => format!("{seconds}s"),
+        seconds => format!("{}m {:02}s", seconds / 60, seconds % 60),
+    }
+}

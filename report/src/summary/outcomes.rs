@@ -1,0 +1,93 @@
+//! The number of runs with each outcome, by store and workload.
+
+use std::collections::BTreeMap;
+
+use rashomon_harness::campaign::{Counts, Row};
+use rashomon_harness::figures::count;
+
+use crate::document::{Block, Column, Table};
+
+/// The meaning of each symbol in the table.
+const LEGEND: [&str; 4] =
+    ["ok: valid", "✗ violation", "? unknown", "! setup error or a bug in rashomon"];
+/// Number of spaces between columns, which exceeds that between the counts in one cell.
+const COLUMN_GAP: usize = 3;
+
+/// Outcome counts with one row per store and fault set, and one column per workload.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OutcomeGrid {
+    workloads: Vec<String>,
+    rows: Vec<GridRow>,
+}
+
+#[derive(Clone, Debug)]
+struct GridRow {
+    name: String,
+    by_workload: BTreeMap<String, Counts>,
+}
+
+impl OutcomeGrid {
+    pub(crate) fn of(cells: &[Row]) -> Self {
+        let mut grid = OutcomeGrid::default();
+        let has_many_faults = cells.iter().any(|row| row.cell.faults != cells[0].cell.faults);
+        for Row { cell, counts } in cells {
+            if !grid.workloads.contains(&cell.workload) {
+                grid.workloads.push(cell.workload.clone());
+            }
+            let name = match has_many_faults {
+                true => format!("{}, {}", cell.system(), cell.faults),
+                false => cell.system(),
+            };
+            let index = grid.rows.iter().position(|row| row.name == name).unwrap_or_else(|| {
+                grid.rows.push(GridRow { name, by_workload: BTreeMap::new() });
+                grid.rows.len() - 1
+            });
+            grid.rows[index].by_workload.insert(cell.workload.clone(), *counts);
+        }
+        grid
+    }
+
+    /// Returns the table for a terminal or for Markdown.
+    pub(crate) fn text_table(&self) -> Block {
+        Block::Table(self.table("", "  "))
+    }
+
+    /// Returns the legend of [`OutcomeGrid::text_table`].
+    pub(super) fn text_legend() -> Block {
+        Block::paragraph(LEGEND.join("   "))
+    }
+
+    /// Returns the section of a page that has the table and its legend.
+    pub(super) fn section(&self) -> Block {
+        let table = Block::Table(self.table("Store", ", ").with_class("stores"));
+        Block::section("Runs by store and workload", [table, Block::note(LEGEND.join(" · "))])
+    }
+
+    /// `corner` is the heading of the first column, and `separator` joins the counts in a cell.
+    fn table(&self, corner: &str, separator: &str) -> Table {
+        let headings = [corner].into_iter().chain(self.workloads.iter().map(String::as_str));
+        let mut table = Table::new(headings.map(|heading| Column::new(heading).gap(COLUMN_GAP)));
+        for GridRow { name, by_workload } in &self.rows {
+            let cells = self.workloads.iter().map(|workload| {
+                let counts = by_workload.get(workload);
+                counts.map_or(String::new(), |counts| format_counts(counts, separator))
+            });
+            table.push([name.clone()].into_iter().chain(cells));
+        }
+        table
+    }
+}
+
+/// Formats the outcome counts for one combination of store, workload and faults: `48 ok  2 ✗`.
+fn format_counts(counts: &Counts, separator: &str) -> String {
+    let parts = [
+        (counts.valid, "ok"),
+        (counts.violations, "✗"),
+        (counts.unknown, "?"),
+        (counts.infrastructure + counts.bugs, "!"),
+    ];
+    let parts = parts.into_iter().filter(|(runs, _)| *runs > 0);
+    let text = parts.map(|(runs, sign)| format!("{} {sign}", count(runs as usize)));
+    let text = text.collect::<Vec<_>>().join(separator);
+    if text.is_empty() { "–".into() } else { text }
+}

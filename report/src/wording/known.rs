@@ -1,0 +1,27 @@
+//! Formats the known issues of a single run, and the entries that would match its violations.
+
+use rashomon_harness::triage::Leftovers;
+
+use crate::document::{Block, Row, to_plain_text};
+
+/// Returns the row with a violation's `entry` for a file of known issues.
+pub(crate) fn entry_row(entry: &str) -> Row {
+    Row::lines("--known", entry.lines())
+}
+
+/// Formats the known issues of a single run. `others` are its other violations, each as a title and
+/// the entry that would match it. `is_known` says whether the run has only known violations.
+pub fn run_text(leftovers: &Leftovers, others: &[(String, String)], is_known: bool) -> String {
+    let unmatched = leftovers.unmatched_known_issues.iter();
+    let unmatched = unmatched.map(|name| format!("{name}: not seen in this run"));
+    let mut rows = vec![Row::lines("unmatched", unmatched)];
+    for (title, entry) in others {
+        rows.extend([Row::text("not known", title), entry_row(entry)]);
+    }
+    if is_known {
+        let names = Vec::from_iter(leftovers.waived.iter().map(|waived| &*waived.name)).join("; ");
+        let sentence = format!("every violation is a known issue, so the test passes: {names}");
+        rows.push(Row::text("KNOWN", sentence));
+    }
+    to_plain_text(&[Block::rows(rows)])
+}
