@@ -132,7 +132,7 @@ pub mod transactions;
 pub mod verdict;
 
 #[doc(hidden)]
-pub use common::text;
+pub use common::{sort, text};
 
 #[doc(hidden)]
 pub use deprecated::*;

@@ -1,6 +1,7 @@
 //! Helpers that every part of the checker uses: sorting, threads and wording.
 
-pub(crate) mod sort;
+#[doc(hidden)]
+pub mod sort;
 #[doc(hidden)]
 pub mod text;
 pub(crate) mod threads;

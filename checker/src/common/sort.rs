@@ -1,28 +1,60 @@
-//! A stable sort by integer keys whose code is not duplicated for each item type.
+//! Stable sorts whose code is not duplicated for each item type.
 //!
-//! Every call of the standard `sort_by_key` instantiates a whole sorting algorithm. Such copies
-//! would make up a sixth of this crate's optimised code.
+//! Every call of the standard `sort_by_key` instantiates a whole sorting algorithm. Use these
+//! functions instead, except on hot paths.
 
-/// Sorts `items` by `key`. Items with equal keys stay in their order.
-pub(crate) fn by_key<T, K: Into<u64>>(items: &mut [T], key: impl Fn(&T) -> K) {
-    if !items.is_sorted_by_key(|item| key(item).into()) {
+use std::cmp::Ordering;
+
+/// Sorts `items` by an integer `key`, which is faster than [`by`]. Items with equal keys stay in
+/// their order.
+pub fn by_key<T, K: Into<u64>>(items: &mut [T], key: impl Fn(&T) -> K) {
+    let mut previous = 0;
+    let is_sorted = items.iter().all(|item| {
+        let current = key(item).into();
+        std::mem::replace(&mut previous, current) <= current
+    });
+    if !is_sorted {
         let mut keys = Vec::with_capacity(items.len());
         for (index, item) in items.iter().enumerate() {
             keys.push((key(item).into(), index));
         }
-        sort_by_swapping(keys, &mut |one, other| items.swap(one, other));
+        apply_order(order_of_keys(keys), &mut |one, other| items.swap(one, other));
     }
 }
 
-/// Sorts items by calling `swap`. `keys` holds each item's sort key and current index.
-fn sort_by_swapping(mut keys: Vec<(u64, usize)>, swap: &mut dyn FnMut(usize, usize)) {
+/// Sorts `items` by any ordered `key`, which is called for each comparison. Items with equal keys
+/// stay in their order.
+pub fn by<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+    with(items, |one, other| key(one).cmp(&key(other)));
+}
+
+/// Sorts `items` with the function `compare`. Equal items stay in their order.
+pub fn with<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
+    let order = order_of_indices(items.len(), &|one, other| compare(&items[one], &items[other]));
+    apply_order(order, &mut |one, other| items.swap(one, other));
+}
+
+/// Returns the items' indices in sorted order. `keys` holds each item's sort key and index.
+fn order_of_keys(mut keys: Vec<(u64, usize)>) -> Vec<usize> {
     keys.sort_unstable();
-    for start in 0..keys.len() {
+    keys.into_iter().map(|(_, index)| index).collect()
+}
+
+/// Returns the indices below `count` in sorted order.
+fn order_of_indices(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..count).collect();
+    order.sort_by(|&one, &other| compare(one, other));
+    order
+}
+
+/// Moves the item at the index `order[position]` to each `position`, by calling `swap`.
+fn apply_order(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
+    for start in 0..order.len() {
         // Follow one cycle of the permutation. Mark each finished position by making it point to
         // itself.
         let mut position = start;
         loop {
-            let source = std::mem::replace(&mut keys[position].1, position);
+            let source = std::mem::replace(&mut order[position], position);
             if source == start {
                 break;
             }
@@ -46,8 +78,11 @@ mod tests {
                 (0..length).map(|index| (rng.random_range(0..key_range), index)).collect();
             let mut expected = items.clone();
             expected.sort_by_key(|item| item.0);
+            let mut compared = items.clone();
             super::by_key(&mut items, |item| item.0);
             assert_eq!(items, expected);
+            super::by(&mut compared, |item| item.0);
+            assert_eq!(compared, expected);
         }
     }
 }

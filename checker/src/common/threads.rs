@@ -4,8 +4,8 @@
 //! Simulators such as madsim, loom and shuttle do not support threads that they did not start, so
 //! this crate starts none by default.
 //!
-//! `for_each` takes a trait object so that rayon's code is compiled once, not for every closure
-//! type.
+//! `for_each` and `run_both` take trait objects so that rayon's code is compiled once, not for every
+//! closure type.
 
 #[cfg(feature = "parallel")]
 mod pool {
@@ -16,12 +16,9 @@ mod pool {
         (0..count).into_par_iter().with_max_len(1).for_each(work);
     }
 
-    /// Runs two closures, potentially in parallel, and returns both results.
-    pub(crate) fn join<A: Send, B: Send>(
-        one: impl FnOnce() -> A + Send,
-        other: impl FnOnce() -> B + Send,
-    ) -> (A, B) {
-        rayon::join(one, other)
+    /// Runs two closures, potentially in parallel.
+    pub(super) fn run_both(one: &mut (dyn FnMut() + Send), other: &mut (dyn FnMut() + Send)) {
+        rayon::join(one, other);
     }
 
     /// Sorts `items` by `key` in parallel. The sort is unstable.
@@ -57,12 +54,10 @@ mod pool {
         work()
     }
 
-    /// Runs two closures in sequence and returns both results.
-    pub(crate) fn join<A: Send, B: Send>(
-        one: impl FnOnce() -> A + Send,
-        other: impl FnOnce() -> B + Send,
-    ) -> (A, B) {
-        (one(), other())
+    /// Runs two closures in sequence.
+    pub(super) fn run_both(one: &mut (dyn FnMut() + Send), other: &mut (dyn FnMut() + Send)) {
+        one();
+        other();
     }
 
     /// Sorts `items` by `key`. The sort is unstable.
@@ -80,14 +75,44 @@ use std::sync::Mutex;
 
 #[cfg(feature = "stream")]
 pub(crate) use pool::on_one_core;
-pub(crate) use pool::{count, join, sort_by_key};
+pub(crate) use pool::{count, sort_by_key};
+
+/// Runs two closures, in parallel if enabled, and returns both results.
+pub(crate) fn join<A: Send, B: Send>(
+    one: impl FnOnce() -> A + Send,
+    other: impl FnOnce() -> B + Send,
+) -> (A, B) {
+    let (mut one, mut other) = (Some(one), Some(other));
+    let (mut first, mut second) = (None, None);
+    let mut run_one = || first = one.take().map(|work| work());
+    let mut run_other = || second = other.take().map(|work| work());
+    pool::run_both(&mut run_one, &mut run_other);
+    first.zip(second).expect("both closures have run")
+}
 
 /// Applies `f` to all items, in parallel if enabled, and returns the results in order.
 pub(crate) fn map<T: Sync, R: Send>(items: &[T], f: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    let results: Vec<Mutex<Option<R>>> = items.iter().map(|_| Mutex::new(None)).collect();
+    let results = empty_slots(items.len());
     pool::for_each(items.len(), &|index| {
         let result = f(&items[index]);
         *results[index].lock().expect("each slot is locked only once") = Some(result);
     });
-    results.into_iter().filter_map(|slot| slot.into_inner().expect("no worker panicked")).collect()
+    take_results(results)
+}
+
+fn empty_slots<R>(count: usize) -> Vec<Mutex<Option<R>>> {
+    let mut slots = Vec::with_capacity(count);
+    for _ in 0..count {
+        slots.push(Mutex::new(None));
+    }
+    slots
+}
+
+fn take_results<R>(slots: Vec<Mutex<Option<R>>>) -> Vec<R> {
+    let mut results = Vec::with_capacity(slots.len());
+    for slot in slots {
+        results
+            .push(slot.into_inner().expect("no worker panicked").expect("every item was mapped"));
+    }
+    results
 }

@@ -56,7 +56,9 @@ pub fn draw(bars: &[Bar], width: usize) -> Option<String> {
     lanes.sort_unstable();
     lanes.dedup();
     // Sort the diagram's rows by their first invocation.
-    lanes.sort_by_key(|lane| bars.iter().filter(|bar| bar.lane == *lane).map(|bar| bar.from).min());
+    crate::common::sort::by(&mut lanes, |lane| {
+        bars.iter().filter(|bar| bar.lane == *lane).map(|bar| bar.from).min()
+    });
     let gutter = lanes.iter().map(|lane| lane.chars().count()).max().unwrap_or(0) + 2;
 
     let columns = ColumnLayout::of(bars);
@@ -64,7 +66,7 @@ pub fn draw(bars: &[Bar], width: usize) -> Option<String> {
     for lane in lanes {
         let mut line = format!("{lane:gutter$}");
         let mut on_lane: Vec<&Bar> = bars.iter().filter(|bar| bar.lane == lane).collect();
-        on_lane.sort_by_key(|bar| bar.from);
+        crate::common::sort::by(&mut on_lane, |bar| bar.from);
         for bar in on_lane {
             let (start, end) = (columns.start_column(bar), columns.end_column(bar));
             let at = line.chars().count() - gutter;

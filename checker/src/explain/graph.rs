@@ -18,9 +18,11 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use super::sentence::describe_action;
-use super::{Explanation, OperationRecord, Role};
+use super::{Explanation, OperationRecord, Role, state_after};
 use crate::history::{History, OpId, Outcome};
-use crate::model::{Call, Model, ModelError, Part, Specification, Visitor};
+use crate::model::{
+    Call, InternedObject, InternedSpecification, Model, ModelError, Part, Specification, Visitor,
+};
 
 /// The reason why one operation (the source) precedes another (the target).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -218,38 +220,43 @@ impl Visitor for DataDependencyFinder<'_> {
     type Output = Vec<Edge>;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Vec<Edge> {
-        parts.iter().flat_map(|part| self.edges_of_object(part)).collect()
+        let mut edges = Vec::new();
+        for part in &parts {
+            let mut calls = Vec::new();
+            for call in &part.calls {
+                if self.nodes.contains_key(&call.id) {
+                    calls.push(call.clone());
+                }
+            }
+            if !calls.is_empty() {
+                let (object, calls) = InternedSpecification::new(&part.specification, &calls);
+                let start = object.intern_state(state_after(part, self.start));
+                edges.extend(self.edges_of_object(&object, start, &calls));
+            }
+        }
+        edges
     }
 }
 
 impl DataDependencyFinder<'_> {
-    fn edges_of_object<S: Specification>(&self, part: &Part<S>) -> Vec<Edge> {
-        let calls: Vec<_> =
-            part.calls.iter().filter(|call| self.nodes.contains_key(&call.id)).collect();
-        let start_calls = part.calls.iter().filter(|call| self.start.contains(&call.id));
-        let start_calls: FxHashMap<OpId, &Call<S::Operation>> =
-            start_calls.map(|call| (call.id, call)).collect();
-        let mut state = part.specification.init();
-        for call in self.start.iter().filter_map(|id| start_calls.get(id)) {
-            state = part.specification.step(&state, &call.operation).unwrap_or(state);
-        }
-        let node = |call: &Call<_>| self.nodes[&call.id];
+    /// Returns the edges between `calls`, which start from `state`.
+    fn edges_of_object(
+        &self,
+        object: &dyn InternedObject<'_>,
+        state: u32,
+        calls: &[Call<u32>],
+    ) -> Vec<Edge> {
+        let node = |call: &Call<u32>| self.nodes[&call.id];
         let mut edges = Vec::new();
-        for reader in &calls {
-            let sources = operations_observable_by(&part.specification, &calls, reader);
-            let is_certain =
-                sources.len() == 1 && part.specification.step(&state, &reader.operation).is_none();
+        for reader in calls {
+            let sources = operations_observable_by(object, calls, reader);
+            let is_certain = sources.len() == 1 && object.step(state, reader.operation).is_none();
             let relation = if is_certain { Relation::ReadsFrom } else { Relation::MayReadFrom };
             edges.extend(sources.iter().map(|source| (node(source), node(reader), relation)));
-            let overwriters = |other: &&&Call<_>| {
+            let overwriters = |other: &&Call<u32>| {
                 sources.iter().all(|source| source.ret < other.call)
                     && other.id != reader.id
-                    && invalidates_read(
-                        &part.specification,
-                        &state,
-                        &other.operation,
-                        &reader.operation,
-                    )
+                    && invalidates_read(object, state, other.operation, reader.operation)
             };
             let overwriters = calls.iter().filter(overwriters);
             edges.extend(
@@ -262,28 +269,22 @@ impl DataDependencyFinder<'_> {
 
 /// Returns the operations whose effects `reader` may have observed. Removing any other operation
 /// from a valid order leaves `reader` valid.
-fn operations_observable_by<'a, S: Specification>(
-    specification: &S,
-    calls: &[&'a Call<S::Operation>],
-    reader: &Call<S::Operation>,
-) -> Vec<&'a Call<S::Operation>> {
+fn operations_observable_by<'a>(
+    object: &dyn InternedObject<'_>,
+    calls: &'a [Call<u32>],
+    reader: &Call<u32>,
+) -> Vec<&'a Call<u32>> {
     let others = calls.iter().filter(|call| call.id != reader.id);
-    let observed = others.filter(|call| specification.observes(&reader.operation, &call.operation));
-    observed.copied().collect()
+    others.filter(|call| object.observes(reader.operation, call.operation)).collect()
 }
 
 /// Returns `true` if `writer` overwrites the state with a value that makes the result of `reader`
 /// impossible. `reader` must then precede `writer`, unless its value is written again.
-fn invalidates_read<S: Specification>(
-    specification: &S,
-    state: &S::State,
-    writer: &S::Operation,
-    reader: &S::Operation,
-) -> bool {
-    let overwritten = || specification.step(state, writer);
-    specification.overwrites(writer)
-        && !specification.observes(reader, writer)
-        && overwritten().is_some_and(|state| specification.step(&state, reader).is_none())
+fn invalidates_read(object: &dyn InternedObject<'_>, state: u32, writer: u32, reader: u32) -> bool {
+    let overwritten = || object.step(state, writer);
+    object.overwrites(writer)
+        && !object.observes(reader, writer)
+        && overwritten().is_some_and(|state| object.step(state, reader).is_none())
 }
 
 impl Node {

@@ -5,7 +5,7 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use crate::history::{NEVER, OpId};
-use crate::model::{Call, Specification};
+use crate::model::{Call, InternedObject, InternedSpecification, Specification};
 
 /// Maximum number of operations for which an explanation shows the longest valid order. A longer
 /// order would be too hard to follow.
@@ -54,8 +54,11 @@ pub(super) fn longest_valid_order<S: Specification>(
     if calls.len() > MAX_OPERATIONS {
         return Vec::new();
     }
-    let mut search = LongestOrderSearch { specification, calls, stuck, memo: FxHashMap::default() };
-    search.longest_order_steps(start, describe).unwrap_or_default()
+    let (object, calls) = InternedSpecification::new(specification, calls);
+    let memo = FxHashMap::default();
+    let mut search = LongestOrderSearch { object: &object, calls: &calls, stuck, memo };
+    let describe = |id| describe(&object.state(id));
+    search.longest_order_steps(object.intern_state(start), &describe).unwrap_or_default()
 }
 
 /// The length of a valid order. `returned` is its number of completed operations. `others`, the
@@ -67,56 +70,52 @@ struct OrderLength {
 }
 
 /// An operation that real-time order allows next.
-struct NextOperation<State> {
+struct NextOperation {
     index: usize,
     /// The state after this operation, and the length of the longest order that starts with it.
     /// `None` if the operation is impossible in the current state.
-    then: Option<(State, OrderLength)>,
+    then: Option<(u32, OrderLength)>,
 }
 
-struct LongestOrderSearch<'a, S: Specification> {
-    specification: &'a S,
-    calls: &'a [Call<S::Operation>],
+struct LongestOrderSearch<'a, 'object> {
+    object: &'a dyn InternedObject<'object>,
+    calls: &'a [Call<u32>],
     stuck: OpId,
     /// Cache of results. Maps the operations still to be ordered (a bit mask) and the current state
     /// to the length of their longest valid order.
-    memo: FxHashMap<(u32, S::State), OrderLength>,
+    memo: FxHashMap<(u32, u32), OrderLength>,
 }
 
-impl<S: Specification> LongestOrderSearch<'_, S> {
+impl LongestOrderSearch<'_, '_> {
     /// Returns the steps of the longest valid order, or `None` if the search exceeds its memo table
     /// limit.
     fn longest_order_steps(
         &mut self,
-        mut state: S::State,
-        describe: impl Fn(&S::State) -> String,
+        mut state: u32,
+        describe: &dyn Fn(u32) -> String,
     ) -> Option<Vec<Step>> {
         let mut remaining = (1_u32 << self.calls.len()) - 1;
         let (mut steps, mut operation, mut placed) = (Vec::new(), None, 0);
         loop {
-            let next = self.next_operations(remaining, &state)?;
+            let next = self.next_operations(remaining, state)?;
             let best = best_candidate(&next);
-            let other = |next: &NextOperation<S::State>| Alternative {
+            let other = |next: &NextOperation| Alternative {
                 operation: self.calls[next.index].id,
                 reaches: next.then.as_ref().map(|(_, reach)| placed + reach.returned),
             };
             let chosen = best.map(|(index, _)| index);
             let others = next.iter().filter(|next| Some(next.index) != chosen).map(other);
-            steps.push(Step { operation, state: describe(&state), others: others.collect() });
+            steps.push(Step { operation, state: describe(state), others: others.collect() });
             let Some((index, after)) = best else { return Some(steps) };
             placed += usize::from(self.calls[index].ret != NEVER);
-            (operation, state) = (Some(self.calls[index].id), after.clone());
+            (operation, state) = (Some(self.calls[index].id), after);
             remaining &= !(1 << index);
         }
     }
 
     /// Returns the operations that real time allows next, with indeterminate ones last. Returns
     /// `None` if the search exceeds its memo table limit.
-    fn next_operations(
-        &mut self,
-        remaining: u32,
-        state: &S::State,
-    ) -> Option<Vec<NextOperation<S::State>>> {
+    fn next_operations(&mut self, remaining: u32, state: u32) -> Option<Vec<NextOperation>> {
         let calls = self.calls;
         let is_remaining = |&index: &usize| remaining & 1 << index != 0;
         let first_return =
@@ -132,14 +131,14 @@ impl<S: Specification> LongestOrderSearch<'_, S> {
     fn evaluate_candidate(
         &mut self,
         remaining: u32,
-        state: &S::State,
+        state: u32,
         index: usize,
-    ) -> Option<NextOperation<S::State>> {
+    ) -> Option<NextOperation> {
         let call = &self.calls[index];
-        let Some(after) = self.specification.step(state, &call.operation) else {
+        let Some(after) = self.object.step(state, call.operation) else {
             return Some(NextOperation { index, then: None });
         };
-        let mut reach = self.longest_length(remaining & !(1 << index), &after)?;
+        let mut reach = self.longest_length(remaining & !(1 << index), after)?;
         let returned = call.ret != NEVER;
         reach.returned += usize::from(returned);
         reach.others += usize::from(returned && call.id != self.stuck);
@@ -147,12 +146,12 @@ impl<S: Specification> LongestOrderSearch<'_, S> {
     }
 
     /// Returns the length of the longest order of the `remaining` operations from `state`.
-    fn longest_length(&mut self, remaining: u32, state: &S::State) -> Option<OrderLength> {
-        let key = (remaining, state.clone());
+    fn longest_length(&mut self, remaining: u32, state: u32) -> Option<OrderLength> {
+        let key = (remaining, state);
         if let Some(reach) = self.memo.get(&key) {
             return Some(*reach);
         }
-        let is_slow = self.specification.has_slow_steps();
+        let is_slow = self.object.has_slow_steps();
         if self.memo.len() >= if is_slow { MAX_SLOW_MEMO_ENTRIES } else { MAX_MEMO_ENTRIES } {
             return None;
         }
@@ -166,14 +165,14 @@ impl<S: Specification> LongestOrderSearch<'_, S> {
 
 /// Picks the operation in `next` that starts the longest valid order, and returns its index and the
 /// resulting state. Returns `None` if no choice would add a completed operation to the order.
-fn best_candidate<State>(next: &[NextOperation<State>]) -> Option<(usize, &State)> {
+fn best_candidate(next: &[NextOperation]) -> Option<(usize, u32)> {
     let mut furthest = OrderLength::default();
     let mut best = None;
     for NextOperation { index, then } in next {
         if let Some((state, reach)) = then
             && *reach > furthest
         {
-            (furthest, best) = (*reach, Some((*index, state)));
+            (furthest, best) = (*reach, Some((*index, *state)));
         }
     }
     best

@@ -7,44 +7,44 @@
 
 use crate::history::{History, OpId};
 use crate::linearizability::{Budget, Outcome, Problem, decide_without_pruning};
-use crate::model::{Call, Specification};
+use crate::model::{Call, InternedObject, InternedSpecification, Specification};
 
 #[derive(Debug)]
-struct StateRecordingModel<'a, S>(&'a S);
+struct StateRecordingModel<'a, 'object>(&'a dyn InternedObject<'object>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum ProbeOperation<O> {
-    Plain(O),
+enum ProbeOperation {
+    Plain(u32),
     RecordState,
     AlwaysFail,
 }
 
-impl<S: Specification> Specification for StateRecordingModel<'_, S> {
-    type Operation = ProbeOperation<S::Operation>;
+impl Specification for StateRecordingModel<'_, '_> {
+    type Operation = ProbeOperation;
     /// The current state, and the state recorded at the read.
-    type State = (S::State, Option<S::State>);
+    type State = (u32, Option<u32>);
 
     fn init(&self) -> Self::State {
         (self.0.init(), None)
     }
 
-    fn step(&self, (now, seen): &Self::State, step: &Self::Operation) -> Option<Self::State> {
-        match step {
-            ProbeOperation::Plain(operation) => Some((self.0.step(now, operation)?, seen.clone())),
-            ProbeOperation::RecordState => Some((now.clone(), Some(now.clone()))),
+    fn step(&self, &(now, seen): &Self::State, step: &ProbeOperation) -> Option<Self::State> {
+        match *step {
+            ProbeOperation::Plain(operation) => Some((self.0.step(now, operation)?, seen)),
+            ProbeOperation::RecordState => Some((now, Some(now))),
             ProbeOperation::AlwaysFail => None,
         }
     }
 
-    fn is_read(&self, step: &Self::Operation) -> bool {
-        matches!(step, ProbeOperation::Plain(operation) if self.0.is_read(operation))
+    fn is_read(&self, step: &ProbeOperation) -> bool {
+        matches!(*step, ProbeOperation::Plain(operation) if self.0.is_read(operation))
     }
 
-    fn size(&self, (now, seen): &Self::State) -> usize {
-        self.0.size(now) + seen.as_ref().map_or(0, |seen| self.0.size(seen))
+    fn size(&self, &(now, seen): &Self::State) -> usize {
+        self.0.size(now) + seen.map_or(0, |seen| self.0.size(seen))
     }
 
-    fn describe(&self, history: &History, (now, _): &Self::State) -> String {
+    fn describe(&self, history: &History, &(now, _): &Self::State) -> String {
         self.0.describe(history, now)
     }
 }
@@ -57,19 +57,30 @@ pub(super) fn visible_states<S: Specification>(
     read: &Call<S::Operation>,
     budget: &Budget,
 ) -> Vec<S::State> {
-    let replace = |call: &Call<S::Operation>| Call {
-        id: call.id,
-        call: call.call,
-        ret: call.ret,
-        operation: match call.id == read.id {
+    let (object, calls) = InternedSpecification::new(specification, calls);
+    let mut states = Vec::new();
+    for id in visible_state_ids(&object, &calls, read.with_operation(()), budget) {
+        states.push(object.state(id));
+    }
+    states
+}
+
+fn visible_state_ids(
+    object: &dyn InternedObject<'_>,
+    calls: &[Call<u32>],
+    read: Call<()>,
+    budget: &Budget,
+) -> Vec<u32> {
+    let replace = |call: &Call<u32>| {
+        call.with_operation(match call.id == read.id {
             true => ProbeOperation::RecordState,
-            false => ProbeOperation::Plain(call.operation.clone()),
-        },
+            false => ProbeOperation::Plain(call.operation),
+        })
     };
     let (call, ret) = (read.ret + 1, read.ret + 2);
     let end = Call { id: OpId(u32::MAX), call, ret, operation: ProbeOperation::AlwaysFail };
     let calls: Vec<_> = calls.iter().map(replace).chain([end]).collect();
-    let specification = &StateRecordingModel(specification);
+    let specification = &StateRecordingModel(object);
     let problem = Problem { specification, start: &specification.init(), calls: &calls };
     let mut visible = Vec::new();
     if let Outcome::Violation { stuck, states } = decide_without_pruning(&problem, budget)

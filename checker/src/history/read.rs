@@ -1,6 +1,7 @@
 //! Entry points for reading a history in any supported format, as events or directly as operations.
 
 use std::io::{self, Read};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -113,11 +114,11 @@ pub fn load_file(path: &Path, options: ReadOptions) -> Result<Loaded, LoadError>
 /// See [`load_file`].
 #[doc(hidden)]
 pub fn load_reader(
-    stream: impl Read + Send,
+    mut stream: impl Read + Send,
     name: &str,
     options: ReadOptions,
 ) -> Result<Loaded, LoadError> {
-    load_with_optional_mapping(stream, name, options, None)
+    load_with_optional_mapping(&mut stream, name, options, None)
 }
 
 /// Reads the operations of a stream, translating its field names with `map`.
@@ -127,16 +128,16 @@ pub fn load_reader(
 /// See [`load_file`].
 #[doc(hidden)]
 pub fn load_mapped(
-    stream: impl Read + Send,
+    mut stream: impl Read + Send,
     name: &str,
     options: ReadOptions,
     map: &Mapping,
 ) -> Result<Loaded, LoadError> {
-    load_with_optional_mapping(stream, name, options, Some(map))
+    load_with_optional_mapping(&mut stream, name, options, Some(map))
 }
 
 fn load_with_optional_mapping(
-    stream: impl Read + Send,
+    stream: &mut (dyn Read + Send),
     name: &str,
     options: ReadOptions,
     map: Option<&Mapping>,
@@ -180,11 +181,25 @@ pub struct Visited {
 pub fn visit_file<E: From<ReadError> + Send>(
     path: &Path,
     options: ReadOptions,
-    take: impl FnMut(&[Event]) -> Result<(), E> + Send,
+    mut take: impl FnMut(&[Event]) -> Result<(), E> + Send,
 ) -> Result<Visited, E> {
+    let mut first_error = None;
+    let visited = visit_events(path, options, &mut |events| {
+        first_error = take(events).err();
+        if first_error.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    first_error.map_or(Ok(visited), Err)
+}
+
+/// The part of [`visit_file`] that is compiled once instead of once per caller.
+fn visit_events(
+    path: &Path,
+    options: ReadOptions,
+    take: &mut (dyn FnMut(&[Event]) -> ControlFlow<()> + Send),
+) -> Result<Visited, ReadError> {
     let name = path.display().to_string();
     let (probed, _) = read_into_sink(
-        open_history_file(path, &name)?,
+        &mut open_history_file(path, &name)?,
         &name,
         options,
         None,
@@ -192,12 +207,10 @@ pub fn visit_file<E: From<ReadError> + Send>(
     )?;
     probed.unused.reject_misnamed_fields().map_err(|problem| with_file_name(&name, problem))?;
     let renumber = probed.output;
-    let visit = CallbackSink { take, renumber, events: 0, error: None };
+    let visit = CallbackSink { take, renumber, events: 0, is_stopped: false };
     let (assembled, format) =
-        read_into_sink(open_history_file(path, &name)?, &name, options, None, visit)?;
-    let warnings = assembled.all_warnings();
-    assembled.output?;
-    Ok(Visited { format, warnings })
+        read_into_sink(&mut open_history_file(path, &name)?, &name, options, None, visit)?;
+    Ok(Visited { format, warnings: assembled.all_warnings() })
 }
 
 /// Reads a history from a file.
@@ -218,7 +231,7 @@ pub fn read_file(path: &Path) -> Result<Recording, ReadError> {
 #[doc(hidden)]
 pub fn read_file_with(path: &Path, options: ReadOptions) -> Result<Recording, ReadError> {
     let name = path.display().to_string();
-    read_recording(open_history_file(path, &name)?, &name, options)
+    read_recording(&mut open_history_file(path, &name)?, &name, options)
 }
 
 /// Reads a history from memory. `name` is used in messages, and its extension is a fallback for
@@ -246,7 +259,7 @@ pub fn read_bytes_with(
     name: &str,
     options: ReadOptions,
 ) -> Result<Recording, ReadError> {
-    read_recording(bytes, name, options)
+    read_recording(&mut &*bytes, name, options)
 }
 
 /// The contents of one file, for a history that is merged from several files.
@@ -271,7 +284,7 @@ pub(crate) fn read_part(
 ) -> Result<Part, ReadError> {
     let name = path.display().to_string();
     let (assembled, format) =
-        read_into_sink(open_history_file(path, &name)?, &name, options, map, Vec::new())?;
+        read_into_sink(&mut open_history_file(path, &name)?, &name, options, map, Vec::new())?;
     assembled.unused.reject_misnamed_fields().map_err(|problem| with_file_name(&name, problem))?;
     let AssembledFile {
         output,
@@ -295,7 +308,7 @@ pub(crate) fn read_part(
 /// Fails if the bytes are not a history, or any part of them would be skipped.
 #[doc(hidden)]
 pub fn read_timed_events(bytes: &[u8], name: &str) -> Result<(Vec<Event>, i128), String> {
-    let read = read_into_sink(bytes, name, ReadOptions::default(), None, Vec::new());
+    let read = read_into_sink(&mut &*bytes, name, ReadOptions::default(), None, Vec::new());
     let (file, _) = read.map_err(|error| error.to_string())?;
     let misnamed = file.unused.reject_misnamed_fields();
     misnamed.map_err(|problem| with_file_name(name, problem).to_string())?;
@@ -315,7 +328,7 @@ fn open_history_file(path: &Path, name: &str) -> Result<Rotated, ReadError> {
 }
 
 fn read_recording(
-    stream: impl Read + Send,
+    stream: &mut (dyn Read + Send),
     name: &str,
     options: ReadOptions,
 ) -> Result<Recording, ReadError> {
@@ -337,7 +350,7 @@ fn with_file_name(name: &str, (position, problem): LocatedProblem) -> ReadError 
 
 /// Reads `stream` into `sink`, and returns the result and the format.
 fn read_into_sink<S: EventSink>(
-    stream: impl Read + Send,
+    stream: &mut (dyn Read + Send),
     name: &str,
     options: ReadOptions,
     map: Option<&Mapping>,

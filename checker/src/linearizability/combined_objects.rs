@@ -8,13 +8,10 @@
 //! Speed is not a goal here. States and operations are interned as integers, so that all models
 //! share one compiled search.
 
-use std::fmt::Debug;
-use std::sync::{Arc, Mutex, MutexGuard};
-
-use indexmap::IndexSet;
+use std::sync::Arc;
 
 use crate::history::{History, Value};
-use crate::model::{Call, Part, Specification};
+use crate::model::{Call, InternedObject, InternedSpecification, Part, Specification};
 
 /// The combined specification of several objects.
 #[derive(Debug)]
@@ -28,117 +25,22 @@ type KeyedObject<'a> = (Option<&'a Value>, Arc<dyn InternedObject<'a> + 'a>);
 /// An operation, as the index of its object and its ID within that object.
 type ObjectOp = (u32, u32);
 
-/// One object with interned states and operations: equal ones have equal IDs.
-trait InternedObject<'a>: Debug + Send + Sync {
-    fn init(&self) -> u32;
-    fn step(&self, state: u32, operation: u32) -> Option<u32>;
-    fn is_read(&self, operation: u32) -> bool;
-    fn lost(&self, state: u32) -> usize;
-    fn size(&self, state: u32) -> usize;
-    fn describe(&self, history: &History, state: u32) -> String;
-    fn unneeded(&self, calls: &[Call<u32>]) -> Vec<bool>;
-    /// Returns a version of the object specialised to `calls`, if that needs fewer states.
-    fn focus(&self, calls: &[Call<u32>]) -> Option<Arc<dyn InternedObject<'a> + 'a>>;
-}
-
-/// An [`InternedObject`] that wraps the specification of one object.
-#[derive(Debug)]
-struct InternedSpecification<'a, S: Specification> {
-    plain: &'a S,
-    focused: Option<S>,
-    operations: Arc<IndexSet<S::Operation>>,
-    /// The states interned so far.
-    states: Mutex<IndexSet<S::State>>,
-}
-
-impl<'a, S: Specification> InternedSpecification<'a, S> {
-    fn new(plain: &'a S, focused: Option<S>, operations: Arc<IndexSet<S::Operation>>) -> Self {
-        InternedSpecification { plain, focused, operations, states: Mutex::default() }
-    }
-
-    fn specification(&self) -> &S {
-        self.focused.as_ref().unwrap_or(self.plain)
-    }
-
-    fn states(&self) -> MutexGuard<'_, IndexSet<S::State>> {
-        self.states.lock().expect("no thread panics with the lock held")
-    }
-
-    fn state(&self, number: u32) -> S::State {
-        self.states()[number as usize].clone()
-    }
-
-    fn intern_state(&self, state: S::State) -> u32 {
-        self.states().insert_full(state).0 as u32
-    }
-
-    /// Returns `calls` with their operation IDs replaced by the operations.
-    fn resolve_calls(&self, calls: &[Call<u32>]) -> Vec<Call<S::Operation>> {
-        let plain = |call: &Call<u32>| {
-            let operation = self.operations[call.operation as usize].clone();
-            Call { id: call.id, operation, call: call.call, ret: call.ret }
-        };
-        calls.iter().map(plain).collect()
-    }
-}
-
-impl<'a, S: Specification> InternedObject<'a> for InternedSpecification<'a, S> {
-    fn init(&self) -> u32 {
-        self.intern_state(self.specification().init())
-    }
-
-    fn step(&self, state: u32, operation: u32) -> Option<u32> {
-        let operation = &self.operations[operation as usize];
-        let next = self.specification().step(&self.state(state), operation)?;
-        Some(self.intern_state(next))
-    }
-
-    fn is_read(&self, operation: u32) -> bool {
-        self.plain.is_read(&self.operations[operation as usize])
-    }
-
-    fn lost(&self, state: u32) -> usize {
-        self.specification().lost(&self.state(state))
-    }
-
-    fn size(&self, state: u32) -> usize {
-        self.specification().size(&self.state(state))
-    }
-
-    fn describe(&self, history: &History, state: u32) -> String {
-        self.specification().describe(history, &self.state(state))
-    }
-
-    fn unneeded(&self, calls: &[Call<u32>]) -> Vec<bool> {
-        self.plain.unneeded(&self.resolve_calls(calls))
-    }
-
-    fn focus(&self, calls: &[Call<u32>]) -> Option<Arc<dyn InternedObject<'a> + 'a>> {
-        let focused = self.plain.focus(&self.resolve_calls(calls))?;
-        Some(Arc::new(InternedSpecification::new(
-            self.plain,
-            Some(focused),
-            self.operations.clone(),
-        )))
-    }
-}
-
 /// Combines the per-object histories in `parts` into the history of a single composite object.
 pub(super) fn combine_objects<S: Specification>(parts: &[Part<S>]) -> Part<CombinedObjects<'_>> {
     let mut calls: Vec<Call<ObjectOp>> = Vec::new();
     let mut objects: Vec<KeyedObject<'_>> = Vec::new();
     for (number, Part { key, specification, calls: own, .. }) in parts.iter().enumerate() {
-        let mut operations = IndexSet::new();
-        calls.extend(own.iter().map(|call| {
-            let operation = operations.insert_full(call.operation.clone()).0 as u32;
-            let operation = (number as u32, operation);
-            Call { id: call.id, operation, call: call.call, ret: call.ret }
-        }));
-        let object = InternedSpecification::new(specification, None, Arc::new(operations));
+        let (object, own) = InternedSpecification::new(specification, own);
+        append_calls(&mut calls, number as u32, &own);
         objects.push((key.as_ref(), Arc::new(object)));
     }
     sort_by_invocation(&mut calls);
     Part { key: None, specification: CombinedObjects { objects }, calls, failed: Vec::new() }
+}
+
+/// Appends `own`, the calls on object `number`, to `calls`.
+fn append_calls(calls: &mut Vec<Call<ObjectOp>>, number: u32, own: &[Call<u32>]) {
+    calls.extend(own.iter().map(|call| call.with_operation((number, call.operation))));
 }
 
 fn sort_by_invocation(calls: &mut [Call<ObjectOp>]) {
@@ -161,10 +63,8 @@ pub(super) fn locate_in_original_object<S: Specification>(
 /// Returns the calls on object `number`, and their indices in `calls`.
 fn calls_of_object(calls: &[Call<ObjectOp>], number: usize) -> (Vec<Call<u32>>, Vec<usize>) {
     let own = |(_, call): &(usize, &Call<ObjectOp>)| call.operation.0 as usize == number;
-    let plain = |(index, call): (usize, &Call<ObjectOp>)| {
-        let operation = call.operation.1;
-        (Call { id: call.id, operation, call: call.call, ret: call.ret }, index)
-    };
+    let plain =
+        |(index, call): (usize, &Call<ObjectOp>)| (call.with_operation(call.operation.1), index);
     calls.iter().enumerate().filter(own).map(plain).unzip()
 }
 

@@ -122,15 +122,20 @@ impl LinearizabilityCheck<'_> {
             Outcome::Violation { stuck, .. } => Some(parts[number].calls[*stuck as usize].ret),
             _ => None,
         };
-        let mut violated: Vec<(u32, usize)> = (0..parts.len())
-            .filter_map(|number| Some((violation_position(number)?, number)))
-            .collect();
+        let mut violated: Vec<(u32, usize)> = Vec::new();
+        for number in 0..parts.len() {
+            if let Some(position) = violation_position(number) {
+                violated.push((position, number));
+            }
+        }
         violated.sort_unstable();
         if let Some(&(_, first)) = violated.first()
             && let Outcome::Violation { stuck, states } = outcomes.swap_remove(first)
         {
-            let others = violated[1..].iter().filter_map(|&(_, number)| parts[number].key.as_ref());
-            let others: Vec<_> = others.collect();
+            let mut others = Vec::new();
+            for &(_, number) in &violated[1..] {
+                others.extend(&parts[number].key);
+            }
             return self.explain(&parts[first], stuck, &states, &others);
         }
         match Bound::of(self.history, parts, &outcomes) {
@@ -183,8 +188,13 @@ impl LinearizabilityCheck<'_> {
         parts: &[Part<S>],
         budget: &Budget,
     ) -> Vec<Decision<S::State>> {
-        let mut open = largest_first(&parts.iter().map(|it| it.calls.len()).collect::<Vec<_>>());
-        let mut ordered: Vec<Option<Decision<S::State>>> = parts.iter().map(|_| None).collect();
+        let mut sizes = Vec::with_capacity(parts.len());
+        let mut ordered: Vec<Option<Decision<S::State>>> = Vec::with_capacity(parts.len());
+        for part in parts {
+            sizes.push(part.calls.len());
+            ordered.push(None);
+        }
+        let mut open = largest_first(&sizes);
         for (base, each) in GENERAL_STEPS_PER_VISIT {
             let is_last = open.len() == 1 || base == u64::MAX;
             let decisions = threads::map(&open, |&number: &usize| {
@@ -230,11 +240,16 @@ fn merge_witnesses<S: Specification>(
     parts: &[Part<S>],
     outcomes: Vec<Outcome<S::State>>,
 ) -> Witness {
-    let orders = parts.iter().zip(outcomes).map(|(part, outcome)| match outcome {
-        Outcome::Linearizable(order) => {
-            order.into_iter().map(|index| part.calls[index as usize].id).collect()
+    let mut orders = Vec::with_capacity(parts.len());
+    for (number, outcome) in outcomes.into_iter().enumerate() {
+        let mut ids = Vec::new();
+        if let Outcome::Linearizable(order) = outcome {
+            ids.reserve_exact(order.len());
+            for index in order {
+                ids.push(parts[number].calls[index as usize].id);
+            }
         }
-        Outcome::Violation { .. } | Outcome::Exhausted { .. } => Vec::new(),
-    });
-    Witness::merge(history, orders.collect())
+        orders.push(ids);
+    }
+    Witness::merge(history, orders)
 }

@@ -120,15 +120,20 @@ impl Visitor for WitnessVerifier<'_> {
     type Output = Result<(), CertificateError>;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Self::Output {
-        let mut states: Vec<S::State> =
-            parts.iter().map(|part| part.specification.init()).collect();
-        let mut calls = FxHashMap::default();
+        let (mut states, mut times) = (Vec::with_capacity(parts.len()), Vec::new());
+        // The number of each operation's object, and the operation's index within that object.
+        let mut places = FxHashMap::default();
         for (number, part) in parts.iter().enumerate() {
-            calls.extend(part.calls.iter().map(|call| (call.id, (number, call))));
+            states.push(part.specification.init());
+            places.reserve(part.calls.len());
+            for (index, call) in part.calls.iter().enumerate() {
+                places.insert(call.id, (number, index));
+                times.push((call.id, call.call, call.ret));
+            }
         }
-        let times = calls.values().map(|(_, call)| (call.id, call.call, call.ret));
-        verify(self.order, times, |id| {
-            let (number, call) = calls[&id];
+        verify(self.order, times.into_iter(), |id| {
+            let (number, index) = places[&id];
+            let call = &parts[number].calls[index];
             let specification = &parts[number].specification;
             let next = specification.step(&states[number], &call.operation);
             states[number] =
@@ -146,8 +151,21 @@ pub(crate) fn verify(
     calls: impl Iterator<Item = (OpId, u32, u32)>,
     mut step: impl FnMut(OpId) -> Result<(), String>,
 ) -> Result<(), CertificateError> {
-    let mut remaining: FxHashMap<OpId, (u32, u32)> =
-        calls.map(|(id, call, ret)| (id, (call, ret))).collect();
+    let mut positions = FxHashMap::default();
+    positions.reserve(calls.size_hint().0);
+    for (id, call, ret) in calls {
+        positions.insert(id, (call, ret));
+    }
+    verify_positions(order, positions, &mut step)
+}
+
+/// The part of [`verify`] that is compiled once instead of once per model. `remaining` holds the
+/// positions of each operation's invocation and completion.
+fn verify_positions(
+    order: &[OpId],
+    mut remaining: FxHashMap<OpId, (u32, u32)>,
+    step: &mut dyn FnMut(OpId) -> Result<(), String>,
+) -> Result<(), CertificateError> {
     let mut latest: Option<(u32, OpId)> = None;
     for &id in order {
         let (call, ret) = remaining.remove(&id).ok_or(CertificateError::NotToBePlaced(id))?;

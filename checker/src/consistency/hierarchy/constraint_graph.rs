@@ -182,7 +182,7 @@ impl ConstraintGraph {
                 closing.push(edge.id());
             }
         }
-        closing.sort_by_key(|edge| std::cmp::Reverse(self.graph[*edge].stage));
+        crate::common::sort::by(&mut closing, |edge| std::cmp::Reverse(self.graph[*edge].stage));
         let (mut best, mut visits): (Option<Vec<PathStep>>, usize) = (None, 0);
         for edge in closing {
             let (from, to) = self.graph.edge_endpoints(edge)?;

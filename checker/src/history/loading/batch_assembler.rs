@@ -1,5 +1,6 @@
 //! Merges the event batches that were parsed in parallel from a history file, in file order.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use super::batch::{EventBatch, EventRow, InternTables};
@@ -103,25 +104,20 @@ impl EventSink for MissingIndexDetector {
 }
 
 /// Sink that passes events to a callback, one batch at a time.
-#[derive(Debug)]
-pub(crate) struct CallbackSink<F, E> {
-    pub(crate) take: F,
+pub(crate) struct CallbackSink<'a> {
+    pub(crate) take: &'a mut (dyn FnMut(&[Event]) -> ControlFlow<()> + Send),
     /// Whether to replace each event's index with its position in the file.
     pub(crate) renumber: bool,
     pub(crate) events: u64,
-    /// First error returned by the callback, which is not called again afterwards.
-    pub(crate) error: Option<E>,
+    /// Whether the callback has returned `Break`, after which it is not called again.
+    pub(crate) is_stopped: bool,
 }
 
-impl<F, E> EventSink for CallbackSink<F, E>
-where
-    F: FnMut(&[Event]) -> Result<(), E> + Send,
-    E: Send,
-{
-    type Output = Result<(), E>;
+impl EventSink for CallbackSink<'_> {
+    type Output = ();
 
     fn consume_rows(&mut self, rows: &[EventRow], tables: &InternTables) {
-        if self.error.is_some() {
+        if self.is_stopped {
             return;
         }
         let mut events: Vec<Event> = rows.iter().map(|row| tables.resolve_event(row)).collect();
@@ -131,12 +127,10 @@ where
             }
         }
         self.events += events.len() as u64;
-        self.error = (self.take)(&events).err();
+        self.is_stopped = (self.take)(&events).is_break();
     }
 
-    fn finish(self, _: InternTables, _: bool) -> Result<(), E> {
-        self.error.map_or(Ok(()), Err)
-    }
+    fn finish(self, _: InternTables, _: bool) {}
 }
 
 /// Merges the parsed batches of a history file, and forwards their events to a sink.

@@ -48,7 +48,11 @@ impl Value {
 
     /// Creates a map from `pairs`, which may be in any order.
     pub fn map(pairs: impl IntoIterator<Item = (Value, Value)>) -> Self {
-        let mut pairs: Vec<_> = pairs.into_iter().collect();
+        Value::sorted_map(pairs.into_iter().collect())
+    }
+
+    /// The part of [`Value::map`] that is compiled once instead of once per type of iterator.
+    fn sorted_map(mut pairs: Vec<(Value, Value)>) -> Self {
         pairs.sort_by(|(left, _), (right, _)| left.cmp(right));
         Value::Map(pairs.into())
     }

@@ -56,6 +56,11 @@ fn timeline_by_sorting<O>(calls: &[Call<O>]) -> Vec<Event> {
             points.push((call.ret, Event::new(index, true)));
         }
     }
+    in_order_of_position(points)
+}
+
+/// The part of [`timeline_by_sorting`] that is compiled once instead of once per model.
+fn in_order_of_position(mut points: Vec<(u32, Event)>) -> Vec<Event> {
     points.sort_unstable_by_key(|&(position, _)| position);
     points.into_iter().map(|(_, event)| event).collect()
 }

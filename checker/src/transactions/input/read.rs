@@ -166,7 +166,9 @@ pub(crate) fn operation_of(
     let is_init = |it: &history::Operation<'_>| it.f() == "init" && it.outcome() == Outcome::Ok;
     let on_line = history.operations().filter(|it| transaction_line(*it) == line && !is_init(it));
     let mut on_line = Vec::from_iter(on_line);
-    on_line.sort_by_key(|it| it.return_place().map_or(u32::MAX, |place| place.event));
+    crate::common::sort::by_key(&mut on_line, |operation| {
+        operation.return_place().map_or(u32::MAX, |place| place.event)
+    });
     on_line.get(earlier).map(|operation| operation.id())
 }
 

@@ -18,23 +18,20 @@
 //! that value. The search over safe removals is delta debugging (Zeller & Hildebrandt, IEEE TSE
 //! 2002), with the linearizability check as the test.
 
-use std::cell::{Cell, OnceCell};
+mod subject;
+#[cfg(test)]
+mod tests;
+
+use std::cell::OnceCell;
 
 use crate::history::{NEVER, OpId};
-use crate::linearizability::{
-    Budget, Limit, Outcome, Problem, Reachable, brute, configurations, decide,
-};
+use crate::linearizability::{Budget, Limit};
 use crate::model::{Call, Specification};
+use subject::{Subject, TypedSubject, kept_calls};
 
 /// The shrinker tries to drop the beginning of the history by cutting just before an invocation.
 /// This is the maximum number of such cuts to try, latest first.
 const MAX_TRUNCATION_POINTS: usize = 64;
-/// Maximum number of states, apart from the initial state, that are tried as the counterexample's
-/// starting state.
-const MAX_START_STATES: usize = 16;
-/// At the point where a counterexample starts, some pending operations may already have taken
-/// effect. All their orders are tried, so their number is limited to this.
-const MAX_APPLIED_PENDING_OPS: usize = 6;
 /// Delta debugging is skipped if more than this many operations remain. It needs quadratic memory,
 /// because it caches which operations may have observed which.
 const MAX_DELTA_DEBUGGING_OPS: usize = 4096;
@@ -43,11 +40,6 @@ const BUDGET_CHECK_INTERVAL: usize = 64;
 /// Conversion rate for charging linear scans to the step budget: scanning this many operations
 /// costs one search step.
 const OPS_SCANNED_PER_STEP: usize = 256;
-/// Cost of one brute-force check of a few operations, in search steps.
-const BRUTE_FORCE_STEPS: usize = 64;
-/// Step limit for testing one removal with a model whose steps are slow: a fixed amount, and an amount
-/// per operation. Without the reads that fix the order of the updates, the test is exponential.
-const SLOW_TEST_STEPS: (u64, u64) = (500, 150);
 /// Maximum number of operations in an easily readable counterexample. If the result is longer, the
 /// shrinker also tries to start from a known state later in the history.
 const MAX_READABLE_LEN: usize = 10;
@@ -58,10 +50,6 @@ const MAX_RECENT_OPS_TRIED_FIRST: usize = 256;
 /// Memory per operation, in bytes, for computing which states the object can be in where the
 /// history is cut. That computation also gets a sixteenth of the overall memory limit.
 const STATE_SEARCH_BYTES_PER_OP: usize = 1024;
-/// Fixed part of the step limit for computing which states the object can be in where the history
-/// is cut. The limit also grows with the number of operations.
-const STATE_SEARCH_BASE_STEPS: u64 = 750_000;
-const STATE_SEARCH_STEPS_PER_OP: u64 = 200;
 /// Limit for delta debugging: if the remaining operations fill more than this many chunks, smaller
 /// chunks are not tried. The counterexample would be too long to read anyway.
 const MAX_KEPT_CHUNKS: usize = 128;
@@ -108,30 +96,83 @@ pub(super) fn minimise<S: Specification>(
     seed: &[OpId],
     budgets: &ShrinkBudgets,
 ) -> MinimisedHistory<S::Operation> {
+    let outline = outline(specification, calls);
+    let new_shrinker = || {
+        let subject = Box::new(TypedSubject::new(specification, calls, budgets));
+        CounterexampleShrinker::new(subject, &outline, stuck, budgets)
+    };
+    let Shrunk { removed, truncated_at, before, is_minimal } =
+        shrink(&new_shrinker, &outline, seed);
+    MinimisedHistory { calls: kept_calls(calls, &removed), truncated_at, before, is_minimal }
+}
+
+/// What the shrinker needs to know about an operation without asking its [`Subject`].
+#[derive(Clone, Copy, Debug)]
+struct Outline {
+    /// See [`Specification::overwrites`].
+    overwrites: bool,
+}
+
+fn outline<S: Specification>(
+    specification: &S,
+    calls: &[Call<S::Operation>],
+) -> Vec<Call<Outline>> {
+    let mut outline = Vec::with_capacity(calls.len());
+    for call in calls {
+        let overwrites = specification.overwrites(&call.operation);
+        outline.push(call.with_operation(Outline { overwrites }));
+    }
+    outline
+}
+
+/// Like [`MinimisedHistory`], with one "removed" flag per operation in place of the operations.
+#[derive(Clone, Debug)]
+struct Shrunk {
+    removed: Vec<bool>,
+    truncated_at: u32,
+    before: Vec<OpId>,
+    is_minimal: bool,
+}
+
+impl Shrunk {
+    fn kept_count(&self) -> usize {
+        self.removed.iter().filter(|removed| !**removed).count()
+    }
+
+    fn is_short_enough_to_read(&self) -> bool {
+        self.kept_count() <= MAX_READABLE_LEN
+    }
+}
+
+/// Tries the ways of shrinking `calls`, each with a new shrinker, and returns the best result.
+fn shrink<'a>(
+    new_shrinker: &dyn Fn() -> CounterexampleShrinker<'a>,
+    calls: &[Call<Outline>],
+    seed: &[OpId],
+) -> Shrunk {
     let proof = calls.iter().filter(|call| seed.contains(&call.id));
     let proof_start = proof.map(|call| call.call).min().unwrap_or(NEVER);
     // Try to cut off the beginning of the history and start from the state at the cut. That state
     // depends on all earlier operations, so compute it from the full history, not from a partly
     // shrunk one.
     let start_from_later_state = || {
-        let mut shrinking = CounterexampleShrinker::new(specification, calls, stuck, budgets);
+        let mut shrinking = new_shrinker();
         let mut with_proof = None;
         if shrinking.start_from_later_state(proof_start) {
             with_proof = Some(shrinking.finish());
-        } else if shrinking.is_exhausted.get() {
+        } else if shrinking.subject.is_exhausted() {
             return None;
         }
-        if proof_start == NEVER
-            || with_proof.as_ref().is_some_and(MinimisedHistory::is_short_enough_to_read)
+        if proof_start == NEVER || with_proof.as_ref().is_some_and(Shrunk::is_short_enough_to_read)
         {
             return with_proof;
         }
-        let mut shrinking = CounterexampleShrinker::new(specification, calls, stuck, budgets);
+        let mut shrinking = new_shrinker();
         shrinking.start_from_later_state(NEVER).then(|| shrinking.finish()).or(with_proof)
     };
     let found = OnceCell::new();
     let late = || found.get_or_init(start_from_later_state).as_ref();
-    let mut whole = CounterexampleShrinker::new(specification, calls, stuck, budgets);
+    let mut whole = new_shrinker();
     if whole.count_unremovable_ops() > MAX_READABLE_LEN
         && let Some(smallest) = late()
     {
@@ -141,14 +182,14 @@ pub(super) fn minimise<S: Specification>(
         && !whole.try_keep_latest(8, MAX_RECENT_OPS_TRIED_FIRST)
         && calls.len() > MAX_RECENT_OPS_TRIED_FIRST
     {
-        if let Some(smallest) = late().filter(|it| it.is_short_enough_to_read()) {
+        if let Some(smallest) = late().filter(|later| later.is_short_enough_to_read()) {
             return smallest.clone();
         }
         whole.try_keep_latest(2 * MAX_RECENT_OPS_TRIED_FIRST, usize::MAX);
     }
     let smallest = whole.finish();
     let later = (!smallest.is_short_enough_to_read()).then(late).flatten();
-    later.filter(|later| later.calls.len() < smallest.calls.len()).cloned().unwrap_or(smallest)
+    later.filter(|later| later.kept_count() < smallest.kept_count()).cloned().unwrap_or(smallest)
 }
 
 impl<O> MinimisedHistory<O> {
@@ -161,50 +202,33 @@ impl<O> MinimisedHistory<O> {
             is_minimal: true,
         }
     }
-
-    fn is_short_enough_to_read(&self) -> bool {
-        self.calls.len() <= MAX_READABLE_LEN
-    }
 }
 
-struct CounterexampleShrinker<'a, S: Specification> {
-    specification: &'a S,
+struct CounterexampleShrinker<'a> {
+    subject: Box<dyn Subject + 'a>,
     budget: &'a Budget,
-    configurations_budget: Budget,
-    /// Whether computing the object's possible states has run out of budget. If so, the computation
-    /// is not attempted again at other positions in the history.
-    is_exhausted: Cell<bool>,
-    /// Whether a removal was rejected only because its test reached [`SLOW_TEST_STEPS`].
-    has_untested_removal: Cell<bool>,
-    calls: &'a [Call<S::Operation>],
+    calls: &'a [Call<Outline>],
     stuck: usize,
     /// Whether each operation has been removed.
     removed: Vec<bool>,
-    start: S::State,
     before: Vec<OpId>,
     truncated_at: u32,
     sources: Vec<OnceCell<Box<[u32]>>>,
 }
 
-impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
+impl<'a> CounterexampleShrinker<'a> {
     fn new(
-        specification: &'a S,
-        calls: &'a [Call<S::Operation>],
+        subject: Box<dyn Subject + 'a>,
+        calls: &'a [Call<Outline>],
         stuck: OpId,
         budgets: &'a ShrinkBudgets,
     ) -> Self {
         CounterexampleShrinker {
-            specification,
+            subject,
             budget: &budgets.shrinking,
-            configurations_budget: budgets
-                .configurations
-                .capped(STATE_SEARCH_BASE_STEPS + STATE_SEARCH_STEPS_PER_OP * calls.len() as u64),
-            is_exhausted: Cell::new(false),
-            has_untested_removal: Cell::new(false),
             calls,
             stuck: calls.iter().position(|call| call.id == stuck).unwrap_or(calls.len()),
             removed: vec![false; calls.len()],
-            start: specification.init(),
             before: Vec::new(),
             truncated_at: 0,
             sources: vec![OnceCell::new(); calls.len()],
@@ -218,17 +242,17 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
     }
 
     /// Removes as many operations as possible, and returns the result.
-    fn finish(mut self) -> MinimisedHistory<S::Operation> {
-        let is_minimal = self.shrink_to_fixpoint() && !self.has_untested_removal.get();
-        let calls = self.kept_calls(&self.removed);
-        MinimisedHistory { calls, truncated_at: self.truncated_at, before: self.before, is_minimal }
+    fn finish(mut self) -> Shrunk {
+        let is_minimal = self.shrink_to_fixpoint() && !self.subject.has_untested_removal();
+        let CounterexampleShrinker { removed, truncated_at, before, .. } = self;
+        Shrunk { removed, truncated_at, before, is_minimal }
     }
 
     /// Counts the operations whose effects the non-linearizable operation may have observed. Every
     /// counterexample must keep them.
     fn count_unremovable_ops(&self) -> usize {
         let Some(stuck) = self.calls.get(self.stuck) else { return 0 };
-        let overwrites = OverwriteIndex::new(self.specification, self.calls.iter());
+        let overwrites = OverwriteIndex::new(self.calls.iter());
         let observed =
             |&index: &usize| !overwrites.has_overwrite_between(self.calls[index].ret, stuck.call);
         self.possible_sources(self.stuck).filter(observed).count()
@@ -236,11 +260,6 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
 
     fn kept_indices(&self) -> impl DoubleEndedIterator<Item = usize> {
         (0..self.calls.len()).filter(|&index| !self.removed[index])
-    }
-
-    fn kept_calls(&self, removed: &[bool]) -> Vec<Call<S::Operation>> {
-        let kept = self.calls.iter().zip(removed).filter(|&(_, &removed)| !removed);
-        kept.map(|(call, _)| call.clone()).collect()
     }
 
     /// Removes the `unwanted` operations and all that may have observed them, if the remaining
@@ -251,30 +270,10 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
     }
 
     fn accept_if_still_violating(&mut self, removed: Vec<bool>) -> bool {
-        let calls = &self.kept_calls(&removed);
-        // For very few operations, brute force is faster than any of the checking engines.
-        self.budget.spend(BRUTE_FORCE_STEPS);
-        let brute_force = (!self.specification.has_slow_steps())
-            .then(|| brute::linearizable_from(self.specification, &self.start, calls))
-            .flatten();
-        let is_violation =
-            brute_force.map_or_else(|| self.is_proved_non_linearizable(calls), |exists| !exists);
+        let is_violation = self.subject.is_violation(&removed);
         if is_violation {
             self.removed = removed;
         }
-        is_violation
-    }
-
-    /// Returns `true` if an engine proves that `calls` is not linearizable.
-    fn is_proved_non_linearizable(&self, calls: &[Call<S::Operation>]) -> bool {
-        let problem = Problem { specification: self.specification, start: &self.start, calls };
-        if !self.specification.has_slow_steps() {
-            return matches!(decide(&problem, self.budget), Outcome::Violation { .. });
-        }
-        let budget = self.budget.capped(SLOW_TEST_STEPS.0 + SLOW_TEST_STEPS.1 * calls.len() as u64);
-        let is_violation = matches!(decide(&problem, &budget), Outcome::Violation { .. });
-        self.budget.spend(budget.steps_used() as usize);
-        self.has_untested_removal.update(|it| it || !is_violation && budget.is_exhausted());
         is_violation
     }
 
@@ -289,8 +288,7 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
             // An overwrite hides earlier updates from later operations, but only if the overwrite
             // itself stays in the history.
             let retained = self.kept_indices().filter(|&index| !removed[index]);
-            let overwrites =
-                OverwriteIndex::new(self.specification, retained.map(|i| &self.calls[i]));
+            let overwrites = OverwriteIndex::new(retained.map(|index| &self.calls[index]));
             let stuck = (self.stuck < removed.len()).then_some(self.stuck);
             // Test the non-linearizable operation first: most attempts fail because they would
             // remove it, so this exits early.
@@ -330,29 +328,17 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
     /// starting state does not explain its result either.
     fn has_lost_all_writers(&self, observer: usize, removed: &[bool]) -> bool {
         let mut sources = self.possible_sources(observer).peekable();
-        let operation = &self.calls[observer].operation;
         sources.peek().is_some()
             && sources.all(|index| removed[index])
-            && self.specification.step(&self.start, operation).is_none()
+            && !self.subject.is_possible_at_start(observer)
     }
 
     /// Returns the retained operations whose effects `observer` may have observed (ignoring
     /// overwrites), and those that the model declares [inseparable](Specification::inseparable)
     /// from it.
     fn possible_sources(&self, observer: usize) -> impl Iterator<Item = usize> {
-        let sources = self.sources[observer].get_or_init(|| {
-            let operation = &self.calls[observer].operation;
-            let invoked_count =
-                self.calls.partition_point(|call| call.call < self.calls[observer].ret);
-            let observed = |&index: &usize| {
-                let other = &self.calls[index].operation;
-                index != observer
-                    && (index < invoked_count && self.specification.observes(operation, other)
-                        || self.specification.inseparable(operation, other))
-            };
-            let sources = (0..self.calls.len()).filter(observed);
-            sources.map(|index| index as u32).collect()
-        });
+        let sources =
+            self.sources[observer].get_or_init(|| self.subject.possible_sources(observer).into());
         sources.iter().map(|&index| index as usize).filter(|&index| !self.removed[index])
     }
 
@@ -434,24 +420,17 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
     /// object's state is known. The counterexample then starts from that state. Returns `true` on
     /// success.
     fn start_from_later_state(&mut self, latest: u32) -> bool {
-        let budget = self.budget;
-        self.truncation_points(latest).into_iter().take_while(|_| !budget.is_exhausted()).any(
-            |position| {
-                let calls = self.kept_calls(&self.removed);
-                let Some(base) = self.common_start_configuration(position, &calls) else {
-                    return false;
-                };
-                let before = base.order.iter().map(|&index| calls[index as usize].id).collect();
-                let start = std::mem::replace(&mut self.start, base.state);
-                let removed = self.removed_before(position, None);
-                let accepted = removed != self.removed && self.accept_if_still_violating(removed);
-                match accepted {
-                    true => self.before = before,
-                    false => self.start = start,
-                }
-                accepted
-            },
-        )
+        for position in self.truncation_points(latest) {
+            if self.budget.is_exhausted() {
+                break;
+            }
+            let removed = self.removed_before(position, None);
+            if let Some(before) = self.subject.try_start_at(position, &self.removed, &removed) {
+                (self.removed, self.before) = (removed, before);
+                return true;
+            }
+        }
+        false
     }
 
     /// Returns a copy of the `removed` flags in which every operation that completed before the
@@ -468,106 +447,16 @@ impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
     /// `position`. Returns `None` if the cut could create a false violation, or would remove
     /// nothing.
     fn removed_by_truncation(&self, position: u32) -> Option<Vec<bool>> {
-        let calls = self.kept_calls(&self.removed);
-        let setter = self.find_op_replacing_prefix(position, &calls)?;
+        let setter = self.subject.find_op_replacing_prefix(position, &self.removed)?;
         let removed = self.removed_before(position, setter);
         let has_no_orphans = (0..removed.len())
             .all(|index| removed[index] || !self.has_lost_all_writers(index, &removed));
         // A duplicate delivery must keep its insertion, and with that its first delivery.
         let is_partner = |index: usize| {
-            let stuck = self.calls.get(self.stuck);
-            stuck.is_some_and(|it| {
-                self.specification.inseparable(&it.operation, &self.calls[index].operation)
-            })
+            self.stuck < self.calls.len() && self.subject.are_inseparable(self.stuck, index)
         };
         let keeps_partners = self.kept_indices().all(|index| !removed[index] || !is_partner(index));
         (has_no_orphans && keeps_partners && removed != self.removed).then_some(removed)
-    }
-
-    /// Returns the possible states just before the history position `position`, each with the
-    /// pending operations that have taken effect. Returns an empty list if the budget runs out.
-    fn configurations_before(
-        &self,
-        position: u32,
-        calls: &[Call<S::Operation>],
-    ) -> Vec<Reachable<S::State>> {
-        let problem = Problem { specification: self.specification, start: &self.start, calls };
-        if self.is_exhausted.get() {
-            return Vec::new();
-        }
-        let found = configurations(&problem, position, &self.configurations_budget);
-        self.is_exhausted.set(found.is_err());
-        found.unwrap_or_default()
-    }
-
-    /// Finds a state from which a counterexample can start at the history position `position`.
-    /// Every other state that is possible there must be reachable from it by applying pending
-    /// operations.
-    fn common_start_configuration(
-        &self,
-        position: u32,
-        calls: &[Call<S::Operation>],
-    ) -> Option<Reachable<S::State>> {
-        let configurations = self.configurations_before(position, calls);
-        let leads_to_all = |base: &&Reachable<S::State>| {
-            let leads = |target| self.can_reach_configuration(&base.state, target, calls);
-            base.effective.is_empty() && configurations.iter().all(leads)
-        };
-        configurations.iter().find(leads_to_all).cloned()
-    }
-
-    /// Finds one operation that can replace the whole history before position `position`: after it,
-    /// every possible state at `position` is still reachable. Returns `Some(None)` if the starting
-    /// state alone is enough, and `None` if there is no such operation.
-    #[expect(clippy::option_option, reason = "`None` means impossible, `Some(None)` unneeded")]
-    fn find_op_replacing_prefix(
-        &self,
-        position: u32,
-        calls: &[Call<S::Operation>],
-    ) -> Option<Option<OpId>> {
-        let configurations = self.configurations_before(position, calls);
-        if configurations.is_empty() {
-            return None;
-        }
-        let leads_to_all = |from: &S::State| {
-            configurations.iter().all(|target| self.can_reach_configuration(from, target, calls))
-        };
-        if leads_to_all(&self.start) {
-            return Some(None);
-        }
-        let mut tried = Vec::new();
-        let sets = |call: &&Call<S::Operation>| {
-            let Some(state) = self.specification.step(&self.start, &call.operation) else {
-                return false;
-            };
-            if tried.contains(&state) || tried.len() == MAX_START_STATES {
-                return false;
-            }
-            let fits = leads_to_all(&state);
-            tried.push(state);
-            fits
-        };
-        calls.iter().rev().filter(|call| call.ret < position).find(sets).map(|call| Some(call.id))
-    }
-
-    /// Returns `true` if applying the operations in `target.effective` to the state `from`, in some
-    /// order, gives `target.state`.
-    fn can_reach_configuration(
-        &self,
-        from: &S::State,
-        target: &Reachable<S::State>,
-        calls: &[Call<S::Operation>],
-    ) -> bool {
-        if target.effective.is_empty() {
-            return *from == target.state;
-        }
-        target.effective.len() <= MAX_APPLIED_PENDING_OPS
-            && target.effective.iter().enumerate().any(|(position, &next)| {
-                let mut rest = target.clone();
-                rest.effective.remove(position);
-                let step = self.specification.step(from, &calls[next as usize].operation);
-                step.is_some_and(|state| self.can_reach_configuration(&state, &rest, calls))
-            })
     }
 }
 
@@ -580,14 +469,8 @@ struct OverwriteIndex {
 }
 
 impl OverwriteIndex {
-    fn new<'a, S: Specification>(
-        specification: &S,
-        calls: impl Iterator<Item = &'a Call<S::Operation>>,
-    ) -> Self
-    where
-        S::Operation: 'a,
-    {
-        let overwrites = |call: &&Call<S::Operation>| specification.overwrites(&call.operation);
+    fn new<'a>(calls: impl Iterator<Item = &'a Call<Outline>>) -> Self {
+        let overwrites = |call: &&Call<Outline>| call.operation.overwrites;
         let mut overwriters: Vec<(u32, u32)> =
             calls.filter(overwrites).map(|call| (call.call, call.ret)).collect();
         let mut first = NEVER;
@@ -603,92 +486,5 @@ impl OverwriteIndex {
     fn has_overwrite_between(&self, completion: u32, invocation: u32) -> bool {
         let later = self.overwriters.partition_point(|&(call, _)| call <= completion);
         self.overwriters.get(later).is_some_and(|&(_, first)| first < invocation)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use super::*;
-    use crate::linearizability::brute;
-    use crate::machines;
-    use crate::model::{Model, Part, Visitor};
-    use crate::structures::{STRUCTURES, structure};
-    use crate::support::{WORKLOADS, history};
-    use crate::thorough::cases;
-
-    /// Visitor that applies every removal that the shrinker considers safe to each linearizable
-    /// history, and asserts that the history stays linearizable. Returns the number of non-empty
-    /// results.
-    struct CheckRemovals;
-
-    impl Visitor for CheckRemovals {
-        type Output = usize;
-
-        fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> usize {
-            let budget = ShrinkBudgets::new(Limit::Steps(u64::MAX), 1 << 30, 0);
-            parts.iter().map(|part| check_safe_removals(part, &budget)).sum()
-        }
-    }
-
-    fn check_safe_removals<S: Specification>(part: &Part<S>, budget: &ShrinkBudgets) -> usize {
-        let (specification, calls) = (&part.specification, part.calls.clone());
-        if brute::linearizable(specification, &calls) != Some(true) {
-            return 0;
-        }
-        let shrinking = CounterexampleShrinker::new(specification, &calls, OpId(u32::MAX), budget);
-        let size = calls.len();
-        let chunks = (0..size).flat_map(|start| (start + 1..=size).map(move |end| start..end));
-        let unwanted = chunks.map(|chunk| (0..size).map(|index| chunk.contains(&index)).collect());
-        let closed =
-            unwanted.filter_map(|unwanted: Vec<bool>| shrinking.removal_closure(&unwanted));
-        let cuts = calls.iter().filter_map(|call| shrinking.removed_by_truncation(call.call));
-        let mut count = 0;
-        let init = specification.init();
-        let from_init = closed.chain(cuts).map(|removed| (init.clone(), removed));
-        let based = calls.iter().filter_map(|call| {
-            let base = shrinking.common_start_configuration(call.call, &calls)?;
-            Some((base.state, shrinking.removed_before(call.call, None)))
-        });
-        for (start, removed) in from_init.chain(based) {
-            let rest = shrinking.kept_calls(&removed);
-            assert_eq!(
-                brute::linearizable_from(specification, &start, &rest),
-                Some(true),
-                "{specification:?}: {calls:#?} without {removed:?} from {start:?}"
-            );
-            count += usize::from(!rest.is_empty());
-        }
-        count
-    }
-
-    #[test]
-    fn safe_removals_preserve_linearizability() {
-        for workload in WORKLOADS {
-            let mut removals = 0;
-            for seed in 0..cases(2_000) {
-                let (history, mut rng) = history(workload, seed, brute::LIMIT);
-                let model: Model = workload.model(&mut rng).parse().expect("a model");
-                removals += model.decode(&history, CheckRemovals).expect("decodes");
-            }
-            assert!(removals > 100, "{workload:?}: only {removals} removals were tried");
-        }
-        let mut removals = 0;
-        for seed in 0..cases(5_000) {
-            let (start, history) = machines::draw(seed);
-            let parts = history.parts(&start, false, &Arc::default());
-            removals += CheckRemovals.visit(parts);
-        }
-        assert!(removals > 100, "custom models: only {removals} removals were tried");
-        for of in STRUCTURES {
-            let mut removals = 0;
-            for seed in 0..cases(2_000) {
-                let (history, name) = structure(of, seed, brute::LIMIT);
-                let model: Model = name.parse().expect("a model");
-                removals += model.decode(&history, CheckRemovals).expect("decodes");
-            }
-            assert!(removals > 100, "{of:?}: only {removals} removals were tried");
-        }
     }
 }
