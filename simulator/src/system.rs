@@ -7,7 +7,7 @@ use rashomon_nemesis::{FaultKind, FaultKinds};
 use rashomon_stores::catalogue::UnknownName;
 use rashomon_stores::replica::Replica;
 use rashomon_stores::tuning::{Conditions, TuningError, Visitor};
-use rashomon_stores::witness::{InvariantChecker, NoInvariants};
+use rashomon_stores::witness::InvariantChecker;
 use rashomon_systems::builtin;
 use rashomon_systems::builtin::parse_store;
 
@@ -53,7 +53,8 @@ pub trait Simulated: Sync {
 pub trait Subject: Sync {
     /// The state machine that each node runs.
     type Core: Replica;
-    /// The invariant checker. Use [`NoInvariants`] to check only the client history.
+    /// The invariant checker. Use [`NoInvariants`](rashomon_stores::witness::NoInvariants) to check
+    /// only the client history.
     type Witness: InvariantChecker<Self::Core>;
 
     /// Returns the options that every node starts with.
@@ -89,7 +90,8 @@ impl<S: Subject> Simulated for S {
 
     fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError> {
         let profile = Subject::profile(self, &scenario.store, scenario.nodes);
-        Ok(Run::new(scenario, &profile, self.options(), self.witness(), record).run_to_end(None))
+        Ok(Run::new(scenario, &profile, self.options(), Some(self.witness()), record)
+            .run_to_end(None))
     }
 
     fn resume(
@@ -98,8 +100,13 @@ impl<S: Subject> Simulated for S {
         checkpoints: &mut Checkpoints,
     ) -> Result<Recorded, SimError> {
         let profile = Subject::profile(self, &scenario.store, scenario.nodes);
-        let run =
-            Run::new(scenario, &profile, self.options(), self.witness(), RecordOptions::NOTHING);
+        let run = Run::new(
+            scenario,
+            &profile,
+            self.options(),
+            Some(self.witness()),
+            RecordOptions::NOTHING,
+        );
         Ok(run.run_to_end(Some(checkpoints)))
     }
 }
@@ -191,12 +198,8 @@ impl Visitor for RunVisitor<'_> {
         checker: W,
     ) -> Recorded {
         let RunVisitor { scenario, profile, record, check_invariants, checkpoints } = self;
-        if check_invariants {
-            Run::<R, W>::new(scenario, profile, options, checker, record).run_to_end(checkpoints)
-        } else {
-            Run::<R, NoInvariants>::new(scenario, profile, options, NoInvariants, record)
-                .run_to_end(checkpoints)
-        }
+        let checker = check_invariants.then_some(checker);
+        Run::<R, W>::new(scenario, profile, options, checker, record).run_to_end(checkpoints)
     }
 }
 

@@ -22,7 +22,7 @@ use rashomon_harness::run::{
 use rashomon_harness::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
 use rashomon_nemesis::{Action, Node, Shutdown};
 use rashomon_stores::replica::{Admin, NodeId, Refusal, Replica, Request, RequestId, Status};
-use rashomon_stores::witness::{InvariantChecker, InvariantViolation};
+use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 use rashomon_systems::builtin::agree::{agree, member, progress_hash};
 
 use super::Scenario;
@@ -66,7 +66,8 @@ pub(super) struct Run<R: Replica, W> {
     client_options: ClientOptions,
     /// Number of requests that nodes rejected as busy.
     busy_rejections: u64,
-    checker: W,
+    /// The invariant checker, or `None` if invariants are not checked.
+    checker: Option<W>,
     violation: Option<InvariantViolation>,
     events: Vec<Event>,
     /// Cached node names.
@@ -96,7 +97,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         scenario: &Scenario,
         profile: &Profile,
         options: R::Options,
-        checker: W,
+        checker: Option<W>,
         record: RecordOptions,
     ) -> Self {
         let mut world = World::new(scenario.nodes, options, scenario.climate, scenario.seed);
@@ -107,7 +108,10 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             let bug = record.snapshots.and_then(|snapshots| snapshots.bug);
             world.observe_nodes(ObserverOptions { traced: record.node_traces, bug });
         }
-        world.enable_tracking_for(&checker);
+        match &checker {
+            Some(checker) => world.enable_tracking_for(checker),
+            None => world.enable_tracking_for(&NoInvariants),
+        }
         let plan = scenario.plan_with_operations(profile);
         let mut run = harness::Run::new(&plan, profile);
         run.set_verbosity(if record.story { Verbosity::Everything } else { Verbosity::Silent });
@@ -164,7 +168,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             checkpoints.map_or(Ok(()), |checkpoints| self.resume_from_checkpoint(checkpoints));
         let result = resumed.and_then(|()| self.run_phases());
         self.keep_first_violation(result);
-        let mut sightings = self.checker.sightings();
+        let mut sightings = self.checker.as_ref().map_or_else(Vec::new, W::sightings);
         sightings.extend(self.world.stats.coverage_counters());
         sightings.extend(self.run.orders());
         sightings.extend(self.snapshot_collector.coverage_counters());
@@ -230,7 +234,10 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                 self.record_random_faults();
             }
             if self.world.has_started_nodes() {
-                let result = self.world.check_started(&mut self.checker);
+                let result = match &mut self.checker {
+                    Some(checker) => self.world.check_started(checker),
+                    None => self.world.check_started(&mut NoInvariants),
+                };
                 self.keep_first_violation(result);
             }
             match self.world.advance(self.run.pause().min(end)) {
@@ -248,6 +255,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         checkpoints: &mut Checkpoints,
     ) -> Result<(), InvariantViolation> {
         let earlier = checkpoints.latest_usable::<Self>(&self.scenario);
+        let earlier = earlier.filter(|run| run.checker.is_some() == self.checker.is_some());
         if let Some(run) = earlier.and_then(|run| run.with_new_scenario(&self.scenario)) {
             *self = run;
             checkpoints.skipped += self.world.events;
@@ -558,7 +566,10 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
 
     /// Checks a node's invariants after a step, and the cluster-wide invariants periodically.
     fn check_step(&mut self, id: NodeId) -> Result<(), InvariantViolation> {
-        let mut result = self.world.check_step(id, &mut self.checker);
+        let mut result = match &mut self.checker {
+            Some(checker) => self.world.check_step(id, checker),
+            None => self.world.check_step(id, &mut NoInvariants),
+        };
         if self.run.awaits_leader() {
             let (leader, took_effect) = (self.leader(), self.newly_effective_link_faults());
             self.run.watched(self.world.now(), leader, &took_effect);
@@ -574,12 +585,15 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
 
     /// Notifies the invariant checker that a node went down.
     fn on_node_crashed(&mut self, id: NodeId) {
-        self.checker.crashed(id);
+        if let Some(checker) = &mut self.checker {
+            checker.crashed(id);
+        }
     }
 
     fn check_cluster(&mut self, whole: bool) -> Result<(), InvariantViolation> {
+        let Some(checker) = &mut self.checker else { return Ok(()) };
         let cores: Vec<(NodeId, &R)> = self.world.cores().collect();
-        self.checker.glanced(&cores, whole)
+        checker.glanced(&cores, whole)
     }
 
     /// Keeps the first invariant violation. The run continues, because clients may still observe
@@ -616,8 +630,10 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     fn poll_snapshot(&mut self) -> Result<(), InvariantViolation> {
         let nodes = self.living_members();
         let outcome = self.snapshot_collector.poll(&nodes, &mut self.world);
-        if let Some(SnapshotOutcome::Complete(cut)) = &outcome {
-            let result = self.checker.cut(cut);
+        if let Some(SnapshotOutcome::Complete(cut)) = &outcome
+            && let Some(checker) = &mut self.checker
+        {
+            let result = checker.cut(cut);
             self.keep_first_violation(result);
         }
         self.last_snapshot = outcome.or(self.last_snapshot.take());

@@ -50,14 +50,15 @@ impl Checkpoints {
 
     /// Returns the latest saved run from which `scenario` can resume.
     pub(crate) fn latest_usable<Run: Any>(&self, scenario: &Scenario) -> Option<&Run> {
-        let mut saved: Vec<_> =
-            self.saved.iter().filter(|it| it.scenario.seed == scenario.seed).collect();
-        saved.sort_by_key(|it| it.at);
-        saved
-            .into_iter()
-            .rfind(|it| it.at <= divergence_time(&it.scenario, scenario))?
-            .run
-            .downcast_ref()
+        self.latest_usable_checkpoint(scenario)?.run.downcast_ref()
+    }
+
+    /// The part of [`Self::latest_usable`] that is compiled once instead of once per type of run.
+    fn latest_usable_checkpoint(&self, scenario: &Scenario) -> Option<&Checkpoint> {
+        let mut candidates: Vec<_> =
+            self.saved.iter().filter(|saved| saved.scenario.seed == scenario.seed).collect();
+        rashomon_checker::sort::by_key(&mut candidates, |saved| saved.at);
+        candidates.into_iter().rfind(|saved| saved.at <= divergence_time(&saved.scenario, scenario))
     }
 
     /// Returns the time at which `scenario` diverges from [`Self::base`], if that is after `now`.

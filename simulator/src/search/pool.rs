@@ -5,7 +5,7 @@
 //!
 //! The pool never interrupts an item. Stopping only prevents further items from starting.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Mutex;
@@ -41,6 +41,12 @@ pub fn unordered<I, T>(
             }
         }
     };
+    run_on_threads(threads, &run_items, &closed);
+}
+
+/// Calls `run_items` on each of `threads` threads, and sets `closed` if one of them panics. Takes a
+/// trait object so that the code for starting threads is compiled once.
+fn run_on_threads(threads: usize, run_items: &(dyn Fn() + Sync), closed: &AtomicBool) {
     let worker = || {
         panic::catch_unwind(AssertUnwindSafe(run_items))
             .inspect_err(|_| closed.store(true, Ordering::Relaxed))
@@ -82,12 +88,19 @@ pub fn ordered<I, T: Send, B: Send>(
     work: impl Fn(I) -> T + Sync,
     mut on_result: impl FnMut(T) -> ControlFlow<B> + Send,
 ) -> ControlFlow<B> {
-    let (mut waiting, mut next, mut outcome) = (BTreeMap::new(), 0, ControlFlow::Continue(()));
+    // One slot for each item from number `next` on, which is empty until the item has finished.
+    let mut waiting: VecDeque<Option<T>> = VecDeque::new();
+    let (mut next, mut outcome) = (0, ControlFlow::Continue(()));
     let reorder = |(index, result): (u64, T)| {
-        waiting.insert(index, result);
+        let slot = (index - next) as usize;
+        while waiting.len() <= slot {
+            waiting.push_back(None);
+        }
+        waiting[slot] = Some(result);
         while outcome.is_continue()
-            && let Some(result) = waiting.remove(&next)
+            && let Some(result) = waiting.front_mut().and_then(Option::take)
         {
+            waiting.pop_front();
             outcome = on_result(result);
             next += 1;
         }

@@ -30,10 +30,9 @@ use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 
-/// Returns the number of seeds to run: `all` in release builds, and a third of that in debug
-/// builds.
+/// Returns the number of seeds to run: `all` in the slow tier, and otherwise a third of that.
 const fn seeds(all: u64) -> u64 {
-    if cfg!(debug_assertions) { all.div_ceil(3) } else { all }
+    if rashomon_prerequisite::IS_SLOW_TIER { all } else { all.div_ceil(3) }
 }
 
 /// Returns the capabilities of a built-in store for a cluster of `nodes` nodes.
@@ -94,7 +93,7 @@ fn same_seed_produces_identical_history() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn paxos_guarantees_hold_under_faults() {
     let kinds = "partition,kill,pause,link,disk,clock,cpu";
     let paxos =
@@ -164,7 +163,7 @@ fn scenario_with_resolved_fault_targets_reproduces_the_client_history() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn violation_shrinks_deterministically_to_a_few_operations() {
     let settings = settings(workload("register"), "partition,kill,link", Some("stale-read"));
     let settings = Settings { time_limit: Duration::from_secs(4), ..settings };
@@ -331,7 +330,7 @@ fn checked_in_scenarios_give_their_expected_results() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn exploration_does_not_depend_on_the_thread_count() {
     let settings = settings(workload("append"), "all", Some("stale-read"));
     for keep_going in [false, true] {
@@ -607,8 +606,9 @@ impl InvariantChecker<IdleReplica> for FailAfterCrash {
 fn unresponsive_custom_replica_fails_the_recovery_check() {
     let scenario = Scenario::generate(1, &settings(workload("register"), "kill", None));
     let profile = profile("raft", 5);
-    let run = Run::new(&scenario, &profile, (), FailAfterCrash(false), RecordOptions::NOTHING)
-        .run_to_end(None);
+    let run =
+        Run::new(&scenario, &profile, (), Some(FailAfterCrash(false)), RecordOptions::NOTHING)
+            .run_to_end(None);
     let missing = run.recovery.missing.as_deref().expect("the store never recovers");
     assert!(missing.contains("timeout"), "{missing}");
     assert_eq!(run.breach.map(|breach| breach.invariant), Some("no crashes"));
