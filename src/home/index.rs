@@ -223,7 +223,9 @@ impl Index {
     pub fn runs(&self) -> Vec<Entry> {
         let mut runs: Vec<Entry> =
             self.runs.values().filter_map(|cached| cached.entry.clone()).collect();
-        runs.sort_by(|one, other| (other.at, &other.run).cmp(&(one.at, &one.run)));
+        rashomon_checker::sort::with(&mut runs, |one, other| {
+            (other.at, &other.run).cmp(&(one.at, &one.run))
+        });
         runs
     }
 
@@ -237,7 +239,7 @@ impl Index {
     pub fn campaigns(&self) -> Vec<Campaign> {
         let mut all: Vec<Campaign> =
             self.campaigns.values().map(|(_, campaign)| campaign.clone()).collect();
-        all.sort_by_key(|campaign| std::cmp::Reverse(campaign.at));
+        rashomon_checker::sort::by(&mut all, |campaign| std::cmp::Reverse(campaign.at));
         all
     }
 

@@ -63,7 +63,7 @@ pub fn nodes(directory: &RunDir) -> Vec<String> {
     let linked =
         Vec::from_iter(nodes.iter().filter_map(|it| fs::read_link(directory.node(it)).ok()));
     nodes.retain(|node| !linked.iter().any(|target| target == Path::new(node)));
-    nodes.sort_by_key(|node| (node.len(), node.clone()));
+    rashomon_checker::sort::by(&mut nodes, |node| (node.len(), node.clone()));
     nodes
 }
 

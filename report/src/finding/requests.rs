@@ -23,7 +23,7 @@ const PADDING_PERIOD: usize = 4;
 
 pub(super) fn write(page: &mut Page, example: &Example<'_>) {
     let mut proof = example.results.proof();
-    proof.sort_by_key(|operation| operation.call);
+    rashomon_checker::sort::by(&mut proof, |operation| operation.call);
     let times: BTreeSet<u64> = proof.iter().filter_map(|it| it.from_ns).collect();
     let (mut of_proof, mut examples) = (BTreeMap::new(), BTreeMap::new());
     for sent in Sent::read(example.directory) {

@@ -42,7 +42,7 @@ pub(super) fn draw_counterexample(
     if is_timed {
         rows.extend(fault_and_leader_rows(shown, coverage));
     }
-    rows.sort_by_key(|row| row.from);
+    rashomon_checker::sort::by(&mut rows, |row| row.from);
     let width = look.width.unwrap_or(MAX_DIAGRAM_WIDTH).min(MAX_DIAGRAM_WIDTH);
     let instants: BTreeSet<HistoryPoint> =
         rows.iter().flat_map(|row| [Some(row.from), row.to]).flatten().collect();

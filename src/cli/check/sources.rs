@@ -152,7 +152,7 @@ impl HistorySources {
         let failed = |error: io::Error| SourceError::List(directory.to_owned(), error);
         let entries = fs::read_dir(directory).map_err(failed)?;
         let mut entries = entries.collect::<io::Result<Vec<_>>>().map_err(failed)?;
-        entries.sort_by_key(fs::DirEntry::file_name);
+        rashomon_checker::sort::by(&mut entries, fs::DirEntry::file_name);
         if let Some(history) = jepsen_history(directory, &entries) {
             let others = entries.iter().map(fs::DirEntry::path).filter(|path| *path != history);
             others.for_each(|path| self.record_skipped(&path, SkipReason::SameRun));

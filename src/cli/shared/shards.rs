@@ -38,7 +38,7 @@ pub(crate) fn merge<M: Mergeable>(directories: &[PathBuf]) -> Fallible<Option<M>
     for directory in directories {
         parts.extend(M::read(directory)?);
     }
-    parts.sort_by_key(M::position);
+    rashomon_checker::sort::by(&mut parts, M::position);
     let mut parts = parts.into_iter();
     let Some(mut merged) = parts.next() else { return Ok(None) };
     parts.try_for_each(|part| merged.add(part)).map_err(|[one, other]| {

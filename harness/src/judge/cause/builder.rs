@@ -194,7 +194,7 @@ impl<'a> CauseBuilder<'a> {
         let mut faults = self.nodes.active_faults(node, during, operation.outcome() == Outcome::Ok);
         self.facts.clocks |= faults.iter().any(|it| it.component() == AffectedComponent::Clock);
         faults.retain(|fault| !self.mentioned_faults.contains(&fault.fault));
-        faults.sort_by_key(ActiveFault::component);
+        rashomon_checker::sort::by(&mut faults, ActiveFault::component);
         faults.truncate(MAX_FAULTS_PER_NODE);
         self.mentioned_faults.extend(faults.iter().map(|fault| fault.fault));
         faults.into_iter().map(|fault| fault.phrase).collect()

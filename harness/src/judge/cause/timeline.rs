@@ -298,7 +298,7 @@ impl<'a> ClusterTimeline<'a> {
             has_started.then_some(Restart { nodes, how: *how, time_ns })
         };
         let mut restarts: Vec<Restart> = self.faults.iter().filter_map(restart).collect();
-        restarts.sort_by_key(|restart| restart.time_ns);
+        rashomon_checker::sort::by(&mut restarts, |restart| restart.time_ns);
         restarts
     }
 

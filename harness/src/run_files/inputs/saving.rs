@@ -128,7 +128,7 @@ fn read_programs(
     let mut supporting: Vec<_> = locate(&inputs.supporting_files, true).collect();
     let is_wanted = |path: &Path| listed.iter().any(|it| path.starts_with(it));
     // If a limit is reached, guessed files are dropped before listed ones.
-    supporting.sort_by_key(|(path, ..)| !is_wanted(path));
+    rashomon_checker::sort::by(&mut supporting, |(path, ..)| !is_wanted(path));
     let mut over_limit = None;
     for (path, given, is_supporting) in locate(&inputs.programs, false).chain(supporting) {
         if programs.iter().any(|it| it.path == path) {

@@ -57,7 +57,7 @@ impl Workspace {
             // A directory that still exists may hold other things, as `/tmp` does.
             workspace.moves.extend((!old.exists()).then(|| (text(old), text(&new))));
         }
-        workspace.moves.sort_by_key(|(old, _)| Reverse(old.len()));
+        rashomon_checker::sort::by(&mut workspace.moves, |(old, _)| Reverse(old.len()));
         for file in &manifest.files {
             workspace.write(&inputs_dir.join(&file.copy), &file.original(), false)?;
         }

@@ -83,7 +83,7 @@ pub(super) fn add_anomalies(counts: &mut Vec<AnomalyCount>, Judged { results, hi
         let Some(entry) = counts.iter_mut().find(|it| it.kind == kind) else { continue };
         entry.count += 1;
         if entry.example.is_none() && proof.len() > 1 {
-            proof.sort_by_key(|it| it.call());
+            rashomon_checker::sort::by(&mut proof, |operation| operation.call());
             proof.dedup_by_key(|it| it.id());
             entry.example = Some(Example {
                 seed: results.plan.seed,

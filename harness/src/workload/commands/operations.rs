@@ -146,7 +146,7 @@ impl CommandOperations {
         if let Some(problem) = self.problem.or(unflushed.map(|(name, _)| lost_operations(name))) {
             return Err(problem);
         }
-        self.lifetimes.sort_by_key(|it| it.0.start);
+        rashomon_checker::sort::by(&mut self.lifetimes, |lifetime| lifetime.0.start);
         let mut latest: Option<&(Range<i128>, Option<String>)> = None;
         for next in &self.lifetimes {
             let overlapped = latest.filter(|it| it.0.end > next.0.start);
@@ -159,7 +159,9 @@ impl CommandOperations {
             latest = overlapped.filter(|it| it.0.end > next.0.end).or(Some(next));
         }
         // At equal times, operations overlap.
-        self.events.sort_by_key(|(time, event)| (*time, event.kind != EventType::Invoke));
+        rashomon_checker::sort::by(&mut self.events, |(time, event)| {
+            (*time, event.kind != EventType::Invoke)
+        });
         let relative = |time: i128| u64::try_from(time - origin).unwrap_or(0);
         let events = self.events.into_iter();
         Ok(events.map(|(time, event)| Event { time: Some(relative(time)), ..event }).collect())

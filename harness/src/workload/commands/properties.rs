@@ -193,7 +193,9 @@ impl Properties {
     /// Returns the properties, with the worst status first.
     pub fn sorted(&self) -> Vec<&Property> {
         let mut properties = Vec::from_iter(self.0.values());
-        properties.sort_by_key(|it| (it.status(), it.failure.as_ref().map(|it| it.time_ns)));
+        rashomon_checker::sort::by(&mut properties, |it| {
+            (it.status(), it.failure.as_ref().map(|it| it.time_ns))
+        });
         properties
     }
 

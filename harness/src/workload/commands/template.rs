@@ -132,7 +132,7 @@ pub fn read_template(directory: &Path) -> Result<Vec<TestCommand>, String> {
             commands.push(TestCommand { name, kind, program, args: vec![], template, node: None });
         }
     }
-    commands.sort_by(|one, other| one.name.cmp(&other.name));
+    rashomon_checker::sort::with(&mut commands, |one, other| one.name.cmp(&other.name));
     if !commands.is_empty() {
         return Ok(commands);
     }

@@ -18,7 +18,7 @@ pub(crate) fn render_simulated_messages(
     let names: BTreeSet<&String> = messages.iter().flat_map(|it| [&it.from, &it.to]).collect();
     let mut names: Vec<&String> = names.into_iter().collect();
     // Sort by length first, so that n10 comes after n9.
-    names.sort_by_key(|name| (name.len(), *name));
+    rashomon_checker::sort::by(&mut names, |name| (name.len(), *name));
     let lane = |name: &String| names.iter().position(|it| *it == name);
     let mut rows: Vec<DiagramRow> = messages
         .iter()

@@ -177,7 +177,7 @@ impl Traces {
     pub fn merged(&self) -> Vec<&Event> {
         let mut events: Vec<&Event> = self.nodes.values().flatten().collect();
         // If one event happened before another, its clock has a smaller sum.
-        events.sort_by_key(|event| (clock_sum(event), event.node));
+        rashomon_checker::sort::by(&mut events, |event| (clock_sum(event), event.node));
         events
     }
 }

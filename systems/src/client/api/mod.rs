@@ -149,7 +149,7 @@ impl SharedMembership {
 /// Returns `endpoints` with `endpoint` added, ordered by node number.
 fn with_endpoint(endpoints: &Endpoints, endpoint: Endpoint) -> Endpoints {
     let mut all: Vec<Endpoint> = without_node(endpoints, endpoint.node).chain([endpoint]).collect();
-    all.sort_by_key(|endpoint| endpoint.node);
+    rashomon_checker::sort::by(&mut all, |endpoint| endpoint.node);
     all.into()
 }
 

@@ -210,7 +210,7 @@ pub(crate) fn debian_bin_dirs() -> Vec<PathBuf> {
     let dirs = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let mut dirs: Vec<PathBuf> = dirs.map(|entry| entry.path().join("bin")).collect();
     let number = |dir: &PathBuf| dir.parent()?.file_name()?.to_str()?.parse::<u32>().ok();
-    dirs.sort_by_key(|dir| std::cmp::Reverse(number(dir)));
+    rashomon_checker::sort::by(&mut dirs, |dir| std::cmp::Reverse(number(dir)));
     dirs
 }
 

@@ -59,7 +59,7 @@ impl Topology {
             let mut neighbours: Vec<u16> = (0..nodes).filter(|b| are_neighbours(a, *b)).collect();
             if self == Topology::Grid {
                 // Maelstrom lists the neighbours in a grid in the order below, above, right, left.
-                neighbours.sort_by_key(|b| Reverse((b.abs_diff(a), *b)));
+                rashomon_checker::sort::by(&mut neighbours, |b| Reverse((b.abs_diff(a), *b)));
             }
             neighbours.into_iter().map(id).collect()
         };

@@ -250,6 +250,6 @@ pub(crate) fn in_file_order<T>(
     tables: &BTreeMap<String, toml::Spanned<T>>,
 ) -> Vec<(&str, &toml::Spanned<T>)> {
     let mut entries: Vec<_> = tables.iter().map(|(name, table)| (&**name, table)).collect();
-    entries.sort_by_key(|(_, table)| table.span().start);
+    rashomon_checker::sort::by(&mut entries, |(_, table)| table.span().start);
     entries
 }

@@ -126,7 +126,9 @@ pub(crate) fn templates_of(
         }
     }
     // A mount hides what the image, or a mount above it, has at its target.
-    roots.sort_by_key(|(_, target)| target.max(&Path::new(TEMPLATES_DIRECTORY)).iter().count());
+    rashomon_checker::sort::by(&mut roots, |(_, target)| {
+        target.max(&Path::new(TEMPLATES_DIRECTORY)).iter().count()
+    });
     let mut sources: BTreeMap<PathBuf, PathBuf> = BTreeMap::new();
     for (source, target) in roots {
         if let Ok(below) = Path::new(TEMPLATES_DIRECTORY).strip_prefix(target) {

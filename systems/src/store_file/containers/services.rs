@@ -111,7 +111,7 @@ impl File {
         }
         let rank =
             |it: &Service| (it.is_setup, !clients.contains(&it.group), !faults.contains(&it.group));
-        project.services.sort_by_key(rank);
+        rashomon_checker::sort::by(&mut project.services, rank);
         let groups = project.services.chunk_by(|one, other| one.group == other.group);
         for replicas in groups.filter(|it| !it[0].is_setup) {
             let (service, clients) = (&replicas[0], clients.contains(&replicas[0].group));

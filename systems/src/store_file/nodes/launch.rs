@@ -90,7 +90,7 @@ impl StoreFileCluster {
                 .map(|(node, names)| (fixed(node).unwrap_or(address_of(node, endpoints)), names));
             // The first name of a line is the canonical one, which `hostname -f` prints.
             let own = own.map(|(address, mut names)| {
-                names.sort_by_key(|it| {
+                rashomon_checker::sort::by(&mut names, |it| {
                     !service
                         .hostname
                         .as_ref()

@@ -87,7 +87,7 @@ impl PropertyTally {
             ..it.clone()
         };
         let mut properties = Vec::from_iter(self.properties.values().map(complete));
-        properties.sort_by_key(|it| it.status);
+        rashomon_checker::sort::by(&mut properties, |property| property.status);
         properties
     }
 }

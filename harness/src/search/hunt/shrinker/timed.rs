@@ -15,7 +15,7 @@ const REPEATS_MAX: u64 = 4;
 pub(super) fn compact(original: &Timeline, steps: &[Step]) -> Timeline {
     let (background, mut sorted): (Vec<Step>, Vec<Step>) =
         steps.iter().cloned().partition(Step::is_background);
-    sorted.sort_by_key(Step::at);
+    rashomon_checker::sort::by(&mut sorted, Step::at);
     let mut steps = Vec::new();
     // `end` is when the steps so far end in the original schedule, and `cut` is the total idle time
     // removed so far.

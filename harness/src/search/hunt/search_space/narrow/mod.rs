@@ -102,7 +102,7 @@ impl Space {
             suspects(entry).for_each(|suspect| failures.entry(suspect).or_default().push(entry));
         }
         failures.retain(|condition, entries| {
-            entries.sort_by_key(|entry| suspects(entry).count());
+            rashomon_checker::sort::by(entries, |entry| suspects(entry).count());
             let is_cause = suspects(entries[0]).count() == 1;
             let is_users_choice = *condition == Condition::Store(&self.targets[0].store);
             entries.len() >= FAILURES_BEFORE_DROPPING && is_cause && !is_users_choice
