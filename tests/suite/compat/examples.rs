@@ -1,5 +1,5 @@
-//! The store files among each release's examples still load. `cargo test` compiles its Rust
-//! examples as the targets `compat_examples*`.
+//! The store files among each release's examples still load. `examples/RELEASE` has those that
+//! the release added or changed. `.ci/semver examples` compiles its Rust examples.
 
 use rashomon_harness::plan::Request;
 
@@ -8,8 +8,11 @@ use super::{assert_no_failures, data, files_below};
 #[test]
 fn released_store_files_can_be_planned() {
     let mut files = files_below(&data("examples"));
-    files.retain(|path| path.extension().is_some_and(|it| it == "toml"));
-    assert!(files.len() >= 9, "{files:?}");
+    files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
+    assert!(files.len() >= 14, "{files:?}");
+    if !cfg!(feature = "tls") {
+        files.retain(|path| !path.ends_with("vault/store.toml"));
+    }
     let plan = |path: &str| -> Result<(), Box<dyn std::error::Error>> {
         Request::default().plan(&*rashomon_systems::find(path)?)?;
         Ok(())

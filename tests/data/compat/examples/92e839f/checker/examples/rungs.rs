@@ -1,1 +1,0 @@
-../../../checker/examples/rungs.rs

@@ -1,1 +1,0 @@
-../../../../../checker/tests/consistency/rungs/atomicity.rs

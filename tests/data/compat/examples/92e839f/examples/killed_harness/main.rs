@@ -1,1 +1,0 @@
-../../../examples/killed_harness/main.rs

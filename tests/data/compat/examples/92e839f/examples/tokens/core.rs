@@ -1,1 +1,0 @@
-../../../examples/tokens/core.rs

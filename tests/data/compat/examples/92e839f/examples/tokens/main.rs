@@ -1,1 +1,0 @@
-../../../examples/tokens/main.rs
