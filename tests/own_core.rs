@@ -2,7 +2,7 @@
 //! does not use the standard test harness, because the nodes are started from this same binary.
 
 #[path = "../examples/primary_backup.rs"]
-#[allow(dead_code, reason = "tests/suite/primary_backup.rs uses the rest")]
+#[allow(dead_code, reason = "tests/suite/simulation/primary_backup.rs uses the rest")]
 mod example;
 
 use rashomon_harness::results::VerdictKind;

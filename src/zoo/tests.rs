@@ -99,7 +99,7 @@ fn mutants_are_caught_from_the_client_history() {
     let shown = all_planted_bugs().filter(|(_, mutant)| is_shown(mutant.shows));
     let mut quick: Vec<_> =
         shown.filter(|(_, mutant)| !HARD_TO_FIND_BUGS.contains(&mutant.name)).collect();
-    if cfg!(debug_assertions) {
+    if !rashomon_prerequisite::IS_SLOW_TIER {
         quick.retain(|(_, mutant)| EASIEST_BUGS.contains(&mutant.name));
         assert_eq!(quick.len(), EASIEST_BUGS.len());
     }
@@ -172,7 +172,7 @@ fn catalogue_in_the_docs_matches_the_code() {
 /// `--until-violation` and `check --follow` stop at the first definite violation, so later events
 /// must never make such a history valid again.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn definite_violation_in_a_prefix_is_a_violation_of_the_whole_run() {
     let (mut early, mut late) = (0, 0);
     for (store, mutant) in all_planted_bugs() {

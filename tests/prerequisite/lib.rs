@@ -1,5 +1,5 @@
-//! Reports test prerequisites that this machine lacks. Every test that can skip itself calls
-//! [`missing`].
+//! Decides how much the tests run: their tier, and the prerequisites that this machine lacks. Every
+//! test that can skip itself calls [`missing`].
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -8,6 +8,10 @@ use std::{env, thread};
 
 /// If this variable is set, as `.ci/run` does, a missing prerequisite fails the test.
 pub const REQUIRED: &str = "RASHOMON_REQUIRE_PREREQUISITES";
+
+/// Whether tests run all their seeds and random cases, rather than a share of them. `.ci/slow` sets
+/// this variable when it compiles the tests.
+pub const IS_SLOW_TIER: bool = option_env!("RASHOMON_SLOW_TIER").is_some();
 
 /// Reports that the current test, or a part of it, cannot run for this `reason`.
 ///

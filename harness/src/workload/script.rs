@@ -69,7 +69,7 @@ const NO_BURSTS: (usize, u64) = (1, 1);
 impl Script {
     /// Creates a script by sorting `operations` by time. The sort is stable.
     pub fn new(mut operations: Vec<Planned>) -> Self {
-        rashomon_checker::sort::by(&mut operations, |planned| planned.at);
+        operations.sort_by_key(|planned| planned.at);
         Script { operations: operations.into(), pool: None }
     }
 

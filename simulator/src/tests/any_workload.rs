@@ -47,7 +47,7 @@ fn unspecified_parameters_vary_and_round_trip_through_toml() {
 #[test]
 fn correct_stores_have_no_violations() {
     for store in ["raft", "paxos", "eventual", "single"] {
-        for seed in 1..=if cfg!(debug_assertions) { 15 } else { 500 } {
+        for seed in 1..=if rashomon_prerequisite::IS_SLOW_TIER { 500 } else { 15 } {
             let run = run_seed(&any_settings(store, None), seed, RecordOptions::NOTHING)
                 .expect("the run completes");
             let results = run.judged.results;
@@ -64,7 +64,7 @@ fn correct_stores_have_no_violations() {
 /// Regression test. Freshly restarted nodes may agree with each other while they still lack data
 /// that they will serve shortly afterwards.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn killing_all_nodes_at_the_end_causes_no_false_violation() {
     for store in ["raft:reads=local", "raft:reads=lease", "paxos", "eventual"] {
         let settings = Settings {

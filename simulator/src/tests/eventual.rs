@@ -21,7 +21,7 @@ fn eventual_settings(store: &str, workload_name: &str, nemesis: &str) -> Setting
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn every_variant_satisfies_its_guarantees_and_converges() {
     let all = &["register", "delete", "set", "counter"][..];
     // Sets and counters never return concurrent versions (siblings), so test that setting only with
@@ -203,7 +203,7 @@ fn violated_guarantees(run: &CheckedRun) -> Vec<&str> {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn planted_bugs_violate_their_guarantee_and_harmless_mutations_do_not() {
     for mutant in mutants::table() {
         let settings = settings_that_expose(mutant);

@@ -187,7 +187,7 @@ fn every_cut_is_consistent_and_includes_messages_in_flight() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 fn snapshots_and_traces_do_not_affect_a_run() {
     for store in ["raft", "paxos", "eventual:siblings"] {
         let settings = settings(workload("register"), "all", None);

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+    #[ignore = "slow tier"]
     fn endless_steps_and_livelocks_are_reported_as_violations() {
         for (mode, invariant, words) in [
             (
@@ -241,7 +241,7 @@ mod tests {
     /// On slow links, virtual time advances during a message storm, so it does not count as a
     /// livelock.
     #[test]
-    #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+    #[ignore = "slow tier"]
     fn run_with_unbounded_queue_growth_is_unknown() {
         let scenario = "store = 'storm'\nworkload = 'register'\nnodes = 2\nseed = 1\ntime_limit = '60s'\n\
                         operation_timeout = '1s'\noperations = 'at 0s client 0 read x'\nclimate.latency = '1s..2s'";

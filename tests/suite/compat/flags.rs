@@ -128,18 +128,58 @@ fn probes() -> Vec<String> {
     probes
 }
 
+/// Probes of one command that can share a launch of the binary, because their flags differ.
+struct Batch<'a> {
+    command: &'a str,
+    /// Each flag with its value.
+    flags: Vec<&'a str>,
+}
+
+fn batches(probes: &[String]) -> Vec<Batch<'_>> {
+    let mut batches: Vec<Batch<'_>> = Vec::new();
+    for words in probes {
+        let (command, flag) = words.split_at(words.find(" -").unwrap_or(words.len()));
+        let name = flag.split_whitespace().next();
+        // A short flag would repeat its long form.
+        let is_long = |flag: &str| flag.starts_with(" --");
+        let fits = |other: &&str| {
+            other.split_whitespace().next() != name && is_long(other) == is_long(flag)
+        };
+        let has_room =
+            |batch: &&mut Batch<'_>| batch.command == command && batch.flags.iter().all(fits);
+        match batches.iter_mut().find(has_room) {
+            Some(batch) => batch.flags.push(flag),
+            None => batches.push(Batch { command, flags: vec![flag] }),
+        }
+    }
+    batches
+}
+
+/// Describes each of `flags` that `command` rejects by itself. Two names of one flag are rejected
+/// together, so a rejected list is halved.
+fn rejected(workspace: &Workspace, command: &str, flags: &[&str]) -> Vec<String> {
+    let words = format!("{command}{}", flags.concat());
+    let output = probe(workspace, &words);
+    if output.status.success() {
+        return Vec::new();
+    }
+    if flags.len() == 1 {
+        return vec![format!("rashomon {words}\n{}", String::from_utf8_lossy(&output.stderr))];
+    }
+    let (first, second) = flags.split_at(flags.len() / 2);
+    [rejected(workspace, command, first), rejected(workspace, command, second)].concat()
+}
+
 #[test]
 fn every_subcommand_flag_and_value_is_accepted() {
     let (workspace, probes) = (Workspace::new(), probes());
     for known in ["node --config name", "sim --keep-going ", "list bugs", "test --workload watch"] {
         assert!(probes.iter().any(|it| it == known), "help.txt was misread: {known:?} is missing");
     }
-    let failure = |words: &String| {
-        let output = probe(&workspace, words);
-        (!output.status.success())
-            .then(|| format!("rashomon {words}\n{}", String::from_utf8_lossy(&output.stderr)))
-    };
-    assert_no_failures(&probes.iter().filter_map(failure).collect::<Vec<_>>());
+    let batches = batches(&probes);
+    let failures =
+        batches.iter().flat_map(|batch| rejected(&workspace, batch.command, &batch.flags));
+    assert_no_failures(&failures.collect::<Vec<_>>());
     // The parser accepts any workload, because a store file may define it.
     for workload in probes.iter().filter_map(|it| it.strip_prefix("test --workload ")) {
         assert!(workload.parse::<WorkloadName>().is_ok(), "{workload}");
@@ -154,6 +194,10 @@ fn a_probe_fails_for_an_unknown_subcommand_flag_or_value() {
     {
         assert_eq!(probe(&workspace, words).status.code(), Some(2), "rashomon {words}");
     }
+    let failures =
+        rejected(&workspace, "test", &[" --absent", " --json", " --seed 1", " --seed 2"]);
+    assert_eq!(failures.len(), 1, "{failures:?}");
+    assert!(failures[0].starts_with("rashomon test --absent\n"), "{failures:?}");
 }
 
 #[test]

@@ -25,11 +25,10 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 use std::{env, fs};
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, TestDir, python, search_path};
 
 /// The commit of each release, oldest first.
 const RELEASES: [&str; 4] = ["92e839f", "41b64f6", "d8b315d", "eff7e0c"];
@@ -65,14 +64,6 @@ fn recording_binary() -> Option<PathBuf> {
     Some(fs::canonicalize(path).expect("RASHOMON_COMPAT_RECORD is the path of a binary"))
 }
 
-/// Path of the real Python interpreter. `python3` on the `PATH` may be a wrapper that starts
-/// slowly.
-static PYTHON: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
-    let script = "import sys; print(sys.executable)";
-    let output = Command::new("python3").args(["-c", script]).output().ok()?;
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().into())
-});
-
 /// Returns `true`, and reports the skip, if `command` needs Python and there is none.
 fn lacks_python(command: &str) -> bool {
     let needs_python = [
@@ -84,13 +75,9 @@ fn lacks_python(command: &str) -> bool {
         "echo.py",
         "/maelstrom-echo",
     ];
-    let lacks = (!command.starts_with("rashomon check") || command.contains("python3"))
+    (!command.starts_with("rashomon check") || command.contains("python3"))
         && needs_python.iter().any(|name| command.contains(name))
-        && PYTHON.is_none();
-    if lacks {
-        rashomon_prerequisite::missing("python3 is not installed");
-    }
-    lacks
+        && python().is_none()
 }
 
 /// A temporary copy of the releases' stored files, in which shell commands can call `rashomon`.
@@ -119,10 +106,7 @@ impl Workspace {
         let bin = dir.path().join("bin");
         fs::create_dir(&bin).expect("the directory is writable");
         symlink(binary, bin.join("rashomon")).expect("the directory is writable");
-        if let Some(python) = &*PYTHON {
-            symlink(python, bin.join("python3")).expect("the directory is writable");
-        }
-        let inherited = env::var_os("PATH").unwrap_or_default();
+        let inherited = search_path();
         let search_path = env::join_paths([bin].into_iter().chain(env::split_paths(&inherited)));
         Workspace { dir, search_path: search_path.expect("no directory name contains a colon") }
     }

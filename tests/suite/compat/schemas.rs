@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -136,7 +137,8 @@ fn compare(old: &Value, new: &Value) -> Result<(), String> {
 
 #[test]
 fn accept_everything_that_released_schemas_accepted() {
-    let current = rashomon::schema::all();
+    // Another test checks that these files are current.
+    let current = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/schemas");
     let (mut compared, mut failures) = (0, Vec::new());
     // The first two releases had no schemas.
     for release in &RELEASES[2..] {
@@ -144,9 +146,9 @@ fn accept_everything_that_released_schemas_accepted() {
             let path = file.expect("a readable directory").path();
             let name = path.file_stem().and_then(|it| it.to_str()).expect("a file name");
             let old = serde_json::from_str(&read(&path)).expect("valid JSON");
-            let result = match current.iter().find(|(known, _)| *known == name) {
-                Some((_, new)) => compare(&old, new),
-                None => Err(" was removed".to_owned()),
+            let result = match fs::read(current.join(format!("{name}.json"))) {
+                Ok(new) => compare(&old, &serde_json::from_slice(&new).expect("valid JSON")),
+                Err(_) => Err(" was removed".to_owned()),
             };
             failures.extend(result.err().map(|error| format!("{release}: {name}{error}")));
             compared += 1;

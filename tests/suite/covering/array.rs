@@ -35,6 +35,21 @@ pub(super) struct Cell {
 }
 
 impl Cell {
+    /// Returns a cell outside the array, with these `values`, as in `fault=kill bug=none`. Every
+    /// other dimension has its first value.
+    pub(super) fn with(number: usize, values: &str) -> Self {
+        let mut row = vec![0; DIMENSIONS.len()];
+        // Without the feature, the dimension `tls` has a single value.
+        let is_available = |word: &&str| cfg!(feature = "tls") || *word != "tls=yes";
+        for word in values.split_whitespace().filter(is_available) {
+            let (name, value) = word.split_once('=').expect("NAME=VALUE");
+            let dimension = position(name);
+            let selected = values_named(&DIMENSIONS[dimension].values, value);
+            row[dimension] = selected.trailing_zeros() as usize;
+        }
+        Cell { number, row }
+    }
+
     pub(super) fn get(&self, name: &str) -> &'static str {
         let dimension = position(name);
         &DIMENSIONS[dimension].values[self.row[dimension]]
@@ -126,28 +141,4 @@ pub(super) fn required() -> Vec<Pattern> {
     pairs.sort_by_key(|(count, _)| Reverse(*count));
     let combinations = dimensions::required_combinations();
     combinations.iter().map(|it| pattern(it)).chain(pairs.into_iter().map(|it| it.1)).collect()
-}
-
-/// Returns `count` cells that have as many different values as possible. Hunts are slow and
-/// refusals test little, so there is only one hunt, and a few cells have an obstacle.
-pub(super) fn slice(count: usize) -> Vec<&'static Cell> {
-    let (mut chosen, mut seen) = (Vec::<&Cell>::new(), BTreeSet::new());
-    let values = |cell: &'static Cell| cell.row.iter().copied().enumerate();
-    let (hunt, masks) = (pattern("command=hunt"), masks());
-    let [has_commands, obstacles @ .., has_bug] = &masks[..] else { panic!("too few masks") };
-    for turn in 0..count {
-        let fits = |cell: &&Cell| {
-            let has_obstacle = obstacles.iter().any(|it| matches(&cell.row, it));
-            has_obstacle == (turn % 6 == 5)
-                && matches(&cell.row, has_bug) == (turn % 3 == 1)
-                && matches(&cell.row, has_commands) == (turn % 4 == 2)
-                && matches(&cell.row, &hunt) == (turn == 0)
-        };
-        let novelty = |cell: &&'static Cell| values(cell).filter(|it| !seen.contains(it)).count();
-        let cell =
-            CELLS.iter().filter(fits).max_by_key(novelty).expect("the array has such a cell");
-        seen.extend(values(cell));
-        chosen.push(cell);
-    }
-    chosen
 }

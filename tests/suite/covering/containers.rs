@@ -106,7 +106,7 @@ fn run(programs: &Programs, prefix: &str, store: &str) -> (CommandOutput, TestDi
 
 #[test]
 fn services_run_as_in_docker_and_leave_the_mounted_files_unchanged() {
-    let Some(programs) = Programs::new(env!("CARGO_BIN_EXE_rashomon").as_ref()) else { return };
+    let Some(programs) = Programs::shared() else { return };
     if !is_root() || !["/usr/bin/newuidmap", "/etc/subuid"].iter().all(|it| Path::new(it).exists())
     {
         return rashomon_prerequisite::missing("needs root and the package uidmap");
@@ -134,7 +134,7 @@ fn services_run_as_in_docker_and_leave_the_mounted_files_unchanged() {
 
 #[test]
 fn roles_get_variables_mounts_and_host_names_with_or_without_an_image() {
-    let Some(programs) = Programs::new(env!("CARGO_BIN_EXE_rashomon").as_ref()) else { return };
+    let Some(programs) = Programs::shared() else { return };
     let script = "echo $A $B $(cat /etc/new/file /proc/sys/kernel/hostname) {hostname}; echo x >/etc/new/file";
     let image = format!("image = {:?}", programs.image());
     for keys in [
@@ -160,7 +160,7 @@ fn roles_get_variables_mounts_and_host_names_with_or_without_an_image() {
 
 #[test]
 fn a_compose_file_alone_runs_the_template_inside_its_service() {
-    let Some(programs) = Programs::new(env!("CARGO_BIN_EXE_rashomon").as_ref()) else { return };
+    let Some(programs) = Programs::shared() else { return };
     let compose = r#"
 services:
   db: {image: IMAGE, entrypoint: [sleep, "1000"]}

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `dimensions`, `faults` | what varies, and which combinations cannot work |
 //! | `generator`, `array` | the cells |
+//! | `slice` | the cells that `cargo test` runs |
 //! | `store`, `commands` | running a cell; the store's Python sources are in `store/` |
 //! | `rules`, `oracle`, `reports` | what every cell must satisfy |
 //! | `containers` | the details of images and Compose files, with the same store |
@@ -17,10 +18,10 @@ mod generator;
 mod oracle;
 mod reports;
 mod rules;
+mod slice;
 mod store;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Instant;
 use std::{env, thread};
@@ -31,7 +32,7 @@ use rules::Outcome;
 use store::Programs;
 
 /// Selects the cells to run: `all`, or numbers, ranges and conditions, as in `7,20..30` or
-/// `fault=kill|pause bug=none`. Default: a slice.
+/// `fault=kill|pause bug=none`. Default: `all`.
 const SELECTION: &str = "RASHOMON_CELLS";
 /// Names the binary to test. Default: the one that Cargo built.
 const BINARY: &str = "RASHOMON_CELLS_BINARY";
@@ -40,28 +41,20 @@ const KEEP: &str = "RASHOMON_CELLS_KEEP";
 /// Sets the number of cells that run at once.
 const JOBS: &str = "RASHOMON_CELLS_JOBS";
 
-const SLICE_CELLS: usize = 18;
+/// The percentage of the testable cells with a correct store that must be VALID.
+const VALID_PERCENT_MIN: usize = 60;
+/// The percentage of the testable cells with a bug that must show it.
+const SHOWN_PERCENT_MIN: usize = 20;
 /// A cell mostly waits, so several can share a CPU.
 const JOBS_PER_CPU: usize = 3;
 const JOBS_MAX: usize = 16;
 
 #[test]
+#[ignore = "slow tier: .ci/slow array"]
 fn cells_satisfy_the_rules() {
-    check_cells(env::var(SELECTION).ok().as_deref());
-}
-
-#[test]
-#[ignore = "takes ten minutes: .ci/slow array"]
-fn whole_array_satisfies_the_rules() {
-    check_cells(Some("all"));
-}
-
-fn check_cells(selection: Option<&str>) {
-    let binary = env::var_os(BINARY).unwrap_or(env!("CARGO_BIN_EXE_rashomon").into());
-    let Some(programs) = Programs::new(&PathBuf::from(binary).canonicalize().unwrap()) else {
-        return;
-    };
-    let mut cells = selection.map_or_else(|| array::slice(SLICE_CELLS), select);
+    let Some(programs) = Programs::shared() else { return };
+    let selection = env::var(SELECTION).unwrap_or_else(|_| "all".to_owned());
+    let mut cells = select(&selection);
     assert!(!cells.is_empty(), "{SELECTION} selects none of the {} cells", CELLS.len());
     if !store::is_root() {
         rashomon_prerequisite::missing("the cells with user=root need root");
@@ -71,19 +64,16 @@ fn check_cells(selection: Option<&str>) {
     let failed = outcomes.iter().filter(|(_, outcome)| !outcome.failures.is_empty());
     let mut failures: Vec<String> = failed
         .map(|(cell, outcome)| {
-            let command =
-                format!("{SELECTION}={} cargo test --test suite covering::cells", cell.number);
+            let command = format!(
+                "{SELECTION}={} cargo test --test suite covering::cells -- --ignored",
+                cell.number
+            );
             format!("FAILED {cell}\nrepeat: {command}\n{}", outcome.failures.join("\n"))
         })
         .collect();
-    match selection {
-        // The slice is too small for a share to be reliable on a busy machine.
-        None => failures.extend(too_little_evidence(&outcomes, [1, 1])),
-        Some("all") => {
-            failures.extend(too_little_evidence(&outcomes, [60, 20]));
-            failures.extend(values_without_evidence(&outcomes));
-        }
-        Some(_) => {}
+    if selection == "all" {
+        failures.extend(too_little_evidence(&outcomes));
+        failures.extend(values_without_evidence(&outcomes));
     }
     let (count, total) = (failures.len(), cells.len());
     assert!(failures.is_empty(), "{}\n{count} failures in {total} cells", failures.join("\n\n"));
@@ -107,6 +97,15 @@ fn select(selection: &str) -> Vec<&'static Cell> {
         .collect()
 }
 
+/// Runs `cell`, and reports a panic as one of its failures.
+fn run_cell(cell: &Cell, programs: &Programs) -> Outcome {
+    let outcome = catch_unwind(AssertUnwindSafe(|| rules::run_cell(cell, programs)));
+    outcome.unwrap_or_else(|panic| {
+        let message = panic.downcast_ref::<String>().map_or("a panic", String::as_str);
+        Outcome { failures: vec![message.to_owned()], ..Outcome::default() }
+    })
+}
+
 fn run_all<'a>(cells: &[&'a Cell], programs: &Programs) -> Vec<(&'a Cell, Outcome)> {
     let cpus = thread::available_parallelism().map_or(1, usize::from);
     let jobs = env::var(JOBS).map(|it| it.parse().expect("a number of jobs"));
@@ -115,11 +114,7 @@ fn run_all<'a>(cells: &[&'a Cell], programs: &Programs) -> Vec<(&'a Cell, Outcom
     let work = || {
         while let Some(cell) = next() {
             let started = Instant::now();
-            let outcome = catch_unwind(AssertUnwindSafe(|| rules::run_cell(cell, programs)));
-            let outcome = outcome.unwrap_or_else(|panic| {
-                let message = panic.downcast_ref::<String>().map_or("a panic", String::as_str);
-                Outcome { failures: vec![message.to_owned()], ..Outcome::default() }
-            });
+            let outcome = run_cell(cell, programs);
             let status = if outcome.failures.is_empty() { "passed" } else { "failed" };
             println!("{status} in {:.1?}, {cell}\n   {}", started.elapsed(), outcome.summary);
             outcomes.lock().unwrap().push((cell, outcome));
@@ -142,10 +137,12 @@ fn evidence(outcomes: &[(&Cell, Outcome)], pattern: &str) -> Vec<bool> {
     cells.map(|(cell, it)| if cell.is("bug=none") { it.is_valid } else { it.shows_bug }).collect()
 }
 
-/// UNKNOWN breaks no rule, so this check keeps the array from passing without verdicts. `valid`
-/// and `shown` are the required percentages of correct cells and of cells with a bug.
-fn too_little_evidence(outcomes: &[(&Cell, Outcome)], [valid, shown]: [usize; 2]) -> Vec<String> {
-    let kinds = [("bug=none", "were VALID", valid), ("bug=!none", "showed their bug", shown)];
+/// UNKNOWN breaks no rule, so this check keeps the array from passing without verdicts.
+fn too_little_evidence(outcomes: &[(&Cell, Outcome)]) -> Vec<String> {
+    let kinds = [
+        ("bug=none", "were VALID", VALID_PERCENT_MIN),
+        ("bug=!none", "showed their bug", SHOWN_PERCENT_MIN),
+    ];
     let shortfall = |(pattern, what, percent): (&str, &str, usize)| {
         let evidence = evidence(outcomes, pattern);
         let count = evidence.iter().filter(|it| **it).count();

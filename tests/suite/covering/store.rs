@@ -6,13 +6,13 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::OnceLock;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
 use rashomon_harness::workload::{self, WorkloadName};
 
 use super::array::Cell;
-use crate::certificates;
 use crate::support::TestDir;
+use crate::support::certificates;
 
 pub(super) const SOURCES: [(&str, &str); 7] = [
     ("client.py", include_str!("store/client.py")),
@@ -35,8 +35,22 @@ pub(super) struct Programs {
 }
 
 impl Programs {
-    /// Returns `None` if a prerequisite is missing.
-    pub(super) fn new(binary: &Path) -> Option<Self> {
+    /// Returns the programs, or `None` if a prerequisite is missing. Tests that run at the same
+    /// time share them, and the last of these tests removes their directory.
+    pub(super) fn shared() -> Option<Arc<Self>> {
+        static SHARED: Mutex<Weak<Programs>> = Mutex::new(Weak::new());
+        let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(programs) = shared.upgrade() {
+            return Some(programs);
+        }
+        let binary = std::env::var_os(super::BINARY);
+        let binary = binary.unwrap_or(env!("CARGO_BIN_EXE_rashomon").into());
+        let programs = Arc::new(Self::new(&fs::canonicalize(binary).expect("the binary exists"))?);
+        *shared = Arc::downgrade(&programs);
+        Some(programs)
+    }
+
+    fn new(binary: &Path) -> Option<Self> {
         let directory = TestDir::new();
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
         let rashomon = directory.path().join("rashomon");

@@ -20,7 +20,7 @@ use rashomon_stores::catalogue::{Mutant, Store};
 use serde_json::Value;
 
 /// Whether tests run their cheap form, as they do in the fast tier.
-const IS_QUICK: bool = cfg!(debug_assertions);
+const IS_QUICK: bool = !rashomon_prerequisite::IS_SLOW_TIER;
 
 /// Returns every planted bug, in an order that mixes the stores, so that a quick test can stop
 /// early.

@@ -172,7 +172,7 @@ fn every_route_gives_the_same_report_for_every_workload() {
 fn every_route_gives_the_same_report_for_weak_guarantees_and_planted_bugs() {
     let (mut weak, mut violating) = (0, 0);
     // Every third workload still includes an object, a collection and transactions.
-    for workload in WorkloadName::all().step_by(if cfg!(debug_assertions) { 3 } else { 1 }) {
+    for workload in WorkloadName::all().step_by(if super::IS_QUICK { 3 } else { 1 }) {
         let dir = TestDir::new();
         if simulate(&dir, workload, "--store eventual --nemesis partition --seed 1") == Some(0) {
             assert_eq!(assert_routes_agree(&dir, &format!("eventual, {workload}")), "valid");

@@ -135,7 +135,7 @@ async fn run_with_hung_call(call: CallKind) -> (Result<Option<Recovery>, RunErro
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+#[ignore = "slow tier"]
 async fn a_run_ends_even_if_a_call_never_returns() {
     for call in [CallKind::Start, CallKind::Action] {
         let (ended, ..) = run_with_hung_call(call).await;

@@ -1,0 +1,18 @@
+//! Tests that faults are injected, take effect and are healed on real processes.
+
+mod disks;
+#[cfg(target_os = "linux")]
+mod durability;
+mod elections;
+mod fault_options;
+mod heal;
+mod members;
+mod node_failures;
+mod node_names;
+mod overlapping_faults;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod power_loss;
+mod sequences;
+mod ssh;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod supervisor;

@@ -1,0 +1,17 @@
+//! Tests of users' own stores: store files, test commands and Rust libraries.
+
+mod client_errors;
+#[cfg(target_os = "linux")]
+mod confinement;
+mod custom_workloads;
+mod embedded;
+mod retries;
+mod saved_inputs;
+mod setup_errors;
+pub(crate) mod store_files;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod test_commands;
+#[cfg(all(target_os = "linux", feature = "tls"))]
+mod tls;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod topologies;

@@ -1,0 +1,102 @@
+//! Tests that setup problems exit with 2 or 4, and never look like a violation. These tests need
+//! Python.
+
+use std::net::TcpListener;
+
+use rashomon_harness::guarantees::Status;
+use rashomon_harness::results::Results;
+use rashomon_harness::run::run_dir::RunDir;
+
+use crate::support::{CommandOutput, TestDir};
+
+/// Runs a workload with a client program that keeps the data itself.
+fn test(dir: &TestDir, client: &str, workload: &str) -> CommandOutput {
+    let node = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = node.local_addr().expect("an address");
+    dir.write("client.py", client);
+    dir.write("store.toml", format!("nodes = ['{address}']\nclient = 'python3 client.py'"));
+    let words =
+        "test --store store.toml --time-limit 4s --rate 100 --concurrency 1 --seed 1 --workload";
+    dir.rashomon(&words.split(' ').chain([workload]).collect::<Vec<_>>())
+}
+
+#[test]
+fn a_client_that_lacks_the_operations_of_the_workload_is_a_setup_error() {
+    let client = r#"
+import sys
+for line in sys.stdin:
+    print('{"type":"fail","error":"unknown operation"}', flush=True)
+"#;
+    let run = test(&TestDir::new(), client, "queue");
+    assert_eq!(run.code(), Some(4), "{}", run.full_output());
+    let message = "the workload needs `drain`, which never succeeds: unknown operation";
+    assert!(run.stderr.contains(message), "{}", run.full_output());
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn data_left_by_the_smoke_test_causes_no_false_violation() {
+    let dir = TestDir::new();
+    // `watch` runs twice, so that the second run also sees the events of the first.
+    for workload in ["bank", "queue", "log", "lease", "watch", "watch"] {
+        let run = test(&dir, include_str!("../nodes/collections.py"), workload);
+        let case = format!("{workload}: {}", run.full_output());
+        let results = Results::read(&RunDir::open(dir.latest_run())).unwrap().expect(&case);
+        // On a busy machine, only the final reads may succeed. They still see all the data.
+        assert_eq!(run.code(), Some(if results.untested { 3 } else { 0 }), "{case}");
+        let claimed = || results.checked_guarantees().filter(|row| row.given);
+        assert!(claimed().all(|row| row.verdict == Status::Held), "{case}");
+        assert!(claimed().any(|row| row.tested > Some(0)), "{case}");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn forbidden_user_namespaces_are_an_infrastructure_error_with_a_hint() {
+    let dir = TestDir::new();
+    dir.write("store.toml", "start = 'true'\nclient = 'true'");
+    for command in
+        ["test --store store.toml", "compare store.toml raft", "doctor --store store.toml"]
+    {
+        // Forbid new user namespaces. The limit is set inside a private namespace, so it does not
+        // affect the rest of the machine.
+        let script =
+            format!("echo 0 > /proc/sys/user/max_user_namespaces && exec \"$0\" {command}");
+        let mut unshare = std::process::Command::new("unshare");
+        let run = dir
+            .spawn(unshare.args(["-r", "sh", "-c", &script, env!("CARGO_BIN_EXE_rashomon")]))
+            .finish();
+        assert_eq!(run.code(), Some(4), "{}", run.full_output());
+        assert!(run.full_output().contains("user.max_user_namespaces"), "{}", run.full_output());
+    }
+}
+
+/// Runs a hunt of a store file with `settings`, which can use the templates of `rashomon init`.
+#[cfg(target_os = "linux")]
+fn hunt(dir: &TestDir, settings: &str, budget: &str) -> (CommandOutput, serde_json::Value) {
+    dir.write("store.py", include_str!("../../../examples/your-store/store.py"));
+    dir.write("client.py", include_str!("../../../examples/your-store/client.py"));
+    dir.write("store.toml", format!("{settings}\nguarantees = 'no-values-from-nowhere'"));
+    let words = "hunt --store store.toml --jobs 1 --seed 1 --out out --json --time-budget";
+    let run = dir.rashomon(&words.split(' ').chain([budget]).collect::<Vec<_>>());
+    let summary = serde_json::from_str(&run.stdout).expect(&run.stderr);
+    (run, summary)
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "slow tier"]
+fn a_hunt_skips_the_workloads_that_the_client_does_not_implement() {
+    let dir = TestDir::new();
+    let settings = "start = 'python3 store.py {address} {nodes}'\n\
+                    client = 'python3 client.py {address}'";
+    let (run, summary) = hunt(&dir, settings, "1s");
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert_eq!(run.stderr.matches("note: not testing the workloads").count(), 1, "{}", run.stderr);
+    let untested = summary["coverage"]["untested"]["workloads"].as_array().unwrap();
+    assert!(untested.contains(&"list-append".into()), "{summary}");
+
+    let test = dir.rashomon(&["test", "--store", "store.toml", "--workload", "set"]);
+    assert_eq!(test.code(), Some(4), "{}", test.full_output());
+    assert!(test.stderr.contains("there is no operation add"), "{}", test.full_output());
+}

@@ -1,0 +1,176 @@
+//! End-to-end tests of `rashomon campaign` and `rashomon merge`.
+
+use std::fs;
+#[cfg(target_os = "linux")]
+use std::thread;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::support::{CommandOutput, TestDir};
+
+/// A campaign of short simulated runs on two stores, one of which has a planted bug.
+const CAMPAIGN: &[&str] = &[
+    "campaign",
+    "--sim",
+    "--store=raft,paxos",
+    "--bug=stale-read",
+    "--seeds=1..8",
+    "--time-limit=4s",
+    "--rate=50",
+];
+
+fn campaign(dir: &TestDir, more: &[&str]) -> CommandOutput {
+    dir.rashomon(&[CAMPAIGN, more].concat())
+}
+
+fn json(run: &CommandOutput) -> Value {
+    serde_json::from_str(&run.stdout).unwrap_or_else(|_| panic!("no JSON\n{}", run.full_output()))
+}
+
+/// A campaign that is killed and resumed ends with the same summary as an uninterrupted one. So do
+/// merged shards.
+#[test]
+#[ignore = "slow tier"]
+fn resumed_and_sharded_campaigns_match_an_uninterrupted_one() {
+    let dir = TestDir::new();
+    let whole = campaign(&dir, &["--out=whole", "--json", "--junit=whole.xml"]);
+    assert_eq!(whole.code(), Some(1), "{}", whole.full_output());
+    let summary = json(&whole);
+    assert_eq!((&summary["verdict"], &summary["planned"]), (&"violation".into(), &16.into()));
+    let kinds = summary["kinds"].as_array().expect("a list");
+    assert!(kinds.iter().all(|kind| kind["system"] == "raft with stale-read"), "{summary}");
+    let first = &kinds[0]["first"];
+    let page = format!("whole/{}/report.html", first["run"].as_str().expect("a run directory"));
+    assert!(dir.path().join(page).is_file(), "{summary}");
+    let again = first["command"].as_str().expect("a command").split(' ').skip(1);
+    assert_eq!(dir.rashomon(&again.collect::<Vec<_>>()).code(), Some(1));
+    let xml = fs::read_to_string(dir.path().join("whole.xml")).expect("the file exists");
+    assert!(xml.contains("tests=\"16\"") && xml.contains("name=\"paxos\" tests=\"8\""), "{xml}");
+
+    let log = dir.path().join("killed/runs.jsonl");
+    let running = dir.start(&[CAMPAIGN, &["--out=killed"]].concat());
+    while fs::read_to_string(&log).map_or(0, |text| text.lines().count()) < 2 {
+        thread::sleep(Duration::from_millis(5));
+    }
+    running.signal("KILL");
+    running.finish();
+    let before_kill = fs::read_to_string(&log).expect("the log").lines().count();
+    let resumed = campaign(&dir, &["--out=killed", "--json"]);
+    assert_eq!(json(&resumed), summary, "{}", resumed.full_output());
+    let lines = fs::read_to_string(&log).expect("the log").lines().count();
+    assert!(
+        before_kill < 16 && (16..=17).contains(&lines),
+        "{before_kill} of {lines} records predate the kill"
+    );
+
+    for shard in ["1/3", "3/3"] {
+        let run = campaign(&dir, &["--out=shards", "--shard", shard]);
+        assert!(matches!(run.code(), Some(0 | 1)), "{}", run.full_output());
+    }
+    let partial = dir.rashomon(&["merge", "shards"]);
+    assert!(partial.stdout.contains("incomplete: shard 2/3"), "{}", partial.full_output());
+    campaign(&dir, &["--out=other", "--shard=2/3"]);
+    let merged = dir.rashomon(&["merge", "shards", "other", "--json"]);
+    assert_eq!((json(&merged), merged.code()), (summary, Some(1)), "{}", merged.full_output());
+}
+
+#[test]
+fn a_campaign_honours_stop_conditions_and_detects_earlier_campaigns() {
+    let dir = TestDir::new();
+    let until = campaign(&dir, &["--out=until", "--until-violation", "--jobs=1", "--json"]);
+    let until = json(&until);
+    assert_eq!(until["violations"], 1, "{until}");
+    let text = "store = \"paxos\"\nsim = true\nseeds = \"1..3\"\ntime-limit = \"2s\"\nrate = 60\n";
+    dir.write("rashomon.toml", text);
+    let correct = dir.rashomon(&["campaign", "rashomon.toml", "--out=sound", "--against=until"]);
+    assert_eq!(correct.code(), Some(0), "{}", correct.full_output());
+    assert!(
+        correct.stdout.contains("not tested: raft with stale-read"),
+        "{}",
+        correct.full_output()
+    );
+    let no_budget = dir.rashomon(&["campaign", "rashomon.toml", "--out=late", "--time-budget=0s"]);
+    assert_eq!(
+        no_budget.code(),
+        Some(3),
+        "a zero budget must run nothing\n{}",
+        no_budget.full_output()
+    );
+    let other = dir.rashomon(&["campaign", "rashomon.toml", "--out=sound", "--rate=61"]);
+    assert_eq!(other.code(), Some(2), "{}", other.full_output());
+    assert!(other.stderr.contains("runs with other settings"), "{}", other.full_output());
+}
+
+#[test]
+fn keep_valid_keeps_the_directory_of_a_live_run() {
+    let dir = TestDir::new();
+    let live = ["campaign", "--bug=stale-read", "--seeds=1..1", "--time-limit=3s", "--out=live"];
+    let run = dir.rashomon(&[&live[..], &["--json", "--keep-valid"]].concat());
+    let summary = json(&run);
+    assert_eq!((&summary["manner"], &summary["planned"]), (&"live".into(), &1.into()));
+    let log = fs::read_to_string(dir.path().join("live/runs.jsonl")).expect("the log");
+    let record: Value = serde_json::from_str(log.trim()).expect("a record");
+    let run_directory =
+        dir.path().join("live").join(record["run"].as_str().expect("a run directory"));
+    assert!(run_directory.join("report.html").is_file(), "{record}");
+
+    assert_eq!(dir.processes_after(Duration::from_secs(10)), Vec::<String>::new());
+}
+
+/// A run whose cluster fails to start is retried, then recorded as an infrastructure error.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_cluster_that_fails_to_start_is_an_infrastructure_error() {
+    let dir = TestDir::new();
+    let requests = "[read]\nrequest = \"GET /{key}\"\n[write]\nrequest = \"PUT /{key}\"\nbody = \"{value}\"\n\
+                    [cas]\nrequest = \"POST /{key}\"\nbody = \"[{old}, {new}]\"\n";
+    dir.write("broken.toml", format!("start = \"false\"\n{requests}"));
+    let broken = ["campaign", "--store=broken.toml", "--seeds=1..1", "--retries=1", "--out=broken"];
+    let run = dir.rashomon(&broken);
+    assert_eq!(run.code(), Some(4), "{}", run.full_output());
+    let Ok(log) = fs::read_to_string(dir.path().join("broken/runs.jsonl")) else {
+        assert!(run.stderr.contains("rashomon doctor"), "{}", run.full_output());
+        rashomon_prerequisite::missing(run.stderr.trim());
+        return;
+    };
+    let record: Value = serde_json::from_str(log.trim()).expect("a record");
+    assert_eq!((&record["ending"], &record["tries"]), (&"infrastructure".into(), &2.into()));
+}
+
+#[test]
+fn a_campaign_and_its_merged_shards_get_the_same_page() {
+    let dir = TestDir::new();
+    let run = |more: &[&str]| {
+        let short = ["campaign", "--sim", "--bug=stale-read", "--seeds=1..4", "--time-limit=4s"];
+        dir.rashomon(&[&short[..], &["--store=raft", "--rate=50"], more].concat())
+    };
+    let page = |name: &str| fs::read_to_string(dir.path().join(name).join("index.html"));
+    let whole = run(&["--out=whole", "--json"]);
+    assert_eq!(whole.code(), Some(1), "{}", whole.full_output());
+    let expected = page("whole").expect("a campaign has a page");
+    let first = json(&whole)["kinds"][0]["first"]["run"].as_str().expect("a run").to_owned();
+    assert!(expected.contains(&format!("href=\"./{first}/report.html\"")), "{expected}");
+    assert!(dir.path().join("whole").join(first).join("report.html").is_file());
+
+    run(&["--out=shards", "--shard=1/2"]);
+    run(&["--out=shards", "--shard=2/2"]);
+    assert!(page("shards").is_err(), "a shard must not write a page of partial results");
+    assert_eq!(dir.rashomon(&["merge", "shards"]).code(), Some(1));
+    assert_eq!(page("shards").expect("merge writes the page"), expected);
+
+    dir.write("shards/seeds-extra.json", "[]");
+    for directories in [&["shards"][..], &["shards", "missing"]] {
+        let merged = dir.rashomon(&[&["merge"], directories].concat());
+        let has_warning = merged.stderr.contains("warning: ");
+        assert_eq!((merged.code(), has_warning), (Some(1), true), "{}", merged.full_output());
+    }
+
+    fs::write(dir.path().join("shards/index.html"), "my notes").expect("the file is writable");
+    let merged = dir.rashomon(&["merge", "shards"]);
+    assert!(merged.stderr.contains("warning: cannot write"), "{}", merged.full_output());
+    assert_eq!(
+        (merged.code(), page("shards").expect("the page exists")),
+        (Some(1), "my notes".into())
+    );
+}

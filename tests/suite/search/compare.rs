@@ -1,0 +1,393 @@
+//! End-to-end tests of `rashomon compare`.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::support::browser;
+use crate::support::browser::start_browser;
+use crate::support::{CommandOutput, TestDir};
+
+const SHORT: [&str; 8] = ["--sim", "--seed", "7", "--time-limit", "8s", "--nodes", "3", "--json"];
+
+/// Naming the workload leaves out the contention runs.
+const MEASURED_ONLY: [&str; 4] = ["--runs", "4", "--workload", "register"];
+
+fn compare(dir: &TestDir, stores: &[&str], more: &[&str]) -> CommandOutput {
+    dir.rashomon(&[&["compare"], stores, &SHORT, more].concat())
+}
+
+fn data(run: &CommandOutput) -> Value {
+    serde_json::from_str(&run.stdout)
+        .unwrap_or_else(|error| panic!("{error}\n{}", run.full_output()))
+}
+
+/// Returns the entry for `store` in the comparison's JSON.
+fn store_entry<'a>(data: &'a Value, store: &str) -> &'a Value {
+    let standings = data["standings"].as_array().expect("a list of stores");
+    standings.iter().find(|it| it["name"] == store).unwrap_or_else(|| panic!("{store}: {data}"))
+}
+
+/// Returns the results of `store` for the guarantee `name`.
+fn guarantee_entry<'a>(data: &'a Value, store: &str, name: &str) -> &'a Value {
+    let guarantees = store_entry(data, store)["ladder"].as_array().expect("a list of guarantees");
+    let found = guarantees.iter().find(|it| it["name"] == name);
+    found.unwrap_or_else(|| panic!("{name}: {guarantees:?}"))
+}
+
+fn violated_runs(data: &Value, store: &str, name: &str) -> u64 {
+    guarantee_entry(data, store, name)["violated"].as_u64().expect("a count")
+}
+
+fn held_runs(data: &Value, store: &str, name: &str) -> u64 {
+    guarantee_entry(data, store, name)["held"].as_u64().expect("a count")
+}
+
+/// Returns the availability of `store` in one phase, or on one side of a partition.
+fn availability(data: &Value, store: &str, part: &str) -> f64 {
+    let counts = &store_entry(data, store)["cost"][part];
+    counts["availability"].as_f64().unwrap_or_else(|| panic!("{store}, {part}: {counts}"))
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn healthy_stores_are_available_before_the_first_fault() {
+    let stores = ["raft", "paxos", "eventual", "single"];
+    let run = compare(&TestDir::new(), &stores, &["--runs", "4", "--schedule", "at 7.9s heal"]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let data = data(&run);
+    for store in stores {
+        let before = &store_entry(&data, store)["cost"]["before"];
+        assert!(before["due"].as_u64() > Some(5_000), "{store}: {before}");
+        assert_eq!(before["left_out"], 0, "{store}: {before}");
+        assert!(availability(&data, store, "before") >= 0.99, "{store}: {before}");
+    }
+}
+
+#[test]
+fn the_majority_side_of_raft_is_unavailable_only_during_the_election() {
+    let schedule = "at 1s cut leader | rest; at 7s heal";
+    let run = compare(&TestDir::new(), &["raft"], &["--runs", "4", "--schedule", schedule]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let data = data(&run);
+    let cost = &store_entry(&data, "raft")["cost"];
+    // An election takes up to 0.6 s of the 6 s that the partition lasts.
+    assert!((0.88..1.0).contains(&availability(&data, "raft", "majority")), "{cost}");
+    assert_eq!(cost["majority"]["left_out"], 0, "{cost}");
+    assert!(availability(&data, "raft", "minority") < 0.02, "{cost}");
+}
+
+#[test]
+fn again_repeats_a_simulated_run_of_a_comparison() {
+    let dir = TestDir::new();
+    let run = compare(&dir, &["raft"], &[]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let first = dir.latest_run().join("raft").canonicalize().expect("the run directory exists");
+    let again = dir.rashomon(&["again", first.to_str().expect("a UTF-8 path"), "--json"]);
+    assert_eq!(again.code(), Some(0), "{}", again.full_output());
+    let text = fs::read_to_string(first.join("results.json")).expect("the file exists");
+    let before: Value = serde_json::from_str(&text).expect("valid JSON");
+    assert!(before["functions"].is_object() || before["functions"].is_array(), "{before}");
+    assert_eq!(data(&again)["functions"], before["functions"]);
+}
+
+#[test]
+fn strong_and_eventual_stores_trade_consistency_for_availability() {
+    let dir = TestDir::new();
+    let run = compare(&dir, &["raft", "paxos", "eventual", "single"], &MEASURED_ONLY);
+    assert_eq!(run.code(), Some(0), "every store must meet its guarantees\n{}", run.full_output());
+    let data = data(&run);
+    for strong in ["raft", "paxos", "single"] {
+        assert_eq!(held_runs(&data, strong, "linearizable"), 4, "{strong}");
+        assert_eq!(store_entry(&data, strong)["age"]["stale"], 0, "{strong}");
+    }
+    assert!(violated_runs(&data, "eventual", "linearizable") >= 3);
+    let example = &guarantee_entry(&data, "eventual", "linearizable")["example"];
+    let shown = example["operations"].as_array().expect("operations").len();
+    assert!((1..=10).contains(&shown), "the counterexample must be small: {example}");
+    for guarantee in ["convergence", "no-lost-writes", "no-values-from-nowhere"] {
+        assert_eq!(held_runs(&data, "eventual", guarantee), 4, "{guarantee}");
+    }
+    assert!(store_entry(&data, "eventual")["age"]["stale"].as_u64() > Some(0));
+    let availability_of = |store: &str, part: &str| availability(&data, store, part);
+    for store in ["raft", "paxos", "eventual", "single"] {
+        assert!(availability_of(store, "before") >= 0.99, "{store}");
+    }
+    for strong in ["raft", "paxos"] {
+        assert!(availability_of(strong, "minority") < 0.3, "{strong} must not serve a minority");
+        assert_eq!(store_entry(&data, strong)["reading"]["partition"], "consistency", "{strong}");
+    }
+    assert!(availability_of("eventual", "minority") > 0.9);
+    assert_eq!(store_entry(&data, "eventual")["reading"]["partition"], "availability");
+    // A second comparison gives identical results, except for the run directories.
+    let again = compare(&dir, &["raft", "paxos", "eventual", "single"], &MEASURED_ONLY);
+    let normalised = |run: &CommandOutput| {
+        let without_directories = |text: &str| {
+            let mut data: Value = serde_json::from_str(text).expect("valid JSON");
+            for standing in data["standings"].as_array_mut().into_iter().flatten() {
+                for run in standing["runs"].as_array_mut().into_iter().flatten() {
+                    run.as_object_mut().map(|run| run.remove("directory"));
+                }
+            }
+            data.to_string()
+        };
+        without_directories(&run.stdout)
+    };
+    assert_eq!(normalised(&run), normalised(&again));
+}
+
+#[test]
+fn a_quorum_sweep_fits_on_one_screen_and_verbose_adds_the_details() {
+    let dir = TestDir::new();
+    let stores = ["raft", "eventual:r=1,w=1", "eventual:r=2,w=2", "eventual:r=3,w=3"];
+    let output = |more: &[&str]| {
+        let options = ["--sim", "--seed", "7", "--time-limit", "5s", "--rate", "60"];
+        let schedule = ["--schedule", "at 1s cut leader | rest; at 4s heal"];
+        let run = dir.rashomon(&[&["compare"], &stores[..], &options, &schedule, more].concat());
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
+        run.stdout
+    };
+    let summary = output(&[]);
+    assert!(summary.lines().count() <= 24, "{summary}");
+    let row = |store: &str| {
+        let row = summary.lines().find(|line| line.starts_with(&format!("{store} ")));
+        let cells = row.unwrap_or_else(|| panic!("{summary}")).split("  ").map(str::trim);
+        cells.filter(|cell| !cell.is_empty()).collect::<Vec<_>>()
+    };
+    // Columns: store, consistency, availability during faults and on each side, latency, stale
+    // reads.
+    let (raft, eventual) = (row("raft"), row("eventual"));
+    assert_eq!((raft[2], raft[6], raft[10]), ("linearizable", "0.0 %", "none"), "{summary}");
+    assert_eq!((eventual[1], eventual[7]), ("convergence", "100 %"), "{summary}");
+    assert!(eventual[2] != "linearizable" && eventual[10].ends_with('%'), "{summary}");
+    assert!(
+        summary.contains("anomalies  eventual: ") && summary.contains("gentle load"),
+        "{summary}"
+    );
+    // One replica can reject a compare-and-set, but that serves no write.
+    assert_eq!(row("eventual:r=3,w=3")[6..8], ["0.0 %"; 2], "{summary}");
+    assert!(!summary.to_lowercase().contains("violat"), "an allowed anomaly is not a violation");
+
+    let verbose = output(&["--verbose"]);
+    for detail in ["k-atomicity", "PC/EC", "PA/E", "favoured availability", "digest"] {
+        assert!(verbose.contains(detail) && !summary.contains(detail), "{detail}\n{verbose}");
+    }
+    assert_eq!(output(&["--quiet"]), "VALID      every store met the guarantees that it claims\n");
+}
+
+/// Each built-in store and setting, with the strongest guarantee that it has.
+const STRONGEST: [(&str, &str); 15] = [
+    ("eventual:r=3,w=3", "convergence"),
+    ("eventual:sessions", "convergence"),
+    ("raft:reads=local", "convergence"),
+    ("raft", "linearizable"),
+    ("raft:reads=lease", "linearizable"),
+    ("raft:isolation=read-committed", "linearizable"),
+    ("paxos", "linearizable"),
+    ("paxos:compete", "linearizable"),
+    ("paxos:prepare=4,accept=2", "linearizable"),
+    ("single", "linearizable"),
+    ("eventual", "convergence"),
+    ("eventual:r=2,w=2", "convergence"),
+    ("eventual:r=3,w=3,sessions", "convergence"),
+    ("eventual:siblings", "convergence"),
+    ("eventual:handoff=off", "convergence"),
+];
+
+/// Asserts that a comparison observes the strongest guarantee of `stores`, in all `seeds` but `misses`.
+fn assert_observed(stores: &[(&str, &str)], seeds: u64, time_limit: &str, misses: usize) {
+    for (store, expected) in stores {
+        let observe = |seed: u64| {
+            let line =
+                format!("compare {store} --sim --json --seed {seed} --time-limit {time_limit}");
+            let run = TestDir::new().rashomon(&Vec::from_iter(line.split(' ')));
+            assert_eq!(run.code(), Some(0), "{}", run.full_output());
+            let entry = &data(&run)["standings"][0];
+            let counts = entry["anomalies"].as_array().into_iter().flatten();
+            let anomalies: u64 = counts.map(|it| it["count"].as_u64().unwrap()).sum();
+            assert!(*expected != "linearizable" || anomalies == 0, "{}", entry["anomalies"]);
+            let mut ladder = entry["ladder"].as_array().unwrap().iter();
+            ladder.find(|it| it["held"] == 1).unwrap()["name"].clone()
+        };
+        let wrong = Vec::from_iter((1..=seeds).map(observe).filter(|it| it != expected));
+        println!("{store}: {expected} in {} of {seeds} seeds", seeds - wrong.len() as u64);
+        assert!(wrong.len() <= misses, "{store} was observed to be {wrong:?}");
+    }
+}
+
+#[test]
+fn the_observed_guarantee_is_the_true_one() {
+    assert_observed(&STRONGEST[..4], 1, "5s", 0);
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_observed_guarantee_is_the_true_one_for_every_store_in_19_of_20_seeds() {
+    assert_observed(&STRONGEST, 20, "15s", 1);
+}
+
+#[test]
+fn a_session_guarantee_must_hold_across_nodes_only_with_roam() {
+    let line = "compare eventual --expect eventual=monotonic-reads --sim --seed 1 --time-limit 2s --rate 60";
+    for (more, code) in [("", 0), (" --roam", 1)] {
+        let run = TestDir::new().rashomon(&Vec::from_iter(format!("{line}{more}").split(' ')));
+        assert_eq!(run.code(), Some(code), "{}", run.full_output());
+        let has_note = run.stdout.contains("only for clients that stay at one node");
+        assert_eq!(has_note, code == 0, "{}", run.stdout);
+        let row = run.stdout.lines().find(|it| it.starts_with("eventual ")).expect("a row");
+        assert_eq!(row.split_whitespace().nth(2), Some("convergence"), "{row}");
+    }
+}
+
+#[test]
+fn session_guarantees_hold_for_clients_that_switch_nodes() {
+    let stores = ["eventual", "eventual:sessions"];
+    let run = compare(&TestDir::new(), &stores, &[&MEASURED_ONLY[..], &["--roam"]].concat());
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let data = data(&run);
+    for guarantee in ["read-your-writes", "monotonic-reads"] {
+        assert!(violated_runs(&data, "eventual", guarantee) >= 1, "{guarantee}");
+        assert_eq!(held_runs(&data, "eventual:sessions", guarantee), 4, "{guarantee}");
+    }
+}
+
+#[test]
+fn overlapping_quorums_are_not_linearizable() {
+    // Slow links delay a write's arrival at some replicas, so one read can return the new value and
+    // a later read the old one.
+    let more = ["--runs", "2", "--roam", "--nemesis", "link"];
+    let run = compare(&TestDir::new(), &["eventual:r=2,w=2"], &more);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(violated_runs(&data(&run), "eventual:r=2,w=2", "linearizable") >= 1);
+}
+
+#[test]
+fn expect_overrides_the_guarantees_that_a_store_claims() {
+    let dir = TestDir::new();
+    let run = compare(&dir, &["eventual"], &["--expect", "eventual=linearizable"]);
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(run.stderr.contains("VIOLATION  eventual: key "), "{}", run.full_output());
+    assert_eq!(violated_runs(&data(&run), "eventual", "linearizable"), 1);
+    let run = compare(&dir, &["raft:reads=local"], &["--runs", "2"]);
+    assert_eq!(run.code(), Some(0), "local reads are allowed to be stale\n{}", run.full_output());
+    let data = data(&run);
+    assert!(store_entry(&data, "raft:reads=local")["age"]["stale"].as_u64() > Some(0), "{data}");
+    let run = compare(&dir, &["raft:reads=local"], &["--expect", "raft:reads=local=linearizable"]);
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+}
+
+#[test]
+fn invalid_arguments_are_explained_before_any_run_starts() {
+    let dir = TestDir::new();
+    for (arguments, words) in [
+        (&["compare"][..], "STORE"),
+        (&["compare", "rafts"], "unknown store"),
+        (&["compare", "paxos:reads=local"], "unknown paxos setting \"reads=local\""),
+        (&["compare", "raft", "raft"], "listed twice"),
+        (
+            &["compare", "raft", "--expect", "paxos=none"],
+            "paxos is not one of the stores being compared",
+        ),
+        (&["compare", "raft", "--expect", "raft=speed"], "`speed`"),
+        (&["compare", "raft", "--expect", "raft"], "raft=linearizable"),
+        (
+            &["compare", "eventual", "--workload", "append"],
+            "supported workloads: register, delete, set, counter",
+        ),
+        (&["compare", "eventual:r=9"], "9"),
+        (&["compare", "raft", "--schedule", "at 99s heal"], "after the time limit"),
+        (&["compare", "raft", "--schedule", "at 1s kill n9"], "n9"),
+        (&["compare", "raft", "--live", "--sim"], "cannot be used with"),
+    ] {
+        let run = dir.rashomon(arguments);
+        assert_eq!(run.code(), Some(2), "{arguments:?}\n{}", run.full_output());
+        assert!(run.stderr.contains(words), "{arguments:?}\n{}", run.full_output());
+    }
+    assert!(!dir.path().join("runs").exists(), "no run may have started");
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn stores_can_be_compared_on_real_processes() {
+    let dir = TestDir::new();
+    let run = dir.rashomon(&[
+        "compare",
+        "raft",
+        "eventual",
+        "--time-limit",
+        "6s",
+        "--nodes",
+        "3",
+        "--seed",
+        "7",
+        "--rate",
+        "60",
+        "--schedule",
+        "at 2s cut leader | rest; at 5s heal",
+    ]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let latest = dir.latest_run();
+    let text = fs::read_to_string(latest.join("comparison.json")).expect("the file exists");
+    let data: Value = serde_json::from_str(&text).expect("valid JSON");
+    assert_eq!(data["manner"], "live");
+    for store in ["raft", "eventual"] {
+        for file in ["history.jsonl", "plan.toml", "report.html"] {
+            assert!(latest.join(store).join(file).is_file(), "{store}: {file}");
+        }
+        // More than 20 requests were scheduled for nodes on the minority side of the partition.
+        let cost = &store_entry(&data, store)["cost"];
+        assert!(cost["minority"]["due"].as_u64() > Some(20), "{store}: {cost}");
+        // Lenient, because a busy machine can stall a node. The simulated tests require 99 %.
+        assert!(availability(&data, store, "before") >= 0.8, "{store}: {cost}");
+    }
+    let operations = |store: &str| {
+        let plan =
+            fs::read_to_string(latest.join(store).join("plan.toml")).expect("the file exists");
+        plan.split("operations").nth(1).map(str::to_owned)
+    };
+    assert!(operations("raft").is_some());
+    assert_eq!(operations("raft"), operations("eventual"));
+    let check = dir.rashomon(&["check", "runs/latest/raft/history.jsonl"]);
+    assert_eq!(check.code(), Some(0), "{}", check.full_output());
+}
+
+#[test]
+fn the_page_is_self_contained_and_links_to_counterexamples() {
+    let Some(mut browser) = start_browser() else { return };
+    let dir = TestDir::new();
+    let run = compare(&dir, &["raft", "eventual", "eventual:siblings", "single"], &[]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    for dark in [false, true] {
+        browser.set_dark(dark);
+        browser.show(&dir.latest_run().join("comparison.html"));
+        let heading = browser.evaluate("document.querySelector('h1').textContent");
+        assert!(
+            heading.as_str().unwrap().contains("raft and single stayed linearizable"),
+            "{heading}"
+        );
+        let first_figure =
+            "document.querySelector('main figure svg').classList.contains('tradeoffs')";
+        assert_eq!(browser.evaluate(first_figure), true);
+        for selector in [".tradeoffs .bar1", ".stores td.held", ".stores td.broken a"] {
+            assert!(
+                browser::is_in_viewport(&mut browser, selector),
+                "{selector} is outside the viewport"
+            );
+        }
+        let legible = "(() => { const of = (e, p) => getComputedStyle(e).getPropertyValue(p); \
+             const cell = document.querySelector('.stores td.held'); \
+             return of(cell, 'color') !== of(document.body, 'background-color'); })()";
+        assert_eq!(browser.evaluate(legible), true);
+        browser.evaluate("document.querySelector('.stores td.broken a').click()");
+        browser.wait_for("location.hash.startsWith('#anomaly-')");
+        let shown = "document.querySelector(location.hash + ' svg.picture') !== null";
+        assert_eq!(browser.evaluate(shown), true);
+        assert_eq!(browser.evaluate("document.scripts.length"), 0);
+        assert_eq!(browser.problems(), [] as [&str; 0]);
+    }
+    // The page links to a report for each store's run.
+    let link = "document.querySelector('a[href$=\"eventual-siblings/report.html\"]').href";
+    let link = browser.evaluate(link);
+    let path = link.as_str().and_then(|link| link.strip_prefix("file://")).expect("a file");
+    assert!(std::path::Path::new(path).is_file(), "{path}");
+}

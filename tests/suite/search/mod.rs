@@ -1,0 +1,7 @@
+//! Tests of the commands that execute many runs.
+
+mod campaign;
+mod compare;
+mod findings;
+mod hunt;
+mod zoo;
