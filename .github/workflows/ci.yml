@@ -13,6 +13,9 @@ jobs:
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v6
+        with:
+          # The releases' examples come from the history.
+          fetch-depth: 0
       # Ubuntu restricts the user namespaces in which databases are tested.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
@@ -26,7 +29,7 @@ jobs:
         with:
           fetch-depth: 0
       - run: cargo install --locked cargo-semver-checks
-      - run: .ci/semver
+      - run: .ci/semver api
 
   # The oldest supported Rust, which is `rust-version` in Cargo.toml.
   msrv:

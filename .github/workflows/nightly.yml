@@ -34,9 +34,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
+        # Each is a group of parts, which share one release build.
         part: [tests, array, zoo]
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v6
       # Ubuntu restricts the user namespaces in which databases are tested.
