@@ -24,7 +24,7 @@ static FAULTS: LazyLock<Vec<FaultChoice>> = LazyLock::new(faults::all);
 pub(super) static CELLS: LazyLock<Vec<Cell>> = LazyLock::new(|| {
     let sizes: Vec<usize> = DIMENSIONS.iter().map(|it| it.values.len()).collect();
     let rows = generator::generate(&sizes, &required(), &masks(), SEED);
-    rows.into_iter().zip(1..).map(|(row, number)| Cell { number, row }).collect()
+    rows.into_iter().zip(1..).map(|(row, number)| Cell { number, row, stretch: 1 }).collect()
 });
 
 /// One value of each dimension.
@@ -32,11 +32,14 @@ pub(super) struct Cell {
     /// The position in the array, counted from 1, which is also the seed of the cell's runs.
     pub(super) number: usize,
     pub(super) row: Row,
+    /// The factor by which the cell's runs are longer than usual, at the same number of operations.
+    pub(super) stretch: u32,
 }
 
 impl Cell {
     /// Returns a cell outside the array, with these `values`, as in `fault=kill bug=none`. Every
-    /// other dimension has its first value.
+    /// other dimension has its first value. Its runs are long enough to recover from their fault
+    /// on a busy machine.
     pub(super) fn with(number: usize, values: &str) -> Self {
         let mut row = vec![0; DIMENSIONS.len()];
         // Without the feature, the dimension `tls` has a single value.
@@ -47,7 +50,7 @@ impl Cell {
             let selected = values_named(&DIMENSIONS[dimension].values, value);
             row[dimension] = selected.trailing_zeros() as usize;
         }
-        Cell { number, row }
+        Cell { number, row, stretch: 3 }
     }
 
     pub(super) fn get(&self, name: &str) -> &'static str {

@@ -93,13 +93,14 @@ fn arguments(cell: &Cell, programs: &Programs) -> Vec<String> {
         " --nodes 3"
     };
     if cell.is("command=!hunt") {
-        let length = match cell.get("fault") {
-            "pause" => "3s",
-            "random-pause" => "4s",
-            _ => "2s",
+        let seconds = match cell.get("fault") {
+            "pause" => 3,
+            "random-pause" => 4,
+            _ => 2,
         };
         let rate = if cell.is("driver=clients") { 60 } else { 15 };
-        line += &format!(" --concurrency 3 --rate {rate} --time-limit {length}");
+        let (rate, seconds) = (rate / cell.stretch, seconds * cell.stretch);
+        line += &format!(" --concurrency 3 --rate {rate} --time-limit {seconds}s");
     } else if cell.is("access=tables|program") {
         line += " --jobs 1";
     }

@@ -182,7 +182,10 @@ fn every_pair_occurs_where_nothing_masks_it() {
         for other in unmasked.iter().take(20) {
             let mut row = other.row.clone();
             pair.iter().for_each(|(dimension, _)| row[*dimension] = cell.row[*dimension]);
-            assert!(is_masked(&Cell { number: 0, row }), "{pair:?} is masked in {cell}");
+            assert!(
+                is_masked(&Cell { number: 0, row, stretch: 1 }),
+                "{pair:?} is masked in {cell}"
+            );
         }
     }
     // The pairs are listed again here, without the generator's code.

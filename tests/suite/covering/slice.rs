@@ -50,9 +50,9 @@ cells! {
         "command=again access=program workload=append fault=crash-point user=ordinary format=rash \
          leader=undeclared data=working-directory tls=yes durability=mprotect encoding=gzip \
          process=forked";
-    a_rollback_of_a_queue: Valid, seed 734,
-        "command=test access=program workload=queue fault=save roam=yes data=confined tls=yes \
-         durability=o-dsync encoding=gzip start=slow process=forked";
+    a_saved_copy_of_a_queue: Valid, seed 734,
+        "command=test access=program workload=queue fault=save roam=yes data=confined \
+         durability=o-dsync encoding=gzip process=forked";
     a_template_on_a_full_disk: Valid, seed 736,
         "command=test access=program driver=template workload=lock fault=full-disk \
          leader=without-term cas=missing data=confined durability=sendfile followers=redirect \

@@ -10,6 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rashomon_prerequisite::IS_SLOW_TIER;
 use rashomon_report::terminal::Look;
 
 use crate::support::{TestDir, search_path};
@@ -115,7 +116,8 @@ fn run_tested_commands(name: &str) -> usize {
             rashomon_prerequisite::missing("Linux, to start the nodes of a store file");
             continue;
         }
-        let run = dir.spawn(Command::new("sh").args(["-c", &line]).env("PATH", &path)).finish();
+        let script = if IS_SLOW_TIER { line.clone() } else { cheap_form(&line) };
+        let run = dir.spawn(Command::new("sh").args(["-c", &script]).env("PATH", &path)).finish();
         let (code, expected) = (run.code().unwrap_or(-1), i32::from(line.contains("exit code 1")));
         let accepted = match line.split(' ').nth(1) {
             Some("test" | "hunt") => {
@@ -133,6 +135,15 @@ fn run_tested_commands(name: &str) -> usize {
         commands += 1;
     }
     commands
+}
+
+/// Lowers the load and length of a live run, where the command `line` leaves them at their defaults.
+fn cheap_form(line: &str) -> String {
+    let Some(arguments) = line.strip_prefix("rashomon test") else { return line.to_owned() };
+    let defaults = [("--rate", "40"), ("--time-limit", "4s")];
+    let added = defaults.into_iter().filter(|(flag, _)| !arguments.contains(flag));
+    let added: String = added.map(|(flag, value)| format!(" {flag} {value}")).collect();
+    format!("rashomon test{added}{arguments}")
 }
 
 #[test]

@@ -7,7 +7,6 @@ mod protocol;
 mod verdicts;
 
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use crate::support::{CommandOutput, TestDir};
 

@@ -18,7 +18,7 @@ use rashomon_nemesis::FaultPlan;
 use rashomon_report::html;
 
 use crate::support::TestDir;
-use crate::support::browser::{self, Browser, is_in_viewport, start_browser};
+use crate::support::browser::{Browser, is_in_viewport, start_browser};
 
 /// A history in which the new leader acknowledges a write of 2 while the partitioned old leader
 /// still returns 1. `TEXT` marks each place where a client or a store controls the text.

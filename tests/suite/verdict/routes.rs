@@ -16,6 +16,7 @@ use rashomon_harness::plan::Claims;
 use rashomon_harness::run::fault_log;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_simulator::verdict::write_history;
+use rayon::prelude::*;
 use serde_json::{Value, json};
 
 use super::{results, words};
@@ -136,11 +137,21 @@ fn simulate(dir: &TestDir, workload: WorkloadName, options: &str) -> Option<i32>
 
 #[test]
 fn every_route_gives_the_same_report_for_every_workload() {
-    let (mut checked_models, mut live) = (BTreeSet::new(), Vec::new());
-    for workload in WorkloadName::all() {
+    let simulate_and_check = |workload: &WorkloadName| {
         let dir = TestDir::new();
-        match simulate(&dir, workload, "--nemesis kill --seed 1") {
-            Some(0) => assert_routes_agree_on_variants(&dir, &workload.to_string()),
+        let code = simulate(&dir, *workload, "--nemesis kill --seed 1");
+        if code == Some(0) {
+            assert_routes_agree_on_variants(&dir, &workload.to_string());
+        }
+        code
+    };
+    let workloads: Vec<WorkloadName> = WorkloadName::all().collect();
+    let codes: Vec<Option<i32>> = workloads.par_iter().map(simulate_and_check).collect();
+
+    let (mut checked_models, mut live) = (BTreeSet::new(), Vec::new());
+    for (workload, code) in workloads.into_iter().zip(codes) {
+        match code {
+            Some(0) => {}
             // No simulated store supports this workload. One live run for each model is enough.
             Some(2) if checked_models.contains(workload.model) => {}
             Some(2) => live.push(workload),

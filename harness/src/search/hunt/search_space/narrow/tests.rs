@@ -71,10 +71,14 @@ fn space(has_disk_faults: bool) -> Space {
 
 /// Simulates a hunt in which a run fails to start if `fails` returns `true`. Returns the final
 /// narrowing and the number of failed runs.
-fn hunt(space: &Space, mut fails: impl FnMut(&Trial) -> bool) -> (Narrowed, usize) {
+fn hunt(space: &Space, fails: impl FnMut(&Trial) -> bool) -> (Narrowed, usize) {
+    hunt_of(RUNS, space, fails)
+}
+
+fn hunt_of(runs: u64, space: &Space, mut fails: impl FnMut(&Trial) -> bool) -> (Narrowed, usize) {
     let (mut hunt, cell) =
         (Hunt::default(), plan("store", None, 0, Shard::WHOLE).parts.remove(0).cell);
-    for seed in 0..RUNS {
+    for seed in 0..runs {
         let trial = hunt.trial(&space.narrowed(&[], &hunt).space, seed);
         let ending = if fails(&trial) { Ending::Infrastructure } else { Ending::Valid };
         let record = Record::new(&cell, seed, ending, "n1 did not come up".into(), String::new());
@@ -136,8 +140,10 @@ fn without_tracing_only_the_faults_that_need_it_are_lost() {
 #[test]
 fn failures_with_another_cause_drop_nothing() {
     let space = space(false);
+    // Narrowing is slow if many runs have failed.
+    let runs = if rashomon_prerequisite::IS_SLOW_TIER { RUNS } else { RUNS / 2 };
     let assert_whole = |case: &str, fails: &mut dyn FnMut(&Trial) -> bool| {
-        let (narrowed, failures) = hunt(&space, fails);
+        let (narrowed, failures) = hunt_of(runs, &space, fails);
         assert!(failures > 0 && narrowed.dropped.is_empty(), "{case}: {:?}", narrowed.dropped);
         assert_eq!(narrowed.space.choices(), space.choices(), "{case}");
     };
