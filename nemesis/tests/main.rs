@@ -6,8 +6,6 @@ mod cleanup;
 mod clock;
 #[cfg(target_os = "linux")]
 mod disks;
-#[cfg(target_os = "linux")]
-mod hosts;
 #[cfg(unix)]
 mod injector;
 mod language;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::hosts::{self, Hosts, HostsError, sandbox};
 use rashomon_nemesis::{Action, Injector, Launch, Node, NodeProcess};
 
-use crate::hosts::support::{
+use crate::support::{
     INSIDE, arguments, as_nobody, combined_output, copy_test_binary, inside, mark,
     marked_processes, missing_prerequisite, rerun, run, sandboxed,
 };
@@ -77,7 +77,7 @@ fn wait_for_exit(pid: u32) {
 /// is unshared, to leave the machine's interfaces untouched.
 #[test]
 fn root_needs_no_sandbox_and_leaves_nothing() {
-    let name = "hosts::cleanup::root_needs_no_sandbox_and_leaves_nothing";
+    let name = "cleanup::root_needs_no_sandbox_and_leaves_nothing";
     if inside(name) {
         return run(check_cleanup());
     }
@@ -148,7 +148,7 @@ async fn check_cleanup() {
 
 #[test]
 fn killing_the_harness_destroys_its_sandbox() {
-    let name = "hosts::cleanup::killing_the_harness_destroys_its_sandbox";
+    let name = "cleanup::killing_the_harness_destroys_its_sandbox";
     if inside(name) {
         return run(async {
             let _injector = faulty_cluster(Path::new("/run")).await;
@@ -205,7 +205,7 @@ fn zombies_do_not_pile_up() {
 
 #[test]
 fn a_late_connection_to_a_removed_host_does_not_fail_at_once() {
-    let test = "hosts::cleanup::a_late_connection_to_a_removed_host_does_not_fail_at_once";
+    let test = "cleanup::a_late_connection_to_a_removed_host_does_not_fail_at_once";
     sandboxed(test, &["ip", "nft"], || async {
         let hosts = Hosts::open(Node::first(1)).await.expect("a host");
         let address = (hosts.address(Node(1)), 2181).into();

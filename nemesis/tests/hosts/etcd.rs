@@ -10,7 +10,7 @@ use rashomon_nemesis::{
 };
 use serde_json::{Value, json};
 
-use crate::hosts::support::sandboxed;
+use crate::support::sandboxed;
 
 /// A generous timeout that only a failing test reaches.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -167,9 +167,9 @@ async fn leader_and_followers(cluster: &Cluster) -> (Node, [Node; 2]) {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn an_isolated_etcd_leader_serves_stale_reads() {
-    let name = "hosts::etcd::an_isolated_etcd_leader_serves_stale_reads";
+    let name = "etcd::an_isolated_etcd_leader_serves_stale_reads";
     sandboxed(name, &["etcd", "ip", "nft"], || async {
         let mut cluster = Cluster::start().await;
         let (old, [a, b]) = leader_and_followers(&cluster).await;
@@ -204,7 +204,7 @@ fn an_isolated_etcd_leader_serves_stale_reads() {
 
 #[test]
 fn etcd_tolerates_pauses_delays_kills_and_one_way_cuts() {
-    let name = "hosts::etcd::etcd_tolerates_pauses_delays_kills_and_one_way_cuts";
+    let name = "etcd::etcd_tolerates_pauses_delays_kills_and_one_way_cuts";
     sandboxed(name, &["etcd", "ip", "nft", "iptables"], || async {
         let mut cluster = Cluster::start().await;
         let (leader, [a, b]) = leader_and_followers(&cluster).await;

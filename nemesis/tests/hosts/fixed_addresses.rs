@@ -7,10 +7,8 @@ use std::time::Duration;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::hosts::{CONTROL, Hosts};
 
-use crate::hosts::links::{
-    SILENCE_TIMEOUT, TIMEOUT, impact, inject, receive, round_trip, send, transfer,
-};
-use crate::hosts::support::sandboxed;
+use crate::links::{SILENCE_TIMEOUT, TIMEOUT, impact, inject, receive, round_trip, send, transfer};
+use crate::support::sandboxed;
 
 const TOOLS: &[&str] = &["ip", "nft", "iptables", "tc", "ss"];
 const N1: Node = Node(1);
@@ -54,7 +52,7 @@ async fn heal(hosts: &mut Hosts, from: Node, fault: &str) {
 
 #[test]
 fn nodes_and_clients_reach_a_fixed_address() {
-    sandboxed("hosts::fixed_addresses::nodes_and_clients_reach_a_fixed_address", TOOLS, || async {
+    sandboxed("fixed_addresses::nodes_and_clients_reach_a_fixed_address", TOOLS, || async {
         // Two networks have the same fixed addresses.
         for hosts in &[hosts().await, hosts().await] {
             let (usual, any) = (hosts.address(N2), Ipv4Addr::UNSPECIFIED);
@@ -88,7 +86,7 @@ fn nodes_and_clients_reach_a_fixed_address() {
 
 #[test]
 fn packet_faults_apply_to_every_address() {
-    sandboxed("hosts::fixed_addresses::packet_faults_apply_to_every_address", TOOLS, || async {
+    sandboxed("fixed_addresses::packet_faults_apply_to_every_address", TOOLS, || async {
         let mut hosts = hosts().await;
         let usual = [N1, N2].map(|node| hosts.address(node));
         for (source, target) in
@@ -115,47 +113,43 @@ fn packet_faults_apply_to_every_address() {
 
 #[test]
 fn connection_faults_apply_to_every_address() {
-    sandboxed(
-        "hosts::fixed_addresses::connection_faults_apply_to_every_address",
-        TOOLS,
-        || async {
-            let mut hosts = hosts().await;
-            let (usual, fixed) = (hosts.address(N2), FIXED[1].1);
-            for (from, target, bound) in [
-                (N1, fixed, fixed.into()),
-                (N1, FIXED[3].1, Ipv6Addr::UNSPECIFIED.into()),
-                (N1, usual, fixed.into()),
-                (CONTROL, usual, fixed.into()),
-            ] {
-                let [mut near, mut far] = connection(&hosts, from, target, bound);
-                inject(&mut hosts, &format!("limit {from} -> n2 to 200kB/s")).await;
-                assert!(transfer(&mut near, &mut far, 200_000) >= Duration::from_millis(400));
-                heal(&mut hosts, from, "limit").await;
+    sandboxed("fixed_addresses::connection_faults_apply_to_every_address", TOOLS, || async {
+        let mut hosts = hosts().await;
+        let (usual, fixed) = (hosts.address(N2), FIXED[1].1);
+        for (from, target, bound) in [
+            (N1, fixed, fixed.into()),
+            (N1, FIXED[3].1, Ipv6Addr::UNSPECIFIED.into()),
+            (N1, usual, fixed.into()),
+            (CONTROL, usual, fixed.into()),
+        ] {
+            let [mut near, mut far] = connection(&hosts, from, target, bound);
+            inject(&mut hosts, &format!("limit {from} -> n2 to 200kB/s")).await;
+            assert!(transfer(&mut near, &mut far, 200_000) >= Duration::from_millis(400));
+            heal(&mut hosts, from, "limit").await;
 
-                inject(&mut hosts, &format!("half-open {from} -> n2")).await;
-                far.read(&mut [0]).expect_err("the receiver's end is still open");
-                near.write_all(b"lost").expect("the sender has not noticed");
-                near.set_read_timeout(Some(SILENCE_TIMEOUT)).expect("a timeout");
-                assert_eq!(near.read(&mut [0]).expect_err("no data").kind(), ErrorKind::WouldBlock);
-                // The retransmissions of this connection must not trigger the reset below.
-                heal(&mut hosts, from, "half-open").await;
-                near.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-                assert_eq!(
-                    near.read(&mut [0]).expect_err("no data").kind(),
-                    ErrorKind::ConnectionReset
-                );
+            inject(&mut hosts, &format!("half-open {from} -> n2")).await;
+            far.read(&mut [0]).expect_err("the receiver's end is still open");
+            near.write_all(b"lost").expect("the sender has not noticed");
+            near.set_read_timeout(Some(SILENCE_TIMEOUT)).expect("a timeout");
+            assert_eq!(near.read(&mut [0]).expect_err("no data").kind(), ErrorKind::WouldBlock);
+            // The retransmissions of this connection must not trigger the reset below.
+            heal(&mut hosts, from, "half-open").await;
+            near.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+            assert_eq!(
+                near.read(&mut [0]).expect_err("no data").kind(),
+                ErrorKind::ConnectionReset
+            );
 
-                let [mut near, mut far] = connection(&hosts, from, target, bound);
-                inject(&mut hosts, &format!("reset {from} -> n2")).await;
-                near.write_all(b"lost").expect("the kernel accepts the write");
-                assert_eq!(
-                    near.read(&mut [0]).expect_err("no data").kind(),
-                    ErrorKind::ConnectionReset
-                );
-                heal(&mut hosts, from, "reset").await;
-                far.write_all(b"?").expect("the kernel accepts the write");
-                assert_ne!(far.read(&mut [0]).expect_err("no data").kind(), ErrorKind::WouldBlock);
-            }
-        },
-    );
+            let [mut near, mut far] = connection(&hosts, from, target, bound);
+            inject(&mut hosts, &format!("reset {from} -> n2")).await;
+            near.write_all(b"lost").expect("the kernel accepts the write");
+            assert_eq!(
+                near.read(&mut [0]).expect_err("no data").kind(),
+                ErrorKind::ConnectionReset
+            );
+            heal(&mut hosts, from, "reset").await;
+            far.write_all(b"?").expect("the kernel accepts the write");
+            assert_ne!(far.read(&mut [0]).expect_err("no data").kind(), ErrorKind::WouldBlock);
+        }
+    });
 }

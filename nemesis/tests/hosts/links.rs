@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::hosts::{CONTROL, Hosts, HostsError};
 use rashomon_nemesis::{Action, Grudge, LinkFault, LinkImpact, Node};
 
-use crate::hosts::support::sandboxed;
+use crate::support::sandboxed;
 
 const NETWORK: &[&str] = &["ip", "nft"];
 const QUEUE: &[&str] = &["ip", "nft", "iptables"];
@@ -78,7 +78,7 @@ pub(crate) fn receive(socket: &UdpSocket) -> Option<u32> {
 
 #[test]
 fn a_one_way_cut_drops_only_that_direction() {
-    sandboxed("hosts::links::a_one_way_cut_drops_only_that_direction", NETWORK, || async {
+    sandboxed("links::a_one_way_cut_drops_only_that_direction", NETWORK, || async {
         let mut hosts = two_hosts().await;
         let [a, b, c] = [N1, N2, CONTROL].map(|node| socket(&hosts, node));
         let all: Vec<u32> = (0..20).collect();
@@ -111,7 +111,7 @@ fn a_one_way_cut_drops_only_that_direction() {
 
 #[test]
 fn a_lossy_link_drops_the_given_percentage() {
-    sandboxed("hosts::links::a_lossy_link_drops_the_given_percentage", NETWORK, || async {
+    sandboxed("links::a_lossy_link_drops_the_given_percentage", NETWORK, || async {
         let mut hosts = two_hosts().await;
         let [a, b] = [N1, N2].map(|node| socket(&hosts, node));
         for (share, at_least, at_most) in [(30, 200, 400), (1, 1, 60), (100, 1000, 1000)] {
@@ -154,7 +154,7 @@ pub(crate) fn round_trip(from: &UdpSocket, to: &UdpSocket) -> Duration {
 
 #[test]
 fn a_slow_link_adds_the_given_delay() {
-    sandboxed("hosts::links::a_slow_link_adds_the_given_delay", QUEUE, || async {
+    sandboxed("links::a_slow_link_adds_the_given_delay", QUEUE, || async {
         let mut hosts = two_hosts().await;
         let [a, b, c] = [N1, N2, CONTROL].map(|node| socket(&hosts, node));
         let ms = Duration::from_millis;
@@ -187,7 +187,7 @@ fn a_slow_link_adds_the_given_delay() {
 
 #[test]
 fn held_packets_arrive_in_order_after_healing() {
-    sandboxed("hosts::links::held_packets_arrive_in_order_after_healing", QUEUE, || async {
+    sandboxed("links::held_packets_arrive_in_order_after_healing", QUEUE, || async {
         let mut hosts = two_hosts().await;
         let [a, b] = [N1, N2].map(|node| socket(&hosts, node));
         inject(&mut hosts, "hold n1 -> n2").await;
@@ -231,7 +231,7 @@ pub(crate) fn transfer(from: &mut TcpStream, to: &mut TcpStream, bytes: usize) -
 #[test]
 fn a_limited_link_carries_no_more_than_its_rate() {
     sandboxed(
-        "hosts::links::a_limited_link_carries_no_more_than_its_rate",
+        "links::a_limited_link_carries_no_more_than_its_rate",
         &["ip", "nft", "tc"],
         || async {
             let mut hosts = two_hosts().await;
@@ -263,7 +263,7 @@ fn a_limited_link_carries_no_more_than_its_rate() {
 
 #[test]
 fn a_reset_aborts_the_next_message() {
-    sandboxed("hosts::links::a_reset_aborts_the_next_message", NETWORK, || async {
+    sandboxed("links::a_reset_aborts_the_next_message", NETWORK, || async {
         let mut hosts = two_hosts().await;
         let (mut near, mut far) = connection(&hosts, N1, N2);
         inject(&mut hosts, "reset n1 -> n2").await;
@@ -289,7 +289,7 @@ fn a_reset_aborts_the_next_message() {
 
 #[test]
 fn a_half_open_connection_is_closed_only_at_the_receiver() {
-    let name = "hosts::links::a_half_open_connection_is_closed_only_at_the_receiver";
+    let name = "links::a_half_open_connection_is_closed_only_at_the_receiver";
     sandboxed(name, &["ip", "nft", "ss"], || async {
         let mut hosts = two_hosts().await;
         let (mut near, mut far) = connection(&hosts, N1, N2);
@@ -315,24 +315,19 @@ fn a_half_open_connection_is_closed_only_at_the_receiver() {
 
 #[test]
 fn invalid_nodes_are_rejected_and_networks_are_isolated() {
-    sandboxed(
-        "hosts::links::invalid_nodes_are_rejected_and_networks_are_isolated",
-        NETWORK,
-        || async {
-            let mut hosts = two_hosts().await;
-            let unknown = Grudge::from_iter([(N1, Node(3))]);
-            let error =
-                hosts.inject(LinkFault::Cut, &unknown).await.expect_err("n3 does not exist");
-            assert!(matches!(error, HostsError::Unknown(Node(3))), "{error}");
-            let error = Hosts::open([Node(251)]).await.expect_err("n251 has no IP address");
-            assert!(matches!(error, HostsError::Beyond(Node(251))), "{error}");
-            // Separate networks are isolated from each other.
-            let other = two_hosts().await;
-            assert_ne!(hosts.name(), other.name());
-            assert_ne!(hosts.address(N1), other.address(N1));
-            let [a, b] = [&hosts, &other].map(|hosts| socket(hosts, N1));
-            let reached = a.send_to(b"?", b.local_addr().expect("an address"));
-            assert!(reached.is_err() || receive(&b).is_none(), "one network reached another");
-        },
-    );
+    sandboxed("links::invalid_nodes_are_rejected_and_networks_are_isolated", NETWORK, || async {
+        let mut hosts = two_hosts().await;
+        let unknown = Grudge::from_iter([(N1, Node(3))]);
+        let error = hosts.inject(LinkFault::Cut, &unknown).await.expect_err("n3 does not exist");
+        assert!(matches!(error, HostsError::Unknown(Node(3))), "{error}");
+        let error = Hosts::open([Node(251)]).await.expect_err("n251 has no IP address");
+        assert!(matches!(error, HostsError::Beyond(Node(251))), "{error}");
+        // Separate networks are isolated from each other.
+        let other = two_hosts().await;
+        assert_ne!(hosts.name(), other.name());
+        assert_ne!(hosts.address(N1), other.address(N1));
+        let [a, b] = [&hosts, &other].map(|hosts| socket(hosts, N1));
+        let reached = a.send_to(b"?", b.local_addr().expect("an address"));
+        assert!(reached.is_err() || receive(&b).is_none(), "one network reached another");
+    });
 }

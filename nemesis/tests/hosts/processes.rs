@@ -7,7 +7,7 @@ use std::time::Duration;
 use rashomon_nemesis::hosts::Hosts;
 use rashomon_nemesis::{Injector, KeptFaults, Launch, Node, NodeFault, NodeProcess, Percent};
 
-use crate::hosts::support::sandboxed;
+use crate::support::sandboxed;
 
 /// Spawns a daemon that is neither a child of the node's first process nor in its process group.
 const DAEMON: &str = r#"(setsid sh -c 'echo $$ > "$0"; exec sleep 600' "$0" &); exec sleep 600"#;
@@ -39,7 +39,7 @@ fn state(pid: u32) -> &'static str {
 #[test]
 fn a_daemon_is_paused_and_killed_with_its_node() {
     sandboxed(
-        "hosts::processes::a_daemon_is_paused_and_killed_with_its_node",
+        "processes::a_daemon_is_paused_and_killed_with_its_node",
         &["ip", "nft", "setsid"],
         || async {
             let directory = tempfile::tempdir().expect("create a temporary directory");

@@ -3,6 +3,7 @@
 //!
 //! Most tests re-execute themselves inside a sandbox as an unprivileged user (`nobody` if the tests
 //! run as root). A missing prerequisite is reported rather than silently skipped.
+#![cfg(target_os = "linux")]
 
 mod cleanup;
 mod etcd;
