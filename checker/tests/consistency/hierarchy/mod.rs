@@ -84,7 +84,7 @@ fn compare_seed(seed: u64, max_ops: usize, tally: &mut Tally) {
             }
             // A check may be undecided only if the source of some read is ambiguous.
             GuaranteeResult::Unknown { why } => {
-                assert!(is_ambiguous(&ops), "seed {seed}: {model}: {why}")
+                assert!(is_ambiguous(&ops), "seed {seed}: {model}: {why}");
             }
         }
     }
