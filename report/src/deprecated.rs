@@ -19,6 +19,37 @@ pub(crate) mod home {
     pub type Seeds = crate::home::SeedRow;
 }
 
+pub(crate) mod known {
+    /// Returns `lines` in a column, with `label` before the first.
+    #[doc(hidden)]
+    #[deprecated(note = "use the rows of `document`")]
+    pub fn field(label: &str, lines: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+        const LABEL_WIDTH: usize = 11;
+        labelled(LABEL_WIDTH, label, lines)
+    }
+
+    /// Like `field`, with a label column of `width` characters.
+    #[doc(hidden)]
+    #[deprecated(note = "use the rows of `document`")]
+    pub fn field_with_width(
+        width: usize,
+        label: &str,
+        lines: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> String {
+        labelled(width, label, lines)
+    }
+
+    fn labelled(
+        width: usize,
+        label: &str,
+        lines: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> String {
+        let labels = std::iter::once(label).chain(std::iter::repeat(""));
+        let rows = labels.zip(lines);
+        rows.map(|(label, line)| format!("{label:width$}{}\n", line.as_ref())).collect()
+    }
+}
+
 pub(crate) mod terminal {
     use rashomon_harness::cause::Cause;
     use rashomon_harness::results::{Finding, Results};
