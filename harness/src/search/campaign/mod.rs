@@ -28,7 +28,7 @@ pub use plan::{Part, Plan, Shard, ShardError, Slot};
 pub use summary::{Counts, Example, InconclusiveRuns, Kind, Row, Summary, runs_of, runs_of_shard};
 pub use trend::{Past, Trend};
 #[doc(hidden)]
-pub use triaged::{Identified, Triaged, lines_of_shard};
+pub use triaged::{Identified, Minimised, Triaged, lines_of_shard};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::campaign::*;

@@ -3,12 +3,27 @@
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::Ending;
 use super::plan::{Plan, Shard};
 use super::summary::{Summary, group_violations, shard_records_by_slot};
 use crate::search::triage::{Identity, KnownIssues, Leftovers, Line, Run, Severity};
+
+/// The short form of a simulated run that still shows the run's kind of violation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Minimised {
+    /// The short schedule, one step or environment fault per line. Empty if none is needed.
+    pub steps: Vec<String>,
+    /// The kinds of fault that remain, named as in a run's evidence.
+    pub needs: BTreeSet<String>,
+    /// The number of operations that remain.
+    pub operations: usize,
+    /// Whether minimising ended because no fault could be removed, and not for lack of budget.
+    pub is_minimal: bool,
+    /// The command that replays the short scenario.
+    pub command: String,
+}
 
 /// What identifies one kind of violation.
 #[derive(Clone, Debug, Serialize)]
@@ -23,6 +38,9 @@ pub struct Identified {
     pub faults: BTreeSet<String>,
     /// An entry for a file of known issues that matches these violations, as TOML.
     pub known_issue: String,
+    /// The short form of the first violation, if a simulated campaign minimised it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub minimised: Option<Minimised>,
     #[serde(skip)]
     identity: Identity,
 }
@@ -50,6 +68,7 @@ impl Triaged {
             evidence: identity.lines().to_vec(),
             faults: identity.common_faults(),
             known_issue: identity.known_issue(),
+            minimised: None,
             identity,
         };
         let groups = group_violations(runs, &summary.cells).into_iter();
