@@ -44,7 +44,10 @@ impl CampaignExecutor<'_> {
     ) -> Option<Line> {
         let mut evidence = None;
         let mut review = |run: &RunDir, results: &Results, record: &mut Record| {
-            evidence.insert(Evidence::of_run(results, run)).add_logs(run, record, &self.ordinary);
+            let evidence = evidence.insert(Evidence::of_run(results, run));
+            evidence.add_logs(run, record, &self.ordinary);
+            let profile = system.profile(plan.nodes).ok();
+            evidence.measures_mut().supported = profile.map(|profile| profile.faults);
             self.limits.keep_valid
         };
         let record = self.run_live(cell, system, plan, EarlyEnd::default(), &mut review)?;

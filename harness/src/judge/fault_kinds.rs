@@ -62,11 +62,15 @@ pub(crate) fn of_step(text: &str) -> Option<String> {
 /// Returns the kinds of the `faults` that took effect, and began no later than `until_ns`.
 pub(crate) fn of_run(faults: &[FaultSpan], until_ns: u64) -> Kinds {
     let counts = |it: &&FaultSpan| it.took_effect && it.from_ns <= until_ns;
-    let kind = |fault: &FaultSpan| match fault.action() {
+    faults.iter().filter(counts).filter_map(of_fault).collect()
+}
+
+/// Returns the kind of a recorded `fault`.
+pub(crate) fn of_fault(fault: &FaultSpan) -> Option<String> {
+    match fault.action() {
         Some(action) => of_step(&action.to_string()),
         None => of_step(&fault.asked),
-    };
-    faults.iter().filter(counts).filter_map(kind).collect()
+    }
 }
 
 /// Returns what the faults of a run led to. Only its `history` can show that a majority was down.

@@ -50,13 +50,9 @@ pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option
     let (total, ok, outage) = match history.len() < total {
         true => (total, ok, None),
         false => {
-            let ends = history.working_operations().filter(|it| it.outcome() == Outcome::Ok);
-            let ends: Vec<u64> = ends.filter_map(|it| it.return_time()).collect();
-            let last = history.working_operations().filter_map(|it| it.return_time()).max()?;
-            let length = last.min((results.plan.time_limit_s * 1e9) as u64);
-            let shortest = OUTAGE_MIN_NS.max(OUTAGE_OPERATIONS * 1e9 / results.plan.rate) as u64;
+            let Outage { total_ns, workload_ns } = Outage::of(results, history)?;
             let total = history.working_operations().count();
-            (total, ends.len(), Some((outage_time(ends, length, shortest), length)))
+            (total, success_times(history).len(), Some((total_ns, workload_ns)))
         }
     };
     let operations = format!("{} of {} operations succeeded", count(ok), count(total));
@@ -70,6 +66,38 @@ pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option
         None => (2 * ok < total)
             .then(|| format!("most operations failed, {TESTED_LITTLE}: {operations}")),
     }
+}
+
+/// The time of a workload during which no operation succeeded.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Outage {
+    /// The total length of the outages.
+    pub(crate) total_ns: u64,
+    /// The length of the workload.
+    pub(crate) workload_ns: u64,
+}
+
+impl Outage {
+    /// Measures the outages in the whole `history` of a run. Returns `None` if no operation ended,
+    /// or if the workload consists of commands, which set their own pace.
+    pub(crate) fn of(results: &Results, history: &History) -> Option<Self> {
+        let plan = &results.plan;
+        if plan.workload.commands().is_some() {
+            return None;
+        }
+        let ends = history.working_operations().filter_map(|operation| operation.return_time());
+        let workload_ns = ends.max()?.min((plan.time_limit_s * 1e9) as u64);
+        let shortest = OUTAGE_MIN_NS.max(OUTAGE_OPERATIONS * 1e9 / plan.rate) as u64;
+        let total_ns = outage_time(success_times(history), workload_ns, shortest);
+        Some(Outage { total_ns, workload_ns })
+    }
+}
+
+/// Returns the times at which the workload's operations succeeded.
+fn success_times(history: &History) -> Vec<u64> {
+    let successes =
+        history.working_operations().filter(|operation| operation.outcome() == Outcome::Ok);
+    successes.filter_map(|operation| operation.return_time()).collect()
 }
 
 /// Returns the total length of the periods before `length` that contain none of `successes` and

@@ -9,6 +9,7 @@ use rashomon_checker::verdict::{Counterexample, Finding, FindingKind, Findings};
 use serde::{Deserialize, Serialize};
 
 use super::groups::Run;
+use super::measures::Measures;
 use super::node_logs::{self, Ordinary};
 use super::record::{Ending, Record};
 use crate::guarantees::LINEARIZABLE;
@@ -59,6 +60,9 @@ pub struct Evidence {
     /// For a run without a violation, the lines that look fatal.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) fatal_lines: Vec<String>,
+    /// The run's availability, latency, faults and warnings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) measures: Option<Measures>,
 }
 
 impl Evidence {
@@ -70,6 +74,7 @@ impl Evidence {
             violations: Violation::all(results, history),
             faults: fault_kinds::of_run(&results.coverage.faults, u64::MAX),
             events: fault_kinds::events_of_run(results, history),
+            measures: Some(Measures::of(results, history)),
             ..Evidence::default()
         }
     }
@@ -82,7 +87,8 @@ impl Evidence {
         let is_needed = results.verdict == VerdictKind::Violation && !results.plan.is_long();
         let recording = is_needed.then(|| read_file(&run.history()).ok()).flatten();
         let Some(mut events) = recording.map(|it| it.events) else {
-            return Self::of(results, None);
+            let measures = Some(Measures::of_run(results, run));
+            return Evidence { measures, ..Self::of(results, None) };
         };
         let mut evidence = Self::of(results, History::from_events(&events).ok().as_ref());
         let is_stale = |it: &Violation| {

@@ -8,6 +8,7 @@
 //! | `record` | what one run tested, and how it ended |
 //! | `node_logs` | the distinct lines in the nodes' logs |
 //! | `evidence` | what is kept of one run, and the verdict that its waivers leave |
+//! | `measures` | the availability, latency, faults and warnings of one run |
 //! | `groups` | groups runs into findings |
 //! | `identity` | what identifies a finding, and its title |
 //! | `known` | files of known issues |
@@ -17,6 +18,7 @@ mod evidence;
 mod groups;
 mod identity;
 mod known;
+mod measures;
 mod node_logs;
 pub(crate) mod record;
 #[cfg(test)]
@@ -27,6 +29,7 @@ pub use evidence::{Evidence, Line};
 pub use groups::{Group, Run, group};
 pub use identity::Identity;
 pub use known::KnownIssues;
+pub use measures::{FaultCount, Measures};
 pub use node_logs::{LogWatch, Ordinary};
 pub use waived::{FatalLine, Leftovers, WaivedFinding};
 
