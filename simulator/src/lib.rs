@@ -48,6 +48,8 @@ mod world;
 #[doc(hidden)]
 pub use faults::random_faults;
 #[doc(hidden)]
+pub use faults::walk::WALK;
+#[doc(hidden)]
 pub use output::labels;
 #[doc(hidden)]
 pub use scenario::choices;
@@ -63,6 +65,8 @@ pub use search::pool;
 #[doc(hidden)]
 pub use search::replay;
 pub use search::shrink;
+#[doc(hidden)]
+pub use search::{campaign, shorten};
 
 use std::time::Duration;
 
@@ -70,6 +74,7 @@ use rashomon_nemesis::{FaultKinds, Schedule};
 
 use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
+use scenario::choices::Parameters;
 
 pub use output::recorded::{RecordOptions, Recorded};
 pub use output::snapshots::Snapshots;
@@ -113,15 +118,41 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Returns the settings with the faults of `--nemesis walk`. They must allow all kinds of fault
+    /// that the store supports, and have neither a schedule nor swarm testing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_walk(self) -> Self {
+        let parameters = self.choices.and_then(|choices| choices.parameters);
+        Settings { choices: Some(Choices { parameters, has_walk: true }), ..self }
+    }
+
+    /// Returns whether the faults are those of `--nemesis walk`.
+    #[doc(hidden)]
+    pub fn has_walk(&self) -> bool {
+        self.choices.as_ref().is_some_and(|choices| choices.has_walk)
+    }
+
+    /// Returns the test parameters from which each seed picks, unless they are fixed.
+    fn random_parameters(&self) -> Option<&Parameters> {
+        self.choices.as_ref()?.parameters.as_ref()
+    }
+
     /// Returns the command line that replays `seed` exactly.
     pub fn command(&self, seed: u64) -> String {
         let Settings { profile, workload, nodes, concurrency, rate, .. } = self;
-        let faults = if self.swarm { "swarm".to_owned() } else { self.nemesis.to_string() };
+        let faults = if self.has_walk() {
+            WALK.to_owned()
+        } else if self.swarm {
+            "swarm".to_owned()
+        } else {
+            self.nemesis.to_string()
+        };
         let random = self.schedule.as_ref().and_then(Schedule::random_arguments);
         let schedule = self.schedule.as_ref().filter(|_| random.is_none());
         let faults = random.unwrap_or_else(|| format!("--nemesis {faults}"));
-        let options = match &self.choices {
-            Some(choices) => format!("{} {faults}", choices.command_line_options()),
+        let options = match self.random_parameters() {
+            Some(parameters) => format!("{} {faults}", parameters.command_line_options()),
             None => format!(
                 "--store {} --workload {workload} {faults} --nodes {nodes} \
                  --concurrency {concurrency} --rate {rate}",

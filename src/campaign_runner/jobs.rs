@@ -3,14 +3,16 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
+use std::path::Path;
 use std::sync::Arc;
 
-use rashomon_harness::campaign::Part;
+use rashomon_harness::campaign::{Loaded, Part};
+use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::scheduler::Hunter;
 use rashomon_harness::plan::{Capabilities, Nemesis, Plan, Request};
 use rashomon_harness::system::System;
 use rashomon_nemesis::{Fault, NodeFault, Step};
-use rashomon_simulator::Settings;
+use rashomon_simulator::{Settings, WALK};
 
 use super::Failure;
 
@@ -64,6 +66,18 @@ pub(crate) fn skip_rejected(
         None if is_all_workloads => Ok(Vec::new()),
         None => Ok(rejected.into_iter().map(describe).collect()),
     }
+}
+
+/// The value of `--nemesis` for every kind of fault.
+pub(crate) const ALL_FAULTS: &str = "all";
+
+/// Returns whether `directory` holds a simulated campaign with the faults `all` instead of `walk`.
+/// Releases that had no `walk` gave those to a campaign without `--nemesis`.
+pub(crate) fn has_all_faults_instead_of_walk(directory: &Path) -> bool {
+    // An unreadable plan is reported when the campaign is opened.
+    let Ok(plan) = Loaded::plan_in(directory) else { return false };
+    let has = |faults: &str| plan.parts.iter().any(|part| part.cell.faults == faults);
+    plan.manner == Mode::Sim && has(ALL_FAULTS) && !has(WALK)
 }
 
 /// Returns whether the runs of `request` need real volumes. A power loss is simulated even for

@@ -84,8 +84,21 @@ impl Variation {
 /// Returns a number in `range`, which must not be empty. Each order of magnitude is equally likely.
 pub(crate) fn log_uniform(range: RangeInclusive<u64>, rng: &mut impl Rng) -> u64 {
     let (low, high) = (*range.start() as f64 + 0.5, *range.end() as f64 + 1.5);
-    let value = low * (high / low).powf(rng.random()) - 0.5;
+    let value = low * portable_power(high / low, rng.random()) - 0.5;
     (value as u64).clamp(*range.start(), *range.end())
+}
+
+/// Returns `base` to the power of `exponent`, which must be in `0.0..1.0`. Simulated seeds depend on
+/// the result, so this uses only square roots and products: `powf` differs between machines.
+fn portable_power(base: f64, mut exponent: f64) -> f64 {
+    let (mut power, mut root) = (1.0, base);
+    for _ in 0..f64::MANTISSA_DIGITS {
+        (root, exponent) = (root.sqrt(), 2.0 * exponent);
+        if exponent >= 1.0 {
+            (power, exponent) = (power * root, exponent - 1.0);
+        }
+    }
+    power
 }
 
 #[cfg(test)]
@@ -96,6 +109,14 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
+
+    #[test]
+    fn the_portable_power_agrees_with_the_standard_one() {
+        for (base, exponent) in [(1.0, 0.3), (2.5, 0.0), (14.4, 0.5), (1e6, 0.999), (1e3, 1e-9)] {
+            let error = portable_power(base, exponent) / f64::powf(base, exponent) - 1.0;
+            assert!(error.abs() < 1e-13, "{base} to the power of {exponent}: {error}");
+        }
+    }
 
     #[test]
     fn every_value_of_a_small_range_is_generated() {

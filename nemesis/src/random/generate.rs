@@ -363,6 +363,12 @@ impl FaultKinds {
         }
         let mut kinds = BTreeSet::new();
         loop {
+            if cursor.peek() == "walk" {
+                return Err(cursor.error(
+                    "kinds of fault such as `partition,kill` or `all` (`walk` stands alone, and only in \
+                     `rashomon sim` and `rashomon campaign --sim`; `rashomon hunt` does the same on real processes)",
+                ));
+            }
             let Some(kind) = FaultKind::from_name(cursor.peek()) else {
                 let names: Vec<&str> = FaultKind::ALL.map(FaultKind::name).into();
                 let names = [names, vec!["all", "none"]].concat();

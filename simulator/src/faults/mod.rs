@@ -4,3 +4,4 @@ pub(crate) mod churn;
 #[doc(hidden)]
 pub mod random_faults;
 pub(crate) mod schedules;
+pub(crate) mod walk;

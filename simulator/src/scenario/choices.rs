@@ -19,10 +19,20 @@ use rashomon_systems::builtin::parse_store;
 
 use crate::{Scenario, Settings, Values};
 
+/// The choices that [`Settings`] leave to each seed, such as the test parameters for `--workload
+/// any`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Choices {
+    /// The possible test parameters, or `None` if they are fixed.
+    pub(crate) parameters: Option<Parameters>,
+    /// Whether the faults are a random walk.
+    pub(crate) has_walk: bool,
+}
+
 /// The possible test parameters for `--workload any`. Each seed picks one item from each list, and
 /// any workload that the store supports.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Choices {
+pub(crate) struct Parameters {
     /// The store's name as the user gave it.
     store: String,
     /// The store's possible settings, each paired with a cluster size.
@@ -60,14 +70,20 @@ impl Choices {
                 .filter_map(move |&nodes| Some((builtin::profile(store, nodes).ok()?, nodes)))
         };
         let systems: Vec<_> = stores.into_iter().flat_map(with_sizes).collect();
-        (!systems.is_empty()).then(|| Choices {
+        if systems.is_empty() {
+            return None;
+        }
+        let parameters = Parameters {
             store: store.to_owned(),
             systems,
             concurrency: given_or_defaults(concurrency, &[2, 5, 10, 10, 10, 30]),
             rates: given_or_defaults(rate, &[20.0, 50.0, 100.0, 100.0, 100.0, 250.0]),
-        })
+        };
+        Some(Choices { parameters: Some(parameters), has_walk: false })
     }
+}
 
+impl Parameters {
     /// Generates the scenario for `seed`. The faults, planted bug and time limit come from
     /// `settings`.
     pub(crate) fn generate_scenario(&self, seed: u64, settings: &Settings) -> Scenario {
@@ -81,16 +97,8 @@ impl Choices {
         // Repeat values only for linearizable registers. Weaker guarantees can be checked only if
         // each value identifies a single write.
         let can_repeat = workload == WorkloadName::default() && profile.guarantees.linearizable;
-        let chosen = Settings {
-            profile,
-            nodes,
-            workload,
-            concurrency,
-            rate,
-            choices: None,
-            ..settings.clone()
-        };
-        let mut scenario = Scenario::generate(seed, &chosen);
+        let chosen = Settings { profile, nodes, workload, concurrency, rate, ..settings.clone() };
+        let mut scenario = Scenario::with_fixed_parameters(seed, &chosen);
         vary_clients(&mut scenario, concurrency, rng);
         if can_repeat && rng.random_bool(0.3) {
             scenario.operations = with_repeated_values(&scenario.operations);

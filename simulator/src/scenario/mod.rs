@@ -29,7 +29,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Recorded, Settings, Values};
 use crate::faults::random_faults::RandomFault;
-use crate::faults::{churn, schedules};
+use crate::faults::{churn, schedules, walk};
 use environment::{Environment, random_kinds, scheduled_kinds};
 
 pub use file::ScenarioFile;
@@ -167,9 +167,15 @@ const OPERATION_TIMEOUTS: [Duration; 4] = [
 impl Scenario {
     /// Generates the scenario for `seed`.
     pub fn generate(seed: u64, settings: &Settings) -> Self {
-        if let Some(choices) = &settings.choices {
-            return choices.generate_scenario(seed, settings);
+        match settings.random_parameters() {
+            Some(parameters) => parameters.generate_scenario(seed, settings),
+            None => Scenario::with_fixed_parameters(seed, settings),
         }
+    }
+
+    /// Generates the scenario for `seed` with the store, workload and clients of `settings`, even if
+    /// it has choices for them.
+    fn with_fixed_parameters(seed: u64, settings: &Settings) -> Self {
         let mut rng = stream(seed, Stream::LinkFault);
         let kinds = random_kinds(&settings.nemesis, &mut rng);
         let profile = &settings.profile;
@@ -212,7 +218,7 @@ impl Scenario {
             let seeded = given.clone().with_seed(schedule_seed);
             schedule = seeded.filter_map(|step| (step.at <= time_limit).then(|| step.clone()));
         }
-        Scenario {
+        let scenario = Scenario {
             store: profile.name.clone(),
             bug: settings.bug.clone(),
             expect: None,
@@ -238,7 +244,8 @@ impl Scenario {
             sessionless: 0,
             small_limits: false,
             climate: environment,
-        }
+        };
+        if settings.has_walk() { walk::with_walk(scenario, settings) } else { scenario }
     }
 
     /// Converts the plan of a live run into a scenario with a fault-free environment.
@@ -324,23 +331,34 @@ impl Scenario {
     }
 
     /// Returns a scenario that describes exactly what happened in the `recorded` run. It has only
-    /// the operations that were invoked, and its faults name the nodes that they affected.
+    /// the operations that were invoked. Its faults have times and name the nodes that they
+    /// affected, unless that would change the run.
     pub fn resolved(&self, recorded: &Recorded) -> Self {
         let operations = self.operations.operations();
         let begun = recorded.begun.iter().map(|index| operations[*index].clone()).collect();
         let pool = self.operations.pool();
+        let timed = Schedule::new(0, recorded.struck.clone());
         Scenario {
             operations: pool.into_iter().fold(Script::new(begun), Script::with_pool),
-            // A recorded healing step does not say which faults it left active. If the schedule
-            // heals only some faults, keep it as written. The same goes for a sequence: its steps
-            // follow an event at the same instant, which a step with that time would precede.
-            schedule: if self.schedule.cures_partially() || !self.schedule.sequence().is_empty() {
-                self.schedule.clone()
-            } else {
-                Schedule::new(0, recorded.struck.clone())
-            },
+            schedule: if self.runs_the_same_with(&timed) { timed } else { self.schedule.clone() },
             ..self.clone()
         }
+    }
+
+    /// Returns whether `timed`, the steps that a run executed, can replace the schedule.
+    fn runs_the_same_with(&self, timed: &Schedule) -> bool {
+        // A recorded healing step does not say which faults it left active.
+        if self.schedule.cures_partially() {
+            return false;
+        }
+        if self.schedule.sequence().is_empty() {
+            return true;
+        }
+        // Membership changes affect the nodes' settings, even if the sequence never reaches them.
+        let has_same_settings =
+            churn::changes_members(&self.schedule) == churn::changes_members(timed);
+        // With client links, a timed partition would drop the response that a step waited for.
+        has_same_settings && !self.client_links && walk::can_be_timed(&self.schedule)
     }
 
     /// Returns the equivalent plan of a live run, which is used to check the history. The plan

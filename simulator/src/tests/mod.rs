@@ -7,6 +7,7 @@ mod overlapping_faults;
 mod random_faults;
 mod snapshots;
 mod transactions;
+mod walk;
 
 use std::collections::BTreeSet;
 use std::fs;

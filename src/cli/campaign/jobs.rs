@@ -1,13 +1,17 @@
 //! Expands a campaign's options into jobs.
 
+use std::path::Path;
+
 use rashomon_harness::campaign::{Cell, Part};
 use rashomon_harness::plan::{self, Nemesis, Request};
 use rashomon_harness::workload;
+use rashomon_simulator::WALK;
 use rashomon_systems::NO_NODES;
 
 use super::{CampaignArguments, Failure};
 use crate::campaign_runner::jobs::{
-    Job, JobKind, Rejected, build_live_run_plan, needs_disks, skip_rejected,
+    ALL_FAULTS, Job, JobKind, Rejected, build_live_run_plan, has_all_faults_instead_of_walk,
+    needs_disks, skip_rejected,
 };
 use crate::cli::shared::system::SelectedStore;
 use crate::cli::sim::SettingsArguments;
@@ -24,9 +28,9 @@ pub(super) fn enter_sandbox(job: &Job) -> Option<Exit> {
     }
 }
 
-/// Returns the requested jobs, and a message for each skipped combination. A combination that a
-/// store does not support is skipped, but it is an error if a named store or workload has no job at
-/// all.
+/// Returns the requested jobs, and notes on how they differ from what the user may expect. A
+/// combination that a store does not support is skipped, but it is an error if a named store or
+/// workload has no job at all.
 pub(super) fn expand_jobs(
     arguments: &CampaignArguments,
 ) -> Result<(Vec<Job>, Vec<String>), Failure> {
@@ -56,15 +60,15 @@ pub(super) fn expand_jobs(
             false => or_default(&named, default.name),
         })
     };
+    let mut notes = Vec::new();
     let faults: Vec<Option<&str>> = match &*arguments.nemesis {
-        [] => vec![None],
+        [] => vec![default_faults(arguments, &mut notes)],
         list => list.iter().map(|kinds| Some(kinds.as_str())).collect(),
     };
     let (mut jobs, mut rejected) = (Vec::new(), Vec::new());
     let default_store = if arguments.commands.has_commands() { NO_NODES } else { "raft" };
-    for (store, bug) in
-        pair_stores_with_bugs(&or_default(&arguments.store, default_store), &arguments.bug)?
-    {
+    let stores = or_default(&arguments.store, default_store);
+    for (store, bug) in pair_stores_with_bugs(&stores, &arguments.bug, &mut notes)? {
         for workload in &workloads(&store)? {
             for faults in &faults {
                 match build_job(arguments, &store, bug.as_deref(), workload, *faults) {
@@ -78,8 +82,33 @@ pub(super) fn expand_jobs(
             }
         }
     }
-    let skipped = skip_rejected(&jobs, rejected, is_all)?;
-    Ok((jobs, skipped))
+    notes.extend(skip_rejected(&jobs, rejected, is_all)?);
+    Ok((jobs, notes))
+}
+
+/// Returns the faults of a campaign without `--nemesis`, or `None` for the default of `rashomon test`
+/// or `rashomon sim`. A stored campaign keeps its faults.
+fn default_faults(arguments: &CampaignArguments, notes: &mut Vec<String>) -> Option<&'static str> {
+    let size = &arguments.size;
+    if !arguments.sim || size.schedule.is_some() || size.nemesis_interval.is_some() {
+        return None;
+    }
+    let has_all_faults = |directory: &&Path| has_all_faults_instead_of_walk(directory);
+    if let Some(out) = arguments.out.as_deref().filter(has_all_faults) {
+        notes.push(format!(
+            "note: continuing with --nemesis {ALL_FAULTS}, the faults of the campaign in {}",
+            out.display()
+        ));
+        return Some(ALL_FAULTS);
+    }
+    if let Some(earlier) = arguments.summary_options.against.as_deref().filter(has_all_faults) {
+        notes.push(format!(
+            "note: the campaign in {} has other faults, so this one cannot show that a violation is \
+             gone; to repeat its faults, add --nemesis {ALL_FAULTS}",
+            earlier.display()
+        ));
+    }
+    Some(WALK)
 }
 
 fn build_job(
@@ -90,10 +119,11 @@ fn build_job(
     faults: Option<&str>,
 ) -> Result<Job, Failure> {
     let (work, command, default) = if arguments.sim {
+        let faults = faults.unwrap_or(ALL_FAULTS);
         let settings =
             SettingsArguments::of_campaign(store, bug, workload, faults, &arguments.size)?;
         let command = settings.command(0);
-        (JobKind::Sim(Box::new(settings)), command, "all".to_owned())
+        (JobKind::Sim(Box::new(settings)), command, ALL_FAULTS.to_owned())
     } else {
         let (mut request, size) = (Request::default(), &arguments.size);
         request.bug = bug.map(str::to_owned);
@@ -127,16 +157,26 @@ fn build_job(
 }
 
 /// Pairs each store with every bug in `bugs` that can be planted in it, or with `None` if there is
-/// no such bug.
+/// no such bug: the store may be meant as a control. Adds a note for each store that lacks a bug.
 fn pair_stores_with_bugs(
     stores: &[String],
     bugs: &[String],
+    notes: &mut Vec<String>,
 ) -> Result<Vec<(SelectedStore, Option<String>)>, Failure> {
     let mut systems = Vec::new();
     for text in stores.iter().flat_map(|list| split_stores(list)) {
         let store: SelectedStore = text.parse()?;
-        let supported = bugs.iter().filter(|bug| store.check_bug(Some(bug)).is_ok());
-        let supported: Vec<Option<String>> = supported.cloned().map(Some).collect();
+        let (supported, lacking): (Vec<String>, Vec<String>) =
+            bugs.iter().cloned().partition(|bug| store.check_bug(Some(bug)).is_ok());
+        if !lacking.is_empty() {
+            let planted = match &*supported {
+                [] => "without a planted bug".to_owned(),
+                bugs => format!("only with {}", bugs.join(" and ")),
+            };
+            let lacking = lacking.join(" or ");
+            notes.push(format!("note: {store} has no bug {lacking}, so it runs {planted}"));
+        }
+        let supported: Vec<Option<String>> = supported.into_iter().map(Some).collect();
         let all = if supported.is_empty() { vec![None] } else { supported };
         systems.extend(all.into_iter().map(|bug| (store.clone(), bug)));
     }
@@ -189,17 +229,21 @@ mod tests {
     use super::*;
     use crate::cli::{Command, first_line, parse};
 
-    fn job_names(words: &str) -> Result<Vec<String>, String> {
+    fn expand(words: &str) -> Result<(Vec<Job>, Vec<String>), String> {
         let words = ["campaign", "--sim"].into_iter().chain(words.split_whitespace());
         let command = parse(words.map(str::to_owned)).map_err(|error| first_line(&error))?;
         let Command::Campaign(arguments) = command else {
             panic!("expected the campaign command");
         };
+        expand_jobs(&arguments).map_err(|error| error.to_string())
+    }
+
+    fn job_names(words: &str) -> Result<Vec<String>, String> {
         let describe = |job: Job| {
             let cell = job.part.cell;
             format!("{} {} {}", cell.system(), cell.workload, cell.faults)
         };
-        let (jobs, _) = expand_jobs(&arguments).map_err(|error| error.to_string())?;
+        let (jobs, _) = expand(words)?;
         Ok(jobs.into_iter().map(describe).collect())
     }
 
@@ -212,17 +256,47 @@ mod tests {
 
     #[test]
     fn every_supported_combination_gets_a_job() {
-        assert_eq!(job_names(""), Ok(vec!["raft register all".into()]));
+        assert_eq!(job_names(""), Ok(vec!["raft register walk".into()]));
         let two =
             job_names("--store raft,single --workload set --nemesis kill --nemesis partition,kill");
         assert_eq!(two.map(|jobs| jobs.len()), Ok(3), "a single node has no partitions");
         let bugs =
             job_names("--store raft,paxos --bug stale-read").expect("raft supports this bug");
-        assert_eq!(bugs, ["raft with stale-read register all", "paxos register all"]);
+        assert_eq!(bugs, ["raft with stale-read register walk", "paxos register walk"]);
         let all = job_names("--store raft,eventual --workload all")
             .expect("each store supports a workload");
         assert!(
-            all.contains(&"raft bank all".into()) && !all.contains(&"eventual bank all".into())
+            all.contains(&"raft bank walk".into()) && !all.contains(&"eventual bank walk".into())
+        );
+    }
+
+    #[test]
+    fn the_walk_is_the_default_only_if_no_option_sets_the_faults() {
+        for (words, faults, option) in [
+            ("", "walk", "--nemesis walk "),
+            ("--store single --workload any", "walk", "--nemesis walk "),
+            ("--nemesis all", "all", "--nemesis all "),
+            ("--nemesis-interval 1s", "all", "--nemesis-interval 1s "),
+        ] {
+            let (jobs, _) = expand(words).expect(words);
+            let Part { cell, command } = &jobs[0].part;
+            assert_eq!(cell.faults, faults, "{words}");
+            assert!(command.contains(option), "{command}");
+        }
+    }
+
+    #[test]
+    fn a_store_that_lacks_a_bug_is_named() {
+        let notes = |words: &str| expand(words).expect(words).1;
+        assert_eq!(notes("--store raft,raft:reads=lease --bug stale-read"), [""; 0]);
+        assert_eq!(
+            notes("--store raft,paxos,single --bug stale-read,second-vote,cache-kept"),
+            [
+                "note: raft has no bug cache-kept, so it runs only with stale-read and second-vote",
+                "note: paxos has no bug stale-read or second-vote, so it runs only with cache-kept",
+                "note: single has no bug stale-read or second-vote or cache-kept, so it runs without \
+                 a planted bug",
+            ]
         );
     }
 
@@ -233,6 +307,8 @@ mod tests {
             ("--store eventual --workload bank", "bank"),
             ("--store raft --workload regster", "regster"),
             ("--store rfat", "rfat"),
+            ("--nemesis walk --nemesis-interval 2s", "remove --nemesis-interval"),
+            ("--nemesis walk,kill", "`walk` stands alone"),
             ("--store raft --bug no-such-bug", "no-such-bug"),
         ] {
             let rejected = job_names(words).expect_err(words);

@@ -16,9 +16,9 @@ use crate::cli::campaign::RunSizeOptions;
 use crate::cli::shared::system;
 use crate::cli::test::parse_rate;
 use rashomon_nemesis::{FaultKind, FaultKinds, ParseError};
-use rashomon_simulator::Settings;
 use rashomon_simulator::choices::{ANY, Choices};
 use rashomon_simulator::environment::supported_kinds;
+use rashomon_simulator::{Settings, WALK};
 use rashomon_systems::builtin::parse_store;
 
 /// The settings from which each seed's scenario is generated.
@@ -46,9 +46,10 @@ pub(in crate::cli) struct SettingsArguments {
     /// Duration of the workload, in virtual time
     #[arg(long, value_name = "TIME", default_value = DEFAULT_TIME_LIMIT, value_parser = parse_duration, help_heading = "Workload")]
     time_limit: Duration,
-    /// Comma-separated fault kinds that a seed may inject, or `all`, `none` or `swarm`. With
+    /// Comma-separated fault kinds that a seed may inject, or `all`, `none`, `swarm` or `walk`. With
     /// `swarm`, each seed picks a random subset of the kinds, and gets the same fault schedule as
-    /// in `rashomon test --nemesis swarm`. See `rashomon list faults`
+    /// in `rashomon test --nemesis swarm`. With `walk`, the default of a simulated campaign, faults
+    /// of all kinds keep the cluster near a bare majority. See `rashomon list faults`
     #[arg(long, default_value = "all", value_name = "KINDS", help_heading = "Faults")]
     nemesis: NemesisOption,
     /// Inject one fault at a time, as `rashomon test` does, with this mean duration and this mean
@@ -102,6 +103,8 @@ pub(super) struct NemesisOption {
     /// Whether each seed picks a random subset of the fault kinds (swarm testing), as `rashomon
     /// test --nemesis swarm` does.
     swarm: bool,
+    /// Whether the faults are a random walk, as in a hunt.
+    walk: bool,
     /// Whether the deprecated `guided` or `guided:KINDS` was given.
     guided: bool,
 }
@@ -110,12 +113,17 @@ impl FromStr for NemesisOption {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let (kinds, swarm, guided) = match text {
-            "swarm" => ("all", true, false),
-            "guided" => ("all", false, true),
-            _ => text.strip_prefix("guided:").map_or((text, false, false), |it| (it, false, true)),
+        let guided_kinds = text.strip_prefix("guided:");
+        let kinds = match text {
+            "swarm" | "guided" | WALK => "all",
+            _ => guided_kinds.unwrap_or(text),
         };
-        Ok(NemesisOption { kinds: kinds.parse()?, swarm, guided })
+        Ok(NemesisOption {
+            kinds: kinds.parse()?,
+            swarm: text == "swarm",
+            walk: text == WALK,
+            guided: text == "guided" || guided_kinds.is_some(),
+        })
     }
 }
 
@@ -135,7 +143,7 @@ impl SettingsArguments {
         store: &system::SelectedStore,
         bug: Option<&str>,
         workload: &str,
-        faults: Option<&str>,
+        faults: &str,
         size: &RunSizeOptions,
     ) -> Result<Settings, Box<dyn std::error::Error>> {
         let arguments = SettingsArguments {
@@ -146,7 +154,7 @@ impl SettingsArguments {
             concurrency: size.concurrency,
             rate: size.rate,
             time_limit: size.time_limit.map_or_else(|| parse_duration(DEFAULT_TIME_LIMIT), Ok)?,
-            nemesis: faults.unwrap_or("all").parse()?,
+            nemesis: faults.parse()?,
             nemesis_interval: size.nemesis_interval,
             schedule: size.schedule.as_ref().map(|steps| steps.for_store(store)).transpose()?,
             reads: None,
@@ -170,7 +178,8 @@ impl SettingsArguments {
         }
         // Swarm testing chooses among all fault kinds, so it cannot be used if the user gave a list
         // of kinds or a schedule.
-        let swarm = self.schedule.is_none() && self.nemesis.kinds.0.len() == FaultKind::ALL.len();
+        let has_all_kinds = self.nemesis.kinds.0.len() == FaultKind::ALL.len();
+        let swarm = self.schedule.is_none() && has_all_kinds && !self.nemesis.walk;
         let instead = if swarm { "--nemesis swarm" } else { "the given faults" };
         print_stderr!(
             "note: {}: the coverage-guided search has been removed; using {instead} instead, and ignoring any --corpus or --luck",
@@ -228,6 +237,12 @@ impl SettingsArguments {
         if self.schedule.is_some() && self.nemesis.swarm {
             return Err("--nemesis swarm generates its own schedule; remove --schedule".into());
         }
+        if self.nemesis.walk && self.schedule.is_some() {
+            return Err("--nemesis walk generates its own schedule; remove --schedule".into());
+        }
+        if self.nemesis.walk && self.nemesis_interval.is_some() {
+            return Err("--nemesis walk chooses its own timing; remove --nemesis-interval".into());
+        }
         if let Some(schedule) = &self.schedule {
             schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))?;
             check_schedule(schedule, &profile, nodes, self.time_limit).map_err(|error| error.0)?;
@@ -245,7 +260,7 @@ impl SettingsArguments {
         // A schedule refers to nodes by name, so the cluster size must not be random.
         let given = self.nodes.or(schedule.as_ref().map(|_| nodes));
         let choices = Choices::new(&store, given, self.concurrency, self.rate);
-        Ok(Settings {
+        let settings = Settings {
             choices: choices.filter(|_| self.workload.0.is_none()),
             bug: self.bug.clone(),
             workload,
@@ -257,6 +272,7 @@ impl SettingsArguments {
             concurrency: self.concurrency.unwrap_or(10),
             rate: self.rate.unwrap_or(100.0),
             time_limit: self.time_limit,
-        })
+        };
+        Ok(if self.nemesis.walk { settings.with_walk() } else { settings })
     }
 }

@@ -90,6 +90,59 @@ fn eventual_histories_are_unchanged() {
     assert_eq!(changed_digests("eventual"), [""; 0]);
 }
 
+/// Returns the digest of the history that `rashomon sim` saves, given these `options`.
+fn digest_of_run(options: &str) -> String {
+    let dir = TestDir::new();
+    let run = dir.rashomon(&Vec::from_iter(format!("sim {options} --out runs").split(' ')));
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    digest_of(&fs::read(dir.latest_run().join("history.jsonl")).expect("a history"))
+}
+
+/// Each line of `digests/walk.txt` has the options of a run, a colon and the digest.
+#[test]
+fn histories_of_walks_are_unchanged() {
+    let lines = read(&data("digests/walk.txt"));
+    assert!(!lines.is_empty(), "walk.txt lists no seeds");
+    for line in lines.lines() {
+        let (options, expected) = line.split_once(": ").expect("options and a digest");
+        assert_eq!(digest_of_run(&format!("--nemesis walk {options}")), expected, "{options}");
+    }
+}
+
+/// Hunts share the walk with these seeds. A small change to one of its weights alters few histories,
+/// so this test covers the schedules and environments of many seeds, without running them.
+#[test]
+fn faults_of_walks_are_unchanged() {
+    let digest_of_faults = |(store, nodes): (&str, u16)| {
+        let profile = Stores.profile(store, nodes).expect("a built-in store");
+        let kinds = "all".parse().expect("valid fault kinds");
+        let settings = Settings {
+            nemesis: supported_kinds(kinds, &profile).expect("the store supports some faults"),
+            profile,
+            bug: None,
+            workload: WorkloadName::default(),
+            schedule: None,
+            swarm: false,
+            choices: None,
+            nodes,
+            concurrency: 4,
+            rate: 50.0,
+            time_limit: Duration::from_secs(20),
+        };
+        let settings = settings.with_walk();
+        let faults = |seed| {
+            let Scenario { schedule, climate, .. } = Scenario::generate(seed, &settings);
+            format!("{schedule}{}", toml::to_string(&climate).expect("valid TOML"))
+        };
+        digest_of(String::from_iter((1..=15).map(faults)).as_bytes())
+    };
+    let digests = [("raft", 5), ("paxos", 3), ("eventual", 4), ("single", 1)].map(digest_of_faults);
+    assert_eq!(
+        digests,
+        ["732b655b 219762", "c80efcc8 198641", "e1212aa0 172390", "72d0d27f 208191"]
+    );
+}
+
 /// Each line of `digests/intervals.txt` has a store, the faults, the value of `--nemesis-interval`,
 /// the seed and the digest.
 #[test]
@@ -101,14 +154,10 @@ fn histories_with_a_nemesis_interval_are_unchanged() {
         else {
             panic!("expected five columns: {line}");
         };
-        let arguments = format!(
-            "sim --store {store} --workload register --nemesis {faults} --nemesis-interval {interval} \
-             --seed {seed} --concurrency 4 --rate 40 --time-limit 5s --out runs"
+        let options = format!(
+            "--store {store} --workload register --nemesis {faults} --nemesis-interval {interval} \
+             --seed {seed} --concurrency 4 --rate 40 --time-limit 5s"
         );
-        let dir = TestDir::new();
-        let run = dir.rashomon(&arguments.split(' ').collect::<Vec<_>>());
-        assert_eq!(run.code(), Some(0), "{}", run.full_output());
-        let history = fs::read(dir.latest_run().join("history.jsonl")).expect("a history");
-        assert_eq!(digest_of(&history), expected, "{line}");
+        assert_eq!(digest_of_run(&options), expected, "{line}");
     }
 }

@@ -4,4 +4,6 @@ mod campaign;
 mod compare;
 mod findings;
 mod hunt;
+mod kinds;
+mod walk;
 mod zoo;

@@ -194,11 +194,12 @@ impl Loaded {
         directory.join(PLAN_FILE).exists()
     }
 
-    /// Reads the campaign in `directory`.
+    /// Reads only the plan of the campaign in `directory`.
     ///
     /// # Errors
-    /// Fails if the directory contains no campaign or its files are invalid.
-    pub fn read(directory: &Path) -> Result<Self, LogError> {
+    /// Fails if the directory contains no campaign or its plan is invalid.
+    #[doc(hidden)]
+    pub fn plan_in(directory: &Path) -> Result<Plan, LogError> {
         let path = directory.join(PLAN_FILE);
         let text = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -206,8 +207,19 @@ impl Loaded {
             }
             read => read.map_err(|error| LogError::File(path.clone(), error))?,
         };
-        let parse_error = |source| LogError::Form { file: path.clone(), line: 1, source };
-        let plan: Plan = serde_json::from_slice(&text).map_err(parse_error)?;
+        serde_json::from_slice(&text).map_err(|source| LogError::Form {
+            file: path,
+            line: 1,
+            source,
+        })
+    }
+
+    /// Reads the campaign in `directory`.
+    ///
+    /// # Errors
+    /// Fails if the directory contains no campaign or its files are invalid.
+    pub fn read(directory: &Path) -> Result<Self, LogError> {
+        let plan = Self::plan_in(directory)?;
         let (mut records, mut complete) = (Vec::new(), Vec::new());
         for name in file_names(directory)? {
             if shard_from_file_name(&name, "runs", ".jsonl").is_some() {
@@ -272,7 +284,14 @@ impl Loaded {
     pub fn add(&mut self, other: Loaded) -> Result<(), [String; 2]> {
         self.plan.agrees_with(&other.plan)?;
         if self.plan != other.plan {
-            return Err([self.plan.extent(), other.plan.extent()]);
+            let extents = [self.plan.extent(), other.plan.extent()];
+            let mut pairs = self.plan.parts.iter().zip(&other.plan.parts);
+            return Err(match pairs.find(|(own, others)| own != others) {
+                Some((own, others)) if extents[0] == extents[1] => {
+                    [own.command.clone(), others.command.clone()]
+                }
+                _ => extents,
+            });
         }
         self.records.extend(other.records);
         self.complete.extend(other.complete);

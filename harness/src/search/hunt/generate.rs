@@ -170,7 +170,7 @@ impl<'a> Generator<'a> {
         };
         let has_faults = kinds.iter().any(|it| it.admin_action().is_none());
         let start_time = if target.can_trace { self.overhead(&target).min(length / 2) } else { 0 };
-        let walk = Walk::new(&target, &setup, &kinds, queues, &mut self.rng);
+        let walk = Walk::new(&target, setup.rate, &kinds, queues, &mut self.rng);
         let steps = walk.with_start_time(start_time).steps(length, due);
         let mut timeline = Timeline::new(self.seed, steps).with_length(length);
         timeline.lists_points =

@@ -47,6 +47,8 @@ pub use state::{Entry, Hunt, Note, Reproduction};
 pub use summary::{Covered, PointCounts, Summary, SuspectedBug, WeaknessSeen};
 pub use timeline::Timeline;
 pub use trial::{Setup, Trial};
+#[doc(hidden)]
+pub use walk::SimulatedRun;
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::hunt::*;

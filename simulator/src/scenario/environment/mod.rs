@@ -7,6 +7,7 @@
 
 mod distributions;
 mod kinds;
+mod moderate;
 
 use std::fmt;
 
@@ -19,6 +20,8 @@ use rashomon_nemesis::{FaultKind, FaultKinds};
 use crate::faults::random_faults::RandomFaults;
 
 pub use distributions::{Chance, EnvironmentError, Latency};
+#[doc(hidden)]
+pub use kinds::simulated_kinds_of;
 pub use kinds::supported_kinds;
 pub(crate) use kinds::{random_kinds, scheduled_kinds};
 

@@ -10,7 +10,7 @@ use rashomon_nemesis::{
 };
 
 use crate::judge::fault_kinds::POWER_LOSS;
-use crate::plan::Capabilities;
+use crate::plan::{Capabilities, Plan};
 use crate::search::hunt::coverage::point_coverage::write_to_any_file;
 use crate::search::hunt::timeline::step::{Step, StepExt, millis};
 use crate::system::{Profile, System, Unsuitable, Variation};
@@ -119,11 +119,15 @@ fn is_worth_injecting(fault: &Fault, capabilities: &Capabilities) -> bool {
     fits && capabilities.why_unsupported(fault).is_none()
 }
 
+/// Returns a step for each fault that is worth injecting.
+fn fault_steps(capabilities: &Capabilities) -> Vec<Step> {
+    all_faults().filter(|fault| is_worth_injecting(fault, capabilities)).map(Step::then).collect()
+}
+
 impl StoreConfig {
     pub(super) fn of(system: &dyn System, nodes: u16, weight: u32) -> Result<Self, Unsuitable> {
         let capabilities = Capabilities::of(system, Some(nodes))?;
-        let faults = all_faults().filter(|fault| is_worth_injecting(fault, &capabilities));
-        let mut steps = Vec::from_iter(faults.map(Step::then));
+        let mut steps = fault_steps(&capabilities);
         let can_trace = capabilities.can_trace() && steps.iter().any(|it| it.verb() == "kill");
         let anyone = || NodeSet::from(Pick::Leader);
         if can_trace {
@@ -163,6 +167,35 @@ impl StoreConfig {
             claims_durability: system.claims_durability(),
             has_usual_size: true,
         })
+    }
+
+    /// Returns the configuration of a simulated store, which has only faults. It is the same on
+    /// every machine.
+    pub(in crate::search::hunt) fn of_profile(
+        profile: &Profile,
+        nodes: u16,
+        election_time: Duration,
+    ) -> Self {
+        let capabilities = Capabilities::of_profile(profile.clone(), nodes);
+        StoreConfig {
+            store: profile.name.clone(),
+            nodes,
+            steps: fault_steps(&capabilities),
+            exposed: capabilities.exposed,
+            weight: 1,
+            profile: capabilities.profile,
+            restrictions: Vec::new(),
+            disruptive_actions: Vec::new(),
+            variations: Vec::new(),
+            resumes_first_start: false,
+            election_time: millis(election_time),
+            operation_timeout: Plan::OPERATION_TIMEOUT_MS,
+            can_trace: false,
+            has_client_processes: false,
+            pads_values: false,
+            claims_durability: true,
+            has_usual_size: true,
+        }
     }
 
     /// Returns the number of nodes that faults may target.

@@ -115,7 +115,7 @@ fn the_least_tested_kind_comes_early_and_no_fault_is_healed_at_once() {
     let mut early = 0;
     for seed in 0..100 {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let walk = Walk::new(target, &setup, &kinds, PointQueues::default(), rng);
+        let walk = Walk::new(target, setup.rate, &kinds, PointQueues::default(), rng);
         let steps = walk.steps(10_000, ["slow", "lose", "reset"].map(of).into());
         let faults = steps.iter().filter(|it| kinds.iter().any(|kind| kind.verb() == it.verb()));
         early += usize::from(faults.take(3).any(|it| it.verb() == "slow"));
@@ -314,7 +314,7 @@ fn the_first_wait_for_writes_after_an_outage_allows_for_a_slow_start() {
     let kill = [target.steps.iter().find(|it| it.verb() == "kill").unwrap().clone()];
     for seed in 0..20 {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let walk = Walk::new(target, &setup, &kill, PointQueues::default(), rng);
+        let walk = Walk::new(target, setup.rate, &kill, PointQueues::default(), rng);
         let mut is_starting = true;
         for step in walk.with_start_time(77_000).steps(10_000, Vec::new()) {
             is_starting |= step.verb() == "kill";
@@ -337,7 +337,7 @@ fn one_node_misses_each_admin_action_through_each_kind_of_outage_and_then_return
         let (kinds, mut absences) = ([fault.clone(), action.clone()], 0);
         for seed in 0..30 {
             let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-            let walk = Walk::new(target, &setup, &kinds, PointQueues::default(), rng);
+            let walk = Walk::new(target, setup.rate, &kinds, PointQueues::default(), rng);
             let mut steps = walk.steps(10_000, Vec::new());
             steps.retain(|it| it.verb() != "wait" || it.to_string().contains("for admin"));
             for around in steps.windows(4).filter(|it| it[2].verb() == "wait") {

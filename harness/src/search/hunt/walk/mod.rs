@@ -3,9 +3,14 @@
 //! Each move injects or heals one fault, and then waits for an event or a time. The schedule names
 //! roles instead of nodes, so the walk knows only roughly how many nodes are out of service. It
 //! stays near a bare majority, where a cluster still makes progress but has no redundancy left.
+//!
+//! Simulated seeds with `--nemesis walk` use this code too, and their histories must never change.
+//! Tuning for hunts must therefore leave the walks in `simulated` as they are, including every
+//! random number that they consume. The tests in `tests/suite/compat/digests.rs` check that.
 
 mod admin;
 mod crash_points;
+mod simulated;
 mod style;
 
 use std::collections::BTreeSet;
@@ -23,9 +28,9 @@ use super::coverage::point_coverage::PointQueues;
 use super::generate::round;
 use super::search_space::StoreConfig;
 use super::timeline::step::{self, Step, StepExt, millis};
-use super::trial::Setup;
 use crate::system::log_uniform;
 pub(super) use crash_points::hold_time;
+pub use simulated::SimulatedRun;
 use style::{Pause, Style, Target};
 
 /// Maximum number of steps in a walk.
@@ -68,7 +73,8 @@ impl State {
 
 pub(super) struct Walk<'a> {
     target: &'a StoreConfig,
-    setup: &'a Setup,
+    /// Operations per second.
+    rate: u32,
     style: Style,
     points: PointQueues,
     state: State,
@@ -84,15 +90,15 @@ impl<'a> Walk<'a> {
     /// Prepares a walk with these `kinds` of step, and these crash points.
     pub(super) fn new(
         target: &'a StoreConfig,
-        setup: &'a Setup,
+        rate: u32,
         kinds: &[Step],
         points: PointQueues,
         rng: &'a mut ChaCha8Rng,
     ) -> Self {
-        let style = Style::generate(target, setup, kinds, rng);
+        let style = Style::generate(target, rate, kinds, rng);
         Walk {
             target,
-            setup,
+            rate,
             style,
             points,
             state: State { is_starting: true, ..State::default() },
@@ -120,6 +126,12 @@ impl<'a> Walk<'a> {
         due.reverse();
         self.wait_for_writes();
         self.arm_rare_points();
+        self.make_moves(length, due);
+        self.steps
+    }
+
+    /// Makes moves until they take at least `length`. The last kind in `due` comes first.
+    fn make_moves(&mut self, length: u64, mut due: Vec<Step>) {
         while self.elapsed < length && self.steps.len() < STEPS_MAX {
             let heals = self.possible_heals();
             let chance = self.chance_of_healing();
@@ -136,7 +148,6 @@ impl<'a> Walk<'a> {
             self.elapsed += 1 + self.target.election_time / 200;
             self.pause();
         }
-        self.steps
     }
 
     /// Returns how many more nodes can fail before the cluster stops serving; negative if it has.
@@ -419,7 +430,7 @@ impl<'a> Walk<'a> {
         }
         let count = round(log_uniform(1..=self.style.most_writes, self.rng));
         // Only some operations are writes that succeed.
-        let least = count * 1_000 / u64::from(self.setup.rate);
+        let least = count * 1_000 / u64::from(self.rate);
         self.elapsed += least;
         let election = self.target.election_time;
         let allowed = if self.state.lacks_leader || self.steps.is_empty() {

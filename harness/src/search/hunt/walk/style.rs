@@ -2,6 +2,7 @@
 //! them often, and so reaches states that an even mixture almost never does.
 //!
 //! The weights and probabilities of the search were tuned with the benchmark `planted_bugs`.
+//! Simulated seeds depend on them; see the [walk](super) before changing one.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -10,7 +11,6 @@ use rashomon_nemesis::{Fault, Node, NodeSet, Pick, Role};
 use super::takes_out_of_service;
 use crate::search::hunt::search_space::StoreConfig;
 use crate::search::hunt::timeline::step::Step;
-use crate::search::hunt::trial::Setup;
 use crate::system::log_uniform;
 
 /// The nodes that a move acts on.
@@ -103,7 +103,7 @@ pub(super) struct Style {
 impl Style {
     pub(super) fn generate(
         target: &StoreConfig,
-        setup: &Setup,
+        rate: u32,
         kinds: &[Step],
         rng: &mut ChaCha8Rng,
     ) -> Self {
@@ -148,7 +148,7 @@ impl Style {
             lateness: rng.random_range(0.0..0.8),
             aiming: rng.random_range(0.2..0.9),
             longest_wait: log_uniform(election / 10..=2 * election, rng),
-            most_writes: log_uniform(2..=u64::from(setup.rate) / 2 + 2, rng),
+            most_writes: log_uniform(2..=u64::from(rate) / 2 + 2, rng),
             damaged_node: target.random_node(rng),
         }
     }
