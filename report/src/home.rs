@@ -1,7 +1,9 @@
 //! The index of all runs and campaigns in a directory, as a text table and as data for the index
 //! page.
 
-use rashomon_harness::campaign::{Ending, Plan, Record, Signature, Summary, runs_of};
+use std::collections::BTreeMap;
+
+use rashomon_harness::campaign::{Ending, Part, Plan, Record, Signature, Summary, runs_of};
 use rashomon_harness::figures::count;
 use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_nemesis::verbs;
@@ -170,42 +172,53 @@ impl Campaign {
             command: kind.first.command.clone(),
             run: kind.first.run.as_ref().map(relative_path),
         };
+        let runs = runs_of(plan, records);
+        let last = runs.iter().map(|run| run.seed).max().unwrap_or(plan.first);
+        let mut rows = seed_rows(plan, &runs, (last - plan.first + 1) as usize);
+        rows.iter_mut().for_each(|row| row.signs = row.signs.replace(TESTED_NOTHING, "."));
         Campaign {
             at,
             verdict: summary.verdict,
             sentence: sentence(summary),
             first: plan.first,
-            rows: seed_rows(plan, records),
+            rows,
             kinds: summary.kinds.iter().map(found).collect(),
             run,
         }
     }
 }
 
-fn seed_rows(plan: &Plan, records: &[Record]) -> Vec<SeedRow> {
-    let runs = runs_of(plan, records);
-    let last = runs.iter().map(|run| run.seed).max().unwrap_or(plan.first);
-    let length = (last - plan.first + 1) as usize;
-    let row = |part: &rashomon_harness::campaign::Part| {
-        let cell = &part.cell;
-        let mut endings: Vec<Option<Ending>> = vec![None; length];
-        let tested = runs.iter().filter(|run| run.cell == *cell && !run.untested);
-        for run in tested {
-            // If several runs share a seed, keep the worst outcome.
-            let slot = &mut endings[(run.seed - plan.first) as usize];
-            *slot = (*slot).max(Some(run.ending));
+/// The signs of a [`SeedRow`], from the best to the worst. A seed with several runs has the worst
+/// of their signs.
+const SIGNS: [u8; 6] = *b".ov?!x";
+/// The sign of a run that tested nothing. The index shows it as not tested.
+const TESTED_NOTHING: char = 'o';
+
+/// Returns the character that stands for `record` in a [`SeedRow`].
+pub(crate) fn sign_of(record: &Record) -> char {
+    match record.ending {
+        _ if record.untested => TESTED_NOTHING,
+        Ending::Valid => 'v',
+        Ending::Violation => 'x',
+        Ending::Unknown => '?',
+        Ending::Infrastructure | Ending::Bug => '!',
+    }
+}
+
+/// Returns a row for each part of `plan`, with the outcomes of the `runs` of its first `seeds` seeds.
+pub(crate) fn seed_rows(plan: &Plan, runs: &[&Record], seeds: usize) -> Vec<SeedRow> {
+    let empty_row = || vec![SIGNS[0]; seeds];
+    let mut rows = BTreeMap::from_iter(plan.parts.iter().map(|part| (&part.cell, empty_row())));
+    let rank = |sign: &u8| SIGNS.iter().position(|other| other == sign);
+    for run in runs {
+        let column = (run.seed - plan.first) as usize;
+        if let Some(sign) = rows.get_mut(&run.cell).and_then(|row| row.get_mut(column)) {
+            *sign = std::cmp::max_by_key(*sign, sign_of(run) as u8, rank);
         }
-        let sign = |ending| match ending {
-            None => '.',
-            Some(Ending::Valid) => 'v',
-            Some(Ending::Violation) => 'x',
-            Some(Ending::Unknown) => '?',
-            Some(Ending::Infrastructure | Ending::Bug) => '!',
-        };
-        SeedRow {
-            name: [cell.system(), cell.workload.clone(), cell.faults.clone()],
-            signs: endings.into_iter().map(sign).collect(),
-        }
+    }
+    let row = |Part { cell, .. }: &Part| SeedRow {
+        name: [cell.system(), cell.workload.clone(), cell.faults.clone()],
+        signs: rows[cell].iter().copied().map(char::from).collect(),
     };
     plan.parts.iter().map(row).collect()
 }

@@ -50,6 +50,19 @@ const INDEX_PAGE_MODULES: &[(&str, &str)] = &[
     ("home.js", include_str!("assets/home.js")),
 ];
 
+/// JavaScript modules of the page of a campaign or hunt, in dependency order.
+const SUMMARY_MODULES: &[(&str, &str)] = &[
+    ("format.js", include_str!("assets/format.js")),
+    ("dom.js", include_str!("assets/dom.js")),
+    ("heat.js", include_str!("assets/heat.js")),
+    ("chosen.js", include_str!("assets/chosen.js")),
+    ("reload.js", include_str!("assets/reload.js")),
+    ("summary.js", include_str!("assets/summary.js")),
+];
+
+/// The style sheet of the grid of seeds.
+const HEAT_STYLE: &str = include_str!("assets/heat.css");
+
 /// The report's style sheet.
 pub(super) const STYLE: &str = include_str!("assets/report.css");
 
@@ -65,7 +78,17 @@ pub(super) fn index_page_script() -> String {
 
 /// Returns the index page's style sheet, which extends the report's.
 pub(super) fn index_page_style() -> String {
-    [STYLE, include_str!("assets/home.css")].concat()
+    [STYLE, HEAT_STYLE, include_str!("assets/home.css")].concat()
+}
+
+/// Returns the bundled script of the page of a campaign or hunt.
+pub(super) fn summary_script() -> String {
+    bundle_modules(SUMMARY_MODULES)
+}
+
+/// Returns the style sheet of the page of a campaign or hunt, which extends the report's.
+pub(super) fn summary_style() -> String {
+    [STYLE, HEAT_STYLE, include_str!("assets/summary.css")].concat()
 }
 
 /// Bundles `modules`, dropping indentation and comment lines to keep pages small.
@@ -120,7 +143,9 @@ mod tests {
 
     #[test]
     fn modules_can_be_bundled() {
-        [REPORT_MODULES, INDEX_PAGE_MODULES].into_iter().for_each(assert_can_be_bundled);
+        [REPORT_MODULES, INDEX_PAGE_MODULES, SUMMARY_MODULES]
+            .into_iter()
+            .for_each(assert_can_be_bundled);
     }
 
     fn assert_can_be_bundled(modules: &'static [(&str, &str)]) {
@@ -156,12 +181,14 @@ mod tests {
             .filter_map(|name| name.into_string().ok())
             .filter(|name| name.ends_with(".js"))
             .collect();
-        let listed = REPORT_MODULES.iter().chain(INDEX_PAGE_MODULES);
+        let listed = REPORT_MODULES.iter().chain(INDEX_PAGE_MODULES).chain(SUMMARY_MODULES);
         let listed: BTreeSet<_> = listed.map(|(file, _)| (*file).to_owned()).collect();
         assert_eq!(files, listed);
-        for (script, style) in
-            [(report_script(), STYLE.to_owned()), (index_page_script(), index_page_style())]
-        {
+        for (script, style) in [
+            (report_script(), STYLE.to_owned()),
+            (index_page_script(), index_page_style()),
+            (summary_script(), summary_style()),
+        ] {
             assert!(script.len() + style.len() <= 90_000, "{}", script.len() + style.len());
             for source in [&script, &style] {
                 assert!(!source.contains("</") && !source.contains("<!--"));

@@ -3,12 +3,16 @@
 use std::fmt::Write;
 
 use rashomon_harness::results::VerdictKind;
+use serde::Serialize;
 
 use super::assets;
+use super::markup::script_safe_json;
 use crate::document::escape::escape_html;
 use crate::document::{Block, Text, to_html};
 
-/// The parts around the contents of a page that has no scripts.
+const PAGE_END: &str = "</body></html>\n";
+
+/// The parts around the contents of a page.
 pub(crate) struct Frame<'a> {
     /// The title of the browser's tab.
     pub(crate) title: &'a str,
@@ -23,19 +27,38 @@ pub(crate) struct Frame<'a> {
 }
 
 impl Frame<'_> {
-    /// Renders a whole page with `blocks` as its contents.
+    /// Renders a whole page without scripts, with `blocks` as its contents.
     pub(crate) fn around(self, blocks: &[Block]) -> String {
+        self.render(blocks, "", assets::STYLE) + PAGE_END
+    }
+
+    /// Renders the page of a campaign or hunt. `grid` is the input of its script.
+    pub(crate) fn around_summary(self, blocks: &[Block], grid: Option<&impl Serialize>) -> String {
+        let Some(grid) = grid else {
+            return self.render(blocks, "", &assets::summary_style()) + PAGE_END;
+        };
+        let script = assets::summary_script();
+        format!(
+            "{}<script type=\"application/json\" id=\"summary\">{}</script>\n\
+             <script type=\"module\">{script}</script>{PAGE_END}",
+            self.render(blocks, &script, &assets::summary_style()),
+            script_safe_json(grid),
+        )
+    }
+
+    /// Renders the page up to the place of its `script`.
+    fn render(self, blocks: &[Block], script: &str, style: &str) -> String {
         let mut page = String::new();
-        write_page_start(&mut page, self.title, self.verdict, "");
+        write_page_start(&mut page, self.title, self.verdict, script, style);
         let class = match self.class {
             "" => String::new(),
             class => format!(" class=\"{class}\""),
         };
         // Writing to a string cannot fail.
-        let _ = writeln!(
+        let _ = write!(
             page,
             "<header><h1><svg class=\"sign\" viewBox=\"0 0 24 24\" aria-hidden=\"true\">{}</svg>{}</h1>\
-             {}</header><main{class}>{}</main></body></html>",
+             {}</header><main{class}>{}</main>",
             verdict_class_and_icon(self.verdict).1,
             escape_html(self.heading),
             to_html(&[Block::Paragraph { text: self.about, class: "run" }]),
@@ -64,8 +87,14 @@ pub(super) fn verdict_class_and_icon(verdict: VerdictKind) -> (&'static str, &'s
 }
 
 /// Writes the start of an HTML page, with a Content Security Policy that allows only `script` and
-/// the style sheet.
-pub(super) fn write_page_start(html: &mut String, title: &str, verdict: VerdictKind, script: &str) {
+/// `style`.
+pub(super) fn write_page_start(
+    html: &mut String,
+    title: &str,
+    verdict: VerdictKind,
+    script: &str,
+    style: &str,
+) {
     let (class, _) = verdict_class_and_icon(verdict);
     // Writing to a string cannot fail.
     let _ = write!(
@@ -74,9 +103,8 @@ pub(super) fn write_page_start(html: &mut String, title: &str, verdict: VerdictK
          <meta http-equiv=\"Content-Security-Policy\" content=\"{}\">\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
          <meta name=\"color-scheme\" content=\"light dark\"><link rel=\"icon\" href=\"data:,\">\
-         <title>{} · Rashomon</title><style>{}</style></head><body class=\"{class}\">\n",
-        assets::content_security_policy(script, assets::STYLE),
+         <title>{} · Rashomon</title><style>{style}</style></head><body class=\"{class}\">\n",
+        assets::content_security_policy(script, style),
         escape_html(title),
-        assets::STYLE,
     );
 }

@@ -6,7 +6,7 @@ pub(super) use rashomon_checker::text::truncate_with_ellipsis;
 
 /// Serialises `value` as JSON that is safe inside a `<script>` element. Every `<` is escaped, so
 /// that a string containing `</script>` cannot close the element.
-pub(super) fn script_safe_json<T: Serialize>(value: &T) -> String {
+pub(crate) fn script_safe_json<T: Serialize>(value: &T) -> String {
     let json = serde_json::to_string(value).expect("keys are strings");
     json.replace('<', "\\u003c")
 }

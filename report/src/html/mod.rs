@@ -11,10 +11,11 @@ mod assets;
 pub mod campaign;
 pub mod comparison;
 pub(crate) mod counterexample;
+pub(crate) mod excerpt;
 pub(crate) mod frame;
 pub mod home;
 mod logs;
-mod markup;
+pub(crate) mod markup;
 pub(crate) mod messages;
 pub(crate) mod plots;
 mod properties;
@@ -28,7 +29,8 @@ use std::cmp::Ordering;
 use std::fmt::Write;
 
 use counterexample::allowed_anomaly::AllowedAnomaly;
-use counterexample::displayed_operations::DisplayedOperation;
+use counterexample::diagnosis::{NodeStyle, render_diagnosis};
+use counterexample::displayed_operations::{self, DisplayedOperation};
 use frame::{verdict_class_and_icon, write_page_start};
 pub use timeline::operations::Operations;
 pub use timeline::process_stride::stride;
@@ -118,6 +120,26 @@ impl<'a> Page<'a> {
     fn claims_linearizability(&self) -> bool {
         self.guarantees.iter().all(|row| row.given || row.guarantee != LINEARIZABLE)
     }
+
+    /// Keeps the counterexample to linearizability only if it decides the verdict.
+    fn without_allowed_anomaly(&self) -> Self {
+        let is_finding_decisive = guarantees::first_violated(self.guarantees)
+            .map_or(self.claims_linearizability(), |row| row.guarantee == LINEARIZABLE);
+        Page {
+            finding: self.finding.filter(|_| is_finding_decisive),
+            why: unclaimed::verdict_sentence(self.verdict, self.why),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the operations that the figure of the counterexample shows.
+    fn counterexample(&self) -> Vec<DisplayedOperation<'a>> {
+        match (self.finding, guarantees::first_violated(self.guarantees)) {
+            (Some(finding), _) => displayed_operations::from_linearizability_finding(finding),
+            (None, Some(row)) => displayed_operations::from_guarantee_row(row),
+            (None, None) => Vec::new(),
+        }
+    }
 }
 
 /// Renders the report of a run, with `operations` on its timeline.
@@ -127,22 +149,19 @@ pub fn render(results: &Results, operations: &Operations) -> String {
 
 /// Renders a report, with `operations` on its timeline.
 pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
+    let warnings = Vec::from_iter(page.run.into_iter().flat_map(Results::verdict_warnings));
+    render_page_with_warnings(page, operations, &warnings)
+}
+
+/// Like [`render_page`], with these `warnings` below the verdict.
+pub fn render_page_with_warnings(
+    page: &Page<'_>,
+    operations: &Operations,
+    warnings: &[&str],
+) -> String {
     let allowed = AllowedAnomaly::of(page);
-    // Only a counterexample to a claimed guarantee may be presented as the violation.
-    let is_finding_decisive = guarantees::first_violated(page.guarantees)
-        .map_or(page.claims_linearizability(), |row| row.guarantee == LINEARIZABLE);
-    let page = &Page {
-        finding: page.finding.filter(|_| is_finding_decisive),
-        why: unclaimed::verdict_sentence(page.verdict, page.why),
-        ..page.clone()
-    };
-    let shown = match (page.finding, guarantees::first_violated(page.guarantees)) {
-        (Some(finding), _) => {
-            counterexample::displayed_operations::from_linearizability_finding(finding)
-        }
-        (None, Some(row)) => counterexample::displayed_operations::from_guarantee_row(row),
-        (None, None) => Vec::new(),
-    };
+    let page = &page.without_allowed_anomaly();
+    let shown = page.counterexample();
     let mut html = String::new();
     write_report_start(&mut html, page);
     html += &plots::fault_bands::svg_definitions();
@@ -154,6 +173,7 @@ pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
     write_explanation(
         &mut html,
         page,
+        warnings,
         &shown,
         &logs.as_ref().map_or(String::new(), logs::SelectedLogs::render_highlights),
     );
@@ -180,7 +200,7 @@ pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
 
 fn write_report_start(html: &mut String, page: &Page<'_>) {
     let title = format!("{} · {}", page.verdict.as_str(), page.name);
-    write_page_start(html, &title, page.verdict, &assets::report_script());
+    write_page_start(html, &title, page.verdict, &assets::report_script(), assets::STYLE);
 }
 
 /// Writes the sticky header: the verdict, its cause, and the name of the run.
@@ -212,17 +232,18 @@ fn write_header(html: &mut String, page: &Page<'_>) {
 fn write_explanation(
     html: &mut String,
     page: &Page<'_>,
+    warnings: &[&str],
     shown: &[DisplayedOperation<'_>],
     log_lines: &str,
 ) {
     let _ = write!(html, "<p class=\"why\">{}</p>", escape_html(page.why));
-    for warning in page.run.into_iter().flat_map(Results::verdict_warnings) {
+    for warning in warnings {
         let _ = write!(html, "<p><b>Warning:</b> {}.</p>", escape_html(warning));
     }
     if let Some(hint) = page.hint {
         let _ = write!(html, "<p>Hint: {}.</p>", escape_html(hint));
     }
-    *html += &counterexample::diagnosis::render_diagnosis(page.cause);
+    *html += &render_diagnosis(page.cause, NodeStyle::Button);
     *html += log_lines;
     write_transactions(html, page);
     if let Some(signal) = page.run.and_then(|run| run.stopped_by.as_ref()) {

@@ -1,73 +1,173 @@
-//! Arranges a summary as the `index.html` of its directory. It needs no scripts and no server.
+//! Arranges a summary as the `index.html` of its directory: whether the runs passed, what makes them
+//! fail, and what they tested. Only the grid of seeds needs a script, and nothing needs a server.
 
-use std::collections::BTreeSet;
+use std::path::Path;
 
+use rashomon_harness::campaign::Ending;
+use rashomon_harness::figures::count;
+use rashomon_harness::results::{Results, VerdictKind};
+use rashomon_harness::run::run_dir::RunDir;
+
+use super::fact::Value;
+use super::figures::Runs;
+use super::figures::faults::Faults;
+use super::figures::performance::Performance;
+use super::figures::seeds::Grid;
 use super::outcomes::OutcomeGrid;
-use super::terminal::identity_text;
-use super::{Entry, Layout, REPORT_FILE, SummaryView, Topic, link_into_run};
+use super::{BUG_REPORT_LABEL, Entry, Fact, REPORT_FILE, SummaryView, Topic};
+use crate::campaign::short;
 use crate::document::{Block, CodeKind, Text};
+use crate::html::excerpt::Excerpt;
 use crate::html::frame::Frame;
+use crate::html::plots::fault_bands::svg_definitions;
 use crate::wording::properties;
 
+/// Number of kinds of violation whose counterexample is drawn. The others keep its text form.
+const DRAWINGS_MAX: usize = 30;
+/// Number of faults that were never tested that the top of the page names.
+const NEVER_TESTED_MAX: usize = 4;
+
+/// How far a campaign or hunt has got when its page is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// More runs will follow, so the page reloads itself.
+    Running,
+    /// A signal or an error ended it early.
+    Interrupted,
+    /// It ran to its end or to one of its limits.
+    Finished,
+}
+
 impl SummaryView {
-    /// Renders the summary as a page. Its links are relative to the directory of the runs.
+    /// Renders the summary as a page without the figures of its runs. Its links are relative to the
+    /// directory of the runs.
     pub fn page(&self) -> String {
-        let mut blocks = Vec::from_iter(self.outcomes.as_ref().map(OutcomeGrid::section));
-        blocks.extend(self.overview.iter().cloned());
-        let (about, class) = match self.layout {
-            Layout::Compact => {
-                blocks.extend(self.compact_sections());
-                (&self.sentence, "")
-            }
-            Layout::Detailed | Layout::FirstViolation => {
-                blocks.insert(0, Block::lead(&self.sentence));
-                blocks.extend(self.detailed_sections());
-                (&self.title, "hunt")
-            }
+        let mut blocks = vec![self.lead(), self.remarks()];
+        blocks.extend(self.kind_sections(None, Stage::Finished));
+        blocks.extend(self.outcomes.as_ref().map(OutcomeGrid::section));
+        blocks.extend(self.coverage_sections());
+        blocks.extend(self.last_sections());
+        self.framed(&blocks, None, Stage::Finished)
+    }
+
+    /// Renders the summary of `runs` as a page, with their grid, faults and plots.
+    pub fn page_with_runs(&self, runs: &Runs<'_>, stage: Stage) -> String {
+        let (faults, performance) = (Faults::of(runs), Performance::of(runs));
+        let grid = Grid::of(runs, &performance, stage == Stage::Running);
+        let mut blocks = Vec::from_iter(stage_note(stage, runs));
+        if stage == Stage::Finished || !runs.is_empty() {
+            blocks.extend([self.lead(), key_figures(runs, &faults), self.remarks()]);
+        }
+        blocks.extend(self.kind_sections(Some(runs), stage));
+        let counts = self.outcomes.as_ref().map(OutcomeGrid::fold);
+        let seeds = Vec::from_iter(grid.blocks().into_iter().chain(counts));
+        blocks.push(Block::section_with_id("seeds", "Runs by seed", seeds));
+        blocks.push(Block::section_with_id("faults", "Faults", faults.blocks()));
+        blocks.extend(self.coverage_sections());
+        let title = "Availability and latency";
+        blocks.push(Block::section_with_id("performance", title, performance.blocks));
+        blocks.extend(self.last_sections());
+        self.framed(&blocks, Some(&grid), stage)
+    }
+
+    /// Before the end, only a violation is a verdict.
+    fn framed(&self, blocks: &[Block], grid: Option<&Grid>, stage: Stage) -> String {
+        let (word, verdict) = match stage {
+            _ if self.verdict == Ending::Violation => (self.verdict.as_str(), self.verdict_kind()),
+            Stage::Running => ("IN PROGRESS", VerdictKind::Unknown),
+            Stage::Interrupted => ("INTERRUPTED", VerdictKind::Unknown),
+            Stage::Finished => (self.verdict.as_str(), self.verdict_kind()),
         };
-        blocks.push(Block::section("Coverage", [Block::rows(self.tested.clone())]));
-        blocks.extend(self.figures.iter().cloned());
-        let word = self.verdict.as_str();
+        let about = match self.extent.contains(&self.title) {
+            true => Text::from(&self.extent),
+            false => Text::from(&self.title) + Text::line_break() + Text::classed("", &self.extent),
+        };
         let frame = Frame {
             title: &format!("{word} · {}", self.title),
-            verdict: self.verdict_kind(),
+            verdict,
             heading: word,
-            about: Text::from(about) + Text::line_break() + Text::classed("", &self.extent),
-            class,
+            about,
+            class: "summary",
         };
-        frame.around(&blocks)
+        frame.around_summary(blocks, grid)
     }
 
-    fn compact_sections(&self) -> Vec<Block> {
-        let mut sections: Vec<Block> = self.kinds.iter().map(example_section).collect();
-        let leftovers = Block::preformatted(self.leftovers_text().trim());
-        sections.push(Block::section("Not counted as violations", [leftovers]));
-        sections.extend(self.notes_about(Topic::Inconclusive).map(example_section));
-        let past = self.notes_about(Topic::Past).map(|past| past.with_trend(&past.page_title));
-        sections.push(Block::section(Topic::Past.heading(), [Block::sentences(past)]));
-        sections
+    fn lead(&self) -> Block {
+        Block::lead(Text::strong(&self.headline) + " " + Text::classed("", &self.sentence))
     }
 
-    fn detailed_sections(&self) -> Vec<Block> {
-        let kind_section = |(number, kind): (usize, &Entry)| Block::Section {
-            title: format!("{number}. {}", kind.with_trend(&kind.page_title)),
-            id: kind_section_id(number),
-            class: "finding",
-            blocks: fact_blocks(kind),
+    /// Returns one line for each topic of the notes, which links to its section.
+    fn remarks(&self) -> Block {
+        let remark = |topic: Topic| {
+            let notes = self.notes_about(topic).count();
+            let number = if notes > 1 { format!(" ({notes})") } else { String::new() };
+            let heading = Text::strong(format!("{}{number}", topic.heading()));
+            let first = self.notes_about(topic).next().map_or(String::new(), gist);
+            Text::link_to_section(&topic_section_id(topic), heading) + " " + short(&first)
         };
-        let mut sections: Vec<Block> = (1..).zip(&self.kinds).map(kind_section).collect();
-        sections.push(Block::section("Properties", properties::page_table(&self.properties)));
-        let topics: BTreeSet<Topic> = self.notes.iter().map(|note| note.topic).collect();
-        for topic in topics {
+        Block::List { items: self.topics().into_iter().map(remark).collect(), class: "remarks" }
+    }
+
+    fn kind_sections(&self, runs: Option<&Runs<'_>>, stage: Stage) -> Vec<Block> {
+        let mut blocks = self.overview.clone();
+        if blocks.is_empty() && self.kinds.len() > 1 {
+            let link = |(number, kind): (usize, &Entry)| {
+                let heading = format!("{number}. {}", kind.heading());
+                Text::link_to_section(&kind_section_id(number), heading)
+            };
+            let items = (1..).zip(&self.kinds).map(link).collect();
+            blocks.push(Block::List { items, class: "kind-links" });
+        }
+        if runs.is_some() && !self.kinds.is_empty() {
+            blocks.push(Block::Figure(svg_definitions()));
+        }
+        for (number, kind) in (1..).zip(&self.kinds) {
+            let directory = kind.run.as_ref().and_then(|run| runs?.find(run));
+            let has_files = directory.is_some() || runs.is_none();
+            // Bug reports are written at the end.
+            let is_dead_link = |fact: &Fact| {
+                matches!(fact.value, Value::Links(_)) && !has_files
+                    || fact.label == BUG_REPORT_LABEL && stage == Stage::Running
+            };
+            let facts = Vec::from_iter(kind.facts.iter().filter(|fact| !is_dead_link(fact)));
+            let drawn = directory.filter(|_| number <= DRAWINGS_MAX);
+            let excerpt = drawn.and_then(|directory| read_excerpt(kind, &directory));
+            let mut contents = explained(&facts, excerpt);
+            contents.push(known_issue_fold(kind));
+            let prefix = if self.kinds.len() > 1 { format!("{number}. ") } else { String::new() };
+            blocks.push(Block::Section {
+                title: prefix + &kind.heading(),
+                id: kind_section_id(number),
+                class: "finding",
+                blocks: contents,
+            });
+        }
+        blocks
+    }
+
+    fn coverage_sections(&self) -> [Block; 2] {
+        [
+            Block::section("Properties", properties::page_table(&self.properties)),
+            Block::section_with_id("coverage", "Coverage", [Block::rows(self.tested.clone())]),
+        ]
+    }
+
+    /// Returns the notes, and the command's own figures.
+    fn last_sections(&self) -> Vec<Block> {
+        let mut sections = Vec::new();
+        for topic in self.topics() {
             let mut blocks = Vec::new();
             for entry in self.notes_about(topic) {
-                if !entry.page_title.is_empty() {
-                    blocks.push(Block::heading(3, entry.with_trend(&entry.page_title)));
+                if !entry.title.is_empty() {
+                    blocks.push(Block::heading(3, entry.heading()));
                 }
-                blocks.extend(fact_blocks(entry));
+                blocks.push(Block::rows(entry.facts.iter().map(Fact::row)));
+                blocks.push(known_issue_fold(entry));
             }
-            sections.push(Block::section(topic.heading(), blocks));
+            let id = topic_section_id(topic);
+            sections.push(Block::section_with_id(&id, topic.heading(), blocks));
         }
+        sections.extend(self.figures.iter().cloned());
         sections
     }
 }
@@ -77,34 +177,87 @@ pub(crate) fn kind_section_id(number: usize) -> String {
     format!("finding-{number}")
 }
 
-/// Returns an entry's introduction, its facts, and its folded entry for a file of known issues.
-fn fact_blocks(entry: &Entry) -> Vec<Block> {
-    let facts = entry.facts.iter().filter_map(|fact| fact.page.clone());
-    let summary = Text::from("Entry for a file of known issues (") + Text::code("--known") + ")";
-    let mut blocks = entry.introduction.clone();
-    blocks.push(Block::rows(facts.chain(entry.identity.iter().cloned())));
-    blocks.push(Block::fold(summary, [Block::code(CodeKind::Log, &entry.known_issue)]));
-    blocks
+fn topic_section_id(topic: Topic) -> String {
+    topic.heading().to_lowercase().replace(' ', "-")
 }
 
-/// Returns a section about the first of several runs with the same outcome: its explanation, a link
-/// to its report, and the command that reproduces it.
-fn example_section(entry: &Entry) -> Block {
-    let title = entry.with_trend(&entry.page_title);
-    let Some(run) = &entry.example else { return Block::section(title, fact_blocks(entry)) };
-    let mut blocks = vec![
-        Block::paragraph(format!(
-            "First seen with workload {} and seed {}: {}",
-            run.workload, run.seed, run.why
-        )),
-        Block::preformatted(&run.proof),
-        Block::preformatted(identity_text(entry)),
-    ];
-    if let Some(directory) = &run.run {
-        let link = link_into_run(directory, REPORT_FILE, "Open this run's report");
-        blocks.push(Block::paragraph(link));
+/// Returns a note's heading, or else its first sentence.
+fn gist(note: &Entry) -> String {
+    match note.facts.first().map(|fact| &fact.value) {
+        Some(Value::Prose(lines)) if note.title.is_empty() => lines.join(" "),
+        _ => note.heading(),
     }
-    let again = Text::classed("", "To repeat:") + Text::code(&run.command);
-    blocks.push(Block::Paragraph { text: again, class: "again" });
-    Block::section(title, blocks)
+}
+
+/// Returns a note that the results are incomplete, if they are.
+fn stage_note(stage: Stage, runs: &Runs<'_>) -> Option<Block> {
+    let progress = runs.progress();
+    let text = match stage {
+        // The script reloads a page that has the class `written`, and adds the time.
+        Stage::Running => {
+            Text::strong("In progress: ")
+                + format!("{progress} so far. This page reloads itself. ")
+                + Text::classed("written", "")
+        }
+        Stage::Interrupted => {
+            Text::strong("Interrupted ")
+                + format!("after {progress}. To resume, repeat the command with this directory as ")
+                + Text::code("--out")
+                + "."
+        }
+        Stage::Finished => return None,
+    };
+    Some(Block::Paragraph { text, class: "stage-note" })
+}
+
+/// Returns a line that sums up what was tested, with links to the sections that say more.
+fn key_figures(runs: &Runs<'_>, faults: &Faults) -> Block {
+    let figure = |label: &str, section: &str, value: String| {
+        Text::classed("", label) + " " + Text::link_to_section(section, Text::strong(value))
+    };
+    let mut items = vec![
+        figure("Tested", "seeds", runs.subjects()),
+        figure("Operations", "performance", count(runs.operations())),
+        figure("Faults that took effect", "faults", count(faults.effective())),
+    ];
+    let mut never = Vec::from_iter(faults.never_tested().into_iter().map(str::to_owned));
+    if never.len() > NEVER_TESTED_MAX {
+        let others = never.split_off(NEVER_TESTED_MAX - 1).len();
+        never.push(format!("{others} more"));
+    }
+    if !never.is_empty() {
+        items.push(figure("Faults not tested", "faults", never.join(", ")));
+    }
+    Block::List { items, class: "facts" }
+}
+
+/// Explains the violation of `kind` as the report in `directory` does, if its results can be read.
+fn read_excerpt(kind: &Entry, directory: &Path) -> Option<Excerpt> {
+    let mut results = Results::read(&RunDir::open(directory)).ok()??;
+    let explained = |results: &Results| results.first_violated().map(|row| row.guarantee.clone());
+    if let Some(guarantee) = &kind.guarantee {
+        let first = explained(&results);
+        results.focus_on(guarantee);
+        // The stored cause is that of the first violation.
+        if explained(&results) != first {
+            results.cause = None;
+        }
+    }
+    Some(Excerpt::of(&results, &Path::new(kind.run.as_ref()?).join(REPORT_FILE)))
+}
+
+/// Returns `facts`, with `excerpt` in the place of their counterexample.
+fn explained(facts: &[&Fact], excerpt: Option<Excerpt>) -> Vec<Block> {
+    let rows = |facts: &[&Fact]| Block::rows(facts.iter().map(|fact| fact.row()));
+    let position = facts.iter().position(|fact| fact.is_counterexample());
+    let Some((position, excerpt)) = position.zip(excerpt) else { return vec![rows(facts)] };
+    let Excerpt { cause, drawing, crash_points } = excerpt;
+    let rest = position + usize::from(!drawing.is_empty());
+    let figure = Block::Figure([cause, drawing, crash_points].concat());
+    vec![rows(&facts[..position]), figure, rows(&facts[rest..])]
+}
+
+fn known_issue_fold(entry: &Entry) -> Block {
+    let summary = Text::from("Entry for a file of known issues (") + Text::code("--known") + ")";
+    Block::fold(summary, [Block::code(CodeKind::Log, &entry.known_issue)])
 }

@@ -1,25 +1,41 @@
-//! Writes the `index.html` of a campaign or a hunt.
+//! Writes the last version of the page of a campaign or a hunt.
 
-use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign::Triaged;
-use rashomon_report::html::campaign::render_triaged;
+use rashomon_report::campaign::view;
+use rashomon_report::summary::{Stage, SummaryView};
 
-use crate::output::OutputKind;
+use crate::campaign_runner::{self, PAGE_FILE, Stored};
 
-/// Writes the campaign's `index.html`.
-pub(in crate::cli) fn write_index(directory: &Path, summary: &Triaged, baseline: Option<&Triaged>) {
-    let summary = baseline.into_iter().fold(summary.clone(), Triaged::against);
-    write_page(directory, "campaign", &render_triaged(&summary));
+/// Returns the stage at which the runs ended.
+pub(in crate::cli) fn last_stage(is_interrupted: bool) -> Stage {
+    if is_interrupted { Stage::Interrupted } else { Stage::Finished }
 }
 
-/// Writes `page` as the `index.html` of a campaign or hunt, and prints its path. A failure is only a
-/// warning, because the results are already saved and `merge` must work on a read-only directory.
-pub(in crate::cli) fn write_page(directory: &Path, noun: &str, page: &str) {
-    let path = directory.join("index.html");
-    match OutputKind::Page.check(&path).and_then(|()| fs::write(&path, page)) {
-        Ok(()) => status!("the {noun}'s HTML report is {}", path.display()),
-        Err(error) => print_stderr!("warning: cannot write {}: {error}", path.display()),
+/// Writes the page of the campaign `stored`, and returns its path.
+pub(in crate::cli) fn write_index(
+    directory: &Path,
+    summary: &Triaged,
+    baseline: Option<&Triaged>,
+    stored: &Stored,
+    stage: Stage,
+) -> Option<PathBuf> {
+    let summary = baseline.into_iter().fold(summary.clone(), Triaged::against);
+    write_page(directory, &view(&summary, None), stored, stage)
+}
+
+/// Writes the page of a campaign or hunt, and returns its path. A failure is only a warning, because
+/// the results are already saved and `merge` must work on a read-only directory.
+pub(in crate::cli) fn write_page(
+    directory: &Path,
+    view: &SummaryView,
+    stored: &Stored,
+    stage: Stage,
+) -> Option<PathBuf> {
+    let written = campaign_runner::write_page(directory, view, stored, stage);
+    if let Err(error) = &written {
+        print_stderr!("warning: cannot write {}: {error}", directory.join(PAGE_FILE).display());
     }
+    written.ok()
 }

@@ -1,7 +1,10 @@
 //! Opens HTML reports from disk in a browser with networking disabled. Without Chromium these tests
 //! report a missing prerequisite; the report crate's own tests need no browser.
 
+mod directories;
 mod explanations;
+mod first_screen;
+mod summary_page;
 
 use std::path::PathBuf;
 
@@ -343,19 +346,4 @@ fn labels_do_not_overlap_and_ticks_are_distinct() {
     let Some(mut browser) = start_browser() else { return };
     let dir = TestDir::new();
     browser.assert_legible(&report_of_stale_read(&dir, ""));
-    let cut = ["--schedule", "at 1s cut leader | rest for 2s", "--nemesis", "none"];
-    let simulate = "sim --bug stale-read --workload register --time-limit 4s --seed 2 --out sim";
-    let compare = "compare raft eventual --sim --seed 1 --time-limit 5s --rate 60 --nemesis-interval 200ms --out both";
-    let hunt =
-        "hunt --sim --bug stale-read --until-violation --time-budget 30s --seed 1 --out hunt";
-    let commands: [(&str, &[&str], &[&str]); 3] = [
-        (simulate, &cut, &["sim/latest/report.html"]),
-        (compare, &[], &["both/latest/comparison.html", "both/latest/raft/report.html"]),
-        (hunt, &[], &["hunt/index.html"]),
-    ];
-    for (line, more, pages) in commands {
-        let run = dir.rashomon(&[&Vec::from_iter(line.split(' ')), more].concat());
-        assert!(matches!(run.code(), Some(0 | 1)), "{}", run.full_output());
-        pages.iter().for_each(|page| browser.assert_legible(&dir.path().join(page)));
-    }
 }

@@ -15,6 +15,8 @@ use serde_json::{Value, json};
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Width and height of the viewport, in pixels.
 pub(crate) const VIEWPORT: (u32, u32) = (1280, 800);
+/// The widths of a phone and of a laptop, in pixels.
+pub(crate) const WIDTHS: [u32; 2] = [390, VIEWPORT.0];
 
 /// A browser with one page. The process is killed on drop.
 pub(crate) struct Browser {
@@ -115,7 +117,7 @@ impl Browser {
         self.call("Network.emulateNetworkConditions", &offline);
     }
 
-    fn set_width(&mut self, width: u32) {
+    pub(crate) fn set_width(&mut self, width: u32) {
         let screen =
             json!({"width": width, "height": VIEWPORT.1, "deviceScaleFactor": 1, "mobile": false});
         self.call("Emulation.setDeviceMetricsOverride", &screen);
@@ -124,11 +126,27 @@ impl Browser {
     /// Asserts that no labels of `page` overlap and no tick is repeated, on a phone and on a laptop.
     #[track_caller]
     pub(crate) fn assert_legible(&mut self, page: &Path) {
-        for width in [390, VIEWPORT.0] {
+        for width in WIDTHS {
             self.set_width(width);
             self.show(&page.canonicalize().expect("the page exists"));
-            let defects = self.evaluate(include_str!("labels.js"));
-            assert_eq!(defects, json!([]), "{} at {width} pixels", page.display());
+            let defects = self.label_defects();
+            assert_eq!(defects, [] as [&str; 0], "{} at {width} pixels", page.display());
+        }
+    }
+
+    /// Describes the labels that overlap or repeat on the open page, and whether it is too wide.
+    pub(crate) fn label_defects(&mut self) -> Vec<String> {
+        serde_json::from_value(self.evaluate(include_str!("labels.js"))).expect("a list of defects")
+    }
+
+    /// Waits until the page has replaced itself.
+    pub(crate) fn wait_for_reload(&mut self) {
+        loop {
+            let message = self.messages.recv_timeout(TIMEOUT).expect("the page reloads");
+            if message["method"] == "Page.frameNavigated" {
+                return;
+            }
+            self.record_problem(&message);
         }
     }
 
@@ -189,6 +207,29 @@ impl Browser {
         for kind in ["keyDown", "keyUp"] {
             self.call("Input.dispatchKeyEvent", &json!({"type": kind, "key": key, "code": key}));
         }
+    }
+
+    /// Scrolls to the first element that matches `selector`, and clicks it at `share` of its width.
+    pub(crate) fn click(&mut self, selector: &str, share: f64) {
+        let element = format!("document.querySelector({selector:?})");
+        self.evaluate(&format!("{element}.scrollIntoView()"));
+        // Hit testing uses the painted frame, not the DOM.
+        self.wait_for_frame();
+        let position = self.evaluate(&format!(
+            "(() => {{ const box = {element}.getBoundingClientRect(); \
+             return [box.left + {share} * box.width, box.top + box.height / 2]; }})()"
+        ));
+        for kind in ["mousePressed", "mouseReleased"] {
+            let event = json!({
+                "type": kind, "x": position[0], "y": position[1], "button": "left", "clickCount": 1,
+            });
+            self.call("Input.dispatchMouseEvent", &event);
+        }
+    }
+
+    /// Returns the text that a reader sees without scrolling or opening a fold.
+    pub(crate) fn visible_text(&mut self) -> String {
+        self.evaluate(include_str!("visible.js")).as_str().expect("text").to_owned()
     }
 
     /// Waits until all pending changes have been painted.

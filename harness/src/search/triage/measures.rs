@@ -143,6 +143,11 @@ impl Evidence {
         self.measures.get_or_insert_default()
     }
 
+    /// Returns the name of the run's workload.
+    pub fn workload_name(&self) -> &str {
+        &self.workload
+    }
+
     /// Returns the warnings that limit what the run's verdict shows.
     pub fn warnings(&self) -> &[String] {
         self.measures.as_ref().map_or(&[], |measures| &measures.warnings)

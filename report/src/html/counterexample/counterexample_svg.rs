@@ -150,11 +150,17 @@ impl<'a> FigureLayout<'a> {
 
     fn draw_faults(&self, svg: &mut String) {
         let bottom = self.bottom();
-        for (fault, &row) in self.faults.iter().zip(&self.fault_rows) {
+        for (index, (fault, &row)) in self.faults.iter().zip(&self.fault_rows).enumerate() {
             let (from, to) = self.fault_x_range(fault);
             let y = row as f64 * LABEL_ROW_HEIGHT;
             svg.push_str(&fault_band(fault, from, y, to - from, bottom - y));
-            let room = ((to - from - 8.0) / SMALL_CHAR_WIDTH).max(0.0) as usize;
+            // If more faults overlap than there are rows, the next one in the row ends the label.
+            let next = (index + 1..self.faults.len()).find(|next| self.fault_rows[*next] == row);
+            let end = next.map_or(to, |next| to.min(self.x_of((self.faults[next].from_ns, 0))));
+            let room = ((end - from - 8.0) / SMALL_CHAR_WIDTH).max(0.0) as usize;
+            if room == 0 {
+                continue;
+            }
             let done = fault.done_text();
             let candidates = [&*fault.sentence, &*done, verbs::current(&fault.kind)];
             let fault_label = candidates.into_iter().find(|label| label.chars().count() <= room);

@@ -6,13 +6,22 @@ use std::fmt::Write;
 use crate::document::escape::escape_html;
 use rashomon_harness::cause::{Cause, Statement, Suspect};
 
+/// The way a node's name is set apart.
+#[derive(Clone, Copy)]
+pub(crate) enum NodeStyle {
+    Button,
+    /// For a page without a timeline.
+    Bold,
+}
+
 /// Renders a violation's likely cause (`Why`) and the bugs to look for (`Look for`). Returns an
 /// empty string if there is no diagnosis.
-pub(crate) fn render_diagnosis(cause: Option<&Cause>) -> String {
+pub(crate) fn render_diagnosis(cause: Option<&Cause>, style: NodeStyle) -> String {
     let Some(cause) = cause else { return String::new() };
     let mut html = String::from("<dl class=\"because\">");
     if !cause.because.is_empty() {
-        let sentences: Vec<String> = cause.because.iter().map(render_statement).collect();
+        let sentences: Vec<String> =
+            cause.because.iter().map(|statement| render_statement(statement, style)).collect();
         let _ = write!(html, "<dt>Why</dt><dd>{}</dd>", sentences.join(" "));
     }
     if !cause.look_for.is_empty() {
@@ -31,18 +40,20 @@ fn render_suspect(suspect: &Suspect) -> String {
     format!("<li>{}{seen_in}</li>", escape_html(&suspect.what))
 }
 
-/// Renders a sentence, turning node names into buttons.
-fn render_statement(statement: &Statement) -> String {
+/// Renders a sentence, with its node names in `style`.
+fn render_statement(statement: &Statement, style: NodeStyle) -> String {
     let mut html = String::new();
     let mut rest = &*statement.text;
     while let Some((at, node)) = find_node_name(rest, &statement.nodes) {
         let (before, after) = rest.split_at(at);
-        let _ = write!(
-            html,
-            "{}<button type=\"button\" class=\"node\" data-node=\"{node}\">{node}</button>",
-            escape_html(before),
-            node = escape_html(node)
-        );
+        let (before, name) = (escape_html(before), escape_html(node));
+        let _ = match style {
+            NodeStyle::Button => write!(
+                html,
+                "{before}<button type=\"button\" class=\"node\" data-node=\"{name}\">{name}</button>"
+            ),
+            NodeStyle::Bold => write!(html, "{before}<b class=\"node\">{name}</b>"),
+        };
         rest = &after[node.len()..];
     }
     html + &escape_html(rest).to_string()
@@ -70,9 +81,9 @@ mod tests {
     fn node_names_become_buttons_and_other_text_is_escaped() {
         let nodes = vec!["n1".to_owned(), "n10".to_owned()];
         let text = "n10 answered <b>: n1 led, and an1 or n1-x did not.".to_owned();
-        let html = render_statement(&Statement { text, nodes });
+        let html = render_statement(&Statement { text, nodes }, NodeStyle::Button);
         assert_eq!(html.matches("<button").count(), 2, "{html}");
         assert!(html.starts_with("<button type=\"button\" class=\"node\" data-node=\"n10\">n10</button> answered &lt;b&gt;"), "{html}");
-        assert_eq!(render_diagnosis(None), "");
+        assert_eq!(render_diagnosis(None, NodeStyle::Button), "");
     }
 }
