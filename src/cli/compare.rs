@@ -27,15 +27,15 @@ use super::shared::live_run::{RecoveryTimeout, print_new_warnings, run_and_save}
 use super::shared::signals::Signals;
 use super::shared::system::{self, SelectedStore};
 use super::test::{parse_rate, parse_seed};
-use super::{look, print_error, print_results, print_text, printable, write_stderr};
-use crate::compare::{CONTENTION_SUFFIX, simulate_all};
+use super::{is_quiet, look, print_error, print_results, print_text, printable, write_stderr};
+use crate::compare::{CONTENTION_SUFFIX, DATA_FILE, PAGE_FILE, simulate_all};
 use crate::exit::Exit;
 
 /// Compare the consistency, availability and latency of stores
 #[derive(Debug, Args)]
 pub(super) struct CompareArguments {
     /// Stores with their settings, such as raft, raft:reads=local or eventual:r=2,w=2
-    #[arg(required = true, value_name = "STORE")]
+    #[arg(default_values = ["raft", "eventual"], value_name = "STORE")]
     stores: Vec<SelectedStore>,
     /// Run real processes on this machine (the default)
     #[arg(long, conflicts_with = "sim")]
@@ -303,7 +303,7 @@ fn run_comparison(
     }
     let reproduce = reproduce_command(arguments, &shared);
     let comparison = Comparison::new(mode, shared, reproduce, summaries);
-    let (data, page) = (place.join("comparison.json"), place.join("comparison.html"));
+    let (data, page) = (place.join(DATA_FILE), place.join(PAGE_FILE));
     let look = look();
     let mut text = text(&comparison, &look);
     let saved = fs::write(data, format!("{:#}", with_old_names(&Versioned::new(&comparison))))
@@ -354,7 +354,10 @@ fn run_on_real_processes(
             let (finished, exit) = run(shared.live_plan_of(&*store.0, candidate, seed), "");
             worst = worst.worst(exit);
             let Some(finished) = finished else { break };
-            print_new_warnings(&finished.judged.results, false);
+            // Otherwise the warnings are printed below the table.
+            if is_quiet() {
+                print_new_warnings(&finished.judged.results, false);
+            }
             let mut contention = None;
             if arguments.has_contention(shared) && finished.failure.is_none() && !*stop.borrow() {
                 let plan = shared.contention_plan_of(candidate, &capabilities, seed);

@@ -11,6 +11,7 @@ mod coverage;
 pub(crate) mod evidence;
 pub(crate) mod fault_kinds;
 mod long_runs;
+pub(crate) mod machine_delay;
 mod outage;
 pub(crate) mod signature;
 pub(crate) mod violation;
@@ -37,11 +38,13 @@ use crate::run::run_dir::RunDir;
 use crate::run::{NodeNames, Recovery};
 use crate::workload::commands::Properties;
 use cause::{Case, Cause};
+use machine_delay::MachineDelay;
 
 pub(crate) use caveat::matching_caveats;
 pub use caveat::{Caveat, Trigger};
 pub use coverage::{coverage, functions};
 pub use long_runs::Digest;
+pub(crate) use machine_delay::is_about_machine_delay;
 #[doc(hidden)]
 pub use warnings::is_about_coverage;
 
@@ -151,7 +154,7 @@ pub(crate) fn judge_file(
 }
 
 /// Completes the results with information saved in the run directory: the cluster's warnings and
-/// measurements, and any documented anomalies that match the violation.
+/// measurements, the machine's delay, and any documented anomalies that match the violation.
 ///
 /// # Errors
 /// Fails if the file of warnings and measurements cannot be parsed.
@@ -189,6 +192,9 @@ pub fn complete(
         }
         let Results { plan, coverage, figures, .. } = results;
         figures.extend(coverage::missed_failover_message(plan.nodes, plan.time_limit(), coverage));
+    }
+    if let Some(warning) = MachineDelay::load(directory).and_then(|delay| delay.warning()) {
+        results.add_warning(&warning);
     }
     results.stopped_by = stopped_by.map(str::to_owned);
     results.run = directory.path().to_owned();

@@ -29,6 +29,16 @@ pub fn is_about_coverage(warning: &str) -> bool {
         .any(|part| warning.contains(part))
 }
 
+/// Returns whether `warning` says only that some of a run's faults had no time or no effect.
+pub(crate) fn is_about_schedule(warning: &str) -> bool {
+    [NOT_TESTED, NO_TIME].iter().any(|part| warning.contains(part))
+}
+
+/// Returns whether `warning` says that the store was mostly unavailable.
+pub(crate) fn is_about_unavailability(warning: &str) -> bool {
+    warning.contains(TESTED_LITTLE)
+}
+
 /// Returns a warning if an assertion was never reached, or a `sometimes` was never true.
 pub(super) fn untested_assertions(properties: &Properties) -> Option<String> {
     properties.describe_gaps().map(|gaps| format!("{NEVER_HELD}: {gaps}"))

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 
 use super::command_pool::CommandPool;
 use super::command_workload::{CommandWorkload, CommandsOutcome};
+use super::delay_probe::DelayProbe;
 use super::driver::{FindingLog, LiveDriver};
 use super::timeouts::{CallTimeouts, with_timeout};
 use crate::judge::remarks;
@@ -221,6 +222,7 @@ pub(crate) async fn run_and_record(
     let journal = Arc::new(FindingLog::new(recorder.clone(), names));
     commands.begin(&mut run, &journal);
     let (mut driver, link) = LiveDriver::new(plan, limits, cluster.clone(), journal.clone(), tally);
+    let delay_probe = DelayProbe::start(plan.time_limit());
     let result = match is_prepared {
         Some(true) => tokio::select! {
             result = driver.run_event_loop(run, plan, watcher, &mut control) => result,
@@ -228,6 +230,10 @@ pub(crate) async fn run_and_record(
         },
         _ => Ok(Recovery { took_ms: None, missing: None }),
     };
+    if let Some(delay) = delay_probe.and_then(DelayProbe::finish) {
+        // The delay does not affect the verdict, so a full disk may lose it.
+        let _ = delay.save(directory);
+    }
     let has_recovered = result.as_ref().is_ok_and(|it| it.took_ms.is_some());
     let is_complete = if has_recovered && !driver.is_stopped_by_violation() {
         tokio::select! {

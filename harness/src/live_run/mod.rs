@@ -9,12 +9,14 @@
 //! | `client_task`, `client_problems` | the clients' operations, and their own problems |
 //! | `command_workload`, `command_pool`, `property_log` | the user's commands, and assertions |
 //! | `directive_tasks` | tasks for crash points, admin actions and custom faults |
+//! | `delay_probe` | the delay that the machine itself adds |
 //! | `memory`, `timeouts` | the memory limit, and timeouts for calls into the system |
 
 mod client_problems;
 mod client_task;
 mod command_pool;
 mod command_workload;
+mod delay_probe;
 mod directive_tasks;
 mod driver;
 pub mod live;

@@ -2,15 +2,16 @@
 
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
-use rashomon_harness::comparison::summary::{Cost, RequestStats, StoreSummary};
+use rashomon_harness::comparison::summary::{Cost, RequestStats, Staleness, StoreSummary};
 use rashomon_harness::comparison::tradeoff::{percent, writes};
+use rashomon_harness::comparison::warnings::Figures::{self, Availability};
 use rashomon_harness::figures::span;
 use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::Latency;
 
 use super::{
-    common_status, differing_guarantees, format_worst_recovery, headline, store_row,
-    unmet_guarantee_status,
+    common_status, differing_guarantees, format_worst_recovery, headline, marked, staleness_figure,
+    store_row, unmet_guarantee_status, was_staleness_measured,
 };
 use crate::document::{Block, Column, Table, to_plain_text};
 
@@ -96,38 +97,44 @@ fn table(stores: &[StoreSummary], guarantees: &[usize]) -> Table {
     }
     row("", &|_| String::new());
 
-    let mut cost =
-        |label: &str, cell: &dyn Fn(&Cost) -> String| row(label, &|store| cell(&store.cost));
-    cost("availability before faults", &|cost| percent(&cost.before));
-    cost("  during faults", &|cost| percent(&cost.during));
-    cost("  after faults", &|cost| percent(&cost.after));
-    cost("  on the majority side", &|cost| percent(&cost.majority));
-    cost("  on the minority side", &|cost| percent(&cost.minority));
-    cost("responses per second", &|cost| format!("{:.0}", cost.answers_per_s));
-    cost("median latency before faults", &|cost| {
+    let mut cost = |label: &str, figures: Figures, cell: &dyn Fn(&Cost) -> String| {
+        row(label, &|store| marked(store, figures, cell(&store.cost)));
+    };
+    cost("availability before faults", Availability, &|cost| percent(&cost.before));
+    cost("  during faults", Availability, &|cost| percent(&cost.during));
+    cost("    on the majority side", Availability, &|cost| percent(&cost.majority));
+    cost("    on the minority side", Availability, &|cost| percent(&cost.minority));
+    cost("    on neither side", Availability, &|cost| percent(&cost.on_neither_side()));
+    cost("  after faults", Availability, &|cost| percent(&cost.after));
+    cost("responses per second", Availability, &|cost| format!("{:.0}", cost.answers_per_s));
+    let mut time =
+        |label: &str, cell: &dyn Fn(&Cost) -> String| cost(label, Figures::Latency, cell);
+    time("median latency before faults", &|cost| {
         format_latency(&cost.before, |latency| latency.p50_ns)
     });
-    cost("  during faults", &|cost| format_latency(&cost.during, |latency| latency.p50_ns));
-    cost("p99 latency before faults", &|cost| {
+    time("  during faults", &|cost| format_latency(&cost.during, |latency| latency.p50_ns));
+    time("p99 latency before faults", &|cost| {
         format_latency(&cost.before, |latency| latency.p99_ns)
     });
-    cost("  during faults", &|cost| format_latency(&cost.during, |latency| latency.p99_ns));
-    cost("longest recovery from a fault", &|cost| {
+    time("  during faults", &|cost| format_latency(&cost.during, |latency| latency.p99_ns));
+    time("longest recovery from a fault", &|cost| {
         format_worst_recovery(cost.recovery, cost.not_recovered)
     });
-    cost("longest final convergence", &|cost| {
+    time("longest final convergence", &|cost| {
         format_worst_recovery(cost.convergence, cost.not_converged)
     });
 
-    // Staleness is not measured for transactions and collections.
-    if stores.iter().all(|store| store.age.reads == 0) {
+    if !was_staleness_measured(stores) {
         return table;
     }
-    row("stale reads", &|store| format!("{} of {}", store.age.stale, store.age.reads));
-    row("staleness, p99", &|store| span(store.age.behind.p99_ns));
-    row("  maximum", &|store| span(store.age.behind.max_ns));
-    row("k-atomicity (writes)", &|store| writes(store.age.k));
-    row("delta-atomicity (time)", &|store| store.age.delta_ns.map_or("–".into(), span));
+    let mut age = |label: &str, cell: &dyn Fn(&Staleness) -> String| {
+        row(label, &|store| staleness_figure(store, cell(&store.age)));
+    };
+    age("stale reads", &|age| format!("{} of {}", age.stale, age.reads));
+    age("staleness, p99", &|age| span(age.behind.p99_ns));
+    age("  maximum", &|age| span(age.behind.max_ns));
+    age("k-atomicity (writes)", &|age| writes(age.k));
+    age("delta-atomicity (time)", &|age| age.delta_ns.map_or("–".into(), span));
     row("PACELC", &|store| store.reading.pacelc());
     table
 }

@@ -4,10 +4,12 @@ mod details;
 mod summary;
 
 use rashomon_harness::comparison::Comparison;
+use rashomon_harness::comparison::anomalies::Uncounted;
 use rashomon_harness::comparison::hierarchy::{GuaranteeSummary, Interval};
 use rashomon_harness::comparison::plan::{Mode, SharedPlan};
 use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::comparison::tradeoff::Choice;
+use rashomon_harness::comparison::warnings::{Figures, Warning};
 use rashomon_harness::figures::{many, span};
 use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::{Latency, VerdictKind};
@@ -90,19 +92,67 @@ pub(crate) fn format_settings(plan: &SharedPlan) -> String {
     )
 }
 
-/// Returns a warning if some store served too few requests even before the faults.
-pub(crate) fn overload_warning(comparison: &Comparison) -> Option<String> {
-    let overloaded = comparison.standings.iter().filter(|it| it.reading.partition == Choice::Busy);
-    let names = join_names(&Vec::from_iter(overloaded.map(|store| store.name.as_str())));
-    let advice = match comparison.manner {
-        _ if comparison.plan.workload.custom().is_some() => {
-            "every failed operation counts as not served; if they timed out, lower --rate"
-        }
-        Mode::Live => "the machine was probably overloaded; lower --rate",
-        Mode::Sim => "the figures do not show the effect of faults",
+/// The mark after a figure that a warning affects.
+pub(crate) const WARNING_MARK: &str = "!";
+/// The text of a figure that has no value.
+const NO_FIGURE: &str = "–";
+
+/// Returns `figure`, with a [mark](WARNING_MARK) if a warning affects these `figures` of `store`.
+pub(crate) fn marked(store: &StoreSummary, figures: Figures, figure: impl Into<String>) -> String {
+    let figure = figure.into();
+    let is_affected = store.warnings.iter().any(|warning| warning.affects.contains(&figures));
+    if is_affected && figure != NO_FIGURE { format!("{figure} {WARNING_MARK}") } else { figure }
+}
+
+/// Returns each warning, after the names of the stores that have it.
+pub(crate) fn warning_lines(stores: &[StoreSummary]) -> Vec<String> {
+    let describe = |store: &StoreSummary, warning: &Warning| {
+        let load = if warning.under_contention { " under contention" } else { "" };
+        let runs = match (warning.seeds.first(), store.runs.len()) {
+            (Some(seed), runs @ 2..) => {
+                format!(" in {} of {runs} runs, first with seed {seed}", warning.seeds.len())
+            }
+            _ => String::new(),
+        };
+        format!("{load}{runs}: {}", warning.message)
     };
-    (!names.is_empty())
-        .then(|| format!("{names} served under half of the requests before any fault: {advice}"))
+    let groups = group_store_names(stores, |store| {
+        Vec::from_iter(store.warnings.iter().map(|warning| describe(store, warning)))
+    });
+    groups.into_iter().map(|(text, names)| join_names(&names) + &text).collect()
+}
+
+/// Returns a note for each anomaly that could not be counted.
+pub(crate) fn uncounted_notes(stores: &[StoreSummary]) -> Vec<String> {
+    let describe = |store: &StoreSummary| {
+        let reasons = store.uncounted.chunk_by(|one, next| one.why == next.why);
+        let describe_reason = |entries: &[Uncounted]| {
+            let nouns = entries.iter().map(|entry| match entry.kind {
+                Some(kind) => format!("{}s", kind.noun()),
+                None => "anomalies".to_owned(),
+            });
+            let nouns = Vec::from_iter(nouns);
+            let nouns = join_names(&Vec::from_iter(nouns.iter().map(String::as_str)));
+            let runs = if store.runs.len() > 1 { " in at least one run" } else { "" };
+            format!("{nouns} were not counted{runs}, because {}", entries[0].why)
+        };
+        Vec::from_iter(reasons.map(describe_reason))
+    };
+    let groups = group_store_names(stores, describe);
+    groups.into_iter().map(|(text, names)| format!("{}: {text}", join_names(&names))).collect()
+}
+
+/// Returns whether the staleness of any store's reads was measured.
+pub(crate) fn was_staleness_measured(stores: &[StoreSummary]) -> bool {
+    stores.iter().any(|store| store.age.is_measured())
+}
+
+/// Returns `figure`, which describes the staleness of the store's reads, unless that is unknown.
+pub(crate) fn staleness_figure(store: &StoreSummary, figure: impl Into<String>) -> String {
+    match store.age.is_measured() {
+        true => marked(store, Figures::Consistency, figure),
+        false => "not measured".to_owned(),
+    }
 }
 
 /// Returns a note if a store seems stronger than it claims, and no contention run has tested that.
@@ -135,17 +185,18 @@ pub fn headline(summaries: &[StoreSummary]) -> String {
         .join("; ")
 }
 
-/// Groups the stores' names by `key`, in order of first appearance. Omits stores without a key.
-fn group_store_names(
+/// Groups the stores' names by each of their `keys`, in order of first appearance.
+fn group_store_names<K: IntoIterator<Item = String>>(
     stores: &[StoreSummary],
-    key: impl Fn(&StoreSummary) -> Option<String>,
+    keys: impl Fn(&StoreSummary) -> K,
 ) -> Vec<(String, Vec<&str>)> {
     let mut groups: Vec<(String, Vec<&str>)> = Vec::new();
     for store in stores {
-        let Some(key) = key(store) else { continue };
-        match groups.iter_mut().find(|(known, _)| *known == key) {
-            Some((_, names)) => names.push(&store.name),
-            None => groups.push((key, vec![&store.name])),
+        for key in keys(store) {
+            match groups.iter_mut().find(|(known, _)| *known == key) {
+                Some((_, names)) => names.push(&store.name),
+                None => groups.push((key, vec![&store.name])),
+            }
         }
     }
     groups

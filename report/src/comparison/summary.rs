@@ -1,16 +1,19 @@
 //! The one-screen summary of a comparison: a table with one row per store, and its legend.
 
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::summary::StoreSummary;
+use rashomon_harness::comparison::summary::{RequestStats, StoreSummary};
 use rashomon_harness::comparison::tradeoff::percent;
+use rashomon_harness::comparison::warnings::Figures;
 use rashomon_harness::figures::{many, span};
 use rashomon_harness::guarantees::Status;
+use rashomon_harness::results::Latency;
 
 use super::{
-    gentle_load_note, group_store_names, has_partition_sides, healthy_latency, join_names,
-    overload_warning, sticky_notes, strongest_held_guarantee,
+    WARNING_MARK, gentle_load_note, group_store_names, has_partition_sides, healthy_latency,
+    join_names, marked, staleness_figure, sticky_notes, strongest_held_guarantee, uncounted_notes,
+    warning_lines, was_staleness_measured,
 };
-use crate::document::{Block, Column, Row, Table, to_plain_text, to_terminal};
+use crate::document::{Block, Column, Row, Table, Text, to_plain_text, to_terminal};
 use crate::terminal::{Ink, Look};
 
 /// Width of the labels in the legend, in characters.
@@ -30,32 +33,32 @@ fn column_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Measure>)> {
         availability.push((
             "during faults",
             vec![
-                ("reads", |store| percent(&store.reads.during)),
-                ("writes", |store| percent(&store.writes.during)),
+                ("reads", |store| served(store, &store.reads.during)),
+                ("writes", |store| served(store, &store.writes.during)),
             ],
         ));
     } else {
         if !only_partitions {
-            availability.push(("", vec![("in faults", |store| percent(&store.cost.during))]));
+            availability.push(("", vec![("in faults", |store| served(store, &store.cost.during))]));
         }
         availability.push((
             "majority side",
             vec![
-                ("reads", |store| percent(&store.reads.majority)),
-                ("writes", |store| percent(&store.writes.majority)),
+                ("reads", |store| served(store, &store.reads.majority)),
+                ("writes", |store| served(store, &store.writes.majority)),
             ],
         ));
         availability.push((
             "minority side",
             vec![
-                ("reads", |store| percent(&store.reads.minority)),
-                ("writes", |store| percent(&store.writes.minority)),
+                ("reads", |store| served(store, &store.reads.minority)),
+                ("writes", |store| served(store, &store.writes.minority)),
             ],
         ));
     }
     let latency: Vec<Measure> = vec![
-        ("median", |store| healthy_latency(store).map_or("–".into(), |it| span(it.p50_ns))),
-        ("p99", |store| healthy_latency(store).map_or("–".into(), |it| span(it.p99_ns))),
+        ("median", |store| latency_cell(store, |times| times.p50_ns)),
+        ("p99", |store| latency_cell(store, |times| times.p99_ns)),
     ];
     let mut groups: Vec<(&str, Vec<Measure>)> = vec![
         ("", vec![("store", |store| store.name.clone())]),
@@ -63,15 +66,19 @@ fn column_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Measure>)> {
     ];
     groups.extend(availability);
     groups.push(("latency", latency));
-    // Staleness is not measured for transactions and collections.
     if was_staleness_measured(stores) {
         groups.push(("stale reads", vec![("share", stale_read_share), ("max age", max_staleness)]));
     }
     groups
 }
 
-fn was_staleness_measured(stores: &[StoreSummary]) -> bool {
-    stores.iter().any(|store| store.age.reads > 0)
+fn served(store: &StoreSummary, requests: &RequestStats) -> String {
+    marked(store, Figures::Availability, percent(requests))
+}
+
+fn latency_cell(store: &StoreSummary, quantile: fn(Latency) -> u64) -> String {
+    let time = healthy_latency(store).map(quantile);
+    marked(store, Figures::Latency, time.map_or("–".into(), span))
 }
 
 fn strongest_claimed(store: &StoreSummary) -> String {
@@ -81,24 +88,29 @@ fn strongest_claimed(store: &StoreSummary) -> String {
 
 fn strongest_observed(store: &StoreSummary) -> String {
     let is_decided = store.ladder.0.iter().any(|guarantee| guarantee.status() != Status::Unknown);
-    match strongest_held_guarantee(store) {
-        Some((_, held)) => held.name.to_string(),
-        None if is_decided => "none".into(),
-        None => "undecided".into(),
-    }
+    let observed = match strongest_held_guarantee(store) {
+        Some((_, held)) => &*held.name,
+        None if is_decided => "none",
+        None => "undecided",
+    };
+    marked(store, Figures::Consistency, observed)
 }
 
 fn stale_read_share(store: &StoreSummary) -> String {
-    match (store.age.stale, store.age.reads) {
-        (_, 0) => "–".into(),
+    let share = match (store.age.stale, store.age.reads) {
         (0, _) => "none".into(),
         // Round up, so that a rare stale read does not print as 0.0 %.
         (stale, reads) => format!("{:.1} %", (stale * 1000).div_ceil(reads) as f64 / 10.0),
-    }
+    };
+    staleness_figure(store, share)
 }
 
 fn max_staleness(store: &StoreSummary) -> String {
-    if store.age.stale == 0 { "–".into() } else { span(store.age.behind.max_ns) }
+    if store.age.stale == 0 || !store.age.is_measured() {
+        "–".into()
+    } else {
+        span(store.age.behind.max_ns)
+    }
 }
 
 /// Formats the table. If it is wider than the terminal, the [`OPTIONAL_COLUMNS`] are left out.
@@ -131,7 +143,7 @@ fn format_table_omitting_columns(comparison: &Comparison, omitted: &[&str]) -> S
     to_plain_text(&[Block::Table(table)])
 }
 
-/// Formats the legend, the guarantees that did not hold, and any warning about the measurement.
+/// Formats the warnings, the legend, the anomalies, and the guarantees that did not hold.
 pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
     let stores = &comparison.standings;
     let mut notes = Vec::new();
@@ -146,16 +158,20 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
         }
     }
     let note = |text: &str| Row::text("note", text).styled(Ink::Name);
+    notes.extend(uncounted_notes(stores).iter().map(|text| note(text)));
     for (guarantees, names) in group_store_names(stores, list_unmet_unclaimed_guarantees) {
         let names = join_names(&names);
         notes.push(note(&format!("not claimed and not met by {names}: {guarantees}")));
     }
     notes.extend(sticky_notes(stores).map(|text| note(&text)));
     notes.extend(gentle_load_note(stores).map(note));
-    if let Some(warning) = overload_warning(comparison) {
-        notes.push(Row::text("warning", warning).styled(Ink::Open));
+    let mut blocks = Vec::new();
+    let warnings = warning_lines(stores);
+    if !warnings.is_empty() {
+        let warning = |text| Row::text("warning", Text::name(text)).styled(Ink::Open);
+        blocks.extend([Block::rows(warnings.into_iter().map(warning)), Block::Gap]);
     }
-    let mut blocks = vec![legend(stores)];
+    blocks.push(legend(stores));
     if !notes.is_empty() {
         blocks.extend([Block::Gap, Block::rows(notes)]);
     }
@@ -180,6 +196,9 @@ fn legend(stores: &[StoreSummary]) -> Block {
         let meaning = "reads that returned a value which had already been overwritten";
         rows.push(Row::text("stale reads", meaning));
     }
+    if stores.iter().any(|store| !store.warnings.is_empty()) {
+        rows.push(Row::text(WARNING_MARK, "a figure that a warning above affects"));
+    }
     Block::Rows { rows, label_width: LEGEND_LABEL_WIDTH }
 }
 
@@ -196,7 +215,6 @@ mod tests {
     use rashomon_harness::comparison::plan::Mode;
     use rashomon_harness::comparison::plan::SharedPlan;
     use rashomon_harness::comparison::summary::Candidate;
-    use rashomon_harness::comparison::tradeoff::Choice;
     use rashomon_harness::guarantees::Guarantees;
     use rashomon_harness::system::Profile;
     use rashomon_harness::workload::WorkloadName;
@@ -244,13 +262,5 @@ mod tests {
         assert!(narrow.lines().all(|line| line.chars().count() <= 80), "{narrow}");
         assert!(narrow.contains("median") && narrow.contains(" 0.1 %"), "{narrow}");
         assert!(!narrow.contains("p99"), "{narrow}");
-    }
-
-    #[test]
-    fn an_overloaded_store_gets_a_warning() {
-        let mut comparison = sample_comparison();
-        assert!(!format_notes(&comparison, &Look::default()).contains("warning"));
-        comparison.standings[0].reading.partition = Choice::Busy;
-        assert!(format_notes(&comparison, &Look::default()).contains("overloaded; lower --rate"));
     }
 }

@@ -153,7 +153,7 @@ fn mistakes_in_documented_command_lines_are_detected() {
     for wrong in [
         "```console\n$ rashomon test --store mine.toml --sed 1\n```",
         "```console\n$ cargo run --release -- test --time-limit soon\n```",
-        "```console\n$ cat log | rashomon compare\n```",
+        "```console\n$ cat log | rashomon merge\n```",
         "Run `rashomon test --schedule 'at 1s explode n1'`.",
         "Run `rashomon judge`.",
     ] {

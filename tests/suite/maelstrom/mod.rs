@@ -171,7 +171,7 @@ fn kafka_workload_catches_each_planted_bug() {
         let run = test(&dir, "kafka", &format!("{consumer} --recovery 1 -- --shared --bug {bug}"));
         assert_eq!(run.code(), Some(1), "{bug}: {}", run.full_output());
         assert!(run.stdout.contains(why), "{bug}: {}", run.full_output());
-        assert!(run.stdout.lines().count() <= 12, "{bug}: {}", run.full_output());
+        assert!(run.lines_about_the_store().count() <= 12, "{bug}: {}", run.full_output());
     }
     // Nodes that share no state assign the same offsets.
     let unshared = test(&dir, "kafka", "--recovery 1");

@@ -71,7 +71,8 @@ def handle():
     reply()
 "#;
     if let Some((_, run)) = run("broadcast", 1, broadcast, 0, "VALID") {
-        assert!(!run.stdout.contains("warning"), "{}", run.full_output());
+        let has_warning = run.lines_about_the_store().any(|line| line.contains("warning"));
+        assert!(!has_warning, "{}", run.full_output());
     }
     // A read that returns null counts as an empty list, so this node is reported for losing
     // messages, not for a protocol error.
@@ -147,7 +148,8 @@ def handle():
     else: reply(offsets={key: -1 for key in body["keys"]})
 "#;
     let Some((_, run)) = run("kafka", 1, node, 0, "VALID") else { return };
-    assert!(!run.stdout.contains("warning"), "{}", run.full_output());
+    let has_warning = run.lines_about_the_store().any(|line| line.contains("warning"));
+    assert!(!has_warning, "{}", run.full_output());
 }
 
 #[test]

@@ -63,6 +63,12 @@ impl CommandOutput {
         self.status.code()
     }
 
+    /// Returns the lines of standard output, without the warning that a busy machine adds to a live
+    /// run.
+    pub(crate) fn lines_about_the_store(&self) -> impl Iterator<Item = &str> {
+        self.stdout.lines().filter(|line| !line.contains("the machine was busy"))
+    }
+
     /// Formats the exit status, standard output and standard error for an assertion message.
     pub(crate) fn full_output(&self) -> String {
         format!("{}\n--- stdout\n{}\n--- stderr\n{}", self.status, self.stdout, self.stderr)

@@ -43,6 +43,13 @@ impl Load {
         self.latencies.extend(other.latencies);
     }
 
+    /// Returns the counts of both loads together.
+    pub(super) fn plus(&self, other: &Load) -> Load {
+        let mut sum = self.clone();
+        sum.add(other.clone());
+        sum
+    }
+
     /// Returns the share of scheduled requests that got a response, or `None` if none was
     /// scheduled.
     pub fn share(&self) -> Option<f64> {

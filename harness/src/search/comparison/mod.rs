@@ -10,6 +10,7 @@
 //! | `contention` | a second run, with a load that provokes anomalies |
 //! | `anomalies` | counts of the anomalies that an application would notice |
 //! | `summary` | totals over all runs of one store |
+//! | `warnings` | the runs' warnings, and the figures that they affect |
 //! | `measure` | availability, latency and recovery time of one run |
 //! | `hierarchy` | how often each guarantee held |
 //! | `tradeoff` | the CAP and PACELC classification, and summary sentences |
@@ -22,7 +23,13 @@ pub mod measure;
 mod measured_run;
 pub mod plan;
 pub mod summary;
+#[cfg(test)]
+mod test_store;
+#[cfg(test)]
+mod tests;
 pub mod tradeoff;
+#[doc(hidden)]
+pub mod warnings;
 
 use rashomon_checker::verdict::VerdictKind;
 use serde::Serialize;

@@ -49,7 +49,7 @@ impl Mode {
 }
 
 /// The settings that all stores in a comparison share.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SharedPlan {
     /// The workload.
@@ -189,7 +189,7 @@ pub(super) mod tests {
     use crate::guarantees::Guarantees;
     use crate::system::Profile;
 
-    fn shared_plan() -> SharedPlan {
+    pub(in super::super) fn shared_plan() -> SharedPlan {
         SharedPlan {
             workload: WorkloadName::default(),
             nemesis: "partition,kill".parse().expect("both are known"),

@@ -1,19 +1,19 @@
 //! Totals over all runs of one store in a comparison.
 
 use std::collections::BTreeSet;
-
 use std::path::PathBuf;
 
 use rashomon_checker::consistency::{Atomicity, Bounds};
 use serde::Serialize;
 
-use super::anomalies::{AnomalyCount, add_anomalies};
+use super::anomalies::{AnomalyCount, Uncounted, add_anomalies};
 use super::hierarchy::Hierarchy;
 use super::measure::{Load, Measures};
 pub use super::measured_run::MeasuredRun;
 use super::measured_run::script_of;
 use super::plan::SharedPlan;
-use super::tradeoff::Tradeoff;
+use super::tradeoff::{Choice, Tradeoff};
+use super::warnings::{Warning, add_warnings};
 use crate::guarantees::{Guarantees, Status};
 use crate::judge::Judged;
 use crate::results::{Latency, Results, VerdictKind};
@@ -72,8 +72,7 @@ impl RunLine {
 #[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RequestStats {
-    /// Number of requests that were scheduled, less the compare-and-sets that found another value
-    /// during a fault.
+    /// Number of requests that were scheduled. During faults, only reads and writes are counted.
     pub due: u64,
     /// Number of scheduled requests that were never sent, because no client was idle.
     pub left_out: u64,
@@ -129,6 +128,22 @@ pub struct Cost {
     pub not_converged: u64,
 }
 
+impl Cost {
+    /// Returns the counts of the requests during faults that belong to neither side of a partition.
+    #[doc(hidden)]
+    pub fn on_neither_side(&self) -> RequestStats {
+        let rest = |count: fn(&RequestStats) -> u64| {
+            count(&self.during).saturating_sub(count(&self.majority) + count(&self.minority))
+        };
+        RequestStats::of(&Load {
+            due: rest(|requests| requests.due),
+            left_out: rest(|requests| requests.left_out),
+            answered: rest(|requests| requests.answered),
+            latencies: Vec::new(),
+        })
+    }
+}
+
 /// The availability of one kind of request during faults.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, Serialize)]
@@ -175,6 +190,14 @@ pub struct Staleness {
     pub delta_ns: Option<u64>,
 }
 
+impl Staleness {
+    /// Returns whether the staleness of most reads is known, as it is for registers without siblings.
+    #[doc(hidden)]
+    pub fn is_measured(&self) -> bool {
+        self.reads > self.unjudged
+    }
+}
+
 /// The results of all runs of one store.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -199,9 +222,20 @@ pub struct StoreSummary {
     /// The availability of all other operations, except compare-and-sets if there are plain writes.
     #[serde(skip_serializing_if = "Availability::is_empty")]
     pub writes: Availability,
-    /// The anomalies of the `register` workload: in the contention runs, or else in the measured ones.
+    /// The operations that count as reads, if the store defines the workload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    own_reads: Option<Vec<String>>,
+    /// The anomalies: in the contention runs, or else in the measured ones.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<AnomalyCount>,
+    /// The anomalies that could not be counted in some of those runs.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub uncounted: Vec<Uncounted>,
+    /// The reasons to distrust some of the figures.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
     /// The verdict of each contention run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub contention_runs: Vec<RunLine>,
@@ -242,10 +276,10 @@ pub struct Timeline {
 /// statistics.
 #[derive(Debug, Default)]
 struct RunningTotals {
-    phases: [Load; 3],
-    sides: [Load; 2],
-    /// The reads and then the writes: during faults, on the majority side and on the minority side.
-    kinds: [[Load; 3]; 2],
+    before: Load,
+    after: Load,
+    read_loads: FaultLoads,
+    write_loads: FaultLoads,
     responses: usize,
     recoveries: Vec<u64>,
     not_recovered: u64,
@@ -258,13 +292,44 @@ struct RunningTotals {
     atomicities: Vec<Atomicity>,
 }
 
+/// The requests of one kind during faults, and those of them on each side of a partition.
+#[derive(Debug, Default)]
+struct FaultLoads {
+    during: Load,
+    majority: Load,
+    minority: Load,
+}
+
+impl FaultLoads {
+    fn add(&mut self, measures: Measures) {
+        let Measures { phases: [_, during, _], sides: [majority, minority], .. } = measures;
+        self.during.add(during);
+        self.majority.add(majority);
+        self.minority.add(minority);
+    }
+
+    fn availability(&self) -> Availability {
+        Availability {
+            during: RequestStats::of(&self.during),
+            majority: RequestStats::of(&self.majority),
+            minority: RequestStats::of(&self.minority),
+        }
+    }
+}
+
 impl StoreSummary {
     /// Creates empty results for `candidate` under `workload`.
     pub fn new(candidate: &Candidate, workload: WorkloadName) -> Self {
-        let guarantees = candidate.guarantees();
+        let name = crate::plan::as_given(&candidate.profile.name);
+        StoreSummary::named(name, candidate.nodes, candidate.guarantees(), workload)
+    }
+
+    /// Like [`Self::new`], for a store that need not exist on this machine.
+    #[doc(hidden)]
+    pub fn named(name: &str, nodes: u16, guarantees: Guarantees, workload: WorkloadName) -> Self {
         StoreSummary {
-            name: crate::plan::as_given(&candidate.profile.name).to_owned(),
-            nodes: candidate.nodes,
+            name: name.to_owned(),
+            nodes,
             verdict: VerdictKind::Valid,
             why: String::new(),
             ladder: Hierarchy::new(&guarantees, workload),
@@ -272,7 +337,10 @@ impl StoreSummary {
             cost: Cost::default(),
             reads: Availability::default(),
             writes: Availability::default(),
+            own_reads: workload.custom().map(|custom| custom.reads.clone()),
             anomalies: Vec::new(),
+            uncounted: Vec::new(),
+            warnings: Vec::new(),
             contention_runs: Vec::new(),
             sticky_guarantees: BTreeSet::new(),
             was_contended: false,
@@ -297,22 +365,19 @@ impl StoreSummary {
         let Judged { results, history } = &judged;
         let (plan, script) = (&results.plan, script_of(&results.plan));
         self.ladder.add_with_contention(results, contention.map(|it| &it.results));
-        if plan.workload.name == WorkloadName::default().name && plan.workload.custom().is_none() {
-            add_anomalies(&mut self.anomalies, contention.unwrap_or(&judged));
-        }
+        add_anomalies(&mut self.anomalies, &mut self.uncounted, contention.unwrap_or(&judged));
+        add_warnings(&mut self.warnings, results, contention.map(|run| &run.results));
         // Whether a compare-and-set without a response needed a quorum is unknown.
         let has_plain_writes = history.operations().any(|it| it.f() == "write");
-        for (totals, is_read) in self.totals.kinds.iter_mut().zip([true, false]) {
+        let measure = |is_read: bool| {
             let of = (&script, plan.nodes, plan.client_links);
-            let Measures { phases: [_, during, _], sides: [majority, minority], .. } =
-                Measures::of_requests(history, &results.coverage.faults, of, |it| {
-                    plan.workload.is_read(it) == is_read && !(has_plain_writes && &*it.f == "cas")
-                });
-            totals
-                .iter_mut()
-                .zip([during, majority, minority])
-                .for_each(|(sum, load)| sum.add(load));
-        }
+            Measures::of_requests(history, &results.coverage.faults, of, |request| {
+                plan.workload.is_read(request) == is_read
+                    && !(has_plain_writes && &*request.f == "cas")
+            })
+        };
+        self.totals.read_loads.add(measure(true));
+        self.totals.write_loads.add(measure(false));
         self.totals.responses += measures.beats.iter().filter(|(_, answered)| *answered).count();
         if self.runs.is_empty() {
             self.pace = Timeline {
@@ -322,8 +387,9 @@ impl StoreSummary {
             };
         }
         let totals = &mut self.totals;
-        totals.phases.iter_mut().zip(measures.phases).for_each(|(totals, load)| totals.add(load));
-        totals.sides.iter_mut().zip(measures.sides).for_each(|(totals, load)| totals.add(load));
+        let [before, _, after] = measures.phases;
+        totals.before.add(before);
+        totals.after.add(after);
         for recovery in measures.recoveries {
             match recovery {
                 Some(took) => totals.recoveries.push(took),
@@ -377,12 +443,8 @@ impl StoreSummary {
         self.sticky_guarantees
             .retain(|name| self.ladder.get(name).is_some_and(|it| it.status() == Status::Held));
         let totals = std::mem::take(&mut self.totals);
-        let [before, during, after] = totals.phases.each_ref().map(RequestStats::of);
-        let [majority, minority] = totals.sides.each_ref().map(RequestStats::of);
-        [self.reads, self.writes] = totals.kinds.each_ref().map(|loads| {
-            let [during, majority, minority] = loads.each_ref().map(RequestStats::of);
-            Availability { during, majority, minority }
-        });
+        let (reads, writes) = (&totals.read_loads, &totals.write_loads);
+        (self.reads, self.writes) = (reads.availability(), writes.availability());
         // The load of a store's own workload begins with the warm-up.
         let length = shared
             .workload
@@ -391,11 +453,11 @@ impl StoreSummary {
         let seconds = length * self.runs.len() as f64;
         self.cost = Cost {
             answers_per_s: totals.responses as f64 / seconds,
-            before,
-            during,
-            after,
-            majority,
-            minority,
+            before: RequestStats::of(&totals.before),
+            during: RequestStats::of(&reads.during.plus(&writes.during)),
+            after: RequestStats::of(&totals.after),
+            majority: RequestStats::of(&reads.majority.plus(&writes.majority)),
+            minority: RequestStats::of(&reads.minority.plus(&writes.minority)),
             recovery: Latency::of(totals.recoveries),
             not_recovered: totals.not_recovered,
             convergence: Latency::of(totals.convergences),
@@ -417,6 +479,9 @@ impl StoreSummary {
             delta_ns: max_if_all_known(totals.atomicities.iter().map(|it| it.delta_ns)),
         };
         self.reading = Tradeoff::of(&self);
+        if self.reading.partition == Choice::Busy {
+            self.warnings.push(Warning::unavailable_before_faults(self.own_reads.is_some()));
+        }
         self
     }
 }

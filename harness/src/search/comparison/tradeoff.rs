@@ -29,8 +29,7 @@ pub enum Choice {
     Both,
     /// The store was neither available nor linearizable.
     Neither,
-    /// Undecided, because too few requests succeeded before the first fault. In a live run, this
-    /// means that the machine was overloaded.
+    /// Undecided, because too few requests succeeded before the first fault.
     Busy,
     /// The runs did not test this trade-off.
     #[default]
@@ -111,11 +110,8 @@ pub fn sentences(standings: &[StoreSummary], manner: Mode) -> Vec<String> {
     let mut sentences: Vec<String> = standings
         .iter()
         .map(|it| {
-            let mut parts = vec![
-                availability_sentence(it),
-                staleness_sentence(it),
-                partition_sentence(it, manner),
-            ];
+            let mut parts =
+                vec![availability_sentence(it), staleness_sentence(it), partition_sentence(it)];
             parts.retain(|sentence| !sentence.is_empty());
             format!("{}: {}", it.name, parts.join(" "))
         })
@@ -150,15 +146,14 @@ fn staleness_sentence(summary: &StoreSummary) -> String {
         format!("lagging by up to {} and {versions}", span(age.behind.max_ns))
     };
     match age.stale {
-        // Staleness is not measured for transactions.
-        _ if age.reads == 0 => String::new(),
+        _ if !age.is_measured() => String::new(),
         0 => format!("None of {reads} was stale."),
         1 => format!("One of {reads} was stale, {}.", worst()),
         stale => format!("{} of {reads} were stale, {}.", count(stale as usize), worst()),
     }
 }
 
-fn partition_sentence(summary: &StoreSummary, manner: Mode) -> String {
+fn partition_sentence(summary: &StoreSummary) -> String {
     let cost = &summary.cost;
     let choice = match summary.reading.partition {
         Choice::Untested => return String::new(),
@@ -166,10 +161,9 @@ fn partition_sentence(summary: &StoreSummary, manner: Mode) -> String {
         Choice::Availability => "it favoured availability",
         Choice::Both | Choice::Latency => "it stayed both consistent and available in these runs",
         Choice::Neither => "it was neither linearizable nor fully available",
-        Choice::Busy if manner == Mode::Sim => {
+        Choice::Busy => {
             "it cannot be classified, because it served too few requests before the first fault"
         }
-        Choice::Busy => "it cannot be classified, because this machine was overloaded",
     };
     format!(
         "During partitions it served {} on the minority side and {} on the majority side: {choice}.",
@@ -217,13 +211,11 @@ mod tests {
     use crate::workload::WorkloadName;
 
     #[test]
-    fn simulated_run_is_not_reported_as_machine_overload() {
+    fn a_store_that_was_unavailable_before_the_faults_is_not_classified() {
         let mut summary = StoreSummary::new(&candidate(), WorkloadName::default());
         (summary.cost.before.due, summary.cost.before.availability) = (100, Some(0.3));
         summary.reading = Tradeoff::of(&summary);
-        assert!(partition_sentence(&summary, Mode::Live).contains("machine was overloaded"));
-        let simulated = partition_sentence(&summary, Mode::Sim);
-        assert!(simulated.contains("served too few requests before the first fault"));
-        assert!(!simulated.contains("machine"), "{simulated}");
+        let sentence = partition_sentence(&summary);
+        assert!(sentence.contains("served too few requests before the first fault"), "{sentence}");
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use crate::comparison::was_staleness_measured;
 use crate::document::escape::escape_html;
 use crate::html::plots::fault_bands::fault_band;
 use rashomon_harness::comparison::Comparison;
@@ -35,7 +36,7 @@ pub(super) fn draw_staleness(page: &mut String, summaries: &[StoreSummary]) {
     let max_age = summaries.iter().flat_map(|it| it.behind_ns.iter().copied()).max();
     *page += "<section><h2>Staleness of reads</h2>";
     let Some(max_age) = max_age.filter(|max_age| *max_age > 0) else {
-        *page += "<p>No store returned a stale read.</p></section>";
+        *page += "<p>No read was measured to be stale.</p></section>";
         return;
     };
     const HEIGHT: f64 = 230.0;
@@ -163,12 +164,17 @@ pub(super) fn draw_requests_over_time(page: &mut String, comparison: &Comparison
         at += tick;
     }
     svg += "</svg>";
+    let stale_reads = match was_staleness_measured(summaries) {
+        true => {
+            "; <svg class=\"swatch\" viewBox=\"0 0 12 10\" width=\"12\" height=\"10\" aria-hidden=\"true\"><path class=\"stale\" d=\"M6 0V10\"/></svg> stale reads"
+        }
+        false => "",
+    };
     let _ = write!(
         page,
         "<section><h2>Requests over time</h2><figure><div class=\"scroll\">{svg}</div><figcaption>\
          Requests in each store's first run: <i class=\"key ok\"></i> served, <i class=\"key info\"></i> \
-         not served; <svg class=\"swatch\" viewBox=\"0 0 12 10\" width=\"12\" height=\"10\" aria-hidden=\"true\"><path class=\"stale\" d=\"M6 0V10\"/></svg> \
-         stale reads. Hatched areas are faults.</figcaption></figure></section>"
+         not served{stale_reads}. Hatched areas are faults.</figcaption></figure></section>"
     );
 
     /// Counts served and unserved requests in each time bucket.

@@ -18,7 +18,7 @@ use super::counterexample::{counterexample_svg, cycle};
 use super::frame::Frame;
 use super::plots::fault_bands;
 use super::tables;
-use crate::comparison::{comparison_title, format_settings, headline, overload_warning};
+use crate::comparison::{comparison_title, format_settings, headline, was_staleness_measured};
 use crate::document::{Block, Column, Table, Text};
 
 /// Renders the HTML page of a comparison, with links to the runs whose directories are inside
@@ -30,13 +30,11 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
         Block::Figure(fault_bands::svg_definitions()),
         Block::note(format!("{title}. {settings}.")),
     ];
-    if let Some(warning) = overload_warning(comparison) {
-        blocks.push(Block::lead(Text::strong("Warning:") + format!(" {warning}.")));
-    }
     for store in stores.iter().filter(|store| store.verdict != VerdictKind::Valid) {
         let word = store.verdict.as_str();
         blocks.push(Block::lead(format!("{word}: {}: {}", store.name, store.why)));
     }
+    blocks.extend(sections::warnings(stores));
     blocks.push(chart(|page| overview::draw_overview(page, stores)));
     blocks.extend(sections::anomalies(stores));
     blocks.extend([
@@ -44,8 +42,10 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
         chart(|page| charts::draw_requests_over_time(page, comparison)),
         Block::section("Summary", [Block::sentences(&comparison.sentences)]),
         sections::measurements(stores),
-        chart(|page| charts::draw_staleness(page, stores)),
     ]);
+    if was_staleness_measured(stores) {
+        blocks.push(chart(|page| charts::draw_staleness(page, stores)));
+    }
     blocks.extend(anomaly_examples(stores));
     for (column, store) in stores.iter().enumerate() {
         blocks.extend(counterexamples(column, store));
@@ -156,13 +156,12 @@ fn runs_section(comparison: &Comparison, place: &Path) -> Block {
         + Text::code(&comparison.digest)
         + "). To repeat: "
         + Text::code(&comparison.reproduce);
-    let (_, schedule) = comparison.plan.generate(comparison.plan.seed);
+    // An earlier release may have generated other faults from the same plan.
+    let plan = Some(&comparison.plan).filter(|plan| plan.digest() == comparison.digest);
+    let schedule = plan.map(|plan| Block::preformatted(plan.generate(plan.seed).1.to_string()));
     let data = Text::link_to_file("comparison.json", "comparison.json");
-    let blocks = [
-        Block::paragraph(introduction),
-        Block::preformatted(schedule.to_string()),
-        Block::Table(table),
-        Block::paragraph(Text::from("Data: ") + data + "."),
-    ];
+    let mut blocks = vec![Block::paragraph(introduction)];
+    blocks.extend(schedule);
+    blocks.extend([Block::Table(table), Block::paragraph(Text::from("Data: ") + data + ".")]);
     Block::section("Runs", blocks)
 }

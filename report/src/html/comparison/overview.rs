@@ -6,10 +6,11 @@ use std::fmt::Write;
 
 use rashomon_harness::comparison::summary::{RequestStats, StoreSummary};
 use rashomon_harness::comparison::tradeoff::percent;
+use rashomon_harness::comparison::warnings::Figures;
 use rashomon_harness::figures::span;
 
 use super::charts::WIDTH;
-use crate::comparison::{has_partition_sides, healthy_latency, strongest_held_guarantee};
+use crate::comparison::{has_partition_sides, healthy_latency, marked, strongest_held_guarantee};
 use crate::document::escape::escape_html;
 use crate::html::markup::truncate_with_ellipsis;
 
@@ -63,11 +64,12 @@ pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
         let top = HEADER_HEIGHT + ROW_HEIGHT * row as f64;
         let baseline = top + ROW_HEIGHT / 2.0 + 4.0;
         let level = strongest_held_guarantee(store).map_or("none shown", |(_, held)| &held.name);
-        if previous.replace(level) != Some(level) {
+        let level = marked(store, Figures::Consistency, level);
+        if previous.replace(level.clone()).as_ref() != Some(&level) {
             let _ = write!(
                 page,
                 r#"<path class="axis" d="M0 {top}H{WIDTH}"/><text class="level" y="{baseline}">{}</text>"#,
-                escape_html(level),
+                escape_html(&level),
             );
         }
         let _ = write!(
@@ -77,8 +79,10 @@ pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
             escape_html(truncate_with_ellipsis(&store.name, MAX_NAME_CHARS)),
         );
         let cost = &store.cost;
-        let served =
-            |requests: &RequestStats| (requests.availability.unwrap_or(0.0), percent(requests));
+        let served = |requests: &RequestStats| {
+            let label = marked(store, Figures::Availability, percent(requests));
+            (requests.availability.unwrap_or(0.0), label)
+        };
         match has_sides {
             true => {
                 draw_bars(
@@ -96,7 +100,7 @@ pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
             ),
         }
         if let Some(latency) = healthy_latency(store) {
-            let bar = |ns: u64| (ns as f64 / slowest, span(ns));
+            let bar = |ns: u64| (ns as f64 / slowest, marked(store, Figures::Latency, span(ns)));
             draw_bars(page, LATENCY_X, top, &[bar(latency.p99_ns), bar(latency.p50_ns)]);
         }
     }

@@ -1,16 +1,20 @@
 //! The sections of a comparison's page whose tables have one column per store.
 
+use std::collections::BTreeSet;
+
 use rashomon_harness::comparison::anomalies::{AnomalyCount, AnomalyKind};
 use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
-use rashomon_harness::comparison::summary::{Availability, Cost, RequestStats, StoreSummary};
+use rashomon_harness::comparison::summary::{Cost, RequestStats, Staleness, StoreSummary};
 use rashomon_harness::comparison::tradeoff::{Choice, percent, writes};
+use rashomon_harness::comparison::warnings::Figures;
 use rashomon_harness::figures::{count, many, span};
 use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::Latency;
 
 use crate::comparison::{
-    differing_guarantees, format_interval, format_worst_recovery, gentle_load_note, sticky_notes,
-    store_row, unmet_guarantee_status,
+    WARNING_MARK, differing_guarantees, format_interval, format_worst_recovery, gentle_load_note,
+    has_partition_sides, marked, staleness_figure, sticky_notes, store_row, uncounted_notes,
+    unmet_guarantee_status, warning_lines, was_staleness_measured,
 };
 use crate::document::{Block, Cell, Column, Table, Text};
 
@@ -29,24 +33,43 @@ pub(super) fn counterexample_id(column: usize, row: usize) -> String {
 }
 
 /// Returns a table without rows, whose first column has the heading `first`.
-fn store_table(first: &str, stores: &[StoreSummary]) -> Table {
-    let headings = [first].into_iter().chain(stores.iter().map(|store| store.name.as_str()));
+fn store_table(first: &str, names: impl Iterator<Item = String>) -> Table {
+    let headings = [first.to_owned()].into_iter().chain(names);
     Table::new(headings.map(Column::new)).with_class("stores")
 }
 
-/// Returns the count of each anomaly with a link to its example, unless all counts are zero.
+/// Returns a [`store_table`] whose rows are all about consistency.
+fn consistency_table(first: &str, stores: &[StoreSummary]) -> Table {
+    store_table(first, stores.iter().map(|store| marked(store, Figures::Consistency, &store.name)))
+}
+
+/// Returns the stores' warnings, and the meaning of the mark beside the figures that they affect.
+pub(super) fn warnings(stores: &[StoreSummary]) -> Vec<Block> {
+    let paragraph = |line| Block::paragraph(Text::strong("Warning:") + format!(" {line}."));
+    let mut blocks = Vec::from_iter(warning_lines(stores).into_iter().map(paragraph));
+    if !blocks.is_empty() {
+        blocks.push(Block::note(format!("The affected figures are marked with “{WARNING_MARK}”.")));
+    }
+    blocks
+}
+
+/// Returns the count of each anomaly with a link to its example, unless all are known to be zero.
 pub(super) fn anomalies(stores: &[StoreSummary]) -> Option<Block> {
-    if stores.iter().flat_map(|store| &store.anomalies).all(|anomaly| anomaly.count == 0) {
+    let counts = || stores.iter().flat_map(|store| &store.anomalies);
+    let notes = uncounted_notes(stores);
+    if notes.is_empty() && counts().all(|anomaly| anomaly.count == 0) {
         return None;
     }
-    let mut table = store_table("Anomaly", stores);
-    for kind in AnomalyKind::ALL {
+    let kinds = BTreeSet::from_iter(counts().map(|anomaly| anomaly.kind));
+    let mut table = consistency_table("Anomaly", stores);
+    for &kind in &kinds {
         let name = Text::strong(kind.noun()) + Text::line_break() + Text::small(kind.description());
         let cells = stores.iter().enumerate();
         let cells = cells.map(|(column, store)| anomaly_cell(store, kind, column));
         table.push([Cell::from(name)].into_iter().chain(cells));
     }
-    let mut blocks = vec![Block::Table(table)];
+    let mut blocks = if kinds.is_empty() { Vec::new() } else { vec![Block::Table(table)] };
+    blocks.extend(notes.into_iter().map(|note| Block::note(note + ".")));
     if stores.iter().any(|store| !store.contention_runs.is_empty()) {
         blocks.push(Block::note(
             "Counted in a separate run under contention, in which clients move between nodes and \
@@ -62,7 +85,10 @@ fn anomaly_cell(store: &StoreSummary, kind: AnomalyKind, column: usize) -> Cell 
     };
     let found = &store.anomalies[row];
     let times = count(found.count as usize);
+    let is_incomplete =
+        store.uncounted.iter().any(|entry| entry.kind.is_none_or(|other| other == kind));
     match found {
+        AnomalyCount { count: 0, .. } if is_incomplete => Cell::classed("unsure", "not counted"),
         AnomalyCount { count: 0, .. } => Cell::classed("held", "none"),
         AnomalyCount { example: None, .. } => Cell::classed("broken", times),
         _ => Cell::classed("broken", Text::link_to_section(&anomaly_id(column, row), times)),
@@ -101,7 +127,7 @@ pub(super) fn guarantees(stores: &[StoreSummary]) -> Block {
 
 /// Returns a table of the guarantees whose indices are `rows`.
 fn guarantee_table(stores: &[StoreSummary], rows: &[usize]) -> Block {
-    let mut table = store_table("Guarantee", stores);
+    let mut table = consistency_table("Guarantee", stores);
     for &row in rows {
         let name = Text::term(&stores[0].ladder.0[row].name);
         let cells = stores.iter().enumerate().map(|(column, store)| {
@@ -135,68 +161,93 @@ fn guarantee_cell(guarantee: &GuaranteeSummary, example_id: &str) -> Cell {
 }
 
 pub(super) fn measurements(stores: &[StoreSummary]) -> Block {
-    let mut table = store_table("", stores);
-    let mut share = |label: String, requests: &dyn Fn(&StoreSummary) -> &RequestStats| {
-        table.push(store_row(&label, stores, |store| format_availability(requests(store))));
+    let mut table = store_table("", stores.iter().map(|store| store.name.clone()));
+    add_availability_rows(&mut table, stores);
+    let mut row = |label: &str, figures: Figures, cell: &dyn Fn(&Cost) -> String| {
+        table.push(store_row(label, stores, |store| marked(store, figures, cell(&store.cost))));
     };
     for (when, of) in MEASUREMENT_PHASES {
-        share(format!("Availability {when}"), &|store| of(&store.cost));
+        let label = format!("Latency {when}");
+        row(&label, Figures::Latency, &|cost| format_quantiles(of(cost).latency));
     }
-    for (when, of) in FAULT_PHASES {
-        share(format!("Reads served {when}"), &|store| of(&store.reads));
-        share(format!("Writes served {when}"), &|store| of(&store.writes));
+    row("Responses per second", Figures::Availability, &|cost| {
+        format!("{:.0}", cost.answers_per_s)
+    });
+    row("Requests not sent (all clients busy)", Figures::Availability, &|cost| {
+        count((cost.before.left_out + cost.during.left_out + cost.after.left_out) as usize)
+    });
+    row("Time to recover from a fault (maximum)", Figures::Latency, &|cost| {
+        format_worst_recovery(cost.recovery, cost.not_recovered)
+    });
+    row("Time to converge at the end (maximum)", Figures::Latency, &|cost| {
+        format_worst_recovery(cost.convergence, cost.not_converged)
+    });
+    if was_staleness_measured(stores) {
+        add_staleness_rows(&mut table, stores);
     }
-    let mut row = |label: &str, figure: &dyn Fn(&StoreSummary) -> String| {
-        table.push(store_row(label, stores, figure));
-    };
-    for (when, of) in MEASUREMENT_PHASES {
-        row(&format!("Latency {when}"), &|store| format_quantiles(of(&store.cost).latency));
-    }
-    row("Responses per second", &|store| format!("{:.0}", store.cost.answers_per_s));
-    row("Requests not sent (all clients busy)", &|store| {
-        let Cost { before, during, after, .. } = &store.cost;
-        count((before.left_out + during.left_out + after.left_out) as usize)
-    });
-    row("Time to recover from a fault (maximum)", &|store| {
-        format_worst_recovery(store.cost.recovery, store.cost.not_recovered)
-    });
-    row("Time to converge at the end (maximum)", &|store| {
-        format_worst_recovery(store.cost.convergence, store.cost.not_converged)
-    });
-    row("Stale reads", &|store| {
-        format!("{} of {}", count(store.age.stale as usize), count(store.age.reads as usize))
-    });
-    row("Staleness in time (median / p99 / maximum)", &|store| {
-        format_quantiles(Some(store.age.behind))
-    });
-    row("Staleness in writes (median / p99 / maximum)", &|store| {
-        let [median, p99, max] = store.age.versions;
-        format!("{median} / {p99} / {max}")
-    });
-    row("k-atomicity: each read returns one of the last k writes", &|store| writes(store.age.k));
-    row("Δ-atomicity: each read is stale by at most the time Δ", &|store| {
-        store.age.delta_ns.map_or("–".into(), span)
-    });
-    row("Favours during a partition", &|store| trade_off_label(store.reading.partition).to_owned());
-    row("Favours without faults", &|store| trade_off_label(store.reading.calm).to_owned());
+    table.push(store_row("Favours during a partition", stores, |store| {
+        marked(store, Figures::Availability, trade_off_label(store.reading.partition))
+    }));
+    table.push(store_row("Favours without faults", stores, |store| {
+        marked(store, Figures::Consistency, trade_off_label(store.reading.calm))
+    }));
     let note = Block::note(
         "Latencies are median / p99 / maximum. Each client has a home node, and during a partition \
-         it reaches only the nodes on that side. If all clients of a node were busy when a request \
-         should have been sent, the request counts as not served. The last two rows are derived \
-         from the rows above.",
+         it reaches only the nodes on that side. A request is on neither side if it met another \
+         fault, or the beginning or end of a partition. During faults, compare-and-sets are left \
+         out if there are plain writes. If all clients of a node were busy when a request should \
+         have been sent, the request counts as not served. The last two rows are derived from the \
+         rows above.",
     );
-    Block::section("Availability, latency and staleness", [Block::Table(table), note])
+    let title = match was_staleness_measured(stores) {
+        true => "Availability, latency and staleness",
+        false => "Availability and latency",
+    };
+    Block::section(title, [Block::Table(table), note])
 }
 
-type PhaseSelector<T> = fn(&T) -> &RequestStats;
+/// Adds each total, followed by its parts.
+fn add_availability_rows(table: &mut Table, stores: &[StoreSummary]) {
+    let mut row = |label: &str, requests: fn(&StoreSummary) -> RequestStats| {
+        table.push(store_row(label, stores, |store| format_availability(store, &requests(store))));
+    };
+    row("Availability before faults", |store| store.cost.before.clone());
+    row("Availability during faults", |store| store.cost.during.clone());
+    row("– reads", |store| store.reads.during.clone());
+    row("– writes", |store| store.writes.during.clone());
+    if has_partition_sides(stores) {
+        row("During faults, on the majority side", |store| store.cost.majority.clone());
+        row("– reads", |store| store.reads.majority.clone());
+        row("– writes", |store| store.writes.majority.clone());
+        row("During faults, on the minority side", |store| store.cost.minority.clone());
+        row("– reads", |store| store.reads.minority.clone());
+        row("– writes", |store| store.writes.minority.clone());
+        row("During faults, on neither side", |store| store.cost.on_neither_side());
+    }
+    row("Availability after faults", |store| store.cost.after.clone());
+}
 
-const FAULT_PHASES: [(&str, PhaseSelector<Availability>); 3] = [
-    ("during faults", |requests| &requests.during),
-    ("on the majority side", |requests| &requests.majority),
-    ("on the minority side", |requests| &requests.minority),
-];
+fn add_staleness_rows(table: &mut Table, stores: &[StoreSummary]) {
+    let mut row = |label: &str, cell: fn(&Staleness) -> String| {
+        table.push(store_row(label, stores, |store| staleness_figure(store, cell(&store.age))));
+    };
+    row("Stale reads", |age| {
+        format!("{} of {}", count(age.stale as usize), count(age.reads as usize))
+    });
+    row("Staleness in time (median / p99 / maximum)", |age| format_quantiles(Some(age.behind)));
+    row("Staleness in writes (median / p99 / maximum)", |age| {
+        let [median, p99, max] = age.versions;
+        format!("{median} / {p99} / {max}")
+    });
+    row("k-atomicity: each read returns one of the last k writes", |age| writes(age.k));
+    row("Δ-atomicity: each read is stale by at most the time Δ", |age| {
+        age.delta_ns.map_or("–".into(), span)
+    });
+}
 
-const MEASUREMENT_PHASES: [(&str, PhaseSelector<Cost>); 5] = [
+type PhaseSelector = fn(&Cost) -> &RequestStats;
+
+const MEASUREMENT_PHASES: [(&str, PhaseSelector); 5] = [
     ("before faults", |cost| &cost.before),
     ("during faults", |cost| &cost.during),
     ("after faults", |cost| &cost.after),
@@ -204,9 +255,9 @@ const MEASUREMENT_PHASES: [(&str, PhaseSelector<Cost>); 5] = [
     ("on the minority side", |cost| &cost.minority),
 ];
 
-fn format_availability(share: &RequestStats) -> Text {
+fn format_availability(store: &StoreSummary, share: &RequestStats) -> Text {
     let counts = format!("{} of {}", count(share.answered as usize), count(share.due as usize));
-    Text::from(percent(share)) + " " + Text::small(counts)
+    Text::from(marked(store, Figures::Availability, percent(share))) + " " + Text::small(counts)
 }
 
 fn format_quantiles(latency: Option<Latency>) -> String {

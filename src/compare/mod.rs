@@ -1,4 +1,6 @@
-//! Runs a simulated comparison on all cores.
+//! Runs a simulated comparison on all cores, and rebuilds a stored comparison.
+
+pub(crate) mod stored;
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -16,6 +18,9 @@ use rashomon_simulator::verdict::{CheckedRun, run_plan};
 #[doc(hidden)]
 pub use crate::deprecated::compare::*;
 
+/// The files in a comparison's directory.
+pub(crate) const DATA_FILE: &str = "comparison.json";
+pub(crate) const PAGE_FILE: &str = "comparison.html";
 /// The end of the name of a contention run's directory.
 pub(crate) const CONTENTION_SUFFIX: &str = "-contention";
 

@@ -1,0 +1,204 @@
+//! Counts the anomalies that an application would notice, such as stale reads and lost writes.
+//!
+//! An anomaly is counted only if it occurred whatever the indeterminate operations did, so every
+//! count is a lower bound, and a linearizable store has none. The counts do not affect the verdict.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `kind`, `tally` | the kinds of anomaly, and their occurrences in one history |
+//! | `accesses` | operations and transactions as reads and writes of single keys |
+//! | `registers`, `sets`, `counters` | reads that miss a write, for each type of value |
+//! | `conflicts` | updates and transactions that contradict each other |
+//! | `messages`, `leases` | queues, logs, watches and unique IDs; leases |
+
+mod accesses;
+mod conflicts;
+mod counters;
+mod kind;
+mod leases;
+mod messages;
+mod registers;
+mod sets;
+mod tally;
+#[cfg(test)]
+mod tests;
+
+use rashomon_checker::history::{History, Operation, Outcome};
+use serde::Serialize;
+
+use super::hierarchy::Example;
+use crate::judge::Judged;
+use crate::operation::{TRANSACTION, observes_state};
+use crate::results::{OperationLine, Results};
+use crate::run::FINAL_READERS;
+pub use kind::AnomalyKind;
+use tally::Tally;
+
+/// The occurrences of one kind of anomaly.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct AnomalyCount {
+    /// The kind of anomaly.
+    pub kind: AnomalyKind,
+    /// Number of operations, messages or leases that showed it.
+    pub count: u64,
+    /// The first occurrence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub example: Option<Example>,
+}
+
+/// Anomalies that could not be counted in some run.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Uncounted {
+    /// The kind of anomaly. Without one, no kind was counted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<AnomalyKind>,
+    /// The reason.
+    pub why: String,
+}
+
+/// Finds the anomalies in histories of some models.
+struct Finder {
+    models: &'static [&'static str],
+    /// The operations that `find` understands.
+    functions: &'static [&'static str],
+    /// Fails with the reason if a value has a form that it does not understand.
+    find: fn(&History, &mut Tally) -> Result<(), String>,
+}
+
+const FINDERS: [Finder; 11] = [
+    Finder {
+        models: &["cas-register", "register"],
+        functions: &["read", "write", "cas"],
+        find: registers::find,
+    },
+    Finder { models: &["rw-register"], functions: &[TRANSACTION], find: registers::find },
+    Finder {
+        models: &["grow-only-set", "set", "set-full", "kv"],
+        functions: &["read", "get", "add", "append"],
+        find: sets::find,
+    },
+    Finder { models: &["list-append"], functions: &[TRANSACTION], find: sets::find },
+    Finder {
+        models: &["counter"],
+        functions: &["read", "increment", "add"],
+        find: counters::find_in_counters,
+    },
+    Finder {
+        models: &[crate::workload::bank::WORKLOAD.model],
+        functions: &["read", "transfer"],
+        find: counters::find_in_bank,
+    },
+    Finder {
+        models: &["total-queue"],
+        functions: &["enqueue", "dequeue", "drain"],
+        find: messages::find_in_queue,
+    },
+    Finder {
+        models: &["log"],
+        functions: &["send", "fetch", "poll", "read", "assign", "commit"],
+        find: messages::find_in_logs,
+    },
+    Finder { models: &["watch"], functions: &["put", "watch"], find: messages::find_in_watches },
+    Finder { models: &["unique-ids"], functions: &["generate"], find: messages::find_in_ids },
+    Finder {
+        models: &["lease-ttl"],
+        functions: &["grant", "renew", "revoke", "alive"],
+        find: leases::find,
+    },
+];
+
+/// Adds the anomalies of a run to `counts`, and those that it cannot show to `uncounted`.
+pub(super) fn add_anomalies(
+    counts: &mut Vec<AnomalyCount>,
+    uncounted: &mut Vec<Uncounted>,
+    Judged { results, history }: &Judged,
+) {
+    let mut add_uncounted = |kind: Option<AnomalyKind>, why: String| {
+        if uncounted.iter().all(|known| known.kind != kind) {
+            uncounted.push(Uncounted { kind, why });
+        }
+    };
+    let [operations, ..] = results.totals();
+    if history.len() < operations {
+        return add_uncounted(None, "the history was too long to keep in memory".to_owned());
+    }
+    let has_recovered = results.recovery.took_ms.is_some();
+    let tally = match find_anomalies(results.plan.workload.model, history, has_recovered) {
+        Ok(tally) => tally,
+        Err(why) => return add_uncounted(None, why),
+    };
+    for (kind, why) in tally.uncounted {
+        add_uncounted(Some(kind), why.to_owned());
+    }
+    for (kind, found) in tally.counted {
+        let index = counts.partition_point(|entry| entry.kind < kind);
+        if counts.get(index).is_none_or(|entry| entry.kind != kind) {
+            counts.insert(index, AnomalyCount { kind, count: 0, example: None });
+        }
+        let entry = &mut counts[index];
+        entry.count += found.count;
+        if entry.example.is_none() && found.count > 0 {
+            let lines = found.example.iter().map(|id| OperationLine::of(history, *id));
+            entry.example = Some(example(kind, lines.collect(), results));
+        }
+    }
+}
+
+fn example(kind: AnomalyKind, operations: Vec<OperationLine>, results: &Results) -> Example {
+    Example {
+        seed: results.plan.seed,
+        why: kind.description().to_owned(),
+        operations,
+        anomaly: None,
+        cycle: Vec::new(),
+        transactions: None,
+        finding: None,
+        coverage: results.coverage.clone(),
+    }
+}
+
+/// Returns the anomalies in a history of `model`, or the reason why none can be counted.
+fn find_anomalies(model: &str, history: &History, has_recovered: bool) -> Result<Tally, String> {
+    let finder = FINDERS.iter().find(|finder| finder.models.contains(&model));
+    let finder = finder.ok_or_else(|| format!("none are defined for the model {model}"))?;
+    if let Some(function) = history.functions().find(|f| !finder.functions.contains(f)) {
+        return Err(format!("none are defined for the operation {function}"));
+    }
+    let mut tally = Tally::default();
+    (finder.find)(history, &mut tally)?;
+
+    let reads = || {
+        let successful = history.operations().filter(succeeded);
+        successful.filter(|operation| observes_state(operation.f(), || operation.input()))
+    };
+    // Until the store has recovered, a missing write may be safe on a node that is down.
+    let has_final_state = has_recovered && reads().any(is_final);
+    let has_reads = reads().any(|read| !is_final(read));
+    for kind in Vec::from_iter(tally.counted.keys().copied()) {
+        let is_loss = matches!(kind, AnomalyKind::LostWrite | AnomalyKind::LostMessage);
+        if is_loss && !has_final_state {
+            tally.cannot_count(kind, "the final reads are missing or incomplete");
+        } else if !is_loss && !has_reads && tally.counted[&kind].count == 0 {
+            tally.cannot_count(kind, "no read succeeded during the workload");
+        }
+    }
+    Ok(tally)
+}
+
+fn succeeded(operation: &Operation<'_>) -> bool {
+    operation.outcome() == Outcome::Ok
+}
+
+/// Returns whether `operation` is one of the final reads, which follow the store's recovery.
+fn is_final(operation: Operation<'_>) -> bool {
+    operation.process() >= FINAL_READERS
+}
+
+/// Returns the reason for not counting a history that has `operation`.
+fn unknown_form(operation: Operation<'_>) -> String {
+    format!("a value of the operation {} has an unknown form", operation.f())
+}

@@ -1,0 +1,170 @@
+//! Rebuilds a comparison from its directory.
+//!
+//! `comparison.json` lacks the data of the charts, so the figures are computed again from the runs.
+//! A simulated comparison keeps only its first seed, so its other runs are simulated again.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rashomon_checker::history::{ReadOptions, load_file};
+use rashomon_harness::comparison::Comparison;
+use rashomon_harness::comparison::plan::{Mode, SharedPlan};
+use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary};
+use rashomon_harness::guarantees::Guarantees;
+use rashomon_harness::judge::Judged;
+use rashomon_harness::results::{Results, VerdictKind};
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_simulator::scenario::ScenarioFile;
+use rashomon_simulator::{Simulated, Stores};
+use serde::Deserialize;
+
+use super::{DATA_FILE, simulate_all};
+
+type Failure = Box<dyn std::error::Error>;
+
+/// The fields of `comparison.json` that every release has written, and that identify its runs.
+#[derive(Deserialize)]
+pub(crate) struct StoredComparison {
+    manner: Mode,
+    plan: SharedPlan,
+    digest: String,
+    /// The command that repeats the comparison.
+    pub(crate) reproduce: String,
+    standings: Vec<StoredSummary>,
+}
+
+#[derive(Deserialize)]
+struct StoredSummary {
+    name: String,
+    nodes: u16,
+    guarantees: Option<Guarantees>,
+    verdict: VerdictKind,
+    own_reads: Option<Vec<String>>,
+    runs: Vec<StoredRun>,
+    #[serde(default)]
+    contention_runs: Vec<StoredRun>,
+}
+
+#[derive(Deserialize)]
+struct StoredRun {
+    seed: u64,
+    directory: Option<PathBuf>,
+}
+
+impl StoredComparison {
+    /// Reads the comparison in the directory `place`.
+    pub(crate) fn read(place: &Path) -> Result<Self, Failure> {
+        let path = place.join(DATA_FILE);
+        let failed = |why: &dyn std::fmt::Display| format!("cannot read {}: {why}", path.display());
+        let json = fs::read(&path).map_err(|error| failed(&error))?;
+        let stored: Self = serde_json::from_slice(&json).map_err(|error| failed(&error))?;
+        let plan = &stored.plan;
+        let is_possible = (1.0..=3_600.0).contains(&plan.time_limit_s)
+            && (0.01..=100_000.0).contains(&plan.rate)
+            && (1..=100_000).contains(&plan.runs)
+            && plan.nodes > 0
+            && !stored.standings.is_empty();
+        if !is_possible {
+            return Err(failed(&"no `rashomon compare` command has this plan").into());
+        }
+        Ok(stored)
+    }
+
+    /// Returns the worst verdict of any store.
+    pub(crate) fn verdict(&self) -> VerdictKind {
+        let verdicts = self.standings.iter().map(|store| store.verdict);
+        verdicts.fold(VerdictKind::Valid, VerdictKind::worst)
+    }
+
+    /// Computes the comparison again. Fails if a run is missing and cannot be simulated.
+    pub(crate) fn rebuild(&self, place: &Path) -> Result<Comparison, Failure> {
+        let mut runs = self.standings.iter().flat_map(StoredSummary::all_runs);
+        let has_all_runs = runs.all(|run| run.directory_in(place).is_some());
+        let summaries = if has_all_runs || self.manner == Mode::Live {
+            let summaries = self.standings.iter().map(|store| store.load(&self.plan, place));
+            summaries.collect::<Result<_, _>>()?
+        } else {
+            self.simulate(place)?
+        };
+        let mut stores = summaries.iter().zip(&self.standings);
+        if let Some((store, _)) = stores.find(|(store, stored)| store.verdict != stored.verdict) {
+            return Err(format!("the runs of {} no longer give its verdict", store.name).into());
+        }
+        let comparison =
+            Comparison::new(self.manner, self.plan.clone(), self.reproduce.clone(), summaries);
+        Ok(Comparison { digest: self.digest.clone(), ..comparison })
+    }
+
+    fn simulate(&self, place: &Path) -> Result<Vec<StoreSummary>, Failure> {
+        if self.plan.digest() != self.digest {
+            return Err("some runs are not stored, and this release would simulate others".into());
+        }
+        let mut candidates = Vec::new();
+        for store in &self.standings {
+            let profile = Stores.profile(&store.name, store.nodes)?;
+            let expect = store.guarantees.clone().filter(|stored| *stored != profile.guarantees);
+            candidates.push(Candidate { profile, nodes: store.nodes, expect });
+        }
+        let has_contention = self.standings.iter().any(|store| !store.contention_runs.is_empty());
+        let simulated = simulate_all(&self.plan, &candidates, None, has_contention);
+        let (mut summaries, _) = simulated.map_err(|error| error.to_string())?;
+        for (summary, stored) in summaries.iter_mut().zip(&self.standings) {
+            let lines = summary.runs.iter_mut().chain(&mut summary.contention_runs);
+            for (line, run) in lines.zip(stored.all_runs()) {
+                line.directory = run.directory_in(place);
+            }
+        }
+        Ok(summaries)
+    }
+}
+
+impl StoredSummary {
+    fn all_runs(&self) -> impl Iterator<Item = &StoredRun> {
+        self.runs.iter().chain(&self.contention_runs)
+    }
+
+    fn load(&self, shared: &SharedPlan, place: &Path) -> Result<StoreSummary, Failure> {
+        // A stored plan does not say which operations of a store's own workload are reads.
+        let mut workload = shared.workload;
+        if let Some(mut own) = workload.custom().cloned() {
+            own.reads = self.own_reads.clone().ok_or("the workload's reads were not recorded")?;
+            workload = own.into();
+        }
+        let mut summary = None;
+        for run in &self.runs {
+            let mut judged = run.load(&self.name, place)?;
+            judged.results.plan.workload = workload;
+            let contention = self.contention_runs.iter().find(|other| other.seed == run.seed);
+            let contention = contention.map(|run| run.load(&self.name, place)).transpose()?;
+            let summary = summary.get_or_insert_with(|| {
+                let guarantees =
+                    self.guarantees.as_ref().unwrap_or(&judged.results.plan.guarantees);
+                StoreSummary::named(&self.name, self.nodes, guarantees.clone(), workload)
+            });
+            summary.add_with_contention(MeasuredRun::new(judged), contention.as_ref());
+        }
+        Ok(summary.ok_or_else(|| format!("{} has no runs", self.name))?.finished(shared))
+    }
+}
+
+impl StoredRun {
+    /// Returns the run's directory, if it is still in `place`, which may have been moved.
+    fn directory_in(&self, place: &Path) -> Option<PathBuf> {
+        let directory = place.join(self.directory.as_ref()?.file_name()?);
+        RunDir::open(&directory).results().is_file().then_some(directory)
+    }
+
+    fn load(&self, store: &str, place: &Path) -> Result<Judged, Failure> {
+        let missing = || format!("a run of {store} with seed {} is missing", self.seed);
+        let directory = RunDir::open(self.directory_in(place).ok_or_else(missing)?);
+        let mut results = Results::read(&directory)?.ok_or_else(missing)?;
+        directory.path().clone_into(&mut results.run);
+        // The first release kept the operations of a simulated run only in its scenario.
+        let scenario = directory.path().join("scenario.toml");
+        if results.plan.operations.is_none() && scenario.is_file() {
+            results.plan.operations = Some(ScenarioFile::read(&scenario)?.scenario.operations);
+        }
+        let history = load_file(&directory.history(), ReadOptions::default())?.history;
+        Ok(Judged { results, history })
+    }
+}
