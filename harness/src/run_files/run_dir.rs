@@ -74,6 +74,18 @@ impl RunDir {
         RunDir::create(parent, &name, SystemTime::now())
     }
 
+    /// Points the link `latest` next to this directory at it again, if [`Self::create`] made both.
+    #[doc(hidden)]
+    pub fn mark_as_latest(&self) {
+        let Ok(directory) = self.path.canonicalize().map(RunDir::open) else { return };
+        let (parent, name) = (directory.path.parent(), directory.name());
+        if let Some(parent) = parent.filter(|parent| parent.join("latest").is_symlink())
+            && is_run_name(&name)
+        {
+            update_latest_link(parent, &name);
+        }
+    }
+
     /// Sanitises `name` for use in a directory name. Store names contain colons, which Windows and
     /// some upload services reject.
     pub fn file_name(name: &str) -> String {
@@ -186,19 +198,18 @@ fn subdirectories(parent: &Path) -> Vec<PathBuf> {
     paths
 }
 
+/// Returns whether `name` is that of a directory which [`RunDir::create`] made.
+fn is_run_name(name: &str) -> bool {
+    let is_stamp = |stamp: &str| stamp.bytes().all(|byte| byte.is_ascii_digit() || byte == b'T');
+    !name.contains('/') && name.split_once("Z-").is_some_and(|(stamp, _)| is_stamp(stamp))
+}
+
 /// Points the symlink `latest` at `directory`, using a rename so that the link always exists. Does
 /// nothing if `latest` is a regular file, or a link to something other than a run.
 fn update_latest_link(parent: &Path, directory: &str) {
     #[cfg(unix)]
     {
-        let is_run = |target: PathBuf| {
-            let stamp = target
-                .to_str()
-                .filter(|name| !name.contains('/'))
-                .and_then(|name| name.split_once("Z-"));
-            stamp
-                .is_some_and(|(stamp, _)| stamp.bytes().all(|it| it.is_ascii_digit() || it == b'T'))
-        };
+        let is_run = |target: PathBuf| target.to_str().is_some_and(is_run_name);
         let latest = parent.join("latest");
         if latest.symlink_metadata().is_ok() && !latest.read_link().is_ok_and(is_run) {
             return;
@@ -230,5 +241,10 @@ mod tests {
         let third = RunDir::create(parent.path(), options, SystemTime::UNIX_EPOCH).unwrap();
         assert!(third.path().ends_with("19700101T000000Z-eventual-r-2-w-2"));
         assert_eq!(latest(), fs::canonicalize(third.path()).unwrap());
+        fs::create_dir(parent.path().join("mine")).unwrap();
+        for resumed in [first.path(), &parent.path().join("mine")] {
+            RunDir::open(resumed).mark_as_latest();
+            assert_eq!(latest(), fs::canonicalize(first.path()).unwrap());
+        }
     }
 }

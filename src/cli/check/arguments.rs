@@ -15,6 +15,8 @@ use rashomon_nemesis::parse_duration;
 
 /// Maximum time spent minimising a counterexample.
 const MAX_EXPLANATION_TIME: Duration = Duration::from_secs(10);
+const DEFAULT_TIME_LIMIT: &str = "60s";
+const DEFAULT_MEMORY_LIMIT_MIB: usize = 2048;
 
 #[derive(Clone, Debug, Args)]
 pub(in crate::cli) struct SpecArguments {
@@ -80,10 +82,10 @@ pub(in crate::cli) struct SpecArguments {
     #[arg(long)]
     certify: bool,
     /// Time limit for checking each history, not counting the time to read it. See docs/limits.md
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", default_value = DEFAULT_TIME_LIMIT, value_parser = parse_duration, help_heading = "Limits")]
     time_limit: Duration,
     /// Memory limit for checking each history, in MiB
-    #[arg(long, default_value_t = 2048, value_name = "MIB", help_heading = "Limits")]
+    #[arg(long, default_value_t = DEFAULT_MEMORY_LIMIT_MIB, value_name = "MIB", help_heading = "Limits")]
     memory_limit: usize,
 }
 
@@ -129,6 +131,26 @@ fn parse_clocks(text: &str) -> Result<Clocks, String> {
 }
 
 impl SpecArguments {
+    /// Returns the first flag that changes a default.
+    pub(in crate::cli) fn first_given_flag(&self) -> Option<&'static str> {
+        let flags = [
+            ("--model", self.model.is_some()),
+            ("--model-program", self.model_program.is_some()),
+            ("--format", self.format.is_some()),
+            ("--keyed", self.keyed.is_some()),
+            ("--map", self.map.is_some()),
+            ("--guarantees", self.guarantees.is_some()),
+            ("--consistency-models", !self.consistency_models.is_empty()),
+            ("--anomalies", !self.anomalies.is_empty()),
+            ("--engine", self.engine.is_some()),
+            ("--no-partition", self.no_partition),
+            ("--certify", self.certify),
+            ("--time-limit", parse_duration(DEFAULT_TIME_LIMIT).ok() != Some(self.time_limit)),
+            ("--memory-limit", self.memory_limit != DEFAULT_MEMORY_LIMIT_MIB),
+        ];
+        flags.into_iter().find(|(_, is_given)| *is_given).map(|(flag, _)| flag)
+    }
+
     pub(super) fn spec(&self) -> Spec {
         let limits = Options {
             memory: self.memory_limit.saturating_mul(1 << 20),

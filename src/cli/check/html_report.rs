@@ -1,67 +1,82 @@
-//! `rashomon report`: checks any recorded history and writes an HTML report.
+//! `rashomon report` of a history or a single run: checks the history and writes an HTML report.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Args;
+use rashomon_checker::history::{ReadOptions, load_file};
 use rashomon_harness::figures;
 use rashomon_harness::judge::{coverage, functions};
+use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::html::{Operations, Page, render_page, stride};
+use rashomon_report::html::{self, Operations, Page, render_page_with_warnings, stride};
+use rashomon_report::terminal::{self, Ink};
 
 use super::arguments::SpecArguments;
 use super::format_results;
-use super::history_check::{CheckedHistory, check};
+use super::history_check::{CheckError, CheckedHistory, check};
 use super::sources::HistorySource;
-use crate::cli::{look, one_line, print, print_file_error, print_text};
+use crate::cli::results::page_file::PageFile;
+use crate::cli::results::report::print_page_path;
+use crate::cli::{is_quiet, look, one_line, print, print_file_error};
 use crate::exit::Exit;
-use crate::output::OutputKind;
 
-/// Check a history and write an HTML report with its timeline and latencies
-#[derive(Debug, Args)]
-pub(in crate::cli) struct ReportArguments {
-    /// History file in any format that `rashomon check` reads, a run directory, or `-` for standard
-    /// input
-    #[arg(value_name = "PATH")]
-    path: PathBuf,
-    /// Path of the HTML report. Default: next to the history, with the extension .html
-    #[arg(short, long, value_name = "FILE")]
-    output: Option<PathBuf>,
-    #[command(flatten)]
-    spec_arguments: SpecArguments,
+type Failure = Box<dyn std::error::Error>;
+
+/// Reports the history file or run directory at `path`.
+pub(in crate::cli) fn run(
+    path: &Path,
+    output: Option<&Path>,
+    spec_arguments: &SpecArguments,
+) -> Result<Exit, Failure> {
+    let source = match path.as_os_str() == "-" {
+        true => HistorySource::Stdin,
+        false if path.is_dir() => HistorySource::File(RunDir::open(path).history()),
+        false => HistorySource::File(path.to_owned()),
+    };
+    let file = match path.is_dir() {
+        true => PageFile::in_directory(default_output(&source), output)?,
+        false => PageFile::new(default_output(&source), output)?,
+    };
+    // A run's messages and warnings belong to its history, not to other files in its directory.
+    let run = source
+        .path()
+        .and_then(|path| Some(RunDir::open(path.parent()?)).filter(|run| run.history() == path));
+    let results = run.as_ref().and_then(|run| Results::read(run).ok().flatten());
+    let checked = check(&source, spec_arguments.spec().keep_operations());
+    let (page, exit) = match (checked, results, &run) {
+        (Ok(checked), results, _) => {
+            let warnings = Vec::from_iter(results.iter().flat_map(Results::verdict_warnings));
+            print(&format_results::format_details(&checked, &look()));
+            for warning in warnings.iter().filter(|_| !is_quiet()) {
+                print(&look().field(Ink::Open, "warning", &one_line(warning)));
+            }
+            (render_report(&checked, run.as_ref(), &warnings), checked.exit())
+        }
+        (Err(CheckError::NeedsProgram(_)), Some(results), Some(run))
+            if spec_arguments.first_given_flag().is_none() =>
+        {
+            print_stderr!("note: this is the stored verdict; to check again, pass --model-program");
+            report_stored_results(results, run)?
+        }
+        (Err(error), ..) => {
+            print_file_error(&source.name(), &error, error.hint().as_deref());
+            return Ok(error.exit());
+        }
+    };
+    let written = file.write(&page);
+    written.iter().for_each(|path| print_page_path(path));
+    Ok(PageFile::exit(exit, written.as_deref()))
 }
 
-pub(in crate::cli) fn run(arguments: &ReportArguments) -> Exit {
-    let source = match arguments.path.as_os_str() == "-" {
-        true => HistorySource::Stdin,
-        false if arguments.path.is_dir() => {
-            HistorySource::File(RunDir::open(&arguments.path).history())
-        }
-        false => HistorySource::File(arguments.path.clone()),
-    };
-    let output = arguments.output.clone().unwrap_or_else(|| default_output(&source));
-    if let Some(refusal) = OutputKind::Page.overwrite_error(&output) {
-        print_stderr!("error: {refusal}; choose another path with --output");
-        return Exit::Usage;
-    }
-    let checked = match check(&source, arguments.spec_arguments.spec().keep_operations()) {
-        Ok(checked) => checked,
-        Err(error) => {
-            print_file_error(&source.name(), &error, error.hint().as_deref());
-            return error.exit();
-        }
-    };
-    print(&format_results::format_details(&checked, &look()));
-    if let Err(error) = fs::write(&output, render_report(&checked, &source)) {
-        print_stderr!(
-            "error: cannot write {}: {error}; choose another path with --output",
-            output.display()
-        );
-        return checked.exit().worst(Exit::Infrastructure);
-    }
-    print_text(&format!("{:11}{}\n", "report", one_line(output.display())));
-    checked.exit()
+/// Prints the results of a run without checking it, and returns its page and exit code.
+fn report_stored_results(mut results: Results, run: &RunDir) -> Result<(String, Exit), Failure> {
+    let history = load_file(&run.history(), ReadOptions::default())?.history;
+    // Without a directory, the text omits the path of the run's own page.
+    results.run.clear();
+    print(&terminal::render(&results, &look()));
+    run.path().clone_into(&mut results.run);
+    let operations = Operations::of(&history, results.finding.as_ref()).with_messages(run);
+    Ok((html::render(&results, &operations), results.verdict.into()))
 }
 
 /// Returns the default report path, such as `jepsen/history.html` for `jepsen/history.edn.gz`.
@@ -76,7 +91,8 @@ fn default_output(source: &HistorySource) -> PathBuf {
 
 fn render_report(
     CheckedHistory { report: checked, cause }: &CheckedHistory,
-    source: &HistorySource,
+    run: Option<&RunDir>,
+    warnings: &[&str],
 ) -> String {
     let history = &checked.history;
     let mut rows = checked.guarantees.clone();
@@ -107,14 +123,11 @@ fn render_report(
         run: None,
     };
     let operations = Operations::of(history, checked.counterexample.as_ref());
-    // A run's message log belongs to that run's history, not to other files in the same directory.
-    let run = source
-        .path()
-        .and_then(|path| Some(RunDir::open(path.parent()?)).filter(|run| run.history() == path));
-    match run {
-        Some(run) => render_page(&page, &operations.with_messages(&run)),
-        None => render_page(&page, &operations),
-    }
+    let operations = match run {
+        Some(run) => operations.with_messages(run),
+        None => operations,
+    };
+    render_page_with_warnings(&page, &operations, warnings)
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ use rashomon_report::cases::{self, Case, Suite};
 use super::{look, print, print_error, print_file_error, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::OutputKind;
-use arguments::SpecArguments;
+pub(super) use arguments::SpecArguments;
 use format_results::{HistoryResult, JsonOutput};
 use history_check::{CheckError, HistoryCheck};
 use sources::{HistorySource, HistorySources, SkipReason, SkippedFile};

@@ -1,6 +1,8 @@
-//! The subcommands that list, serve, merge and convert stored results.
+//! The subcommands that list, serve, report, merge and convert stored results.
 
 pub(crate) mod convert;
 pub(crate) mod merge;
+pub(super) mod page_file;
+pub(crate) mod report;
 pub(crate) mod runs;
 pub(crate) mod serve;

@@ -127,6 +127,12 @@ fn compare_runs_the_store_files_own_workload() {
     let run = dir.rashomon(&["compare", "store.toml", "--nemesis", "none", "--time-limit", "2s"]);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("fenced-writes workload"), "{}", run.full_output());
+    let rebuilt = dir.rashomon(&["report", "runs/latest"]);
+    assert!(
+        run.stdout.lines().rev().skip(1).eq(rebuilt.stdout.lines().rev().skip(1)),
+        "{}",
+        rebuilt.full_output()
+    );
     let mixed = dir.rashomon(&["compare", "store.toml", "raft", "--workload", "fenced-writes"]);
     assert_eq!(mixed.code(), Some(2), "{}", mixed.full_output());
 }

@@ -175,6 +175,59 @@ fn a_quorum_sweep_fits_on_one_screen_and_verbose_adds_the_details() {
     assert_eq!(output(&["--quiet"]), "VALID      every store met the guarantees that it claims\n");
 }
 
+#[test]
+fn without_stores_raft_is_compared_with_eventual_in_any_workload() {
+    let dir = TestDir::new();
+    let run = compare(&dir, &[], &["--workload", "set", "--rate", "30"]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let data = data(&run);
+    assert!(
+        data["reproduce"].as_str().unwrap().starts_with("rashomon compare raft eventual --sim")
+    );
+    let stale_reads = |store: &str| {
+        let first = &store_entry(&data, store)["anomalies"][0];
+        assert_eq!(first["kind"], "stale-read");
+        first["count"].as_u64().expect("a count")
+    };
+    assert_eq!(stale_reads("raft"), 0);
+    let line = format!("anomalies  eventual: {} stale reads", stale_reads("eventual"));
+    assert!(stale_reads("eventual") > 0 && run.stderr.contains(&line), "{}", run.stderr);
+    // The age of a stale read is not measured for sets, so the page must not give it as zero.
+    let page = fs::read_to_string(dir.latest_run().join("comparison.html")).unwrap();
+    assert!(page.contains("What clients noticed") && !page.contains("Staleness"));
+}
+
+#[test]
+fn the_warning_of_a_run_is_shown_beside_the_figures_that_it_affects() {
+    let dir = TestDir::new();
+    let clean = compare(&dir, &[], &["--workload", "register", "--rate", "20"]);
+    assert!(!clean.stderr.contains('!'), "{}", clean.full_output());
+    let path = dir.latest_run().join("raft/results.json");
+    let mut results: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let warning = "the machine was busy, which distorts latency and availability: <i>";
+    results["figures"] = serde_json::json!([format!("warning: {warning}")]);
+    fs::write(path, results.to_string()).unwrap();
+
+    let table = dir.rashomon(&["report", "runs/latest"]);
+    assert_eq!(table.code(), Some(0), "{}", table.full_output());
+    let marked_cells = |store: &str| {
+        let row = table.stdout.lines().find(|line| line.starts_with(store)).expect("a row");
+        let cells = row.split("  ").map(str::trim).filter(|cell| !cell.is_empty());
+        Vec::from_iter(cells.enumerate().filter(|(_, cell)| cell.ends_with('!')).map(|(at, _)| at))
+    };
+    // The four columns of availability, and the two of latency.
+    assert_eq!(marked_cells("raft "), [3, 4, 5, 6, 7, 8], "{}", table.stdout);
+    assert_eq!(marked_cells("eventual "), [0; 0], "{}", table.stdout);
+    assert!(table.stdout.contains(&format!("warning    raft: {warning}\n")), "{}", table.stdout);
+    let one_run = dir.rashomon(&["report", "runs/latest/raft"]);
+    assert!(one_run.stdout.contains(warning), "{}", one_run.full_output());
+    for (page, marks) in [("comparison.html", true), ("raft/history.html", false)] {
+        let page = fs::read_to_string(dir.latest_run().join(page)).unwrap();
+        assert!(page.contains(&warning.replace("<i>", "&lt;i&gt;")));
+        assert_eq!(page.contains("% !</text>") && page.contains("ms !</text>"), marks);
+    }
+}
+
 /// Each built-in store and setting, with the strongest guarantee that it has.
 const STRONGEST: [(&str, &str); 15] = [
     ("eventual:r=3,w=3", "convergence"),
@@ -280,8 +333,7 @@ fn expect_overrides_the_guarantees_that_a_store_claims() {
 fn invalid_arguments_are_explained_before_any_run_starts() {
     let dir = TestDir::new();
     for (arguments, words) in [
-        (&["compare"][..], "STORE"),
-        (&["compare", "rafts"], "unknown store"),
+        (&["compare", "rafts"][..], "unknown store"),
         (&["compare", "paxos:reads=local"], "unknown paxos setting \"reads=local\""),
         (&["compare", "raft", "raft"], "listed twice"),
         (
@@ -331,7 +383,7 @@ fn stores_can_be_compared_on_real_processes() {
     let data: Value = serde_json::from_str(&text).expect("valid JSON");
     assert_eq!(data["manner"], "live");
     for store in ["raft", "eventual"] {
-        for file in ["history.jsonl", "plan.toml", "report.html"] {
+        for file in ["history.jsonl", "plan.toml", "report.html", "delay.json"] {
             assert!(latest.join(store).join(file).is_file(), "{store}: {file}");
         }
         // More than 20 requests were scheduled for nodes on the minority side of the partition.

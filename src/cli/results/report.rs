@@ -1,0 +1,131 @@
+//! `rashomon report`: writes the page of a history, or of whatever a directory holds.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rashomon_harness::campaign::Loaded;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_report::terminal::Detail;
+use rashomon_report::{comparison, html};
+
+use super::merge::{self, MergedPage};
+use super::page_file::PageFile;
+use crate::cli::campaign::output::print_view;
+use crate::cli::check::{SpecArguments, html_report};
+use crate::cli::{look, one_line, print, print_error, print_text};
+use crate::compare::stored::StoredComparison;
+use crate::exit::Exit;
+use crate::{campaign_runner, compare};
+
+/// Write the HTML report of a history, run, comparison, campaign or hunt
+///
+/// A history or a run is checked first. The options that configure the checker apply only to those.
+#[derive(Debug, Args)]
+pub(crate) struct ReportArguments {
+    /// History file in any format that `rashomon check` reads, a directory of results such as
+    /// runs/latest, or `-` for standard input
+    #[arg(value_name = "PATH")]
+    path: PathBuf,
+    /// Path of the HTML report. Default: next to the history, with the extension .html, or the page
+    /// of a comparison, campaign or hunt
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    #[command(flatten)]
+    spec_arguments: SpecArguments,
+}
+
+type Failure = Box<dyn std::error::Error>;
+
+pub(crate) fn run(arguments: &ReportArguments) -> Exit {
+    report(&arguments.path, arguments).unwrap_or_else(|error| {
+        print_error(&*error, None);
+        Exit::Usage
+    })
+}
+
+fn report(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failure> {
+    let output = arguments.output.as_deref();
+    if path.as_os_str() == "-" || !path.is_dir() || RunDir::open(path).history().is_file() {
+        return html_report::run(path, output, &arguments.spec_arguments);
+    }
+    let is_comparison = path.join(compare::DATA_FILE).is_file();
+    let latest = path.join("latest");
+    // A campaign and a sharded range of seeds also link to their latest run.
+    if !is_comparison && !merge::has_results(path) && latest.is_dir() {
+        return report(&latest, arguments);
+    }
+    if let Some(flag) = arguments.spec_arguments.first_given_flag() {
+        let path = one_line(path.display());
+        return Err(format!(
+            "{flag} applies only to a history or a single run, and {path} is neither; leave it out, \
+             or name one run"
+        )
+        .into());
+    }
+    if is_comparison { report_comparison(path, output) } else { report_summary(path, output) }
+}
+
+fn report_comparison(directory: &Path, output: Option<&Path>) -> Result<Exit, Failure> {
+    let stored = StoredComparison::read(directory)?;
+    let own_page = directory.join(compare::PAGE_FILE);
+    let file = PageFile::in_directory(own_page.clone(), output)?;
+    let look = look();
+    let page = match stored.rebuild(directory) {
+        Ok(rebuilt) => {
+            print_text(&comparison::text(&rebuilt, &look));
+            html::comparison::render(&rebuilt, directory)
+        }
+        Err(why) => {
+            let problem = format!("cannot rebuild {}: {why}", one_line(own_page.display()));
+            let Ok(page) = fs::read_to_string(&own_page) else {
+                return Err(format!("{problem}; repeat it with `{}`", stored.reproduce).into());
+            };
+            print_stderr!("warning: {problem}; this is the page that the comparison wrote");
+            let verdict = stored.verdict().as_str();
+            print_text(&format!("{verdict:11}as stored in {}\n", compare::DATA_FILE));
+            if output.is_none() {
+                print_page_path(&own_page);
+                return Ok(stored.verdict().into());
+            }
+            page
+        }
+    };
+    let written = file.write_with_links(&page);
+    written.iter().for_each(|path| print_page_path(path));
+    Ok(PageFile::exit(stored.verdict().into(), written.as_deref()))
+}
+
+/// Reports a campaign, a hunt or a range of seeds.
+fn report_summary(directory: &Path, output: Option<&Path>) -> Result<Exit, Failure> {
+    let Some(MergedPage { mut view, page, place, exit }) = merge::page_of(directory)? else {
+        return Err(nothing_to_report(directory).into());
+    };
+    let file = PageFile::in_directory(place.join(campaign_runner::PAGE_FILE), output)?;
+    view.page_path = file.write_with_links(&page);
+    print_view(&view, false);
+    if look().detail == Detail::Quiet {
+        view.page_path.iter().for_each(|path| print_page_path(path));
+    }
+    Ok(PageFile::exit(exit, view.page_path.as_deref()))
+}
+
+/// Returns the error for a directory without results. A killed comparison has only its runs.
+fn nothing_to_report(directory: &Path) -> String {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+    let has_results =
+        |path: &PathBuf| RunDir::open(path).history().is_file() || Loaded::is_in(path);
+    let remedy = match entries.filter(has_results).min() {
+        Some(run) => format!("name a directory inside it, such as {}", one_line(run.display())),
+        None => "name a history file, or a directory such as runs/latest".to_owned(),
+    };
+    format!(
+        "{} holds no history, and no results of `compare`, `campaign`, `hunt` or `sim`; {remedy}",
+        one_line(directory.display())
+    )
+}
+
+/// Prints the last line of a report.
+pub(in crate::cli) fn print_page_path(path: &Path) {
+    print(&format!("{:11}{}\n", "report", one_line(path.display())));
+}
