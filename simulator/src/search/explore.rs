@@ -16,8 +16,10 @@ use super::pool;
 use crate::system::{Simulated, Stores};
 use crate::verdict::{CheckedRun, SeedError, run_system_seed};
 use crate::{FaultStats, RecordOptions, Settings, Traffic};
+use rashomon_harness::campaign::{Cell, Record, Signature, Survey};
 use rashomon_harness::guarantees::{self, Row};
 use rashomon_harness::results::VerdictKind;
+use rashomon_harness::triage::Line;
 
 pub use crate::deprecated::explore::*;
 
@@ -202,6 +204,47 @@ pub fn explore_system(
     seeds: RangeInclusive<u64>,
     options: ExploreOptions<'_>,
 ) -> Result<Exploration, SeedError> {
+    explore_into(system, settings, seeds, options, None)
+}
+
+/// Like [`explore`], but also finds the kinds of violation, their associations and the warnings.
+///
+/// # Errors
+/// See [`explore`].
+#[doc(hidden)]
+pub fn explore_and_survey(
+    settings: &Settings,
+    seeds: RangeInclusive<u64>,
+    options: ExploreOptions<'_>,
+) -> Result<(Exploration, Survey), SeedError> {
+    let mut survey = Survey::default();
+    let exploration = explore_into(&Stores, settings, seeds, options, Some(&mut survey))?;
+    survey.finish();
+    Ok((exploration, survey))
+}
+
+/// Describes `run` for a survey. All seeds form one cell, and the evidence has the settings and the
+/// workload that each seed chose.
+fn surveyed_line(run: &CheckedRun) -> Line {
+    let results = &run.judged.results;
+    let workload = results.plan.workload.name.to_owned();
+    let cell = Cell { store: String::new(), bug: None, workload, faults: String::new() };
+    let (mut record, mut evidence) = (Record::of(&cell, results), run.evidence(&[], None));
+    if let Some(breach) = &run.recorded.breach {
+        let signature = record.kind.insert(Signature::invariant(breach.invariant));
+        evidence.add_invariant(signature, &record.why);
+    }
+    Line { record, evidence: Some(evidence) }
+}
+
+fn explore_into(
+    system: &dyn Simulated,
+    settings: &Settings,
+    seeds: RangeInclusive<u64>,
+    options: ExploreOptions<'_>,
+    mut survey: Option<&mut Survey>,
+) -> Result<Exploration, SeedError> {
+    let is_surveyed = survey.is_some();
     // Seeds start in order, so when one ends the exploration, all lower seeds have already started.
     let has_ended = AtomicBool::new(false);
     let stop = || options.stop.load(Ordering::Relaxed) || has_ended.load(Ordering::Relaxed);
@@ -209,20 +252,27 @@ pub fn explore_system(
     let lowest_violation = AtomicU64::new(u64::MAX);
     let explore_seed = |seed| {
         let result = run_system_seed(system, settings, seed, RecordOptions::NOTHING).map(|run| {
+            let line = is_surveyed.then(|| surveyed_line(&run));
             let mut partial = Exploration::default();
             partial.add(seed, run);
             // A result may stay in memory until earlier seeds finish. Keep the whole run only if it
             // may be the violation with the lowest seed.
             partial.first.take_if(|_| lowest_violation.fetch_min(seed, Ordering::Relaxed) < seed);
-            partial
+            (partial, line)
         });
         options.done.fetch_add(1, Ordering::Relaxed);
-        has_ended.fetch_or(result.as_ref().map_or(true, is_last), Ordering::Relaxed);
+        has_ended.fetch_or(
+            result.as_ref().map_or(true, |(partial, _)| is_last(partial)),
+            Ordering::Relaxed,
+        );
         result
     };
     let mut sum = Exploration::default();
     let outcome = pool::ordered(options.jobs, seeds, stop, explore_seed, |result| match result {
-        Ok(partial) => {
+        Ok((partial, line)) => {
+            if let (Some(survey), Some(line)) = (survey.as_deref_mut(), line) {
+                survey.add(line);
+            }
             sum.append(partial);
             if is_last(&sum) { Break(Ok(())) } else { Continue(()) }
         }

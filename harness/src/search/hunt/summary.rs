@@ -7,12 +7,14 @@ use serde::{Deserialize, Serialize};
 use super::coverage::properties::PropertyRuns;
 use super::outcome::Weakness;
 use super::search_space::{Choices, stored_fault_name};
-use super::state::Hunt;
+use super::state::{Entry, Hunt};
 use super::timeline::step::StepExt;
 use super::trial::Setup;
 use super::violation_group::ViolationGroup;
-use crate::search::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature};
-use crate::search::triage::{FatalLine, Leftovers, Severity, WaivedFinding};
+use crate::search::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature, Tally};
+use crate::search::triage::{
+    Association, ComparedKind, FatalLine, Leftovers, Severity, WaivedFinding, associate,
+};
 
 /// The result of a hunt.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -47,6 +49,10 @@ pub struct Summary {
     /// Shards that have not finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Shard>,
+    /// The untested runs, and the runs' warnings.
+    #[doc(hidden)]
+    #[serde(flatten)]
+    pub tally: Tally,
 }
 
 /// A group of violations that the evidence attributes to one bug. Reports call it a finding.
@@ -94,6 +100,10 @@ pub struct SuspectedBug {
     pub run: Option<String>,
     /// Other violations seen while minimising, each with the directory of its run.
     pub others: Vec<(Signature, String)>,
+    /// The faults, workloads and settings with which the violation is more frequent.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub associations: Vec<Association>,
 }
 
 /// An anomaly that the store documents or permits, and the runs that showed it.
@@ -156,7 +166,7 @@ pub struct PointCounts {
 }
 
 impl SuspectedBug {
-    fn of(group: &ViolationGroup<'_>) -> Self {
+    fn of(group: &ViolationGroup<'_>, associations: Vec<Association>) -> Self {
         let ViolationGroup { identity, entries, example, witness } = group;
         let reproduction = example.note.reproduction.as_ref();
         let minimised = reproduction.map(|it| &it.minimised);
@@ -189,6 +199,7 @@ impl SuspectedBug {
             attempts: minimised.map_or(0, |it| it.runs),
             run: rerun.or(witness.record.run.as_ref()).cloned(),
             others: reproduction.map_or(Vec::new(), |it| it.others.clone()),
+            associations,
         }
     }
 }
@@ -216,7 +227,9 @@ impl Hunt {
             }
         }
         let groups = self.violation_groups();
-        let mut findings: Vec<SuspectedBug> = groups.iter().map(SuspectedBug::of).collect();
+        let described = groups.iter().zip(self.associations(&groups));
+        let mut findings =
+            Vec::from_iter(described.map(|(group, found)| SuspectedBug::of(group, found)));
         let titles = Vec::from_iter(findings.iter().map(|it| it.title.clone()));
         for (finding, group) in findings.iter_mut().zip(&groups) {
             let faults = Vec::from_iter(group.identity.common_faults()).join(", ");
@@ -240,7 +253,34 @@ impl Hunt {
             coverage: self.coverage(),
             properties: self.tally().properties.summary(),
             missing: campaign.missing.clone(),
+            tally: Tally::of(&self.runs()),
         }
+    }
+
+    /// Returns the associations of each of `groups`. Reruns are not compared.
+    fn associations(&self, groups: &[ViolationGroup<'_>]) -> Vec<Vec<Association>> {
+        let runs = Vec::from_iter(self.entries().map(Entry::as_run));
+        let nodes = Vec::from_iter(self.entries().map(|entry| entry.note.trial.setup.nodes));
+        let index_of = |entry: &Entry| {
+            runs.binary_search_by_key(&entry.record.seed, |run| run.record.seed).ok()
+        };
+        let members_of =
+            |group: &ViolationGroup<'_>| Vec::from_iter(group.first_runs().filter_map(index_of));
+        let members = Vec::from_iter(groups.iter().map(members_of));
+        // The faults of the shortest schedule that is known to show each finding.
+        let remaining_of = |group: &ViolationGroup<'_>| {
+            let minimised = &group.example.note.reproduction.as_ref()?.minimised;
+            let of_schedule =
+                || (minimised.reproduced > 0).then(|| minimised.timeline.fault_kinds());
+            minimised.needs.clone().or_else(of_schedule)
+        };
+        let remaining = Vec::from_iter(groups.iter().map(remaining_of));
+        let kinds = groups.iter().enumerate().map(|(index, group)| ComparedKind {
+            runs: &members[index],
+            remaining: remaining[index].as_ref(),
+            is_minimal: group.example.is_minimised() && group.example.as_run().needs.is_some(),
+        });
+        associate(&runs, &nodes, &Vec::from_iter(kinds))
     }
 
     /// Returns the coverage so far.

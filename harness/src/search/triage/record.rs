@@ -156,6 +156,11 @@ impl Record {
         }
     }
 
+    /// Returns whether a hunt made this run in order to measure or minimise an earlier one.
+    pub(crate) fn is_rerun(&self) -> bool {
+        self.cell.is_hunt() && self.round > 0
+    }
+
     /// Creates a record from a run's results, leaving `proof` empty.
     pub fn of(cell: &Cell, results: &Results) -> Self {
         let ending = Ending::from(results.verdict);

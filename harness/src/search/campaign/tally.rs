@@ -1,0 +1,151 @@
+//! What the runs' outcomes alone do not say: which tested nothing, which pass only because of known
+//! issues, and what they warned about.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Ending, Example};
+use crate::judge::warnings::is_about_schedule;
+use crate::search::triage::{Evidence, Run};
+
+/// Finer counts of the runs than [`Counts`](super::Counts) has, and their warnings.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Tally {
+    /// Number of UNKNOWN runs that tested nothing. The other UNKNOWN runs are undecided.
+    pub untested: u64,
+    /// Number of VALID runs that have a known issue.
+    pub known: u64,
+    /// The first run that tested nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_untested: Option<Example>,
+    /// The first undecided run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_undecided: Option<Example>,
+    /// One element for each kind of warning, in the order in which they first occurred.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
+}
+
+/// A kind of warning, and the runs that have it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Warning {
+    /// The warning of the first run.
+    pub text: String,
+    /// The seed of the first run.
+    pub seed: u64,
+    /// Number of runs with this kind of warning.
+    pub runs: u64,
+}
+
+impl Tally {
+    /// Counts `runs`, without the reruns of a hunt.
+    pub(crate) fn of(runs: &[Run<'_>]) -> Self {
+        let mut tally = Tally::default();
+        runs.iter().filter(|run| !run.record.is_rerun()).for_each(|run| tally.add(run));
+        tally
+    }
+
+    pub(super) fn add(&mut self, &Run { record, evidence, .. }: &Run<'_>) {
+        match record.ending {
+            Ending::Valid => {
+                self.known += u64::from(evidence.is_some_and(Evidence::has_known_issue))
+            }
+            Ending::Unknown if record.untested => {
+                self.untested += 1;
+                self.first_untested.get_or_insert_with(|| Example::of(record));
+            }
+            Ending::Unknown => _ = self.first_undecided.get_or_insert_with(|| Example::of(record)),
+            Ending::Violation | Ending::Infrastructure | Ending::Bug => {}
+        }
+        let mut seen = Vec::new();
+        for text in evidence.map_or(&[][..], Evidence::warnings) {
+            // A hunt gives each run more faults than it has time for.
+            let is_expected = record.cell.is_hunt() && is_about_schedule(text);
+            if !is_expected && !seen.contains(&kind_of(text)) {
+                seen.push(kind_of(text));
+                self.add_warning(Warning { text: text.clone(), seed: record.seed, runs: 1 });
+            }
+        }
+    }
+
+    /// Adds the tally of later runs.
+    pub(super) fn append(&mut self, later: Tally) {
+        self.untested += later.untested;
+        self.known += later.known;
+        self.first_untested = self.first_untested.take().or(later.first_untested);
+        self.first_undecided = self.first_undecided.take().or(later.first_undecided);
+        later.warnings.into_iter().for_each(|warning| self.add_warning(warning));
+    }
+
+    fn add_warning(&mut self, warning: Warning) {
+        let kind = kind_of(&warning.text);
+        match self.warnings.iter_mut().find(|listed| kind_of(&listed.text) == kind) {
+            Some(listed) => listed.runs += warning.runs,
+            None => self.warnings.push(warning),
+        }
+    }
+}
+
+/// Returns the part of a warning that is the same in every run: its words before the details, which
+/// start at a colon, a number or a quotation.
+fn kind_of(warning: &str) -> &str {
+    let starts_details = |character: char| matches!(character, ':' | '`' | '0'..='9');
+    let first_letter = warning.find(char::is_alphabetic).unwrap_or(0);
+    warning[first_letter..].split(starts_details).next().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Cell, Record};
+    use super::*;
+    use crate::search::triage::Line;
+
+    fn line(faults: &str, seed: u64, ending: Ending, warnings: &[&str]) -> Line {
+        let cell =
+            Cell { store: "raft".into(), bug: None, workload: "set".into(), faults: faults.into() };
+        let mut evidence = Evidence::default();
+        evidence.measures_mut().warnings = warnings.iter().map(|text| (*text).to_owned()).collect();
+        let record = Record::new(&cell, seed, ending, String::new(), String::new());
+        Line { record, evidence: Some(evidence) }
+    }
+
+    fn tally(lines: &[Line]) -> Tally {
+        Tally::of(&Vec::from_iter(lines.iter().map(Line::as_run)))
+    }
+
+    #[test]
+    fn warnings_are_counted_by_kind_and_run_however_the_runs_are_split() {
+        let mut lines = [
+            line("all", 1, Ending::Valid, &["most failed: 3 of 9", "most failed: 1 of 5"]),
+            line("all", 2, Ending::Unknown, &["late by 432 ms"]),
+            line("all", 3, Ending::Unknown, &["most failed: no reads", "late by 1.20 s"]),
+            line("all", 4, Ending::Valid, &["most failed: 0 of 7"]),
+        ];
+        lines[2].record.untested = true;
+        let whole = tally(&lines);
+        let warnings =
+            whole.warnings.iter().map(|warning| (&*warning.text, warning.seed, warning.runs));
+        assert_eq!(
+            Vec::from_iter(warnings),
+            [("most failed: 3 of 9", 1, 3), ("late by 432 ms", 2, 2)]
+        );
+        let seeds =
+            [&whole.first_undecided, &whole.first_untested].map(|run| run.as_ref().unwrap().seed);
+        assert_eq!((whole.untested, seeds), (1, [2, 3]));
+        for split in 0..=lines.len() {
+            let mut joined = tally(&lines[..split]);
+            joined.append(tally(&lines[split..]));
+            assert_eq!(joined, whole);
+        }
+    }
+
+    #[test]
+    fn a_hunt_counts_neither_reruns_nor_unused_faults() {
+        let unused = "these faults never took effect, so they were not tested: kill";
+        let mut lines = [0, 1].map(|_| line(Cell::HUNT, 1, Ending::Valid, &[unused, "slow"]));
+        lines[1].record.round = 1;
+        assert_eq!(tally(&lines).warnings, [Warning { text: "slow".into(), seed: 1, runs: 1 }]);
+    }
+}
