@@ -8,18 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
 
-use rashomon_harness::campaign::{
-    Cell, Ending, InconclusiveRuns, Kind, Record, Row, Shard, Summary, Triaged,
-};
+use rashomon_harness::campaign::{Cell, Ending, Kind, Record, Row, Shard, Summary, Triaged};
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::triage::{Evidence, Line};
-pub(crate) use view::view;
+pub use view::view;
 
 use crate::cases::{self, Case, Suite};
 use crate::document::to_plain_text;
 use crate::summary::outcomes::OutcomeGrid;
-use crate::terminal::Look;
+use crate::terminal::{Detail, Look};
 
 /// Formats a campaign's outcome counts as a text table, by store and workload.
 pub fn table(cells: &[Row]) -> String {
@@ -39,16 +37,17 @@ pub fn triaged_text(triaged: &Triaged, place: &str) -> String {
 
 /// Summarises the campaign's result in one line.
 pub fn sentence(summary: &Summary) -> String {
-    triaged_sentence(&summary.into())
+    headline(&summary.into()) + &remarks(summary)
 }
 
-fn triaged_sentence(Triaged { summary, leftovers, .. }: &Triaged) -> String {
-    let runs = many(summary.counts.runs() as usize, "run");
+/// Says what the campaign found. Runs without a verdict do not count as free of violations.
+fn headline(Triaged { summary, leftovers, .. }: &Triaged) -> String {
+    let (counts, runs) = (summary.counts, many(summary.counts.runs() as usize, "run"));
     let mut text = match summary.kinds.len() {
-        0 if summary.verdict == Ending::Valid => format!("{runs} without a violation"),
-        0 => format!("{runs}, {} of them valid", count(summary.counts.valid as usize)),
+        0 if counts.valid == 0 => format!("no verdict in {runs}"),
+        0 => format!("{} without a violation", many(counts.valid as usize, "run")),
         kinds => {
-            let violations = many(summary.counts.violations as usize, "violation");
+            let violations = many(counts.violations as usize, "violation");
             format!("{violations} of {} in {runs}", many(kinds, "kind"))
         }
     };
@@ -56,6 +55,12 @@ fn triaged_sentence(Triaged { summary, leftovers, .. }: &Triaged) -> String {
     if known_issues > 0 {
         let _ = write!(text, ", apart from {}", many(known_issues, "known issue"));
     }
+    text
+}
+
+/// Names the runs and shards that are missing. Each remark starts with a semicolon.
+fn remarks(summary: &Summary) -> String {
+    let mut text = String::new();
     if summary.left_out() > 0 {
         let _ = write!(
             text,
@@ -73,10 +78,12 @@ fn triaged_sentence(Triaged { summary, leftovers, .. }: &Triaged) -> String {
 /// first simulated run with this kind of violation.
 pub fn page_of(kind: &Kind) -> String {
     let first = &kind.first;
-    RunDir::file_name(&format!(
-        "{}-{}-{}-{}",
-        kind.system, first.workload, first.faults, first.seed
-    ))
+    report_directory(&kind.system, &first.workload, &first.faults, first.seed)
+}
+
+/// Returns the name of the subdirectory in which a campaign may save a simulated run.
+pub(crate) fn report_directory(system: &str, workload: &str, faults: &str, seed: u64) -> String {
+    RunDir::file_name(&format!("{system}-{workload}-{faults}-{seed}"))
 }
 
 /// Links each kind of violation to its report, if `directory` contains the report's subdirectory
@@ -109,16 +116,6 @@ pub(crate) fn short_lines(why: &str) -> Vec<String> {
     why.lines().map(short).collect()
 }
 
-/// Returns the heading for a group of runs without a verdict.
-pub(crate) fn inconclusive_heading(inconclusive: &InconclusiveRuns) -> String {
-    let outcome = match inconclusive.ending {
-        Ending::Infrastructure => "could not be set up",
-        Ending::Bug => "hit a bug in rashomon",
-        _ => "without a verdict",
-    };
-    format!("{}: {} {outcome}", inconclusive.system, many(inconclusive.runs as usize, "run"))
-}
-
 /// Formats the summary as Markdown, for a CI job.
 pub fn markdown(summary: &Summary) -> String {
     triaged_markdown(&summary.into())
@@ -127,7 +124,7 @@ pub fn markdown(summary: &Summary) -> String {
 /// Like [`markdown`], with the evidence of each violation and the known issues.
 #[doc(hidden)]
 pub fn triaged_markdown(triaged: &Triaged) -> String {
-    view(triaged, None).markdown()
+    view(triaged, None).markdown(Detail::Normal)
 }
 
 /// Formats the runs as JUnit XML, with one suite per store and one case per run.
@@ -224,10 +221,9 @@ mod tests {
         assert!(text.contains("stale read (linearizable), in 3 of 20 runs (5–36 %)"), "{text}");
         assert_eq!(text.matches("again ").count(), 2, "{text}");
         assert!(text.contains("again      rashomon sim --seed 4"), "{text}");
-        assert!(
-            lines.last().unwrap().starts_with("VIOLATION  3 violations of 1 kind in 30"),
-            "{text}"
-        );
+        assert_eq!(lines[0], "3 violations of 1 kind in 30 runs");
+        let last = "VIOLATION  26 runs valid, 0 untested, 3 failed, 1 could not be set up";
+        assert_eq!(lines.last(), Some(&last));
     }
 
     #[test]
@@ -256,7 +252,7 @@ mod tests {
             "<td>7 ok, 3 ✗</td>",
             "process 1 read &lt;5&gt;",
             "href=\"./run%234/report.html\"",
-            "<code>rashomon sim --seed 4</code>",
+            ">rashomon sim --seed 4<",
             "paxos: 1 run could not be set up",
         ] {
             assert!(page.contains(expected), "{expected}\n{page}");
@@ -268,7 +264,7 @@ mod tests {
         let (plan, records) = sample_campaign();
         let text = markdown(&Summary::of(&plan, Shard::WHOLE, &records));
         assert!(text.contains("| raft with stale\\|read | 7 ok  3 ✗ | 10 ok |"), "{text}");
-        assert!(text.contains("```text\nprocess 1 read <5>"), "{text}");
+        assert!(text.contains("```text\nexample    seed 4: process 1 read <5>"), "{text}");
         let xml = junit(&records.iter().collect::<Vec<_>>());
         assert!(xml.contains("tests=\"30\" failures=\"3\" errors=\"1\""), "{xml}");
         assert!(xml.contains("<testsuite name=\"paxos\" tests=\"10\" failures=\"0\""), "{xml}");

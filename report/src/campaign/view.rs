@@ -1,88 +1,92 @@
 //! Fills the summary of many runs from a campaign's results.
 
-use rashomon_harness::campaign::{Identified, InconclusiveRuns, Kind, Past, Trend, Triaged};
+use std::path::Path;
+
+use rashomon_harness::campaign::{Identified, Kind, Past, Trend, Triaged};
 use rashomon_harness::figures::{count, many};
 
-use super::{inconclusive_heading, short, short_lines, triaged_sentence};
+use super::{headline, remarks};
 use crate::comparison::format_interval;
-use crate::document::Row;
 use crate::summary::outcomes::OutcomeGrid;
-use crate::summary::{Entry, Fact, Layout, Note, REPORT_FILE, SummaryView, Topic, leftovers};
+use crate::summary::{Entry, Fact, Note, REPORT_FILE, SummaryView, Topic, leftovers, tally};
 
 /// Returns the summary of a campaign. The paths of reports start with the directory `place`, or
 /// else are relative to the campaign's directory.
-pub(crate) fn view(triaged: &Triaged, place: Option<&str>) -> SummaryView {
-    let summary = &triaged.summary;
-    let prefix = place.map_or(String::new(), |place| format!("{place}/"));
-    let report_path = |run: &str| format!("{prefix}{run}/{REPORT_FILE}");
-    let kinds = summary.kinds.iter().enumerate();
-    let kinds =
-        kinds.map(|(index, kind)| kind_entry(kind, triaged.findings.get(index), &report_path));
-    let mut notes: Vec<Note> = summary.doubts.iter().map(inconclusive_note).collect();
-    notes.extend(summary.past.iter().map(past_note));
-    notes.extend(leftovers::notes(&triaged.leftovers, &report_path));
+pub fn view(triaged: &Triaged, place: Option<&str>) -> SummaryView {
+    let (summary, left) = (&triaged.summary, &triaged.leftovers);
+    let place = Path::new(place.unwrap_or_default());
+    let mut view = SummaryView::new(summary.verdict, &summary.counts, &triaged.tally);
     let [first, last] = summary.seeds;
-    SummaryView {
-        title: "campaign".into(),
-        extent: format!("{} campaign, seeds {first} to {last}", summary.manner.as_str()),
-        outcomes: Some(OutcomeGrid::of(&summary.cells)),
-        kinds: kinds.collect(),
-        notes,
-        ..SummaryView::new(Layout::Compact, summary.verdict, triaged_sentence(triaged))
+    view.title = "campaign".into();
+    view.extent = format!("{} campaign, seeds {first} to {last}", summary.manner.as_str());
+    view.headline = headline(triaged);
+    view.sentence += &remarks(summary);
+    view.outcomes = Some(OutcomeGrid::of(&summary.cells));
+    for (index, kind) in summary.kinds.iter().enumerate() {
+        view.kinds.push(kind_entry(kind, triaged.findings.get(index), place));
     }
+    tell_apart(&mut view.kinds, &triaged.findings);
+    view.notes.extend(tally::error_notes(&summary.doubts, &triaged.tally));
+    view.notes.extend(summary.past.iter().map(past_note));
+    view.notes.extend(leftovers::notes(
+        &left.waived,
+        &left.fatal_lines,
+        &left.unmatched_known_issues,
+        &|run| report_path(place, run),
+    ));
+    view
 }
 
-fn kind_entry(
-    kind: &Kind,
-    identified: Option<&Identified>,
-    report_path: &dyn Fn(&str) -> String,
-) -> Entry {
+fn report_path(place: &Path, run: &str) -> String {
+    place.join(run).join(REPORT_FILE).display().to_string()
+}
+
+fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Entry {
     let Kind { system, signature, first, .. } = kind;
-    let why = format!("{}, seed {}: {}", first.workload, first.seed, short(&first.why));
+    let mut facts = vec![
+        Fact::example(format!("seed {}: {}", first.seed, first.why)),
+        Fact::counterexample(&first.proof),
+    ];
+    if let Some(found) = identified {
+        facts.extend([Fact::logged(&found.evidence), Fact::associations(&found.associations)]);
+    }
+    let directory = first.run.as_ref().map(|run| place.join(run));
+    let command = Fact::command_of_run(&first.command, directory.as_deref());
+    match identified.and_then(|found| found.minimised.as_ref()) {
+        Some(minimised) => facts.extend([
+            Fact::schedule(&minimised.steps, minimised.is_minimal),
+            Fact::command(&minimised.command),
+            command.labelled("whole run").as_detail(),
+        ]),
+        None => facts.push(command),
+    }
+    facts.push(Fact::report(first.run.as_deref(), &|run| report_path(place, run)));
+    let title = identified.map_or(signature.to_string(), |found| found.title.clone());
     Entry {
         trend: kind.trend,
-        example: Some(first.clone()),
-        facts: vec![
-            Fact::in_terminal(Row::text("first", why)),
-            Fact::counterexample(&first.proof, usize::MAX),
-            Fact::report(first.run.as_deref(), report_path),
-            Fact::command(&first.command),
-        ],
-        identity: identified.map_or(Vec::new(), identity_rows),
+        run: first.run.clone(),
+        facts,
         known_issue: identified.map_or(String::new(), |found| found.known_issue.clone()),
-        ..Entry::titled(format!("{system}: {signature}, {}", format_frequency(kind)))
+        ..Entry::titled(format!("{system}: {title}"), format_frequency(kind))
     }
 }
 
-fn identity_rows(found: &Identified) -> Vec<Row> {
-    let faults = Vec::from_iter(found.faults.iter().map(String::as_str)).join(", ");
-    vec![
-        Row::text("finding", &found.title),
-        Row::lines("logged", found.evidence.iter().map(|line| short(line))),
-        Row::lines("after", (!faults.is_empty()).then_some(faults)),
-    ]
+/// Adds the faults that all runs of a kind have to its title, if another kind has the same title.
+fn tell_apart(kinds: &mut [Entry], findings: &[Identified]) {
+    let titles = Vec::from_iter(kinds.iter().map(|kind| kind.title.clone()));
+    for (kind, found) in kinds.iter_mut().zip(findings) {
+        let is_shared = titles.iter().filter(|title| **title == kind.title).count() > 1;
+        if is_shared && !found.faults.is_empty() {
+            let faults = Vec::from_iter(found.faults.iter().map(String::as_str));
+            kind.title += &format!(" with {}", faults.join(", "));
+        }
+    }
 }
 
 /// Formats the frequency of a kind of violation: `in 3 of 50 runs (2–17 %)`.
 fn format_frequency(kind: &Kind) -> String {
     let rate = kind.rate.map_or(String::new(), |rate| format!(" ({})", format_interval(rate)));
     format!("in {} of {}{rate}", count(kind.violations as usize), many(kind.runs as usize, "run"))
-}
-
-fn inconclusive_note(inconclusive: &InconclusiveRuns) -> Note {
-    let first = &inconclusive.first;
-    let mut why = short_lines(&first.why).into_iter();
-    let start =
-        format!("{}, seed {}: {}", first.workload, first.seed, why.next().unwrap_or_default());
-    let entry = Entry {
-        example: Some(first.clone()),
-        facts: vec![
-            Fact::in_terminal(Row::lines("first", [start].into_iter().chain(why))),
-            Fact::command(&first.command),
-        ],
-        ..Entry::titled(inconclusive_heading(inconclusive))
-    };
-    Note { topic: Topic::Inconclusive, entry }
 }
 
 /// Describes a kind of violation that a previous campaign found, but the current campaign did not.
@@ -99,7 +103,7 @@ fn past_note(past: &Past) -> Note {
             )
         }
     };
-    let then = format_frequency(&past.kind);
-    let title = format!("{system}: {signature}, earlier {then}; {status}");
-    Note { topic: Topic::Past, entry: Entry { trend: Some(past.trend), ..Entry::titled(title) } }
+    let frequency = format!("earlier {}; {status}", format_frequency(&past.kind));
+    let entry = Entry::titled(format!("{system}: {signature}"), frequency);
+    Note { topic: Topic::Past, entry: Entry { trend: Some(past.trend), ..entry } }
 }

@@ -57,7 +57,7 @@ impl Ink {
 }
 
 /// Width of the label column.
-pub(super) const LABEL_COLUMN_WIDTH: usize = 11;
+pub(crate) const LABEL_COLUMN_WIDTH: usize = 11;
 
 impl Look {
     /// Returns `text` in the colour `ink`, or unchanged if colours are disabled.
@@ -101,7 +101,7 @@ impl Look {
 }
 
 /// Wraps `text` at spaces. A word longer than `width` gets a line of its own.
-fn wrap_at_spaces(text: &str, width: usize) -> Vec<String> {
+pub(crate) fn wrap_at_spaces(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split(' ') {
         let line = lines.last_mut().expect("`lines` starts non-empty");

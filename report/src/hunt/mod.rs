@@ -6,30 +6,23 @@ mod discoveries;
 mod tests;
 mod view;
 
-use rashomon_harness::campaign::{Ending, Shard};
 use rashomon_harness::figures::many;
 use rashomon_harness::hunt::Summary;
 pub use view::{FindRun, reproduction_text, view};
 
-/// Summarises the hunt's result in one line.
-fn sentence(summary: &Summary) -> String {
+/// Says what the hunt found.
+fn headline(summary: &Summary) -> String {
     let runs = many(summary.counts.runs() as usize, "run");
     let waived: usize = summary.waived.iter().map(|waived| waived.seen).sum();
-    let mut sentence = match (summary.findings.len(), summary.verdict) {
-        (0, Ending::Valid) => format!("no finding in {runs}"),
-        (0, _) if summary.counts.valid == 0 && waived == 0 => {
-            format!("nothing was tested in {runs}")
-        }
-        (0, _) => format!("no finding in {runs}, {} of them valid", summary.counts.valid),
-        (findings, _) => format!("{} in {runs}", many(findings, "finding")),
+    let mut sentence = match summary.findings.len() {
+        0 if summary.counts.valid == 0 => format!("no verdict in {runs}"),
+        0 => format!("no finding in {}", many(summary.counts.valid as usize, "run")),
+        findings => format!("{} in {runs}", many(findings, "finding")),
     };
     if waived > 0 {
         let verb = if waived == 1 { "was" } else { "were" };
         let violations = many(waived, "violation");
         sentence += &format!("; {violations} {verb} waived as known or excused by a fault");
-    }
-    if let Some(incomplete) = Shard::finding(&summary.missing) {
-        sentence += &format!("; {}", incomplete.message);
     }
     sentence
 }

@@ -95,14 +95,15 @@ fn the_page_shows_every_part_in_order() {
     for part in [
         "VIOLATION",
         "2 findings in 15 runs",
+        "9 runs valid, 0 untested, 6 failed; incomplete: shard 2/4",
         "data loss</span></td><td><a href=\"#finding-1\">lost writes</a>",
         "crash</span></td><td><a href=\"#finding-2\">panic</a>",
         "id=\"finding-1\"><h2>1. lost writes",
         "16 acknowledged elements are missing",
-        "Reversing history: 509 -&gt; 122",
         "add 7  |--|\nread   |--|<",
+        "Reversing history: 509 -&gt; 122",
         "crash, in 2 runs",
-        "in 3 runs, first after 5m 00s",
+        "after 5m 00s",
         "at 1s cut n2 | rest\nat 9s kill n3",
         "rashomon test --seed 1",
         "reproduced in 5 of 5 runs",
@@ -112,6 +113,7 @@ fn the_page_shows_every_part_in_order() {
         "<details><summary>",
         "name = &quot;reversed&quot;",
         "id=\"finding-2\"><h2>2. panic",
+        "<li>set</li><li>not tested: bank, log</li>",
         "Waived findings</h2><h3>empty tc.log, seen in 2 runs",
         "a known issue",
         "./runs/2/report.html",
@@ -119,11 +121,10 @@ fn the_page_shows_every_part_in_order() {
         "the manual",
         "FATAL: no space",
         "./runs/4/report.html",
-        "matched nothing</h2><ul><li>fixed long ago",
+        "matched nothing</h2>",
+        "fixed long ago",
         "2 runs without a verdict",
         "./runs/5/report.html",
-        "1 of 4 shards did not finish: 2/4",
-        "<li>set</li><li>not tested: bank, log</li>",
         "Findings over time",
         "The last new one appeared after 5m 00s",
     ] {
@@ -139,7 +140,7 @@ fn empty_sections_and_fields_are_omitted() {
     let findings = [with(finding("bare", "outage", 1.0), bare)];
     let page = page_of(with(quiet(), json!({"findings": findings})));
     let section = between(&page, "id=\"finding-1\"", "</section>")[0];
-    let labels = ["Severity", "Seen", "Schedule", "Command", "Rate"];
+    let labels = ["Example", "Severity", "First seen", "Schedule", "Again", "Rate"];
     assert_eq!(between(section, "<dt>", "</dt>"), labels);
     assert!(section.contains("no faults") && !section.contains("<details"), "{section}");
     assert!(page.contains("<td>not measured</td>"), "{page}");
@@ -148,7 +149,7 @@ fn empty_sections_and_fields_are_omitted() {
 #[test]
 fn a_finding_says_if_it_is_rare_or_not_minimised() {
     for (changes, remark) in [
-        (json!({"is_minimised": false}), "Not minimised"),
+        (json!({"is_minimised": false}), "Not fully minimised"),
         (json!({"reproduced": 1, "attempts": 10}), "--repeat"),
     ] {
         let findings = [with(finding("panic", "crash", 1.0), changes)];
@@ -183,7 +184,8 @@ fn text_in_any_field_stays_text() {
     for url in between(&hostile, "<a href=\"", "\"") {
         let is_file = url.starts_with("./")
             && (url.ends_with("%23%3F/report.html") || url.ends_with("%23%3F/finding.md"));
-        assert!(is_file || url.starts_with("#finding-"), "{url}");
+        let is_section = url.starts_with('#') && harmless.contains(&format!("href=\"{url}\""));
+        assert!(is_file || is_section, "{url}");
     }
 }
 
@@ -228,23 +230,19 @@ fn the_plot_counts_findings_in_order_of_time() {
 }
 
 #[test]
-fn the_sentence_mentions_waived_violations_and_missing_shards() {
+fn the_headline_counts_findings_and_waived_violations() {
     let waived = |seen| json!([with(full()["waived"][0].clone(), json!({"seen": seen}))]);
     for (changes, expected) in [
         (json!({}), "no finding in 9 runs"),
-        (json!({"verdict": "unknown", "valid": 0, "unknown": 1}), "nothing was tested in 1 run"),
-        (json!({"verdict": "unknown", "unknown": 1}), "no finding in 10 runs, 9 of them valid"),
+        (json!({"verdict": "unknown", "valid": 0, "unknown": 1}), "no verdict in 1 run"),
+        (json!({"verdict": "unknown", "unknown": 1}), "no finding in 9 runs"),
         (
             json!({"waived": waived(1)}),
             "no finding in 9 runs; 1 violation was waived as known or excused by a fault",
         ),
-        (
-            full(),
-            "2 findings in 15 runs; 2 violations were waived as known or excused by a fault; \
-             incomplete: shard 2/4",
-        ),
+        (full(), "2 findings in 15 runs; 2 violations were waived as known or excused by a fault"),
     ] {
-        assert_eq!(sentence(&parse(with(quiet(), changes))), expected);
+        assert_eq!(headline(&parse(with(quiet(), changes))), expected);
     }
 }
 
@@ -269,19 +267,20 @@ fn the_terminal_shows_every_part_in_order() {
     let text = view(&parse(full()), "galera", &|_| None).text(&Look::default());
     let mut rest = &*text;
     for part in [
+        "2 findings in 15 runs",
+        "\nCoverage\nworkloads       set\n",
+        ": empty tc.log, seen in 2 runs\nexample    n1 cannot start\nreason     a known issue\n",
+        "\nDocumented weakness: stale read, seen in 4 runs\nexample    n2 returned 1\n",
+        "\nFatal log line, in 1 run without a violation\nlogged     FATAL: no space\n",
+        "unmatched  fixed long ago\n",
+        "\ngalera: 2 runs without a verdict\nexample    seed 5: no read succeeded\n",
         "\nFinding 1: lost writes, seen in 3 runs\n",
-        "VIOLATION  16 acknowledged elements are missing\n           add 7  |--|\n",
+        "example    16 acknowledged elements are missing\n           add 7  |--|\n",
         "logged     Reversing history: 509 -> 122\nschedule   at 1s cut n2 | rest\n",
         "again      rashomon test --seed 1\nrate       reproduced in 5 of 5 runs\n",
-        "report     runs/7 (missing)\nalso seen  ",
-        "--known    [[issue]]\n",
-        "\nDocumented weaknesses\n\nstale read, seen in 4 runs\nexample    n2 returned 1\n",
-        ": empty tc.log, seen in 2 runs\nexample    n1 cannot start\nwaived     a known issue\n",
-        "\nFatal log line in 1 run without a violation\nlogged     FATAL: no space\n",
-        "unmatched  fixed long ago\n",
-        "\n2 runs ended with the outcome UNKNOWN\nfirst      no read succeeded\n",
-        "\nCoverage\nworkloads       set\n",
-        "\nVIOLATION  2 findings in 15 runs",
+        "report     runs/7 (missing)\n",
+        "\nFinding 2: panic",
+        "\nVIOLATION  9 runs valid, 0 untested, 6 failed; incomplete: shard 2/4\n",
     ] {
         rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in {rest}")).1;
     }

@@ -5,50 +5,69 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `entry` | a kind of violation or a note, and its labelled facts |
+//! | `entry`, `fact` | a kind of violation or a note, and its labelled facts |
+//! | `brief` | fits an entry into a few lines of a terminal |
+//! | `tally` | the counts in the verdict line, and the notes about untested runs and warnings |
 //! | `outcomes` | the number of runs with each outcome, by store and workload |
 //! | `leftovers` | the notes about known issues and waived violations |
+//! | `figures` | the grid of seeds, the faults and the plots on a page |
 //! | `terminal`, `markdown`, `page` | the order of the parts in each output |
 
+mod brief;
 mod entry;
+mod fact;
+mod figures;
 pub(crate) mod leftovers;
 mod markdown;
 pub(crate) mod outcomes;
 mod page;
+pub(crate) mod tally;
 mod terminal;
 #[cfg(test)]
 mod tests;
 
-use rashomon_harness::campaign::Ending;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use rashomon_harness::campaign::{Counts, Ending, Tally};
 use rashomon_harness::results::VerdictKind;
 
-pub use entry::{BUG_REPORT_FILE, Entry, Fact};
-pub(crate) use entry::{REPORT_FILE, link_into_run};
+pub use entry::{BUG_REPORT_FILE, Entry};
+pub(crate) use entry::{BUG_REPORT_LABEL, REPORT_FILE, link_into_run};
+pub use fact::Fact;
+pub(crate) use fact::Link;
+pub use figures::Runs;
 use outcomes::OutcomeGrid;
+pub use page::Stage;
 pub(crate) use page::kind_section_id;
 
-use crate::document::{Block, Row};
+use crate::document::{Block, Row, to_plain_text};
+use crate::terminal::{Detail, Look};
 use crate::wording::properties::PropertyRow;
 
 /// The contents of a summary of many runs. Empty parts are not shown.
 #[derive(Clone, Debug)]
 pub struct SummaryView {
-    /// The arrangement of the parts.
-    pub layout: Layout,
     /// What was run, such as `campaign` or `hunt of etcd`.
     pub title: String,
     /// How much was run, such as the range of seeds or the duration.
     pub extent: String,
     /// The overall verdict.
     pub verdict: Ending,
-    /// One sentence that explains the verdict.
+    /// What was found, such as `15 violations of 1 kind in 20 runs`.
+    pub headline: String,
+    /// The number of runs with each outcome, and whatever else explains the verdict.
     pub sentence: String,
     /// The kinds of violation, in the order in which they are shown.
     pub kinds: Vec<Entry>,
-    /// Everything else that the reader should know, in the order in which a terminal prints it.
+    /// Everything else that the reader should know.
     pub notes: Vec<Note>,
     /// What the runs tested.
     pub tested: Vec<Row>,
+    /// The saved page, with which a terminal's verdict line ends.
+    pub page_path: Option<PathBuf>,
+    /// The saved file with each kind's entry for a file of known issues.
+    pub known_issues_path: Option<PathBuf>,
     /// The outcomes of the runs.
     pub(crate) outcomes: Option<OutcomeGrid>,
     /// The assertions and commands of the user's own tests.
@@ -57,18 +76,6 @@ pub struct SummaryView {
     pub(crate) overview: Vec<Block>,
     /// The blocks with which a page ends.
     pub(crate) figures: Vec<Block>,
-}
-
-/// The arrangement of a summary's parts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Layout {
-    /// A terminal prints the violations last. A page describes each entry by its example run.
-    Compact,
-    /// A terminal prints the violations first. A page numbers them, and lists each entry's facts.
-    Detailed,
-    /// A terminal prints what was tested, and then the first violation around the verdict line, as
-    /// it does for a single run. A page is as for [`Layout::Detailed`].
-    FirstViolation,
 }
 
 /// A remark that does not decide the verdict.
@@ -80,7 +87,7 @@ pub struct Note {
     pub entry: Entry,
 }
 
-/// The subject of a [`Note`]. A page has one section for each, in this order.
+/// The subject of a [`Note`]. Every output shows them in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
     /// A violation that is a known issue, or that a fault excuses.
@@ -91,12 +98,14 @@ pub enum Topic {
     FatalLine,
     /// Known issues that matched no violation.
     UnmatchedIssues,
-    /// Runs without a verdict.
+    /// Runs that tested nothing.
+    Untested,
+    /// A kind of warning that runs gave.
+    Warning,
+    /// Runs that are undecided, or that ended with an error.
     Inconclusive,
     /// A violation that only an earlier campaign found.
     Past,
-    /// Shards that did not finish.
-    MissingShards,
 }
 
 impl Topic {
@@ -106,30 +115,28 @@ impl Topic {
             Topic::Weakness => "Documented weaknesses",
             Topic::FatalLine => "Fatal log lines in valid runs",
             Topic::UnmatchedIssues => "Known issues that matched nothing",
+            Topic::Untested => "Untested runs",
+            Topic::Warning => "Warnings",
             Topic::Inconclusive => "Inconclusive runs",
             Topic::Past => "Found only by the earlier campaign",
-            Topic::MissingShards => "Missing shards",
         }
-    }
-
-    /// Returns `true` for the topics of the notes that [`leftovers::notes`] returns.
-    fn is_leftover(self) -> bool {
-        matches!(self, Topic::Waived | Topic::FatalLine | Topic::UnmatchedIssues)
     }
 }
 
 impl SummaryView {
-    /// Returns a view that has only a verdict.
-    pub fn new(layout: Layout, verdict: Ending, sentence: String) -> Self {
+    /// Returns a view with the verdict, the counts of the runs, and the notes about `tally`.
+    pub fn new(verdict: Ending, counts: &Counts, tally: &Tally) -> Self {
         SummaryView {
-            layout,
             title: String::new(),
             extent: String::new(),
             verdict,
-            sentence,
+            headline: String::new(),
+            sentence: tally::sentence(counts, tally),
             kinds: Vec::new(),
-            notes: Vec::new(),
+            notes: tally::notes(counts, tally),
             tested: Vec::new(),
+            page_path: None,
+            known_issues_path: None,
             outcomes: None,
             properties: Vec::new(),
             overview: Vec::new(),
@@ -146,7 +153,18 @@ impl SummaryView {
         }
     }
 
+    /// Returns the topics that have notes.
+    fn topics(&self) -> BTreeSet<Topic> {
+        self.notes.iter().map(|note| note.topic).collect()
+    }
+
     fn notes_about(&self, topic: Topic) -> impl Iterator<Item = &Entry> {
         self.notes.iter().filter(move |note| note.topic == topic).map(|note| &note.entry)
     }
+}
+
+/// Formats `facts` for a terminal without leaving anything out.
+pub(crate) fn facts_in_full(facts: &[Fact]) -> String {
+    let look = Look { detail: Detail::Verbose, ..Look::default() };
+    to_plain_text(&[brief::rows(facts, &look, usize::MAX)])
 }

@@ -59,8 +59,17 @@ impl OutcomeGrid {
 
     /// Returns the section of a page that has the table and its legend.
     pub(super) fn section(&self) -> Block {
+        Block::section("Runs by store and workload", self.page_blocks())
+    }
+
+    /// Like [`OutcomeGrid::section`], for a page that also has the grid of seeds.
+    pub(super) fn fold(&self) -> Block {
+        Block::fold("Counts by store and workload", self.page_blocks())
+    }
+
+    fn page_blocks(&self) -> [Block; 2] {
         let table = Block::Table(self.table("Store", ", ").with_class("stores"));
-        Block::section("Runs by store and workload", [table, Block::note(LEGEND.join(" · "))])
+        [table, Block::note(LEGEND.join(" · "))]
     }
 
     /// `corner` is the heading of the first column, and `separator` joins the counts in a cell.

@@ -1,59 +1,111 @@
-//! Arranges a summary for a terminal, where the reader sees the end first. Markdown and compact
-//! pages quote parts of this text.
+//! Arranges a summary for a terminal, where the reader sees the end first. Markdown quotes parts of
+//! this text.
+
+use rashomon_harness::figures::count;
 
 use super::outcomes::OutcomeGrid;
-use super::{Entry, Layout, SummaryView, Topic};
-use crate::document::{Block, Row, to_plain_text, to_terminal};
-use crate::terminal::{Detail, Look, verdict_colour};
-use crate::wording::{known, properties};
+use super::{Entry, SummaryView, Topic, brief};
+use crate::document::{Block, Row, to_terminal};
+use crate::terminal::{Detail, Ink, Look, one_line, verdict_colour};
+use crate::wording::properties;
 
 /// Maximum number of rows in the table of properties.
 const MAX_PROPERTY_ROWS: usize = 30;
 /// Width of the label column in the section on coverage, in characters.
 const COVERAGE_LABEL_WIDTH: usize = 16;
+/// Number of entries of one sort of which only the heading is shown. Further ones are counted.
+const MAX_HEADINGS: usize = 5;
+
+/// How much is shown of the entries of one sort, unless the output is verbose.
+#[derive(Clone, Copy)]
+pub(super) struct Limit {
+    /// Number of entries whose facts are shown.
+    entries: usize,
+    /// Number of lines for the facts of each.
+    pub(super) lines: usize,
+}
+
+impl Limit {
+    /// With its heading, a kind of violation takes 12 lines, as the summary of one run does.
+    pub(super) const KINDS: Limit = Limit { entries: 5, lines: 11 };
+
+    fn of(topic: Topic) -> Self {
+        match topic {
+            Topic::Untested => Limit { entries: 1, lines: 2 },
+            Topic::Warning => Limit { entries: 8, lines: 1 },
+            Topic::Inconclusive => Limit { entries: 3, lines: 8 },
+            _ => Limit { entries: 2, lines: 4 },
+        }
+    }
+
+    /// Splits `entries` into those whose facts are shown, and the lines that stand for the others.
+    pub(super) fn apply<'a>(
+        self,
+        entries: &[&'a Entry],
+        look: &Look,
+    ) -> (Vec<&'a Entry>, Vec<String>) {
+        let limit = if look.detail == Detail::Verbose { usize::MAX } else { self.entries };
+        let (shown, others) = entries.split_at(entries.len().min(limit));
+        let titled = others.iter().filter(|entry| !entry.title.is_empty());
+        let mut lines =
+            Vec::from_iter(titled.take(MAX_HEADINGS).map(|entry| brief::heading(entry, look)));
+        if others.len() > lines.len() {
+            lines.push(format!("and {} more (see --verbose)", count(others.len() - lines.len())));
+        }
+        (shown.to_vec(), lines)
+    }
+}
 
 impl SummaryView {
-    /// Formats the summary for a terminal. [`Detail::Quiet`] leaves only the verdict line.
+    /// Formats the summary for a terminal. [`Detail::Quiet`] leaves only the verdict line, unless
+    /// the runs ended with an error, which the rest explains.
     pub fn text(&self, look: &Look) -> String {
-        let verdict = Row::text(self.verdict.as_str(), &self.sentence);
-        let verdict = Block::rows([verdict.styled(verdict_colour(self.verdict_kind()))]);
-        if look.detail == Detail::Quiet {
-            return to_terminal(&[verdict], look);
-        }
-        let (outcomes, notes) = (self.outcome_blocks(), self.note_blocks());
-        let kinds: Vec<Block> = self.kinds.iter().flat_map(entry_blocks).collect();
-        let end = || vec![Block::Gap, verdict.clone()];
-        let parts = match self.layout {
-            Layout::Compact => vec![outcomes, self.tested_blocks(), notes, kinds, end()],
-            Layout::Detailed => vec![outcomes, kinds, notes, self.tested_blocks(), end()],
-            Layout::FirstViolation => {
-                let tested = vec![Block::rows(self.tested.clone())];
-                vec![outcomes, tested, notes, self.first_violation_around(verdict)]
-            }
-        };
-        to_terminal(&parts.concat(), look)
-    }
-
-    /// Formats the notes about known issues and waived violations.
-    pub(super) fn leftovers_text(&self) -> String {
-        let leftovers = self.notes.iter().filter(|note| note.topic.is_leftover());
-        to_plain_text(&leftovers.flat_map(|note| entry_blocks(&note.entry)).collect::<Vec<_>>())
-    }
-
-    fn outcome_blocks(&self) -> Vec<Block> {
-        self.outcomes.as_ref().map_or(Vec::new(), |grid| {
-            vec![Block::Gap, grid.text_table(), Block::Gap, OutcomeGrid::text_legend()]
-        })
-    }
-
-    fn note_blocks(&self) -> Vec<Block> {
         let mut blocks = Vec::new();
-        for notes in self.notes.chunk_by(|note, next| note.topic == next.topic) {
-            // The titles of the other notes say what they are about.
-            if notes[0].topic == Topic::Weakness {
-                blocks.extend([Block::Gap, Block::heading(2, Topic::Weakness.heading())]);
+        if look.detail != Detail::Quiet || !self.verdict.is_verdict() {
+            blocks.push(Block::line(&self.headline));
+            if let Some(grid) = &self.outcomes {
+                blocks.extend([Block::Gap, grid.text_table(), OutcomeGrid::text_legend()]);
             }
-            blocks.extend(notes.iter().flat_map(|note| entry_blocks(&note.entry)));
+            blocks.extend(self.tested_blocks());
+            blocks.extend(self.note_blocks(look));
+            blocks.extend(entry_blocks(&Vec::from_iter(&self.kinds), Limit::KINDS, look));
+            blocks.push(Block::Gap);
+            blocks.extend(self.known_issue_blocks(look));
+        }
+        let page =
+            self.page_path.as_ref().map(|path| format!("; see {}", one_line(path.display())));
+        let verdict =
+            Row::text(self.verdict.as_str(), self.sentence.clone() + &page.unwrap_or_default());
+        blocks.push(Block::rows([verdict.styled(verdict_colour(self.verdict_kind()))]));
+        // The facts are already wrapped, and the verdict stays on the last line.
+        to_terminal(&blocks, &Look { width: None, ..*look })
+    }
+
+    /// Returns the notes, with an empty line before each topic.
+    pub(super) fn note_blocks(&self, look: &Look) -> Vec<Block> {
+        let blocks_about =
+            |topic| entry_blocks(&Vec::from_iter(self.notes_about(topic)), Limit::of(topic), look);
+        self.topics().into_iter().flat_map(blocks_about).collect()
+    }
+
+    /// Says where the entries for a file of known issues are. Verbose output also has the entries,
+    /// without indentation so that they can be pasted.
+    pub(super) fn known_issue_blocks(&self, look: &Look) -> Vec<Block> {
+        let entries = self.kinds.iter().map(|kind| &kind.known_issue);
+        let entries = Vec::from_iter(entries.filter(|entry| !entry.is_empty()));
+        let is_verbose = look.detail == Detail::Verbose;
+        let place = match &self.known_issues_path {
+            _ if entries.is_empty() => return Vec::new(),
+            Some(path) => format!("entries for --known are in {}", one_line(path.display())),
+            None if is_verbose => "add these entries to a file for --known".to_owned(),
+            None => "--verbose prints the entries for --known".to_owned(),
+        };
+        let mut blocks = vec![Block::rows([Row::text("to waive", place).styled(Ink::Name)])];
+        if is_verbose {
+            blocks.extend(
+                entries.into_iter().flat_map(|entry| [Block::Gap, Block::preformatted(entry)]),
+            );
+            blocks.push(Block::Gap);
         }
         blocks
     }
@@ -71,43 +123,26 @@ impl SummaryView {
         }
         blocks
     }
-
-    /// Returns the first violation's counterexample, then `verdict`, and then the violation's facts.
-    fn first_violation_around(&self, verdict: Block) -> Vec<Block> {
-        let Some(first) = self.kinds.first() else { return vec![verdict] };
-        let mut blocks = Vec::new();
-        if !first.counterexample.is_empty() {
-            blocks.extend([Block::Gap, Block::line(&first.counterexample)]);
-        }
-        blocks.extend([verdict, fact_rows(first), identity_rows(first)]);
-        blocks
-    }
 }
 
-/// Returns an entry's title, after an empty line, and its rows.
-fn entry_blocks(entry: &Entry) -> Vec<Block> {
+/// Returns the headings and facts of `entries`. An empty line precedes the first entry, and each
+/// that has both.
+fn entry_blocks(entries: &[&Entry], limit: Limit, look: &Look) -> Vec<Block> {
+    let (shown, others) = limit.apply(entries, look);
+    let is_block = |entry: &Entry| !entry.title.is_empty() && !entry.facts.is_empty();
     let mut blocks = Vec::new();
-    if !entry.title.is_empty() {
-        blocks.extend([Block::Gap, Block::heading(3, entry.with_trend(&entry.title))]);
+    for (index, entry) in shown.iter().enumerate() {
+        if index == 0 || is_block(entry) {
+            blocks.push(Block::Gap);
+        }
+        if !entry.title.is_empty() {
+            blocks.push(Block::heading(3, brief::heading(entry, look)));
+        }
+        blocks.push(brief::rows(&entry.facts, look, limit.lines));
     }
-    blocks.extend([fact_rows(entry), identity_rows(entry)]);
+    if !others.is_empty() && is_block(shown[0]) {
+        blocks.push(Block::Gap);
+    }
+    blocks.extend(others.into_iter().map(Block::line));
     blocks
-}
-
-fn fact_rows(entry: &Entry) -> Block {
-    Block::rows(entry.facts.iter().filter_map(|fact| fact.terminal.clone()))
-}
-
-fn identity_rows(entry: &Entry) -> Block {
-    Block::rows(entry.identity.iter().cloned().chain([known::entry_row(&entry.known_issue)]))
-}
-
-/// Formats an entry's title and rows.
-pub(super) fn entry_text(entry: &Entry) -> String {
-    to_plain_text(&entry_blocks(entry)).trim_start_matches('\n').to_owned()
-}
-
-/// Formats what identifies a violation, and its entry for a file of known issues.
-pub(super) fn identity_text(entry: &Entry) -> String {
-    to_plain_text(&[identity_rows(entry)])
 }

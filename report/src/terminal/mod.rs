@@ -276,13 +276,8 @@ fn format_counterexample_diagram(results: &Results, look: &Look, room: usize) ->
 /// Formats a violation's diagnosis: its likely cause (`why`) and the bugs to look for (`look for`).
 #[doc(hidden)]
 pub fn diagnosis(cause: &Cause, look: &Look) -> String {
-    to_terminal(&[Block::rows(diagnosis_rows(cause, look))], look)
-}
-
-/// Returns the rows of [`diagnosis`].
-#[doc(hidden)]
-pub fn diagnosis_rows(cause: &Cause, look: &Look) -> Vec<document::Row> {
-    likely_cause(cause).into_iter().chain(suspected_bugs(cause, look, usize::MAX)).collect()
+    let rows = likely_cause(cause).into_iter().chain(suspected_bugs(cause, look, usize::MAX));
+    to_terminal(&[Block::rows(rows)], look)
 }
 
 fn format_row(row: Option<document::Row>, look: &Look) -> String {

@@ -7,7 +7,7 @@ use crate::document::{Block, Row, to_plain_text};
 pub use crate::deprecated::known::*;
 
 /// Returns the row with a violation's `entry` for a file of known issues.
-pub(crate) fn entry_row(entry: &str) -> Row {
+fn entry_row(entry: &str) -> Row {
     Row::lines("--known", entry.lines())
 }
 

@@ -3,6 +3,7 @@
 mod config_file;
 pub(super) mod interrupts;
 mod jobs;
+pub(super) mod output;
 pub(super) mod pages;
 mod progress;
 
@@ -22,6 +23,7 @@ use rashomon_harness::triage::Line;
 use rashomon_nemesis::parse_duration;
 use rashomon_report::campaign as report;
 
+use super::hunt::HuntOutput;
 use super::setup::heal;
 use super::shared::command_options::CommandOptions;
 use super::shared::known::KnownOption;
@@ -29,11 +31,11 @@ use super::shared::live_run::RecoveryTimeout;
 use super::shared::system;
 use super::sim::seeds;
 use super::test::parse_rate;
-use super::{print, print_error, print_json, print_summary, printable, write_stderr};
+use super::{look, print, print_error, print_json};
 pub(super) use crate::campaign_runner::Failure;
 use crate::campaign_runner::jobs::{Job, fit_to_stores};
 use crate::campaign_runner::{
-    CampaignExecutor, CampaignLimits, ShardRuns, Stored, write_violation_reports,
+    CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, write_violation_reports,
 };
 use crate::exit::Exit;
 use crate::output::OutputKind;
@@ -67,7 +69,7 @@ pub(super) struct CampaignArguments {
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Runs")]
     workload: Vec<String>,
     /// Comma-separated fault kinds, as for `rashomon test` or `rashomon sim`. Repeat the option to
-    /// test several sets of faults
+    /// test several sets of faults. Default: as for `rashomon test`, or `walk` with --sim
     #[arg(long, value_name = "KINDS", help_heading = "Runs")]
     nemesis: Vec<String>,
     /// Inclusive range of seeds, such as 1..50. Default: 1..10
@@ -286,6 +288,7 @@ pub(super) fn prepare_output_directory(
 ) -> Result<PathBuf, Failure> {
     heal::clean_up_earlier_runs(out.unwrap_or(runs));
     if let Some(out) = out {
+        RunDir::open(out).mark_as_latest();
         return Ok(out.to_owned());
     }
     let created = RunDir::create(runs, name, SystemTime::now());
@@ -361,33 +364,49 @@ fn run_campaign(
     let progress = Progress::begin(&plan, shard, &directory);
     let environment = runtime.environment(&progress);
     let executor = CampaignExecutor::new(&directory, jobs, limits, known.clone(), environment);
-    let ShardRuns { lines, written } = executor.run_shard(&plan, shard, log, earlier);
+    let page = RunningPage { directory: &directory, plan: &plan, shard, known: &known };
+    let ShardRuns { lines, written } =
+        page.rewrite_during(|| executor.run_shard(&plan, shard, log, earlier));
     progress.end();
+    let mut stored = Stored::of_campaign(plan, lines, known);
+    executor.minimise(&mut stored, shard);
     let signal = runtime.signal_exit_code();
-    let stored = Stored::of_campaign(plan, lines, known);
     let mut triaged = stored.triage(Summary::of(&stored.plan, shard, &stored.records()), shard);
+    let stage = pages::last_stage(signal.is_some() || written.is_err());
     let saved = written.map_err(Failure::from).and_then(|()| {
         if arguments.sim {
             write_violation_reports(&directory, jobs, &triaged.summary)?;
         }
         report::link(&mut triaged.summary, &directory);
-        // A shard has only some of the results, so the index page of a sharded campaign is written
-        // by `rashomon merge`.
-        if shard == Shard::WHOLE {
-            pages::write_index(&directory, &triaged, baseline);
-        }
         if signal.is_none() { Ok(triaged.summary.complete(&directory, shard)?) } else { Ok(()) }
     });
-    // Print the summary even if it could not be saved.
-    let mut exit = arguments.summary_options.print(triaged, baseline, &stored.runs(), &directory);
+    // A shard has only some of the results, so the index page of a sharded campaign is written by
+    // `rashomon merge`.
+    let write_page = || pages::write_index(&directory, &triaged, baseline, &stored, stage);
+    let page = (shard == Shard::WHOLE).then(write_page).flatten();
     if let Err(error) = &saved {
         print_error(&**error, None);
-        exit = exit.worst(Exit::Infrastructure);
     }
     if signal.is_some() || saved.is_err() {
         print_stderr!("to resume, repeat the command with --out {}", quote(directory.display()));
     }
+    // Print the summary even if it could not be saved.
+    let place = Place { directory: &directory, has_all_runs: shard == Shard::WHOLE, page };
+    let mut exit = arguments.summary_options.print(triaged, baseline, &stored.runs(), place);
+    if saved.is_err() {
+        exit = exit.worst(Exit::Infrastructure);
+    }
     Ok(signal.map_or(exit, |signal| signal.worst(exit)))
+}
+
+/// Where the results of a campaign are.
+pub(super) struct Place<'a> {
+    pub(super) directory: &'a Path,
+    /// Whether the summary is that of the whole directory, and not of one shard or of several
+    /// directories.
+    pub(super) has_all_runs: bool,
+    /// The page, if one was written.
+    pub(super) page: Option<PathBuf>,
 }
 
 fn campaign_plan(arguments: &CampaignArguments, jobs: &[Job], shard: Shard) -> Plan {
@@ -413,10 +432,12 @@ impl SummaryOptions {
         self.json
     }
 
-    /// Returns the `--json` flag and the `--junit` path, the output options that a hunt's summary
-    /// supports. Returns `None` if `--against` or `--markdown` is given.
-    pub(super) fn hunt_output_options(&self) -> Option<(bool, Option<&Path>)> {
-        (self.against.is_none() && !self.markdown).then_some((self.json, self.junit.as_deref()))
+    /// Returns the options that a hunt's summary supports, or `None` if `--against` or `--markdown`
+    /// is given.
+    pub(super) fn hunt_output_options(&self) -> Option<HuntOutput<'_>> {
+        let output =
+            HuntOutput { json: self.json, junit: self.junit.as_deref(), known: &self.known };
+        (self.against.is_none() && !self.markdown).then_some(output)
     }
 
     /// Loads the summary of the `--against` campaign, if any.
@@ -436,18 +457,19 @@ impl SummaryOptions {
         summary: Triaged,
         baseline: Option<&Triaged>,
         runs: &[&Line],
-        directory: &Path,
+        place: Place<'_>,
     ) -> Exit {
         let summary = baseline.into_iter().fold(summary, Triaged::against);
-        let text = report::triaged_text(&summary, &directory.display().to_string());
+        let mut view = report::view(&summary, Some(&place.directory.display().to_string()));
+        view.page_path = place.page;
+        if place.has_all_runs {
+            output::save_entries(&mut view, place.directory, &self.known);
+        }
+        output::print_view(&view, self.json || self.markdown);
         if self.json {
-            write_stderr(&printable(&text));
             print_json(&summary);
         } else if self.markdown {
-            write_stderr(&printable(&text));
-            print(&report::triaged_markdown(&summary));
-        } else {
-            print_summary(&text, summary.summary.verdict.into());
+            print(&view.markdown(look().detail));
         }
         Exit::from(summary.summary.verdict).worst(write_junit(self.junit.as_deref(), runs))
     }

@@ -89,18 +89,20 @@ impl Observer for Progress {
         self.bar.inc(1);
     }
 
-    /// Counts a finished run, and prints it if it is the first failure of its kind.
+    /// Counts a finished run, and prints it if it is the first failure of its kind. The summary
+    /// explains a violation, and counts the runs that tested nothing.
     fn run_finished(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.count_run(record);
-        if record.ending != Ending::Valid {
-            let kind_label = record.kind.as_ref().map_or(String::new(), |kind| format!(" {kind}:"));
-            let system = record.cell.system();
-            if state.reported.insert(format!("{system} {:?}{kind_label}", record.ending)) {
-                let (word, seed) = (record.ending.as_str(), record.seed);
-                let why = short(&record.why);
-                let line = format!("{word:10} {system}, seed {seed}:{kind_label} {why}");
-                self.print_line(&printable(&line));
+        if record.ending != Ending::Valid && !record.untested {
+            let (word, system) = (record.ending.as_str(), record.cell.system());
+            let kind = record.kind.as_ref().map(ToString::to_string);
+            if state.reported.insert(format!("{word} {system} {kind:?}")) {
+                let what = kind.unwrap_or_else(|| short(&record.why));
+                self.print_line(&printable(&format!(
+                    "{word:10} {system}, seed {}: {what}",
+                    record.seed
+                )));
             }
         }
         if !self.bar.is_hidden() {

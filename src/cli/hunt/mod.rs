@@ -26,7 +26,7 @@ use rashomon_nemesis::{FaultKinds, parse_duration};
 use rashomon_report::hunt::elapsed;
 
 use super::campaign::interrupts::InterruptibleRuntime;
-use super::campaign::{Failure, prepare_output_directory, report_failure};
+use super::campaign::{Failure, pages, prepare_output_directory, report_failure};
 use super::print_error;
 use super::shared::command_options::CommandOptions;
 use super::shared::known::KnownOption;
@@ -35,10 +35,11 @@ use super::shared::system::{self, SelectedStore};
 use super::test::StoreOptions;
 use crate::campaign_runner::jobs::{Job, JobKind};
 use crate::campaign_runner::{
-    CampaignExecutor, CampaignLimits, ShardRuns, Stored, input_changed_since_last_run, load_hunt,
+    CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, input_changed_since_last_run,
+    load_hunt,
 };
 use crate::exit::Exit;
-pub(super) use output::report_hunt;
+pub(super) use output::{HuntOutput, report_hunt, summarise_hunt};
 use progress::HuntProgress;
 
 /// Search a store for bugs, and find a short fault schedule that reproduces each
@@ -251,9 +252,12 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     let environment = runtime.environment(&HuntProgress);
     let executor =
         CampaignExecutor::new(&directory, &jobs, limits, KnownIssues::default(), environment);
+    let earlier = Loaded::lines(&directory)?;
+    let page = RunningPage { directory: &directory, plan: &plan, shard, known: &known };
     let ShardRuns { lines, written } =
-        executor.run_shard(&plan, shard, log, Loaded::lines(&directory)?);
+        page.rewrite_during(|| executor.run_shard(&plan, shard, log, earlier));
     let signal = runtime.signal_exit_code();
+    let stage = pages::last_stage(signal.is_some() || written.is_err());
     let [Job { work: JobKind::Hunt(hunter), .. }] = &jobs else {
         unreachable!("the only job is the hunt")
     };
@@ -263,12 +267,19 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
         None => stored.triage(summary.clone(), shard).summary.complete(&directory, shard),
         Some(_) => Ok(()),
     });
-    let output = (arguments.json, arguments.junit.as_deref());
-    let mut exit = report_hunt(&stored, &summary, &directories, shard == Shard::WHOLE, output);
     if let Err(error) = &saved {
         print_error(error, None);
-        exit = exit.worst(Exit::Infrastructure);
     }
     status!("to continue the hunt, repeat the command with --out {}", quote(directory.display()));
+    let output = HuntOutput {
+        json: arguments.json,
+        junit: arguments.junit.as_deref(),
+        known: &arguments.known,
+    };
+    let page = (shard == Shard::WHOLE).then_some(stage);
+    let mut exit = report_hunt(&stored, &summary, &directories, page, output);
+    if saved.is_err() {
+        exit = exit.worst(Exit::Infrastructure);
+    }
     Ok(signal.map_or(exit, |signal| signal.worst(exit)))
 }

@@ -8,42 +8,59 @@ use rashomon_harness::campaign;
 use rashomon_harness::hunt::{Summary, SuspectedBug};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::summary::BUG_REPORT_FILE;
-use rashomon_report::terminal::{self, Look};
-use rashomon_report::{finding, hunt};
+use rashomon_report::summary::{BUG_REPORT_FILE, Stage, SummaryView};
+use rashomon_report::{finding, hunt, terminal};
 
 use crate::campaign_runner::Stored;
+use crate::cli::campaign::output::{print_view, save_entries};
 use crate::cli::campaign::{pages, write_junit};
-use crate::cli::{print_json, print_summary, write_stderr};
+use crate::cli::print_json;
+use crate::cli::shared::known::KnownOption;
 use crate::exit::Exit;
 use crate::output::{FINDING_HEADER, OutputKind, path_stays_inside_root};
 
-/// Reports the hunt that is stored in `directories`, and returns the exit code. `has_page` says
-/// whether the first directory has all runs, which the page's links need.
+/// The options that decide what is reported of a hunt.
+#[derive(Clone, Copy)]
+pub(in crate::cli) struct HuntOutput<'a> {
+    pub(in crate::cli) json: bool,
+    pub(in crate::cli) junit: Option<&'a Path>,
+    pub(in crate::cli) known: &'a KnownOption,
+}
+
+/// Reports the hunt that is stored in `directories`, and returns the exit code. `page` is the stage
+/// that the page states, or `None` if the first directory lacks runs, which the page's links need.
 pub(in crate::cli) fn report_hunt(
     stored: &Stored,
     campaign: &campaign::Summary,
     directories: &[PathBuf],
-    has_page: bool,
-    (json, junit): (bool, Option<&Path>),
+    page: Option<Stage>,
+    HuntOutput { json, junit, known }: HuntOutput<'_>,
 ) -> Exit {
+    let (summary, mut view) = summarise_hunt(stored, campaign, directories);
+    if let Some(stage) = page {
+        view.page_path = pages::write_page(&directories[0], &view, stored, stage);
+        save_entries(&mut view, &directories[0], known);
+    }
+    print_view(&view, json);
+    if json {
+        print_json(&summary);
+    }
+    Exit::from(summary.verdict).worst(write_junit(junit, &stored.runs()))
+}
+
+/// Returns the summary of the hunt that is stored in `directories`, and writes its bug reports.
+pub(in crate::cli) fn summarise_hunt(
+    stored: &Stored,
+    campaign: &campaign::Summary,
+    directories: &[PathBuf],
+) -> (Summary, SummaryView) {
     let hunt = stored.hunt.as_ref().expect("the campaign is a hunt");
     let mut summary = hunt.summary(campaign);
     summary.findings.iter_mut().for_each(|it| _ = prove_worst_symptom(it, directories));
     write_findings(&summary, directories);
     let store = stored.plan.parts.first().map_or(String::new(), |part| part.cell.system());
     let view = hunt::view(&summary, &store, &|run| find_run(run, directories));
-    if has_page {
-        pages::write_page(&directories[0], "hunt", &view.page());
-    }
-    let text = view.text(&Look::default());
-    if json {
-        write_stderr(&text);
-        print_json(&summary);
-    } else {
-        print_summary(&text, summary.verdict.into());
-    }
-    Exit::from(summary.verdict).worst(write_junit(junit, &stored.runs()))
+    (summary, view)
 }
 
 /// Returns the directory of `run`, which is in one of `directories`.

@@ -26,9 +26,13 @@ impl Observer for HuntProgress {
     fn hunt_progressed(&self, progress: Progress<'_>) {
         match progress {
             Progress::Dropped(part, why) => status!("note: not testing {part}: {}", short(why)),
+            Progress::Run(record, _) if record.untested => {}
             Progress::Run(record, setup) => {
                 let (word, nodes) = (record.ending.as_str(), many(setup.nodes.into(), "node"));
-                status!("{word:10} {} on {nodes}: {}", setup.workload, short(&record.why));
+                // The summary explains a violation.
+                let what =
+                    record.kind.as_ref().map_or_else(|| short(&record.why), ToString::to_string);
+                status!("{word:10} {} on {nodes}: {what}", setup.workload);
             }
             Progress::Status(left, [runs, findings], covered) => {
                 status!("{}", format_progress(left, runs, findings, covered));

@@ -5,11 +5,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_harness::campaign::{Loaded, LogError, Shard};
-use rashomon_report::campaign::link;
+use rashomon_harness::triage::KnownIssues;
+use rashomon_report::campaign::{link, view};
+use rashomon_report::summary::{Stage, SummaryView};
 
-use crate::campaign_runner::Stored;
-use crate::cli::campaign::{SummaryOptions, pages};
-use crate::cli::shared::shards::{Mergeable, merge};
+use crate::campaign_runner::{Stored, render_page};
+use crate::cli::campaign::{Place, SummaryOptions, pages};
+use crate::cli::shared::shards::{Mergeable, ShardResult, merge};
+use crate::cli::sim::shards::ShardedSeeds;
 use crate::cli::{check, hunt, print_error, sim};
 use crate::exit::Exit;
 
@@ -108,16 +111,59 @@ fn print_campaign(
     let (baseline, path) = (options.baseline()?, &paths[0]);
     let (stored, summary) = Stored::read(merged, &paths, options.known.issues())?;
     if let Some(output) = options.hunt_output_options().filter(|_| stored.hunt.is_some()) {
-        return Ok(hunt::report_hunt(&stored, &summary, &paths, paths.len() == 1, output));
+        let page = (paths.len() == 1).then_some(Stage::Finished);
+        return Ok(hunt::report_hunt(&stored, &summary, &paths, page, output));
     }
+    stored.minimised.warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
     let mut summary = stored.triage(summary, Shard::WHOLE);
     paths.iter().for_each(|path| link(&mut summary.summary, path));
     // The index page has relative links to the runs, so write it only if all runs are in one
     // directory.
-    if paths.len() == 1 && stored.hunt.is_none() {
-        pages::write_index(path, &summary, baseline.as_ref());
+    let has_all_runs = paths.len() == 1 && stored.hunt.is_none();
+    let write_page =
+        || pages::write_index(path, &summary, baseline.as_ref(), &stored, Stage::Finished);
+    let page = has_all_runs.then(write_page).flatten();
+    let place = Place { directory: path, has_all_runs, page };
+    Ok(options.print(summary, baseline.as_ref(), &stored.runs(), place))
+}
+
+/// The summary of a campaign, a hunt or a range of seeds, for `rashomon report`.
+pub(super) struct MergedPage {
+    /// The summary for the terminal.
+    pub(super) view: SummaryView,
+    pub(super) page: String,
+    /// The directory in which the page belongs.
+    pub(super) place: PathBuf,
+    pub(super) exit: Exit,
+}
+
+/// Returns whether `directory` itself holds a campaign, a hunt or a range of seeds.
+pub(super) fn has_results(directory: &Path) -> bool {
+    let seeds = || ShardResult::<ShardedSeeds>::read(directory);
+    Loaded::is_in(directory) || !seeds().is_ok_and(|shards| shards.is_empty())
+}
+
+/// Merges the campaign, hunt or range of seeds in `directory`, if there is one, and renders its page.
+pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
+    let directories = searched(directory);
+    let Some(Campaign { merged, paths }) = merge(&directories)? else {
+        let seeds = merge(&directories)?.map(sim::shards::merged_view);
+        let place = directory.to_owned();
+        return Ok(seeds.map(|(view, exit)| MergedPage { page: view.page(), view, place, exit }));
+    };
+    let place = if let [only] = &paths[..] { only.clone() } else { directory.to_owned() };
+    let (stored, summary) = Stored::read(merged, &paths, KnownIssues::default())?;
+    let render = |view: &SummaryView| render_page(&place, view, &stored, Stage::Finished);
+    if stored.hunt.is_some() {
+        let (summary, view) = hunt::summarise_hunt(&stored, &summary, &paths);
+        let exit = summary.verdict.into();
+        return Ok(Some(MergedPage { page: render(&view), view, place, exit }));
     }
-    Ok(options.print(summary, baseline.as_ref(), &stored.runs(), path))
+    let mut triaged = stored.triage(summary, Shard::WHOLE);
+    paths.iter().for_each(|path| link(&mut triaged.summary, path));
+    let page = render(&view(&triaged, None));
+    let view = view(&triaged, Some(&place.display().to_string()));
+    Ok(Some(MergedPage { view, page, place, exit: triaged.summary.verdict.into() }))
 }
 
 /// Returns the directories to search for results: `directory` and, unless it holds a campaign, its

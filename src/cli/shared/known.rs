@@ -1,6 +1,6 @@
 //! The `--known` option, and its effect on a single run.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_harness::campaign::{Cell, Ending};
@@ -18,11 +18,17 @@ pub(crate) struct KnownOption {
     /// TOML file of known issues. Violations that match an entry are listed, but do not affect the
     /// exit code. See docs/known-issues.md
     #[arg(long, value_name = "FILE", value_parser = read_known_issues, help_heading = "Output")]
-    known: Option<KnownIssues>,
+    known: Option<KnownFile>,
 }
 
-fn read_known_issues(path: &str) -> Result<KnownIssues, String> {
-    KnownIssues::read(Path::new(path))
+#[derive(Clone, Debug)]
+struct KnownFile {
+    path: PathBuf,
+    issues: KnownIssues,
+}
+
+fn read_known_issues(path: &str) -> Result<KnownFile, String> {
+    Ok(KnownFile { path: path.into(), issues: KnownIssues::read(Path::new(path))? })
 }
 
 impl KnownOption {
@@ -36,7 +42,11 @@ impl KnownOption {
     }
 
     pub(crate) fn issues(&self) -> KnownIssues {
-        self.known.clone().unwrap_or_default()
+        self.known.as_ref().map(|file| file.issues.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn path(&self) -> Option<&Path> {
+        self.known.as_ref().map(|file| &*file.path)
     }
 
     /// Returns whether a single run prints its known issues, and the entries for other violations.

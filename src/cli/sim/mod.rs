@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use rashomon_harness::campaign::Shard;
 use rashomon_harness::comparison::summary::MeasuredRun;
+use rashomon_harness::run::fault_log::SEQUENCE;
 use rashomon_harness::shell::quote;
 use rashomon_stores::replica::NodeId;
 
@@ -28,7 +29,7 @@ use crate::exit::Exit;
 use crate::output::OutputKind;
 use progress::Progress;
 use rashomon_report::terminal::{self, Detail};
-use rashomon_simulator::explore::{self, explore};
+use rashomon_simulator::explore::{self, explore_and_survey};
 use rashomon_simulator::labels;
 use rashomon_simulator::replay::{Search, Stored};
 use rashomon_simulator::scenario::ScenarioFile;
@@ -71,7 +72,8 @@ pub(super) struct SimArguments {
     /// name ends in .jsonl. Requires --seed or --scenario. See `rashomon trace`
     #[arg(long, value_name = "DIR|FILE", help_heading = "Output")]
     trace_nodes: Option<PathBuf>,
-    /// Save the first violating run (or the only run) in this directory, with a report
+    /// Save the first violating run (or the only run) in this directory, with a report. Seeds without
+    /// a violation save their summary, for `rashomon report`
     #[arg(long, value_name = "DIR", help_heading = "Output")]
     out: Option<PathBuf>,
     /// Print the results as JSON on standard output
@@ -303,19 +305,28 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
         return Ok(Exit::Valid);
     };
     let progress = Progress::begin(&seeds, done.clone());
-    let explored = explore(settings, seeds, options);
+    let explored = explore_and_survey(settings, seeds, options);
     progress.end();
-    let mut exploration = explored?;
+    let (mut exploration, survey) = explored?;
+    if settings.has_walk() {
+        // A walk has more steps than a run needs, so it is never expected to finish.
+        exploration.coverage.faults.remove(SEQUENCE);
+    }
     let elapsed = started.elapsed();
     let out = arguments.out.as_deref();
     let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save_run(first, out, false));
-    let summary = Summary::of(exploration);
-    summary::print_summary(&summary, arguments.json);
+    let summary = Summary::of(exploration, survey);
     print_speed(summary.coverage.virtual_ns, summary.coverage.events, elapsed);
+    summary::print_summary(&summary, None, arguments.json);
     let mut exit = saved.worst(summary.verdict.into());
-    if let (Some(shard), Some(out), None) = (arguments.shard, &arguments.out, signals.exit())
-        && let Err(error) = all.write_result(out, shard, &summary)
-    {
+    let written = match (arguments.shard, out, signals.exit()) {
+        (Some(shard), Some(out), None) => all.write_result(out, shard, &summary),
+        (None, Some(out), None) if summary.coverage.violations == 0 => {
+            all.write_whole_result(out, &summary)
+        }
+        _ => Ok(()),
+    };
+    if let Err(error) = written {
         print_error(&*error, None);
         exit = exit.worst(Exit::Infrastructure);
     }

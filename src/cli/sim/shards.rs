@@ -3,14 +3,17 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::time::SystemTime;
 
 use rashomon_checker::VerdictKind;
 use rashomon_harness::campaign::Shard;
+use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::verbs;
+use rashomon_report::summary::SummaryView;
 use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
 
-use super::summary::{Summary, print_summary};
+use super::summary::{Summary, print_summary, view};
 use crate::cli::shared::shards::{self, ShardResult, Work};
 use crate::exit::Exit;
 
@@ -49,6 +52,19 @@ impl ShardedSeeds {
         shard.slice(self.first, self.last).map(|(first, last)| first..=last)
     }
 
+    /// Writes the result of all seeds to a new directory in `parent`, where `report` finds it.
+    pub(super) fn write_whole_result(
+        self,
+        parent: &Path,
+        summary: &Summary,
+    ) -> Result<(), Box<dyn std::error::Error>> {
+        let name = format!("sim-seeds-{}-to-{}", self.first, self.last);
+        let directory = RunDir::create(parent, &name, SystemTime::now()).map_err(|error| {
+            format!("cannot create a directory in {}: {error}", parent.display())
+        })?;
+        self.write_result(directory.path(), Shard::WHOLE, summary)
+    }
+
     /// Writes the result file of `shard` to `directory`.
     pub(super) fn write_result(
         self,
@@ -73,14 +89,29 @@ impl Work for ShardedSeeds {
     }
 }
 
-/// Prints the merged results of shards, and returns the exit code.
-pub(in crate::cli) fn print_merged(merged: ShardResult<ShardedSeeds>, json: bool) -> Exit {
+/// Returns the summary of the `merged` shards, and the message that names the missing ones.
+fn summary_of(merged: ShardResult<ShardedSeeds>) -> (Summary, Option<String>) {
     let (incomplete, mut summary) = (merged.incomplete(), merged.summary);
     let verdicts = incomplete.iter().map(|finding| finding.kind.verdict());
     summary.verdict = verdicts.fold(summary.verdict, VerdictKind::worst);
-    print_summary(&summary, json);
-    if let Some(finding) = incomplete {
-        print_stderr!("{}", finding.message);
+    (summary, incomplete.map(|finding| finding.message))
+}
+
+/// Returns the view of the `merged` shards for a page, and the exit code.
+pub(in crate::cli) fn merged_view(merged: ShardResult<ShardedSeeds>) -> (SummaryView, Exit) {
+    let (summary, incomplete) = summary_of(merged);
+    let mut view = view(&summary);
+    view.title = "simulation".into();
+    view.sentence.extend(incomplete.map(|shards| format!("; {shards}")));
+    (view, summary.verdict.into())
+}
+
+/// Prints the merged results of shards, and returns the exit code.
+pub(in crate::cli) fn print_merged(merged: ShardResult<ShardedSeeds>, json: bool) -> Exit {
+    let (summary, incomplete) = summary_of(merged);
+    if let Some(shards) = &incomplete {
+        print_stderr!("{shards}");
     }
+    print_summary(&summary, incomplete.as_deref(), json);
     summary.verdict.into()
 }

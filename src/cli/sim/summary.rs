@@ -6,13 +6,15 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::{look, print, print_results};
-use rashomon_harness::figures::many;
+use rashomon_harness::campaign::{Counts, Signature, Survey, SurveyedKind};
+use rashomon_harness::figures::{count, many};
 use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::fault_log::SEQUENCE;
+use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::verbs;
 use rashomon_report::document::{Block, Row, to_plain_text};
-use rashomon_report::summary::{Entry, Fact, Layout, SummaryView};
-use rashomon_report::terminal::{self, Ink, Look};
+use rashomon_report::summary::{Entry, Fact, SummaryView};
+use rashomon_report::terminal;
 use rashomon_simulator::Scenario;
 use rashomon_simulator::explore::{Coverage, Exploration};
 use rashomon_simulator::labels;
@@ -37,10 +39,13 @@ pub(in crate::cli) struct Summary {
     /// The command that replays the lowest violating seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replay: Option<String>,
+    /// The kinds of violation and the warnings. Shards of earlier releases have none.
+    #[serde(flatten)]
+    survey: Survey,
 }
 
 impl Summary {
-    pub(super) fn of(exploration: Exploration) -> Self {
+    pub(super) fn of(exploration: Exploration, survey: Survey) -> Self {
         let first = exploration.first;
         let broken = first.as_ref().and_then(|run| run.recorded.breach.as_ref());
         let broken = broken.map(ToString::to_string);
@@ -54,6 +59,7 @@ impl Summary {
             replay: first.as_ref().map(|results| results.reproduce.clone()),
             first,
             broken,
+            survey,
         }
     }
 
@@ -63,6 +69,7 @@ impl Summary {
         self.verdict = overall_verdict(&self.coverage);
         self.violations.extend(later.violations);
         self.unknown.extend(later.unknown);
+        self.survey.append(later.survey);
         if self.first.is_none() {
             (self.first, self.broken, self.replay) = (later.first, later.broken, later.replay);
         }
@@ -103,64 +110,104 @@ pub(super) fn describe_scenario(scenario: &Scenario) -> String {
     ])])
 }
 
-/// Prints `summary` as text or JSON.
-pub(super) fn print_summary(summary: &Summary, json: bool) {
+/// Prints `summary` as text or JSON. `incomplete` names the shards that are missing.
+pub(super) fn print_summary(summary: &Summary, incomplete: Option<&str>, json: bool) {
     if json {
         return print_results(summary);
     }
-    let look = look();
-    print(&view(summary, &look).text(&look));
+    let mut view = view(summary);
+    view.sentence.extend(incomplete.map(|shards| format!("; {shards}")));
+    print(&view.text(&look()));
 }
 
-/// Fills the summary of many runs. `look` decides how much of the first violation it has.
-fn view(summary: &Summary, look: &Look) -> SummaryView {
-    let mut view =
-        SummaryView::new(Layout::FirstViolation, summary.verdict.into(), sentence(summary));
+/// Fills the summary of many runs.
+pub(super) fn view(summary: &Summary) -> SummaryView {
     let coverage = &summary.coverage;
+    let counts = Counts {
+        valid: coverage.valid,
+        violations: coverage.violations,
+        unknown: coverage.unknown + coverage.untested,
+        ..Counts::default()
+    };
+    let mut tally = summary.survey.tally.clone();
+    tally.untested = coverage.untested;
+    let mut view = SummaryView::new(summary.verdict.into(), &counts, &tally);
+    view.headline = headline(summary);
     view.tested.extend(outcome_rows(coverage));
     view.tested.extend(fault_rows(coverage));
     view.tested.extend(rarest_counter_rows(&coverage.sometimes));
-    view.tested.extend(seed_rows(summary));
-    view.kinds.extend(summary.first.as_deref().map(|results| violation_entry(results, look)));
+    let undecided = Vec::from_iter(summary.unknown.iter().map(|(seed, _)| *seed));
+    view.tested
+        .push(Row::lines("undecided", (!undecided.is_empty()).then(|| list_seeds(&undecided))));
+    let first_seed = summary.first.as_ref().map(|results| results.plan.seed);
+    let (first_kind, others): (Vec<_>, Vec<_>) =
+        summary.survey.kinds.iter().partition(|kind| Some(kind.first.seed) == first_seed);
+    let first = summary.first.as_deref();
+    view.kinds
+        .extend(first.map(|results| first_entry(results, first_kind.first().copied(), coverage)));
+    view.kinds.extend(others.into_iter().map(|kind| kind_entry(kind, coverage)));
     view
 }
 
-/// Explains the overall verdict.
-fn sentence(summary: &Summary) -> String {
-    if let Some(results) = &summary.first {
-        return format!("seed {}: {} ({})", results.plan.seed, results.why, results.model);
-    }
-    let sentence = match summary.verdict {
-        VerdictKind::Unknown if summary.unknown.is_empty() => {
-            "nothing was tested: no fault took effect, or no read succeeded"
+/// Says what the seeds showed.
+fn headline(summary: &Summary) -> String {
+    match summary.violations.len() {
+        0 if summary.coverage.valid > 0 => "no seed has a violation".into(),
+        0 if summary.unknown.is_empty() => {
+            "nothing was tested: no fault took effect, or no read succeeded".into()
         }
-        VerdictKind::Unknown => "the check was undecided for some seeds",
-        _ => "no seed has a violation",
-    };
-    sentence.to_owned()
-}
-
-/// Returns a violation's counterexample, its cause, and the command that replays it.
-fn violation_entry(results: &Results, look: &Look) -> Entry {
-    let diagnosis = results.cause.iter().flat_map(|cause| terminal::diagnosis_rows(cause, look));
-    let replay = Row::text("replay", &results.reproduce).styled(Ink::Name);
-    Entry {
-        counterexample: terminal::counterexample_in(results, look.detail),
-        facts: diagnosis.chain([replay]).map(Fact::in_terminal).collect(),
-        ..Entry::default()
+        0 => "no seed has a verdict".into(),
+        violations => {
+            format!("{}: {}", many(violations, "violation"), list_seeds(&summary.violations))
+        }
     }
 }
 
-/// Returns the outcomes of the seeds and of their operations.
-fn outcome_rows(coverage: &Coverage) -> Vec<Row> {
-    let Coverage { seeds, valid, violations, unknown, untested, .. } = coverage;
-    let violations = many(*violations as usize, "violation");
-    let untested = match untested {
-        0 => String::new(),
-        _ => format!(", {untested} in which nothing was tested"),
+/// Describes a kind of violation by its lowest seed, whose results were not kept.
+fn kind_entry(kind: &SurveyedKind, coverage: &Coverage) -> Entry {
+    let conclusive = many((coverage.valid + coverage.violations) as usize, "run");
+    let frequency = format!("in {} of {conclusive}", count(kind.violations as usize));
+    Entry {
+        facts: vec![
+            Fact::example(format!("seed {}: {}", kind.first.seed, kind.first.why)),
+            Fact::associations(&kind.associations),
+            Fact::command(&kind.first.command),
+        ],
+        ..Entry::titled(kind.signature.to_string(), frequency)
+    }
+}
+
+/// Describes the first violation, with its counterexample and its cause. Shards of earlier releases
+/// do not have its `kind`.
+fn first_entry(results: &Results, kind: Option<&SurveyedKind>, coverage: &Coverage) -> Entry {
+    let mut facts = vec![Fact::example(format!("seed {}: {}", results.plan.seed, results.why))];
+    // A run that violates an invariant may also have an anomaly that the store allows.
+    if results.first_violated().is_some() {
+        facts.push(Fact::counterexample(&terminal::counterexample(results)));
+    }
+    if let Some(cause) = &results.cause {
+        facts.extend([
+            Fact::text("why", cause.explanation()),
+            Fact::text("look for", cause.hints()),
+        ]);
+    }
+    facts.extend(kind.map(|kind| Fact::associations(&kind.associations)));
+    facts.push(Fact::command(&results.reproduce));
+    if !results.run.as_os_str().is_empty() {
+        facts.push(Fact::report(Some(""), &|_| {
+            RunDir::open(&results.run).report().display().to_string()
+        }));
+    }
+    let without_kind = || {
+        let title = Signature::of(results).map(|signature| signature.to_string());
+        Entry::titled(title.unwrap_or_default(), "")
     };
-    let outcomes = format!("{seeds}: {valid} valid, {violations}, {unknown} unknown{untested}");
-    let mut rows = vec![Row::text("seeds", outcomes)];
+    Entry { facts, ..kind.map_or_else(without_kind, |kind| kind_entry(kind, coverage)) }
+}
+
+/// Returns the anomalies that the store allows, and the outcomes of the operations.
+fn outcome_rows(coverage: &Coverage) -> Vec<Row> {
+    let (seeds, mut rows) = (coverage.seeds, Vec::new());
     for (guarantee, count) in &coverage.not_guaranteed {
         let text = format!("{guarantee} in {count} of {seeds} seeds (not claimed)");
         rows.push(Row::text("not met", text));
@@ -240,21 +287,13 @@ fn rarest_counter_rows(seen: &BTreeMap<Cow<'static, str>, u64>) -> Vec<Row> {
     rows
 }
 
-/// Maximum number of seeds listed for each verdict.
-const MAX_LISTED_SEEDS: usize = 10;
-
-/// Lists the seeds with an UNKNOWN verdict, and the violating seeds if there is more than one.
-fn seed_rows(summary: &Summary) -> Vec<Row> {
-    let unknown = summary.unknown.iter().take(MAX_LISTED_SEEDS);
-    let mut rows: Vec<Row> =
-        unknown.map(|(seed, why)| Row::text("unknown", format!("seed {seed}: {why}"))).collect();
-    if summary.violations.len() > 1 {
-        let seeds = summary.violations.iter().take(MAX_LISTED_SEEDS).map(u64::to_string);
-        let seeds = seeds.collect::<Vec<_>>().join(", ");
-        let more = if summary.violations.len() > MAX_LISTED_SEEDS { ", ..." } else { "" };
-        rows.push(Row::text("violations", format!("seeds {seeds}{more}")));
-    }
-    rows
+/// Lists the first few of `seeds`.
+fn list_seeds(seeds: &[u64]) -> String {
+    const MAX_LISTED: usize = 10;
+    let listed = Vec::from_iter(seeds.iter().take(MAX_LISTED).map(u64::to_string)).join(", ");
+    let noun = if seeds.len() == 1 { "seed" } else { "seeds" };
+    let more = if seeds.len() > MAX_LISTED { ", …" } else { "" };
+    format!("{noun} {listed}{more}")
 }
 
 #[cfg(test)]

@@ -286,7 +286,8 @@ fn a_hunt_finds_the_banks_loss_and_its_command_reproduces_it() {
     let Some(dir) = with_sqlite_bank() else { return };
     let line = "hunt --store store.toml:synchronous=OFF --time-budget 1m --seed 1";
     let hunt = expect(&dir, line, 1, &["power-loss", "Properties:"]);
-    let again = hunt.stdout.lines().find_map(|line| line.strip_prefix("again")).unwrap();
+    let mut finding = hunt.stdout.lines().skip_while(|line| !line.starts_with("Finding 1"));
+    let again = finding.find_map(|line| line.strip_prefix("again")).unwrap();
     let arguments = shlex::split(again).unwrap();
     assert!((0..5).any(|_| dir.rashomon(&arguments[1..]).code() == Some(1)), "{again}");
     expect(&dir, "hunt --store store.toml --time-budget 30s --seed 1", 0, &[]);

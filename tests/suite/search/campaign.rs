@@ -28,6 +28,14 @@ fn json(run: &CommandOutput) -> Value {
     serde_json::from_str(&run.stdout).unwrap_or_else(|_| panic!("no JSON\n{}", run.full_output()))
 }
 
+/// Removes the commands of the minimised runs, which name the campaign's directory.
+fn without_directories(mut summary: Value) -> Value {
+    for kind in summary["findings"].as_array_mut().expect("a list") {
+        kind["minimised"]["command"].take();
+    }
+    summary
+}
+
 /// A campaign that is killed and resumed ends with the same summary as an uninterrupted one. So do
 /// merged shards.
 #[test]
@@ -57,7 +65,8 @@ fn resumed_and_sharded_campaigns_match_an_uninterrupted_one() {
     running.finish();
     let before_kill = fs::read_to_string(&log).expect("the log").lines().count();
     let resumed = campaign(&dir, &["--out=killed", "--json"]);
-    assert_eq!(json(&resumed), summary, "{}", resumed.full_output());
+    let summary = without_directories(summary);
+    assert_eq!(without_directories(json(&resumed)), summary, "{}", resumed.full_output());
     let lines = fs::read_to_string(&log).expect("the log").lines().count();
     assert!(
         before_kill < 16 && (16..=17).contains(&lines),
@@ -72,7 +81,8 @@ fn resumed_and_sharded_campaigns_match_an_uninterrupted_one() {
     assert!(partial.stdout.contains("incomplete: shard 2/3"), "{}", partial.full_output());
     campaign(&dir, &["--out=other", "--shard=2/3"]);
     let merged = dir.rashomon(&["merge", "shards", "other", "--json"]);
-    assert_eq!((json(&merged), merged.code()), (summary, Some(1)), "{}", merged.full_output());
+    let merged_summary = without_directories(json(&merged));
+    assert_eq!((merged_summary, merged.code()), (summary, Some(1)), "{}", merged.full_output());
 }
 
 #[test]
@@ -157,6 +167,7 @@ fn a_campaign_and_its_merged_shards_get_the_same_page() {
     run(&["--out=shards", "--shard=2/2"]);
     assert!(page("shards").is_err(), "a shard must not write a page of partial results");
     assert_eq!(dir.rashomon(&["merge", "shards"]).code(), Some(1));
+    let expected = expected.replace("whole/minimised/", "shards/minimised/");
     assert_eq!(page("shards").expect("merge writes the page"), expected);
 
     dir.write("shards/seeds-extra.json", "[]");
@@ -172,5 +183,50 @@ fn a_campaign_and_its_merged_shards_get_the_same_page() {
     assert_eq!(
         (merged.code(), page("shards").expect("the page exists")),
         (Some(1), "my notes".into())
+    );
+}
+
+#[test]
+fn a_summary_is_short_and_its_entries_are_in_a_file_that_stays_the_users() {
+    let dir = TestDir::new();
+    let words =
+        "campaign --sim --bug=follower-read --nemesis=kill --seeds=1..2 --time-limit=2s --out=c";
+    let run = dir.rashomon(&Vec::from_iter(words.split(' ')));
+    let (all, last) =
+        (run.full_output(), "VIOLATION  0 runs valid, 0 untested, 2 failed; see c/index.html");
+    assert_eq!(run.stdout.lines().last(), Some(last), "{all}");
+    assert!(run.stdout.lines().count() <= 21 && !all.contains("[[issue]]"), "{all}");
+    assert_eq!(
+        [all.matches("index.html").count(), all.matches("c/known-issues.toml").count()],
+        [1, 1]
+    );
+
+    let file = dir.path().join("c/known-issues.toml");
+    let generated = fs::read_to_string(&file).expect("the file exists");
+    let (_, entries) = generated.split_once('\n').expect("a header");
+    assert!(dir.rashomon(&["merge", "c", "--verbose"]).stdout.contains(entries));
+    let waived = dir.rashomon(&["merge", "c", "--quiet", "--known=c/known-issues.toml"]);
+    let last = "VALID      0 runs valid, 0 untested, 0 failed, 2 with only known issues; see c/index.html\n";
+    assert_eq!((waived.code(), &*waived.stdout), (Some(0), last));
+    assert_eq!(fs::read_to_string(&file).expect("a file in use is kept"), generated);
+
+    dir.write("c/known-issues.toml", generated.clone() + "# mine\n");
+    let merged = dir.rashomon(&["merge", "c"]);
+    assert!(merged.stdout.contains("--verbose prints the entries"), "{}", merged.full_output());
+    assert_eq!(fs::read_to_string(&file).expect("the file exists"), generated + "# mine\n");
+}
+
+#[test]
+fn a_campaign_states_the_fault_that_a_bug_needs() {
+    let dir = TestDir::new();
+    let words = "campaign --sim --bug=amnesia --nemesis=kill --nemesis=pause --seeds=1..8 --nodes=3 \
+                 --time-limit=2s --nemesis-interval=300ms --rate=20 --json";
+    let run = dir.rashomon(&Vec::from_iter(words.split(' ')));
+    let found = json(&run)["findings"][0]["associations"][0].take();
+    assert_eq!(found["names"], serde_json::json!(["kill"]), "{}", run.full_output());
+    assert!(
+        run.stderr.contains("failed in  8 of 8 runs with a kill, 0 of 7 without"),
+        "{}",
+        run.stderr
     );
 }

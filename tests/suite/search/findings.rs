@@ -149,7 +149,9 @@ fn a_hunt_hands_over_its_finding() {
     dir.write("known.toml", finding["known_issue"].as_str().unwrap());
     assert_exits(&run(&dir, "merge out").unwrap(), 1, "1 finding in 1 run");
     assert_eq!(read(&dir, &path), "my notes");
+    assert!(read(&dir, "out/known-issues.toml").contains(finding["known_issue"].as_str().unwrap()));
     assert_exits(&run(&dir, "merge out --known known.toml").unwrap(), 0, "Known issue: crash");
+    assert!(!dir.path().join("out/known-issues.toml").exists());
 
     let elsewhere = TestDir::new();
     fs::rename(dir.path().join(directory), elsewhere.path().join("copy")).unwrap();

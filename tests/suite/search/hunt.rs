@@ -113,6 +113,8 @@ fn quiet_summaries_are_only_their_last_line() {
         let run = dir.rashomon(&Vec::from_iter(command.split(' ').chain(["--quiet"])));
         let is_verdict = run.stdout.starts_with(verdict) && run.stdout.lines().count() == 1;
         assert!(is_verdict && run.stderr.is_empty(), "{command}: {}", run.full_output());
+        let names_page = run.stdout.ends_with("/index.html\n");
+        assert_eq!(names_page, verdict == "VALID ", "{command}: {}", run.full_output());
     }
     let store = "start = 'sh -c \"echo bad option >&2; exit 1\" {address}'\n\
                  read.request = 'GET /{key}'\nwrite.request = 'PUT /{key}/{value}'";

@@ -18,12 +18,8 @@ fn sim(dir: &TestDir, more: &[&str]) -> crate::support::CommandOutput {
 fn many_seeds_of_a_correct_store_are_valid() {
     let run = sim(&TestDir::new(), &["--seeds", "1..10", "--workload", "append"]);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
-    assert!(
-        run.stdout.contains("10: 8 valid, 0 violations, 0 unknown, 2 in which"),
-        "{}",
-        run.full_output()
-    );
-    assert!(run.stdout.contains("VALID"), "{}", run.full_output());
+    let last = "VALID      8 runs valid, 2 untested, 0 failed";
+    assert_eq!(run.stdout.lines().last(), Some(last), "{}", run.full_output());
 }
 
 #[test]
@@ -36,7 +32,7 @@ fn a_violation_is_shown_replayed_and_saved() {
     let other_jobs = sim(&dir, &[&bug[..], &["--seeds", "1..40", "--jobs", "3"]].concat());
     assert_eq!(many.stdout, other_jobs.stdout);
 
-    let line = many.stdout.lines().find_map(|line| line.strip_prefix("replay     rashomon "));
+    let line = many.stdout.lines().rev().find_map(|line| line.strip_prefix("again      rashomon "));
     let mut replay: Vec<&str> = line.expect("a command to replay it").split(' ').collect();
     replay.extend(["--out", "runs"]);
     let histories = [(); 2].map(|()| {
@@ -155,7 +151,7 @@ fn an_interrupted_search_prints_partial_results() {
     let run = run.finish();
     assert_eq!(run.code(), Some(130), "{}", run.full_output());
     assert!(
-        run.stdout.contains("seeds ") && run.stderr.contains("stopping"),
+        run.stdout.contains(" untested, 0 failed") && run.stderr.contains("stopping"),
         "{}",
         run.full_output()
     );
@@ -219,12 +215,8 @@ fn only_claimed_guarantees_cause_violations() {
     let store = ["--store", "eventual", "--nemesis", "all"];
     let run = sim(&dir, &[&store[..], &["--seeds", "1..12"]].concat());
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
-    assert!(
-        run.stdout.contains("12: 11 valid, 0 violations, 0 unknown, 1 in which"),
-        "{}",
-        run.full_output()
-    );
-    assert!(run.stdout.contains("not met    linearizable in "), "{}", run.full_output());
+    assert!(run.stdout.contains("11 runs valid, 1 untested, 0 failed"), "{}", run.full_output());
+    assert!(run.stdout.contains("not met         linearizable in "), "{}", run.full_output());
     let one = sim(&dir, &[&store[..], &["--seed", "1", "--verbose"]].concat());
     assert!(
         one.stdout.contains("is not linearizable, which the store does not claim"),
@@ -237,7 +229,7 @@ fn only_claimed_guarantees_cause_violations() {
     let many = sim(&dir, &[&bug[..], &["--seeds", "1..40"]].concat());
     assert_eq!(many.code(), Some(1), "{}", many.full_output());
     for part in
-        ["convergence is violated", "the final reads disagree: n", "replay     rashomon sim"]
+        ["convergence is violated", "the final reads disagree: n", "again      rashomon sim"]
     {
         assert!(many.stdout.contains(part), "{part}\n{}", many.full_output());
     }
@@ -259,8 +251,12 @@ fn merged_shards_match_an_unsharded_search() {
     assert!(partial.stderr.contains("incomplete: shard 2/3"), "{}", partial.full_output());
     sim(&dir, &[&seeds[..], &["--out=parts", "--shard=2/3"]].concat());
     let merged = json(dir.rashomon(&["merge", "parts", "--json"]));
-    for part in ["verdict", "coverage", "violations", "unknown", "replay"] {
+    for part in ["verdict", "coverage", "violations", "unknown", "replay", "untested", "warnings"] {
         assert_eq!(merged[part], whole[part], "{part}");
+    }
+    for part in ["cause", "violations", "first"] {
+        let [merged, whole] = [&merged, &whole].map(|summary| &summary["kinds"][0][part]);
+        assert!(merged == whole && !whole.is_null(), "{part}: {merged}, {whole}");
     }
 }
 

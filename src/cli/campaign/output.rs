@@ -1,0 +1,30 @@
+//! Prints the summary of a campaign or a hunt, and saves its entries for a file of known issues.
+
+use std::path::Path;
+
+use rashomon_harness::campaign::{ENTRIES_FILE, update_entries_file};
+use rashomon_report::summary::SummaryView;
+use rashomon_report::terminal::Look;
+
+use crate::cli::shared::known::KnownOption;
+use crate::cli::{look, print, write_stderr};
+
+/// Writes the entries of `view` to `directory`, and records in `view` where they are. A failure is
+/// only a warning, because `merge` must work on a read-only directory.
+pub(in crate::cli) fn save_entries(view: &mut SummaryView, directory: &Path, known: &KnownOption) {
+    let entries = Vec::from_iter(view.kinds.iter().map(|kind| &*kind.known_issue));
+    let path = directory.join(ENTRIES_FILE);
+    match update_entries_file(&path, &entries, known.path()) {
+        Ok(has_entries) => view.known_issues_path = has_entries.then_some(path),
+        Err(error) => print_stderr!("warning: cannot update {}: {error}", path.display()),
+    }
+}
+
+/// Prints `view` as text. It goes to standard error if standard output has another format.
+pub(in crate::cli) fn print_view(view: &SummaryView, has_other_format: bool) {
+    if has_other_format {
+        write_stderr(&view.text(&Look { detail: look().detail, ..Look::default() }));
+    } else {
+        print(&view.text(&look()));
+    }
+}
