@@ -24,7 +24,7 @@ use super::{CampaignLimits, Environment};
 pub(crate) struct CampaignExecutor<'a> {
     /// The parent directory of the run directories.
     pub(super) directory: &'a Path,
-    jobs: &'a [Job],
+    pub(super) jobs: &'a [Job],
     pub(super) limits: CampaignLimits,
     pub(super) environment: Environment<'a>,
     known: KnownIssues,

@@ -9,7 +9,9 @@
 //! | `limits` | concurrency, stop conditions and retries |
 //! | `executor` | runs a shard in parallel, and logs each run |
 //! | `live`, `simulated` | one run on real processes, or in the simulator |
+//! | `minimised` | minimises one simulated run of each kind, and stores the result |
 //! | `hunt` | executes the runs that a hunt's scheduler chooses |
+//! | `page` | writes the page, and rewrites it during the runs |
 //! | `records` | the record of a finished run |
 //! | `stored` | the runs in a log, with their known issues waived |
 
@@ -18,6 +20,8 @@ mod hunt;
 pub(crate) mod jobs;
 mod limits;
 mod live;
+mod minimised;
+mod page;
 mod records;
 mod simulated;
 mod stored;
@@ -31,6 +35,7 @@ use tokio::sync::watch;
 pub(crate) use executor::{CampaignExecutor, ShardRuns};
 pub(crate) use hunt::input_changed_since_last_run;
 pub(crate) use limits::CampaignLimits;
+pub(crate) use page::{PAGE_FILE, RunningPage, render_page, write_page};
 pub(crate) use records::record_with_verdict;
 pub(crate) use simulated::write_violation_reports;
 pub(crate) use stored::{Stored, load_hunt};

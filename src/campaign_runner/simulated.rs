@@ -6,11 +6,12 @@
 use std::path::Path;
 
 use rashomon_harness::campaign::{Cell, Ending, Signature, Summary};
-use rashomon_harness::judge::Judged;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::triage::{Evidence, Line};
+use rashomon_harness::triage::Line;
 use rashomon_report::campaign::page_of;
 use rashomon_report::save;
+use rashomon_simulator::campaign::simulate;
+use rashomon_simulator::environment::simulated_kinds_of;
 use rashomon_simulator::verdict::run_seed;
 use rashomon_simulator::{RecordOptions, Settings, Stores};
 
@@ -21,23 +22,20 @@ use crate::output;
 
 /// Simulates `seed`, and returns its line of the log.
 pub(super) fn simulate_seed(cell: &Cell, settings: &Settings, seed: u64) -> Line {
-    let run = match run_seed(settings, seed, RecordOptions::NOTHING) {
-        Ok(run) => run,
+    let (run, mut evidence) = match simulate(settings, seed) {
+        Ok(simulated) => simulated,
         Err(error) => {
             return record_with_error(cell, seed, Ending::Bug, &error, &settings.command(seed))
                 .into();
         }
     };
-    let Judged { results, history } = &run.judged;
-    let mut record = record_with_verdict(cell, results);
-    let mut evidence = record.kind.is_some().then(|| Evidence::of(results, Some(history)));
-    // One bug can cause many client-visible anomalies, so group runs by their first invariant
-    // violation, which is closer to the cause.
-    if let Some(invariant_violation) = &run.recorded.breach {
-        let signature = record.kind.insert(Signature::invariant(invariant_violation.invariant));
-        evidence.iter_mut().for_each(|evidence| evidence.add_invariant(signature, &record.why));
+    let mut record = record_with_verdict(cell, &run.judged.results);
+    run.add_environment_to(evidence.measures_mut());
+    evidence.measures_mut().supported = Some(simulated_kinds_of(&settings.profile));
+    if let Some(breach) = &run.recorded.breach {
+        record.kind = Some(Signature::invariant(breach.invariant));
     }
-    Line { record, evidence }
+    Line { record, evidence: Some(evidence) }
 }
 
 /// Saves an HTML report for each kind of violation that has none yet, by simulating the first run

@@ -9,6 +9,8 @@ use rashomon_harness::campaign::{
 use rashomon_harness::hunt::{Entry, Hunt, is_hunt};
 use rashomon_harness::triage::{KnownIssues, Line};
 
+use super::minimised::MinimisedRuns;
+
 /// The log of a campaign or a hunt.
 pub(crate) struct Stored {
     pub(crate) plan: Plan,
@@ -17,12 +19,20 @@ pub(crate) struct Stored {
     reruns: Vec<Line>,
     known: KnownIssues,
     pub(crate) hunt: Option<Hunt>,
+    pub(crate) minimised: MinimisedRuns,
 }
 
 impl Stored {
     /// `lines` are already checked against `known`.
     pub(crate) fn of_campaign(plan: Plan, lines: Vec<Line>, known: KnownIssues) -> Self {
-        Stored { plan, lines, reruns: Vec::new(), known, hunt: None }
+        Stored {
+            plan,
+            lines,
+            reruns: Vec::new(),
+            known,
+            hunt: None,
+            minimised: MinimisedRuns::default(),
+        }
     }
 
     /// `lines` supply the runs that `hunt` lacks, such as one that panicked.
@@ -35,7 +45,14 @@ impl Stored {
         let seeds = BTreeSet::from_iter(hunt.entries().map(|entry| entry.record.seed));
         lines.retain(|line| !seeds.contains(&line.record.seed));
         lines.extend(hunt.entries().map(Entry::to_line));
-        Stored { plan, lines, reruns: hunt.reruns_with_own_finding(), known, hunt: Some(hunt) }
+        Stored {
+            plan,
+            lines,
+            reruns: hunt.reruns_with_own_finding(),
+            known,
+            hunt: Some(hunt),
+            minimised: MinimisedRuns::default(),
+        }
     }
 
     /// Reads the evidence of the campaign that was `loaded` from `directories`. Also returns the
@@ -54,7 +71,8 @@ impl Stored {
             Stored::of_hunt(plan, lines, known, hunt)
         } else {
             lines.iter_mut().for_each(|line| known.waive(line, directories));
-            Stored::of_campaign(plan, lines, known)
+            let minimised = MinimisedRuns::read(directories);
+            Stored { minimised, ..Stored::of_campaign(plan, lines, known) }
         };
         loaded.records = stored.records();
         Ok((stored, Summary::merged(&loaded)))
@@ -73,16 +91,18 @@ impl Stored {
             .collect()
     }
 
+    /// Returns one line for each finished run of `shard`, in the order of the plan.
+    pub(super) fn lines_of(&self, shard: Shard) -> Vec<&Line> {
+        lines_of_shard(&self.plan, shard, &self.lines)
+    }
+
     /// Groups the violations in `summary`, the summary of `shard`, by their evidence.
     pub(crate) fn triage(&self, summary: Summary, shard: Shard) -> Triaged {
         let runs = match &self.hunt {
             Some(hunt) => hunt.runs(),
-            None => lines_of_shard(&self.plan, shard, &self.lines)
-                .into_iter()
-                .map(Line::as_run)
-                .collect(),
+            None => self.lines_of(shard).into_iter().map(Line::as_run).collect(),
         };
-        Triaged::of(summary, &runs, &self.known)
+        Triaged::with_minimised(summary, &runs, &self.known, &self.minimised.results)
     }
 }
 

@@ -16,6 +16,10 @@ pub(crate) type Kinds = BTreeSet<String>;
 
 pub(crate) const KILL: &str = "kill";
 pub(crate) const POWER_LOSS: &str = "power-loss";
+/// Any fault at all.
+pub(crate) const ANY: &str = "any";
+/// Any fault that changes a node's files.
+const DAMAGE: &str = "damage";
 /// Any fault that ends a node's process.
 const RESTART: &str = "restart";
 /// Any fault of the network.
@@ -30,15 +34,15 @@ const FAMILIES: [(&str, &[&str]); 9] = [
     (KILL, &[POWER_LOSS]),
     (RESTART, &[KILL, "stop", POWER_LOSS]),
     ("cut", &["partition"]),
-    (LINK, &["partition", "hold", "slow", "lose", "limit", "reset", "half-open"]),
+    (LINK, &["partition", "hold", "slow", "lose", "duplicate", "limit", "reset", "half-open"]),
     ("clock", &["clock-jump", "clock-drift", "clock-strobe"]),
     ("disk", &["stall", "full-disk", "fsync-failure", "disk-error", POWER_LOSS]),
-    ("damage", &["flip", "truncate", "rollback"]),
+    (DAMAGE, &["flip", "truncate", "rollback", "bit-rot"]),
     ("membership", &["add", "remove", "retire", "transfer"]),
     ("cpu", &["slow-cpu"]),
 ];
 /// The kinds and events that belong to no family.
-const OTHERS: [&str; 5] = ["pause", "squeeze", "suspend", FAILOVER, MAJORITY_DOWN];
+const OTHERS: [&str; 6] = [ANY, "pause", "squeeze", "suspend", FAILOVER, MAJORITY_DOWN];
 
 /// Returns the kind of the schedule step or action `text`, or `None` if it only ends a fault.
 pub(crate) fn of_step(text: &str) -> Option<String> {
@@ -84,6 +88,9 @@ pub(crate) fn events_of_run(results: &Results, history: Option<&History>) -> Kin
 
 /// Returns whether `kinds` has the kind `name`, or one of the family `name`.
 pub(crate) fn contains(kinds: &Kinds, name: &str) -> bool {
+    if name == ANY {
+        return kinds.iter().any(|kind| ![FAILOVER, MAJORITY_DOWN].contains(&kind.as_str()));
+    }
     let name = verbs::current(name);
     let members = FAMILIES.iter().filter(|(family, _)| *family == name).flat_map(|it| it.1);
     members.chain([&name]).any(|kind| kinds.contains(*kind))
@@ -98,6 +105,11 @@ pub(crate) fn common(sets: &BTreeSet<Kinds>) -> Kinds {
         common.insert(RESTART.to_owned());
     }
     common
+}
+
+/// Returns whether a fault of this `kind` destroys data that a node has written.
+pub(crate) fn destroys_data(kind: &str) -> bool {
+    kind == POWER_LOSS || contains(&Kinds::from([kind.to_owned()]), DAMAGE)
 }
 
 /// Returns whether `name` is a kind, a family or an event.

@@ -107,6 +107,9 @@ pub(crate) struct Violation {
     /// The kinds of fault that took effect before the violation.
     #[serde(default, skip_serializing_if = "Kinds::is_empty")]
     pub(crate) faults: Kinds,
+    /// The time by which the violation had occurred, in nanoseconds, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) at_ns: Option<u64>,
     /// Whether this is the first internal invariant that a simulation found violated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_root_cause: bool,
@@ -179,7 +182,9 @@ impl Violation {
             Some(counterexample) => counterexample.shown(),
             None => row.operations.iter().filter(|_| row.transactions.is_some()).collect(),
         };
-        let end = proof.iter().filter_map(|it| it.to_ns.or(it.from_ns)).max().filter(|_| !is_loss);
+        let end = proof.iter().filter_map(|it| it.to_ns.or(it.from_ns)).max();
+        let at_ns = end.or_else(|| row.operations.iter().filter_map(|line| line.to_ns).max());
+        let end = end.filter(|_| !is_loss);
         Violation {
             signature: Signature {
                 guarantee: row.guarantee.to_string(),
@@ -190,6 +195,7 @@ impl Violation {
             why: guarantees::sentence(row),
             fatal: Vec::new(),
             faults: fault_kinds::of_run(&results.coverage.faults, end.unwrap_or(u64::MAX)),
+            at_ns,
             is_root_cause: false,
             follows_loss: false,
             waiver: None,
@@ -219,6 +225,7 @@ impl Violation {
             why: finding.message.clone(),
             fatal,
             faults: Kinds::new(),
+            at_ns: None,
             is_root_cause: false,
             follows_loss: false,
             waiver: finding.waived.then(Waiver::expected),
@@ -274,6 +281,13 @@ impl Violation {
             |it: &&str| it.replace(' ', "-").eq_ignore_ascii_case(&name.replace(' ', "-"));
         let loss = if self.follows_loss { symptoms::LOST_WRITE } else { symptoms::ANY };
         [symptoms::ANY, loss, &self.symptom(), anomaly, guarantee].iter().any(is_name)
+            || self.exit_symptom().as_deref().as_ref().is_some_and(is_name)
+    }
+
+    /// Returns the symptom of a crash that logged no fatal line, such as `crash-signal-11`.
+    pub(crate) fn exit_symptom(&self) -> Option<String> {
+        let exit = self.exit().filter(|_| self.fatal.is_empty())?;
+        Some(format!("{}-{}", symptoms::CRASH, exit.replace(' ', "-")))
     }
 
     /// Returns what is left of the violation's identity if no log line identifies it. One bug

@@ -20,6 +20,7 @@ use rashomon_harness::run::{
     nanoseconds,
 };
 use rashomon_harness::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
+use rashomon_harness::triage::Breach;
 use rashomon_nemesis::{Action, Node, Shutdown};
 use rashomon_stores::replica::{Admin, NodeId, Refusal, Replica, Request, RequestId, Status};
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
@@ -69,6 +70,8 @@ pub(super) struct Run<R: Replica, W> {
     /// The invariant checker, or `None` if invariants are not checked.
     checker: Option<W>,
     violation: Option<InvariantViolation>,
+    /// The first violation of each invariant.
+    breaches: Vec<Breach>,
     events: Vec<Event>,
     /// Cached node names.
     names: Vec<Arc<str>>,
@@ -147,6 +150,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             busy_rejections: 0,
             checker,
             violation: None,
+            breaches: Vec::new(),
             events: Vec::with_capacity(2 * scenario.operations.operations().len()),
             names: Vec::new(),
             requests: 0,
@@ -163,11 +167,15 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     /// Runs to completion. The run ends early if a node panics or cannot restart.
     ///
     /// With `checkpoints`, resumes from the latest usable checkpoint and may save a new one.
-    pub(super) fn run_to_end(mut self, checkpoints: Option<&mut Checkpoints>) -> Recorded {
-        let resumed =
-            checkpoints.map_or(Ok(()), |checkpoints| self.resume_from_checkpoint(checkpoints));
+    pub(super) fn run_to_end(mut self, mut checkpoints: Option<&mut Checkpoints>) -> Recorded {
+        let resumed = checkpoints
+            .as_deref_mut()
+            .map_or(Ok(()), |checkpoints| self.resume_from_checkpoint(checkpoints));
         let result = resumed.and_then(|()| self.run_phases());
         self.keep_first_violation(result);
+        if let Some(checkpoints) = checkpoints {
+            checkpoints.breaches = self.breaches;
+        }
         let mut sightings = self.checker.as_ref().map_or_else(Vec::new, W::sightings);
         sightings.extend(self.world.stats.coverage_counters());
         sightings.extend(self.run.orders());
@@ -288,6 +296,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             clients: self.clients.clone(),
             checker: self.checker.clone(),
             violation: self.violation.clone(),
+            breaches: self.breaches.clone(),
             events: self.events.clone(),
             names: self.names.clone(),
             baselines: self.baselines.clone(),
@@ -601,6 +610,10 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     fn keep_first_violation(&mut self, result: Result<(), InvariantViolation>) {
         if let Err(violation) = result {
             self.world.log(|| format!("invariant violated: {violation}"));
+            if self.breaches.iter().all(|breach| breach.invariant != violation.invariant) {
+                let (invariant, at_ns) = (violation.invariant.to_owned(), self.world.now());
+                self.breaches.push(Breach { invariant, at_ns });
+            }
             self.violation.get_or_insert(violation);
         }
     }

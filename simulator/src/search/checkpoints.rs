@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use rashomon_harness::run::nanoseconds;
 use rashomon_harness::script::Script;
+use rashomon_harness::triage::Breach;
 use rashomon_nemesis::Schedule;
 
 use crate::Scenario;
@@ -31,6 +32,10 @@ pub struct Checkpoints {
     pub base: Scenario,
     /// Number of events that runs skipped by resuming from a checkpoint.
     pub skipped: u64,
+    /// The invariants that the latest run violated, with the times that its output lacks.
+    pub(crate) breaches: Vec<Breach>,
+    /// Whether runs save checkpoints.
+    is_saving: bool,
     saved: VecDeque<Checkpoint>,
 }
 
@@ -45,7 +50,13 @@ struct Checkpoint {
 impl Checkpoints {
     /// Creates an empty set of checkpoints for scenarios that share a prefix with `base`.
     pub fn new(base: Scenario) -> Self {
-        Checkpoints { base, skipped: 0, saved: VecDeque::new() }
+        let (breaches, saved) = (Vec::new(), VecDeque::new());
+        Checkpoints { base, skipped: 0, breaches, is_saving: true, saved }
+    }
+
+    /// Creates a set that stays empty, for a single run whose [`Self::breaches`] are needed.
+    pub(crate) fn for_single_run(scenario: Scenario) -> Self {
+        Checkpoints { is_saving: false, ..Checkpoints::new(scenario) }
     }
 
     /// Returns the latest saved run from which `scenario` can resume.
@@ -64,7 +75,7 @@ impl Checkpoints {
     /// Returns the time at which `scenario` diverges from [`Self::base`], if that is after `now`.
     /// The run should save a checkpoint then.
     pub(crate) fn next_checkpoint_time(&self, scenario: &Scenario, now: u64) -> Option<u64> {
-        Some(divergence_time(&self.base, scenario)).filter(|at| *at > now)
+        self.is_saving.then(|| divergence_time(&self.base, scenario)).filter(|at| *at > now)
     }
 
     /// Saves `run` as a checkpoint, evicting the oldest one if necessary.

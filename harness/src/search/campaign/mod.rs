@@ -11,24 +11,40 @@
 //! | `log` | the files of a campaign |
 //! | `summary` | the verdict, and violations grouped by kind |
 //! | `triaged` | the summary with violations grouped by their evidence |
+//! | `tally` | the untested runs, and the runs' warnings |
+//! | `survey` | the kinds of violation in a range of simulated seeds, which has no log |
+//! | `entries_file` | the generated file of known issues |
+//! | `minimised` | the short form of one simulated run of each kind |
 //! | `trend` | changes since an earlier campaign |
 //!
 //! Violations are grouped by kind because 400 failures are often only three bugs. Each kind's rate
 //! has a confidence interval, which helps to decide whether a rare violation is fixed.
 
+mod entries_file;
 mod log;
+mod minimised;
 mod missing_shards;
 mod plan;
 mod summary;
+mod survey;
+mod tally;
 mod trend;
 mod triaged;
 
+#[doc(hidden)]
+pub use entries_file::{ENTRIES_FILE, update_entries_file};
 pub use log::{Loaded, Log, LogError};
+#[doc(hidden)]
+pub use minimised::{Minimised, MinimisedRun};
 pub use plan::{Part, Plan, Shard, ShardError, Slot};
 pub use summary::{Counts, Example, InconclusiveRuns, Kind, Row, Summary, runs_of, runs_of_shard};
+#[doc(hidden)]
+pub use survey::{Survey, SurveyedKind};
+#[doc(hidden)]
+pub use tally::{Tally, Warning};
 pub use trend::{Past, Trend};
 #[doc(hidden)]
-pub use triaged::{Identified, Minimised, Triaged, lines_of_shard};
+pub use triaged::{Identified, Triaged, lines_of_shard};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::campaign::*;

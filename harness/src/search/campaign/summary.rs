@@ -83,7 +83,7 @@ pub struct Example {
 }
 
 impl Example {
-    fn of(record: &Record) -> Self {
+    pub(super) fn of(record: &Record) -> Self {
         Example {
             workload: record.cell.workload.clone(),
             faults: record.cell.faults.clone(),
@@ -212,6 +212,7 @@ impl Summary {
         let verdict = runs.iter().map(counted).fold(best_possible, Ending::max);
         let without_evidence =
             Vec::from_iter(runs.values().map(|record| Run { record, evidence: None, needs: None }));
+        let groups = group_violations(&without_evidence, &cells);
         Summary {
             schema: Self::SCHEMA,
             verdict,
@@ -219,7 +220,7 @@ impl Summary {
             seeds: [plan.first, plan.last],
             planned: planned.iter().sum(),
             counts,
-            kinds: group_violations(&without_evidence, &cells).into_iter().map(|it| it.0).collect(),
+            kinds: groups.into_iter().map(|group| group.kind).collect(),
             doubts: group_inconclusive_runs(runs),
             cells,
             missing: Vec::new(),
@@ -287,9 +288,19 @@ fn records_by_slot<'a, T: Borrow<Record>>(plan: &Plan, lines: &'a [T]) -> BTreeM
     runs
 }
 
+/// One kind of violation, and the runs that have it.
+pub(super) struct KindRuns<'a> {
+    pub(super) kind: Kind,
+    pub(super) identity: Identity,
+    /// The run that is the kind's example.
+    pub(super) first: Run<'a>,
+    /// All runs of the kind, in order.
+    pub(super) runs: Vec<Run<'a>>,
+}
+
 /// Groups the violations of each store, and lists the most frequent kind first.
-pub(super) fn group_violations(runs: &[Run<'_>], cells: &[Row]) -> Vec<(Kind, Identity)> {
-    let mut systems: BTreeMap<String, Vec<Run<'_>>> = BTreeMap::new();
+pub(super) fn group_violations<'a>(runs: &[Run<'a>], cells: &[Row]) -> Vec<KindRuns<'a>> {
+    let mut systems: BTreeMap<String, Vec<Run<'a>>> = BTreeMap::new();
     runs.iter().for_each(|run| systems.entry(run.record.cell.system()).or_default().push(*run));
     let mut kinds = Vec::new();
     for (system, runs) in systems {
@@ -300,8 +311,8 @@ pub(super) fn group_violations(runs: &[Run<'_>], cells: &[Row]) -> Vec<(Kind, Id
             let why = first.evidence.and_then(|it| group.identity.why_in(it));
             let why = why.filter(|_| first.record.proof.is_empty()).unwrap_or(&first.record.why);
             // A hunt's reruns are evidence, but are not among its runs.
-            let is_rerun = |it: &Record| it.cell.is_hunt() && it.round > 0;
-            let counted = group.runs.iter().filter(|index| !is_rerun(runs[**index].record));
+            let members = Vec::from_iter(group.runs.iter().map(|index| runs[*index]));
+            let counted = members.iter().filter(|run| !run.record.is_rerun());
             let (violations, runs) =
                 (counted.count().max(1) as u64, conclusive_runs(cells, &system));
             let signature = first.record.kind.as_ref().unwrap_or(&group.identity.worst().signature);
@@ -314,12 +325,12 @@ pub(super) fn group_violations(runs: &[Run<'_>], cells: &[Row]) -> Vec<(Kind, Id
                 first: Example { why: why.to_owned(), ..Example::of(first.record) },
                 trend: None,
             };
-            kinds.push((kind, group.identity));
+            kinds.push(KindRuns { kind, identity: group.identity, first, runs: members });
         }
     }
     let order =
         |it: &Kind| (std::cmp::Reverse(it.violations), it.system.clone(), it.signature.clone());
-    kinds.sort_by_cached_key(|(kind, _)| order(kind));
+    kinds.sort_by_cached_key(|group| order(&group.kind));
     kinds
 }
 

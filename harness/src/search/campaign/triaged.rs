@@ -1,28 +1,43 @@
 //! A campaign's summary with its violations grouped by their evidence. [`Summary`] alone sees only
 //! each run's [`Record`](super::Record), and cannot gain fields.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use super::Ending;
+use super::minimised::{Minimised, MinimisedRun, run_to_minimise, with_needs};
 use super::plan::{Plan, Shard};
-use super::summary::{Summary, group_violations, shard_records_by_slot};
-use crate::search::triage::{Identity, KnownIssues, Leftovers, Line, Run, Severity};
+use super::summary::{KindRuns, Summary, group_violations, shard_records_by_slot};
+use super::{Cell, Ending, Record, Tally};
+use crate::search::triage::{
+    Association, ComparedKind, Identity, KnownIssues, Leftovers, Line, Run, Severity, associate,
+};
 
-/// The short form of a simulated run that still shows the run's kind of violation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Minimised {
-    /// The short schedule, one step or environment fault per line. Empty if none is needed.
-    pub steps: Vec<String>,
-    /// The kinds of fault that remain, named as in a run's evidence.
-    pub needs: BTreeSet<String>,
-    /// The number of operations that remain.
-    pub operations: usize,
-    /// Whether minimising ended because no fault could be removed, and not for lack of budget.
-    pub is_minimal: bool,
-    /// The command that replays the short scenario.
-    pub command: String,
+/// Returns the associations of each of `groups`, which are the kinds of violation in `runs`.
+fn associations_of(
+    groups: &[KindRuns<'_>],
+    runs: &[Run<'_>],
+    minimised: &[MinimisedRun],
+) -> Vec<Vec<Association>> {
+    fn slot(record: &Record) -> (u64, u32, &Cell) {
+        (record.seed, record.round, &record.cell)
+    }
+    let indices = BTreeMap::from_iter(runs.iter().map(|run| slot(run.record)).zip(0..));
+    let members_of = |group: &KindRuns<'_>| {
+        Vec::from_iter(group.runs.iter().map(|run| indices[&slot(run.record)]))
+    };
+    let members: Vec<Vec<usize>> = groups.iter().map(members_of).collect();
+    let kinds = groups.iter().zip(&members).map(|(group, members)| {
+        let short = MinimisedRun::of_kind(group, minimised).map(|result| &result.minimised);
+        // A hunt minimises its runs by itself.
+        let of_hunt = || group.runs.iter().find_map(|run| run.needs);
+        ComparedKind {
+            runs: members,
+            remaining: short.map(|short| &short.needs).or_else(of_hunt),
+            is_minimal: short.is_some_and(|short| short.is_minimal),
+        }
+    });
+    associate(runs, &[], &Vec::from_iter(kinds))
 }
 
 /// What identifies one kind of violation.
@@ -38,9 +53,14 @@ pub struct Identified {
     pub faults: BTreeSet<String>,
     /// An entry for a file of known issues that matches these violations, as TOML.
     pub known_issue: String,
-    /// The short form of the first violation, if a simulated campaign minimised it.
+    /// The short form of one of the violations, if a simulated campaign minimised it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub minimised: Option<Minimised>,
+    /// The faults, workloads and settings with which the violation is more frequent.
+    pub associations: Vec<Association>,
+    /// The cell and the seed of the run that a simulated campaign minimises.
+    #[serde(skip)]
+    pub to_minimise: (Cell, u64),
     #[serde(skip)]
     identity: Identity,
 }
@@ -57,43 +77,76 @@ pub struct Triaged {
     /// What did not affect the verdict.
     #[serde(flatten)]
     pub leftovers: Leftovers,
+    /// The untested runs, and the runs' warnings.
+    #[serde(flatten)]
+    pub tally: Tally,
 }
 
 impl Triaged {
     /// Regroups the violations in `summary` by the evidence of its `runs`.
-    pub fn of(mut summary: Summary, runs: &[Run<'_>], known: &KnownIssues) -> Self {
-        let describe = |identity: Identity| Identified {
-            title: identity.title(None),
-            severity: identity.severity(),
-            evidence: identity.lines().to_vec(),
-            faults: identity.common_faults(),
-            known_issue: identity.known_issue(),
-            minimised: None,
-            identity,
+    pub fn of(summary: Summary, runs: &[Run<'_>], known: &KnownIssues) -> Self {
+        Self::with_minimised(summary, runs, known, &[])
+    }
+
+    /// Like [`of`](Self::of), but also uses the results of minimising some of the `runs`.
+    pub fn with_minimised(
+        mut summary: Summary,
+        runs: &[Run<'_>],
+        known: &KnownIssues,
+        minimised: &[MinimisedRun],
+    ) -> Self {
+        let runs = &with_needs(runs, &summary, minimised)[..];
+        let describe = |(group, associations): (KindRuns<'_>, _)| {
+            let result = MinimisedRun::of_kind(&group, minimised);
+            let Record { cell, seed, .. } = run_to_minimise(&group).record;
+            let KindRuns { kind, identity, .. } = group;
+            let identified = Identified {
+                title: identity.title(None),
+                severity: identity.severity(),
+                evidence: identity.lines().to_vec(),
+                faults: identity.preceding_faults(),
+                known_issue: identity.known_issue(),
+                minimised: result.map(|result| result.minimised.clone()),
+                associations,
+                to_minimise: (cell.clone(), *seed),
+                identity,
+            };
+            (kind, identified)
         };
-        let groups = group_violations(runs, &summary.cells).into_iter();
+        let groups = group_violations(runs, &summary.cells);
+        let associations = associations_of(&groups, runs, minimised);
         let findings;
-        (summary.kinds, findings) = groups.map(|(kind, it)| (kind, describe(it))).unzip();
+        (summary.kinds, findings) = groups.into_iter().zip(associations).map(describe).unzip();
         // A hunt's reruns are not among its runs, but their violations count.
         if !summary.kinds.is_empty() {
             summary.verdict = Ending::Violation;
         }
-        Triaged { summary, findings, leftovers: Leftovers::of(runs, known) }
+        Triaged { summary, findings, leftovers: Leftovers::of(runs, known), tally: Tally::of(runs) }
     }
 
     /// Marks each kind of violation as new, ongoing or gone since the campaign `before`.
     #[must_use]
     pub fn against(self, before: &Triaged) -> Self {
-        let Triaged { summary, findings, leftovers } = self;
+        let Triaged { summary, findings, leftovers, tally } = self;
         let is_same =
             |now: usize, old: usize| findings[now].identity.is_same(&before.findings[old].identity);
-        Triaged { summary: summary.against_by(&before.summary, is_same), findings, leftovers }
+        Triaged {
+            summary: summary.against_by(&before.summary, is_same),
+            findings,
+            leftovers,
+            tally,
+        }
     }
 }
 
 impl From<&Summary> for Triaged {
     fn from(summary: &Summary) -> Self {
-        Triaged { summary: summary.clone(), findings: Vec::new(), leftovers: Leftovers::default() }
+        Triaged {
+            summary: summary.clone(),
+            findings: Vec::new(),
+            leftovers: Leftovers::default(),
+            tally: Tally::default(),
+        }
     }
 }
 

@@ -12,6 +12,7 @@ use super::groups::Run;
 use super::measures::Measures;
 use super::node_logs::{self, Ordinary};
 use super::record::{Ending, Record};
+use super::simulation::Simulation;
 use crate::guarantees::LINEARIZABLE;
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::signature::Signature;
@@ -60,6 +61,9 @@ pub struct Evidence {
     /// For a run without a violation, the lines that look fatal.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) fatal_lines: Vec<String>,
+    /// What the simulator saw, if a campaign simulated the run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) simulation: Option<Simulation>,
     /// The run's availability, latency, faults and warnings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) measures: Option<Measures>,

@@ -4,6 +4,8 @@
 //! 1. the message and top frame of a crash, or the name of an internal invariant;
 //! 2. a log template that occurs in failing runs and in no valid run;
 //! 3. the violated guarantee, together with the kinds of fault that the violation needs.
+//!
+//! The findings of simulated runs are then joined if they are related; see `related`.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -13,8 +15,8 @@ use rashomon_checker::verdict::FindingKind;
 
 use super::evidence::Evidence;
 use super::identity::{Basis, Identity};
-use super::node_logs;
-use super::record::{Ending, Record};
+use super::record::{Cell, Ending, Record};
+use super::{node_logs, related};
 use crate::guarantees::LINEARIZABLE;
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::violation::{Severity, Violation, is_part_of};
@@ -53,6 +55,7 @@ pub(super) struct Failure<'a> {
     index: usize,
     /// The index of the first run with the same cell and seed, which this one repeats.
     pub(super) origin: usize,
+    pub(super) cell: &'a Cell,
     pub(super) evidence: Cow<'a, Evidence>,
     pub(super) needs: Option<&'a Kinds>,
 }
@@ -81,7 +84,13 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
         let evidence = run.evidence.map_or_else(without, Cow::Borrowed);
         let counts = run.record.ending == Ending::Violation && evidence.counted().next().is_some();
         let origin = *origins.entry((&run.record.cell, run.record.seed)).or_insert(index);
-        counts.then_some(Failure { index, origin, evidence, needs: run.needs })
+        counts.then_some(Failure {
+            index,
+            origin,
+            cell: &run.record.cell,
+            evidence,
+            needs: run.needs,
+        })
     });
     let failures = separate_anomalies_from_crashes(failures.collect());
     let (mut keyed, mut rest) = (BTreeMap::<Basis, Vec<&Failure<'_>>>::new(), Vec::new());
@@ -131,7 +140,11 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
         let worst = members.iter().filter(|it| it.evidence.counted().any(is_worst));
         Group { worst_runs: worst.map(|it| it.index).collect(), identity, runs }
     };
-    let mut groups: Vec<Group> = keyed.into_iter().chain(clusters).map(group).collect();
+    let mut findings = Vec::from_iter(keyed.into_iter().chain(clusters));
+    if failures.iter().any(|failure| failure.evidence.simulation.is_some()) {
+        findings = related::join(findings);
+    }
+    let mut groups: Vec<Group> = findings.into_iter().map(group).collect();
     rashomon_checker::sort::by(&mut groups, |group| {
         (Reverse(group.identity.severity()), group.runs[0])
     });

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_checker::verdict::FindingKind;
 
+use super::entry::Occurrences;
 use super::evidence::Evidence;
 use super::groups::Failure;
-use super::known::KnownIssue;
+use super::known::EntryText;
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::signature::Signature;
 use crate::judge::violation::{Severity, Violation, crash_key, is_part_of, symptoms};
@@ -40,10 +41,15 @@ pub struct Identity {
     lines: Vec<String>,
     /// The sets of faults with which the violation has occurred.
     sufficient: BTreeSet<Kinds>,
+    /// The sets of faults that preceded the violation in the runs as they were.
+    preceding: BTreeSet<Kinds>,
     /// The kinds of fault that minimising showed to be needed.
     needs: Option<Kinds>,
-    /// For each symptom and way of exiting, the sets of faults with which it has occurred.
-    conditions: BTreeMap<(String, Option<String>), BTreeSet<Kinds>>,
+    /// The internal invariants that the runs violated first.
+    invariants: BTreeSet<String>,
+    /// Whether every run violated one of them.
+    needs_invariant: bool,
+    occurrences: Occurrences,
     /// Whether `lines` may have nothing to do with the bug. One run and its reruns have many lines
     /// in common.
     has_doubtful_line: bool,
@@ -61,11 +67,16 @@ impl Identity {
             _ => Vec::new(),
         };
         let mut lacks_frames = false;
-        let mut conditions: BTreeMap<_, BTreeSet<Kinds>> = BTreeMap::new();
+        let causes =
+            Vec::from_iter(members.iter().filter_map(|member| member.evidence.root_cause()));
+        let invariants = causes.iter().map(|cause| cause.signature.cause.clone()).collect();
+        let needs_invariant = causes.len() == members.len();
+        let mut occurrences = Occurrences::default();
         for (member, violation) in
             members.iter().flat_map(|it| it.evidence.counted().map(move |one| (it, one)))
         {
             match (&basis, violation.key()) {
+                _ if violation.is_root_cause => {}
                 (Basis::Key(own), Some(key)) if !is_part_of(&key, own) => continue,
                 (_, Some(_)) if lines.len() < violation.fatal.len() => {
                     lines.clone_from(&violation.fatal);
@@ -73,17 +84,7 @@ impl Identity {
                 _ => {}
             }
             lacks_frames |= violation.fatal.len() == 1;
-            // An entry for lost writes also matches their consequences, if it has their faults.
-            let is_covered = violation.follows_loss
-                && member.worst().symptom() == symptoms::LOST_WRITE
-                && member.faults().is_subset(&violation.faults);
-            let name = match is_covered {
-                true => symptoms::LOST_WRITE.to_owned(),
-                false => violation.symptom(),
-            };
-            let exit = violation.exit().filter(|_| violation.fatal.is_empty()).map(str::to_owned);
-            let faults = member.needs.into_iter().chain([&violation.faults]).cloned();
-            conditions.entry((name, exit)).or_default().extend(faults);
+            occurrences.add(member, violation, needs_invariant);
             symptoms.entry(&violation.signature).or_insert_with(|| (violation.clone(), 0)).1 += 1;
         }
         let mut symptoms = Vec::from_iter(symptoms.into_values());
@@ -101,10 +102,13 @@ impl Identity {
         Identity {
             basis,
             symptoms,
-            conditions,
+            invariants,
+            needs_invariant,
+            occurrences,
             guarantees: members.iter().flat_map(|it| it.guarantees()).collect(),
             lines,
             sufficient: members.iter().map(|it| it.faults().clone()).collect(),
+            preceding: members.iter().map(|member| member.worst().faults.clone()).collect(),
             needs: members.iter().filter_map(|it| it.needs).min_by_key(|it| it.len()).cloned(),
             has_doubtful_line,
             lacks_frames,
@@ -116,6 +120,12 @@ impl Identity {
 
     pub(crate) fn worst(&self) -> &Violation {
         &self.symptoms[0].0
+    }
+
+    /// Returns the violation that the title names, and that minimising must preserve.
+    pub(crate) fn subject(&self) -> &Signature {
+        let mut symptoms = self.symptoms.iter().map(|(violation, _)| violation);
+        &symptoms.find(|violation| violation.is_root_cause).unwrap_or(self.worst()).signature
     }
 
     /// Returns the harm done by the worst symptom.
@@ -136,8 +146,10 @@ impl Identity {
     /// Describes the finding's worst violation in the run with `evidence`.
     pub(crate) fn why_in<'a>(&self, evidence: &'a Evidence) -> Option<&'a str> {
         let is_own = |it: &&Violation| {
-            it.key()
-                .is_none_or(|key| matches!(&self.basis, Basis::Key(own) if is_part_of(&key, own)))
+            it.is_root_cause
+                || it.key().is_none_or(
+                    |key| matches!(&self.basis, Basis::Key(own) if is_part_of(&key, own)),
+                )
         };
         let own = evidence.counted().filter(is_own);
         own.min_by_key(|it| it.signature != self.worst().signature).map(|it| &*it.why)
@@ -160,11 +172,22 @@ impl Identity {
         fault_kinds::common(&self.sufficient)
     }
 
+    /// Like [`common_faults`](Self::common_faults), but includes those that minimising removed.
+    pub(crate) fn preceding_faults(&self) -> Kinds {
+        fault_kinds::common(&self.preceding)
+    }
+
     /// Returns the symptom, the faults that it was shown to need, and the identifying log line.
     /// `point` is a crash point that was shown to be needed.
     pub fn title(&self, point: Option<&str>) -> String {
         let worst = self.worst();
+        let has_invariant = !self.invariants.is_empty() && matches!(self.basis, Basis::Key(_));
         let mut title = match (&*worst.symptom(), worst.severity) {
+            // Minimising preserves the invariant's violation, but not what clients then see.
+            _ if has_invariant => {
+                let names = Vec::from_iter(self.invariants.iter().map(String::as_str));
+                Signature::invariant(&names.join(" or ")).to_string()
+            }
             (symptoms::LOST_WRITE, _) => "lost writes".to_owned(),
             (symptoms::NOT_RECOVERED, _) => "no recovery".to_owned(),
             (symptoms::CRASH, _) => "crash".to_owned(),
@@ -204,6 +227,9 @@ impl Identity {
         match (&self.basis, &other.basis) {
             (Basis::Signature(one), _) => other.symptoms().iter().any(|it| it.0 == *one),
             (_, Basis::Signature(_)) => other.is_same(self),
+            (Basis::Key(_), Basis::Key(_)) if !self.invariants.is_disjoint(&other.invariants) => {
+                true
+            }
             (Basis::Key(one), Basis::Key(other)) => {
                 let [one, other] = [one, other].map(|it| stable(it));
                 is_part_of(&one, &other) || is_part_of(&other, &one)
@@ -241,38 +267,29 @@ impl Identity {
         }
     }
 
-    /// Returns entries for a file of known issues that match every run of the finding, and little
-    /// else. Usually one entry is enough.
+    /// Returns one entry for a file of known issues that matches every run of the finding, and
+    /// little else.
     pub fn known_issue(&self) -> String {
-        let patterns = self
-            .lines
-            .iter()
-            .take(if self.lacks_frames { 1 } else { 2 })
-            .map(|line| templates::pattern(line));
-        let patterns =
-            Vec::from_iter(patterns.filter(|it| !it.is_empty() && !self.has_doubtful_line));
-        let mut entries: BTreeMap<(Vec<String>, Kinds), Vec<String>> = BTreeMap::new();
-        for ((symptom, exit), sets) in &self.conditions {
-            let log = exit.as_ref().map_or(patterns.clone(), |exit| vec![format!(r"{exit}\b")]);
-            let common = fault_kinds::common(sets);
-            let is_minimal = |set: &&Kinds| !sets.iter().any(|it| it != *set && it.is_subset(set));
-            // Without a log line, any fault that was not ruled out may be needed.
-            let alternatives = match exit.is_none() && !patterns.is_empty() {
-                true if self.needs.is_none() => vec![Kinds::new()],
-                false if common.is_empty() => sets.iter().filter(is_minimal).cloned().collect(),
-                _ => vec![common],
-            };
-            for faults in alternatives {
-                entries.entry((log.clone(), faults)).or_default().push(symptom.clone());
-            }
-        }
+        let lines = self.lines.iter().take(if self.lacks_frames { 1 } else { 2 });
+        let patterns = lines.map(|line| templates::pattern(line));
+        let log =
+            Vec::from_iter(patterns.filter(|text| !text.is_empty() && !self.has_doubtful_line));
+        let is_identified = !log.is_empty() || self.needs_invariant;
+        let invariants = self.invariants.iter().filter(|_| self.needs_invariant);
         let is_path = |it: &&String| it.starts_with("program=") || it.starts_with("config=");
-        let settings = Vec::from_iter(self.settings.iter().filter(|it| !is_path(it)).cloned());
-        let entry = |((log, faults), symptoms): ((_, Kinds), _)| {
-            let conditions = [symptoms, log, Vec::from_iter(faults), settings.clone()];
-            KnownIssue::entry(&self.title(None), &self.store, conditions)
+        let entry = EntryText {
+            name: &self.title(None),
+            store: &self.store,
+            symptoms: self.occurrences.symptoms(),
+            invariants: invariants.map(|name| name.replace(' ', "-")).collect(),
+            log,
+            faults: match is_identified {
+                true => Vec::new(),
+                false => self.occurrences.faults(self.needs.is_some()),
+            },
+            settings: self.settings.iter().filter(|it| !is_path(it)).cloned().collect(),
         };
-        entries.into_iter().map(entry).collect()
+        entry.to_string()
     }
 }
 

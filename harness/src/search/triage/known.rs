@@ -2,10 +2,11 @@
 //! file, and the built-in databases declare theirs as [caveats](crate::judge::Caveat).
 
 use std::collections::BTreeSet;
-use std::fmt::Write;
+use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use rashomon_checker::verdict::FindingKind;
 use regex::Regex;
 use serde::Deserialize;
 use toml::Spanned;
@@ -20,17 +21,22 @@ use crate::logs::fatal::is_fatal_line;
 use crate::run::run_dir::RunDir;
 use crate::text::text_file;
 
+/// Separates the kinds of fault of which a condition requires one, as in `kill or pause`.
+pub(super) const ALTERNATIVE: &str = " or ";
+
 /// A known issue. A violation matches if it meets every condition.
 #[derive(Clone, Debug, Default)]
-pub(super) struct KnownIssue {
+struct KnownIssue {
     name: String,
     link: String,
     /// The violation has one of these symptoms.
     symptoms: Vec<String>,
+    /// Unless this is empty, the run violated one of these invariants.
+    invariants: Vec<String>,
     /// Each pattern matches a log line.
     log: Vec<Regex>,
-    /// Each of these kinds of fault took effect before the violation.
-    faults: Vec<String>,
+    /// One kind of fault from each of these lists took effect before the violation.
+    faults: Vec<Vec<String>>,
     store: Option<String>,
     settings: Kinds,
 }
@@ -40,18 +46,26 @@ impl KnownIssue {
     fn matches(&self, violation: &Violation, evidence: &Evidence, run: Option<&RunDir>) -> bool {
         // In a run with several crashes, the logs do not say which line belongs to which.
         let is_crash = |it: &&Violation| it.severity == Severity::Crash || !it.fatal.is_empty();
+        // A crash that is listed by its exit has no line of its own.
+        let is_listed = violation.exit_symptom().is_some_and(|name| self.symptoms.contains(&name));
+        let needs_own_line = is_crash(&violation) && !is_listed;
         let is_one_of_several =
-            is_crash(&violation) && evidence.violations.iter().filter(is_crash).count() > 1;
+            needs_own_line && evidence.violations.iter().filter(is_crash).count() > 1;
         let is_logged = |pattern: &Regex| {
             let fatal = evidence.violations.iter().flat_map(|it| &it.fatal);
             let stored = fatal.chain(evidence.lines.iter().map(|(_, line)| line)).cloned();
             let mut lines = stored.chain(run.into_iter().flat_map(node_logs::all_lines));
             // A fatal line that is not the crash's own is from a failure that a node survived.
-            let counts = |line: &str| !is_crash(&violation) || !is_fatal_line(line);
+            let counts = |line: &str| !needs_own_line || !is_fatal_line(line);
             violation.fatal.iter().chain([&violation.why]).any(|line| pattern.is_match(line))
                 || !is_one_of_several && lines.any(|line| pattern.is_match(&line) && counts(&line))
         };
+        let is_invariant = |other: &Violation| {
+            other.kind == FindingKind::Invariant
+                && self.invariants.iter().any(|name| other.is_named(name))
+        };
         self.symptoms.iter().any(|name| violation.is_named(name))
+            && (self.invariants.is_empty() || evidence.violations.iter().any(is_invariant))
             && self.can_occur(&evidence.store, &(&violation.faults | &evidence.events))
             && self.log.iter().all(is_logged)
     }
@@ -60,23 +74,38 @@ impl KnownIssue {
     fn can_occur(&self, store: &str, faults: &Kinds) -> bool {
         self.store.as_ref().is_none_or(|it| evidence::store_name(it) == evidence::store_name(store))
             && self.settings.is_subset(&evidence::settings(store))
-            && self.faults.iter().all(|kind| fault_kinds::contains(faults, kind))
+            && self.faults.iter().all(|alternatives| {
+                alternatives.iter().any(|kind| fault_kinds::contains(faults, kind))
+            })
     }
+}
 
-    /// Formats an entry of a file of known issues. `conditions` are its symptoms, log patterns,
-    /// faults and settings. Empty ones are omitted.
-    pub(super) fn entry(name: &str, store: &str, conditions: [Vec<String>; 4]) -> String {
-        let [name, store] = [name, store].map(toml::Value::from);
-        let mut text = format!("[[issue]]\nname = {name}\nlink = \"\"\nstore = {store}\n");
-        for (key, values) in ["symptom", "log", "faults", "settings"]
-            .into_iter()
-            .zip(conditions)
-            .filter(|(_, values)| !values.is_empty())
-        {
-            // Writing to a string cannot fail.
-            let _ = writeln!(text, "{key} = {}", toml::Value::from(values));
+/// An entry to be written to a file of known issues. Empty conditions are omitted.
+pub(super) struct EntryText<'a> {
+    pub(super) name: &'a str,
+    pub(super) store: &'a str,
+    pub(super) symptoms: Vec<String>,
+    pub(super) invariants: Vec<String>,
+    pub(super) log: Vec<String>,
+    pub(super) faults: Vec<String>,
+    pub(super) settings: Vec<String>,
+}
+
+impl fmt::Display for EntryText<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [name, store] = [self.name, self.store].map(toml::Value::from);
+        writeln!(f, "[[issue]]\nname = {name}\nlink = \"\"\nstore = {store}")?;
+        let conditions = [
+            ("symptom", &self.symptoms),
+            ("invariant", &self.invariants),
+            ("log", &self.log),
+            ("faults", &self.faults),
+            ("settings", &self.settings),
+        ];
+        for (key, values) in conditions.into_iter().filter(|(_, values)| !values.is_empty()) {
+            writeln!(f, "{key} = {}", toml::Value::from(values.clone()))?;
         }
-        text
+        Ok(())
     }
 }
 
@@ -96,6 +125,7 @@ struct Entry {
     store: Option<Spanned<String>>,
     #[serde(alias = "symptoms")]
     symptom: Spanned<Texts>,
+    invariant: Option<Spanned<Texts>>,
     log: Option<Spanned<Texts>>,
     faults: Option<Spanned<Texts>>,
     settings: Option<Spanned<Texts>>,
@@ -157,12 +187,14 @@ impl Entry {
                 format!("{text:?} is not a regular expression: {reason}")
             })
         })?;
-        let faults = convert_each(self.faults, |name| match fault_kinds::is_name(&name) {
-            true => Ok(name),
-            false => {
-                let names = Vec::from_iter(fault_kinds::names()).join(", ");
-                Err(format!("unknown fault {name:?}; expected {names}, admin NAME or inject NAME"))
-            }
+        let invariants = convert_each(self.invariant, Ok)?;
+        let faults = convert_each(self.faults, |text| {
+            let alternatives = Vec::from_iter(text.split(ALTERNATIVE).map(str::to_owned));
+            let Some(name) = alternatives.iter().find(|name| !fault_kinds::is_name(name)) else {
+                return Ok(alternatives);
+            };
+            let names = Vec::from_iter(fault_kinds::names()).join(", ");
+            Err(format!("unknown fault {name:?}; expected {names}, admin NAME or inject NAME"))
         })?;
         let settings = convert_each(self.settings, |text| match text.contains('=') {
             true => Ok(evidence::settings(&format!(":{text}"))),
@@ -170,7 +202,7 @@ impl Entry {
         })?;
         let (name, store) = (self.name.into_inner(), self.store.map(Spanned::into_inner));
         let settings = settings.into_iter().flatten().collect();
-        Ok(KnownIssue { name, link: self.link, symptoms, log, faults, store, settings })
+        Ok(KnownIssue { name, link: self.link, symptoms, invariants, log, faults, store, settings })
     }
 }
 

@@ -10,10 +10,16 @@
 //! | `evidence` | what is kept of one run, and the verdict that its waivers leave |
 //! | `measures` | the availability, latency, faults and warnings of one run |
 //! | `groups` | groups runs into findings |
+//! | `simulation` | what only a simulated run shows, and what a shorter run must repeat |
+//! | `related` | joins the findings of simulated runs that show one bug |
 //! | `identity` | what identifies a finding, and its title |
+//! | `entry` | the entry that makes a finding a known issue |
+//! | `associations` | the faults, workloads and settings with which a finding is more frequent |
 //! | `known` | files of known issues |
 //! | `waived` | lists what did not affect the verdict |
 
+mod associations;
+mod entry;
 mod evidence;
 mod groups;
 mod identity;
@@ -21,16 +27,21 @@ mod known;
 mod measures;
 mod node_logs;
 pub(crate) mod record;
+mod related;
+mod simulation;
 #[cfg(test)]
 pub(crate) mod tests;
 mod waived;
 
+pub use associations::{Association, Factor, Share};
+pub(crate) use associations::{ComparedKind, associate};
 pub use evidence::{Evidence, Line};
 pub use groups::{Group, Run, group};
 pub use identity::Identity;
 pub use known::KnownIssues;
 pub use measures::{FaultCount, Measures};
 pub use node_logs::{LogWatch, Ordinary};
+pub use simulation::{Breach, Simulation};
 pub use waived::{FatalLine, Leftovers, WaivedFinding};
 
 pub use crate::judge::violation::Severity;

@@ -56,7 +56,7 @@ pub(crate) fn violation(name: &str) -> Violation {
     }
 }
 
-fn kinds(names: &str) -> Kinds {
+pub(super) fn kinds(names: &str) -> Kinds {
     names.split_whitespace().map(str::to_owned).collect()
 }
 
@@ -71,6 +71,20 @@ pub(crate) fn run(seed: u64, violations: &[&str], faults: &str) -> Line {
     Line { record, evidence: Some(evidence) }
 }
 
+/// Returns a simulated run that violated the `invariants` one second apart, and then `violations`.
+pub(super) fn simulated(seed: u64, invariants: &[&str], violations: &[&str], faults: &str) -> Line {
+    let Line { mut record, evidence } = run(seed, violations, faults);
+    let mut evidence = evidence.unwrap();
+    let breach = |(second, name): (u64, &&str)| Breach {
+        invariant: (*name).to_owned(),
+        at_ns: second * 1_000_000_000,
+    };
+    let breaches = (1..).zip(invariants).map(breach).collect();
+    evidence.add_simulation(Simulation { work: 1, breaches }, &Measures::default(), "");
+    evidence.update(&mut record);
+    Line { record, evidence: Some(evidence) }
+}
+
 /// Returns `line` with the evidence of a node that logged `log`.
 fn logging(mut line: Line, log: &str) -> Line {
     let directory = tempfile::tempdir().unwrap();
@@ -81,7 +95,7 @@ fn logging(mut line: Line, log: &str) -> Line {
     line
 }
 
-fn groups(lines: &[Line]) -> Vec<Group> {
+pub(super) fn groups(lines: &[Line]) -> Vec<Group> {
     group(&Vec::from_iter(lines.iter().map(Line::as_run)))
 }
 
@@ -96,7 +110,7 @@ fn fault_sets() -> impl Iterator<Item = String> {
     (0..8).map(move |bits| Vec::from_iter(subset(bits)).join(" "))
 }
 
-fn waived(known: &str, mut line: Line) -> Line {
+pub(super) fn waived(known: &str, mut line: Line) -> Line {
     KnownIssues::parse(known).expect(known).waive(&mut line, &[]);
     line
 }
@@ -435,6 +449,8 @@ fn a_mistake_in_a_file_of_known_issues_names_its_line() {
         ("[[issue]]\nname = 'a'\nsymptom = 3", 3, "a string or an array"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nfault = 'kill'", 4, "unknown field `fault`"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nfaults = 'kil'", 4, "kill"),
+        ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nfaults = 'kill or paus'", 4, "\"paus\""),
+        ("[[issue]]\nname = 'a'\nsymptom = 'crash'\ninvariant = ''", 4, "empty string"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nlog = '('", 4, "not a regular expression"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nlog = ''", 4, "empty string"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nsettings = 'w'", 4, "NAME=VALUE"),

@@ -1,0 +1,99 @@
+//! The results of minimising simulated runs, and the choice of one run for each kind of violation.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::summary::{KindRuns, Summary, group_violations};
+use super::{Cell, Signature};
+use crate::search::triage::{Evidence, Run};
+
+/// The short form of a simulated run that still shows the run's kind of violation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Minimised {
+    /// The short schedule, one step or environment fault per line. Empty if none is needed.
+    pub steps: Vec<String>,
+    /// The kinds of fault that remain, named as in a run's evidence.
+    pub needs: BTreeSet<String>,
+    /// The number of operations that remain.
+    pub operations: usize,
+    /// Whether minimising ended because no fault could be removed, and not for lack of budget.
+    pub is_minimal: bool,
+    /// The command that replays the short scenario.
+    pub command: String,
+}
+
+/// Minimising that ran out of budget has shown which faults matter if at most this many kinds remain.
+const NEEDS_MAX: usize = 2;
+/// Violations in the same period of this length are equally cheap to minimise.
+const SIMILAR_TIME_NS: u64 = 2_000_000_000;
+
+/// The stored result of minimising one run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MinimisedRun {
+    /// The store, workload and faults of the run.
+    #[serde(flatten)]
+    pub cell: Cell,
+    /// The run's seed.
+    pub seed: u64,
+    /// The violation that was preserved. Known issues can leave a run with another one.
+    pub violation: Signature,
+    /// The short form of the run.
+    #[serde(flatten)]
+    pub minimised: Minimised,
+}
+
+impl MinimisedRun {
+    /// Returns whether this is the short form of `run`.
+    fn is_of(&self, run: &Run<'_>) -> bool {
+        let violation = run.evidence.and_then(Evidence::identifying_signature);
+        (self.seed, &self.cell) == (run.record.seed, &run.record.cell)
+            && violation == Some(&self.violation)
+    }
+
+    /// Returns the result for the run of `group` that is the best to minimise, of those that have one.
+    pub(super) fn of_kind<'a>(group: &KindRuns<'_>, all: &'a [Self]) -> Option<&'a Self> {
+        let with_result = |run: &Run<'_>| {
+            let result = all.iter().find(|result| result.is_of(run))?;
+            Some((unsuitability(run, group), result))
+        };
+        let results = group.runs.iter().filter_map(with_result);
+        results.min_by_key(|(unsuitability, _)| *unsuitability).map(|(_, result)| result)
+    }
+}
+
+/// Returns the first run of `group`, unless a later one has its violation much sooner. Every fault
+/// before the violation costs runs to remove, and each of these runs lasts until the violation.
+pub(super) fn run_to_minimise<'a>(group: &KindRuns<'a>) -> Run<'a> {
+    group.runs.iter().copied().min_by_key(|run| unsuitability(run, group)).unwrap_or(group.first)
+}
+
+/// Returns a key that is least for the runs of `group` that are the best to minimise.
+fn unsuitability(run: &Run<'_>, group: &KindRuns<'_>) -> impl Ord + Copy + use<> {
+    let violation = run.evidence.and_then(Evidence::identifying_signature);
+    let has_other_violation = violation != Some(group.identity.subject());
+    let at_ns = run.evidence.and_then(Evidence::time_of_violation).unwrap_or(u64::MAX);
+    let is_example = std::ptr::eq(run.record, group.first.record);
+    (has_other_violation, at_ns / SIMILAR_TIME_NS, !is_example)
+}
+
+/// Returns `runs` with the needs of one minimised run for each kind of violation.
+pub(super) fn with_needs<'a>(
+    runs: &[Run<'a>],
+    summary: &Summary,
+    minimised: &'a [MinimisedRun],
+) -> Vec<Run<'a>> {
+    if minimised.is_empty() {
+        return runs.to_vec();
+    }
+    let groups = group_violations(runs, &summary.cells);
+    let mut chosen =
+        Vec::from_iter(groups.iter().filter_map(|group| MinimisedRun::of_kind(group, minimised)));
+    chosen
+        .retain(|result| result.minimised.is_minimal || result.minimised.needs.len() <= NEEDS_MAX);
+    let add_needs = |run: &Run<'a>| match chosen.iter().find(|result| result.is_of(run)) {
+        Some(&result) => Run { needs: Some(&result.minimised.needs), ..*run },
+        None => *run,
+    };
+    runs.iter().map(add_needs).collect()
+}

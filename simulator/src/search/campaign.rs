@@ -1,0 +1,45 @@
+//! Simulates the runs of a [campaign](rashomon_harness::campaign), which keeps evidence of each.
+
+use rashomon_checker::history::History;
+use rashomon_harness::triage::{Breach, Evidence, Measures, Simulation};
+
+use super::checkpoints::Checkpoints;
+use crate::system::{Simulated, Stores};
+use crate::verdict::{CheckedRun, SeedError, check_recorded};
+use crate::{Scenario, Settings};
+
+/// Recording and checking one event of a history costs about as much as simulating this many.
+const HISTORY_EVENT_WORK: u64 = 8;
+
+/// Runs `seed` like [`run_seed`](crate::verdict::run_seed), and also returns the run's evidence.
+///
+/// # Errors
+/// If the seed cannot be simulated or checked.
+pub fn simulate(settings: &Settings, seed: u64) -> Result<(CheckedRun, Evidence), SeedError> {
+    let mut checkpoints = Checkpoints::for_single_run(Scenario::generate(seed, settings));
+    let scenario = checkpoints.base.clone();
+    let recorded = Stores.resume(&scenario, &mut checkpoints);
+    let mut run = check_recorded(&Stores, scenario, recorded)?;
+    run.judged.results.reproduce = settings.command(seed);
+    let evidence = run.evidence(&checkpoints.breaches, Some(&run.judged.history));
+    Ok((run, evidence))
+}
+
+impl CheckedRun {
+    /// Returns the cost of the run, in simulated events. Unlike its CPU time, this is the same on
+    /// every machine.
+    pub(super) fn work(&self) -> u64 {
+        self.recorded.simulated + HISTORY_EVENT_WORK * self.recorded.events.len() as u64
+    }
+
+    /// Returns the evidence of the run, which had these `breaches`. Its measures need the `history`.
+    pub(super) fn evidence(&self, breaches: &[Breach], history: Option<&History>) -> Evidence {
+        let results = &self.judged.results;
+        let mut environment = Measures::default();
+        self.add_environment_to(&mut environment);
+        let mut evidence = Evidence::of(results, history);
+        let simulation = Simulation { work: self.work(), breaches: breaches.to_vec() };
+        evidence.add_simulation(simulation, &environment, &results.why);
+        evidence
+    }
+}
