@@ -73,6 +73,13 @@ pub fn supported_kinds(requested: FaultKinds, profile: &Profile) -> Result<Fault
     }
 }
 
+/// Returns every kind of fault that a seed can choose for `profile`.
+#[doc(hidden)]
+pub fn simulated_kinds_of(profile: &Profile) -> FaultKinds {
+    let supported = supported_kinds(FaultKinds(FaultKind::ALL.into()), profile).unwrap_or_default();
+    FaultKinds(simulated_kinds(&supported).into_iter().collect())
+}
+
 /// Returns the members of `kinds` that the generated schedule injects: partitions and kills.
 pub(crate) fn scheduled_kinds(kinds: &FaultKinds) -> FaultKinds {
     let is_scheduled = |kind: &FaultKind| matches!(kind, FaultKind::Partition | FaultKind::Kill);
