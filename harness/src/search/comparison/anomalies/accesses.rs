@@ -26,8 +26,7 @@ pub(super) struct Access<'a> {
 
 impl<'a> Access<'a> {
     pub(super) fn reading(operation: Operation<'a>, value: Value) -> Self {
-        let is_empty = value.as_list().is_some_and(<[Value]>::is_empty);
-        let read = succeeded(&operation).then_some(if is_empty { Value::Nil } else { value });
+        let read = succeeded(&operation).then(|| nil_if_empty(value));
         Access { operation, read, written: Vec::new(), replaced: None }
     }
 
@@ -76,11 +75,17 @@ fn single_access(operation: Operation<'_>) -> Option<Access<'_>> {
         // A store's own workload may report a mismatch as a result.
         ("cas", _) if operation.output() == Value::Bool(false) => None,
         ("cas", Some([expected, new])) => Some(Access {
-            replaced: succeeded(&operation).then(|| expected.clone()),
-            ..Access::writing(operation, new.clone())
+            replaced: succeeded(&operation).then(|| nil_if_empty(expected.clone())),
+            ..Access::writing(operation, nil_if_empty(new.clone()))
         }),
+        ("write", _) => Some(Access::writing(operation, nil_if_empty(input))),
         _ => Some(Access::writing(operation, input)),
     }
+}
+
+/// A store may return an empty list for a key that was never written, so the two count as one value.
+fn nil_if_empty(value: Value) -> Value {
+    if value.as_list().is_some_and(<[Value]>::is_empty) { Value::Nil } else { value }
 }
 
 fn add_transaction<'a>(keys: &mut AccessesByKey<'a>, operation: Operation<'a>) {

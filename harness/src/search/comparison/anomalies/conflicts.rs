@@ -28,18 +28,21 @@ pub(super) fn find(history: &History, keys: &AccessesByKey<'_>, tally: &mut Tall
     for (key, accesses) in keys.values().enumerate() {
         let writers = writers_by_value(accesses);
         let replacers = find_lost_updates(accesses, &writers, tally);
-        for access in accesses.iter().filter(|_| has_transactions) {
+        if !has_transactions {
+            continue;
+        }
+        // A key that is deleted can be nil again, so nil does not show that it is still unwritten.
+        let is_deleted = writers.contains_key(&Value::Nil);
+        for access in accesses {
             let (reader, Some(value)) = (access.operation.id(), &access.read) else { continue };
             if access.written.is_empty() {
                 let others = replacers.get(value).into_iter().flatten();
                 overwrites.extend(others.map(|replacer| [reader, replacer.id()]));
             }
-            // A key that is deleted can be nil again.
-            if !writers.contains_key(&Value::Nil) {
-                let snapshot = snapshots.entry(reader).or_default();
-                let keys =
-                    if value.is_nil() { &mut snapshot.unwritten } else { &mut snapshot.written };
-                keys.push(key);
+            if !is_deleted {
+                let Snapshot { written, unwritten } = snapshots.entry(reader).or_default();
+                let similar_keys = if value.is_nil() { unwritten } else { written };
+                similar_keys.push(key);
             }
         }
     }

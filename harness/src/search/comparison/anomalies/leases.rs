@@ -38,12 +38,14 @@ fn found_alive(operation: Operation<'_>, is_alive: bool) -> bool {
 
 fn find_early_end(operations: &[Operation<'_>], time_to_live_ns: u64, tally: &mut Tally) {
     let revoked = operations.iter().find(|operation| operation.f() == "revoke");
-    let terms = || operations.iter().copied().filter(is_grant_or_renewal).filter(succeeded);
+    let terms = operations.iter().copied().filter(is_grant_or_renewal).filter(succeeded);
+    let terms = Vec::from_iter(terms);
     for &read in operations.iter().filter(|operation| found_alive(**operation, false)) {
         if revoked.is_some_and(|revocation| revocation.call() < read.ret()) {
             continue;
         }
-        let Some(term) = terms().rfind(|term| term.ret() < read.call()) else { continue };
+        let earlier = &terms[..terms.partition_point(|term| term.id() < read.id())];
+        let Some(&term) = earlier.iter().rfind(|term| term.ret() < read.call()) else { continue };
         let expiry = term.call_time().map(|start| start.saturating_add(time_to_live_ns));
         if read.return_time().zip(expiry).is_some_and(|(time, expiry)| time < expiry) {
             return tally.add(LostLease, read, [term]);

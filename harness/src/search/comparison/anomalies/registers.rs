@@ -3,13 +3,41 @@
 //! A read misses a write if every write that it may have returned had completed before that write
 //! was invoked. A read of siblings returns several writes.
 
-use rashomon_checker::history::{History, Operation};
+use rashomon_checker::history::{History, Operation, Value};
 use rustc_hash::FxHashMap;
 
 use super::AnomalyKind::{BackwardRead, LostWrite, MissedOwnWrite, StaleRead};
-use super::accesses::{self, Access, OperationsByValue};
+use super::accesses::{self, Access};
 use super::conflicts;
 use super::tally::Tally;
+
+/// The operations that may have written one value to a key. A workload that repeats its values has
+/// too many of them to visit for every read.
+struct Sources<'a> {
+    /// At least one write, in the order of their invocations.
+    writes: Vec<Operation<'a>>,
+    /// For each prefix of `writes`, the one that completed last.
+    last_completed: Vec<Operation<'a>>,
+}
+
+type SourcesByValue<'a, 'v> = FxHashMap<&'v Value, Sources<'a>>;
+
+impl<'a> Sources<'a> {
+    fn new(mut writes: Vec<Operation<'a>>) -> Self {
+        rashomon_checker::sort::by(&mut writes, |write| write.call());
+        let mut last_completed: Vec<Operation<'a>> = Vec::new();
+        for write in &writes {
+            last_completed.push(completed_last(last_completed.last().copied(), *write));
+        }
+        Sources { writes, last_completed }
+    }
+
+    /// Of the writes that were invoked before `read` completed, returns the last to complete.
+    fn newest_for(&self, read: Operation<'_>) -> Option<Operation<'a>> {
+        let invoked = self.writes.partition_point(|write| write.call() < read.ret());
+        self.last_completed[..invoked].last().copied()
+    }
+}
 
 /// A read, with bounds on the age of its result. `None` stands for the initial value.
 #[derive(Clone, Copy)]
@@ -23,18 +51,21 @@ struct DatedRead<'a> {
 
 impl<'a> DatedRead<'a> {
     /// Returns `None` unless `access` is a read whose result some write explains.
-    fn of(access: &Access<'a>, writers: &OperationsByValue<'a, '_>) -> Option<Self> {
+    fn of(access: &Access<'a>, writers: &SourcesByValue<'a, '_>) -> Option<Self> {
         let (operation, result) = (access.operation, access.read.as_ref()?);
         let siblings = result.as_list().filter(|_| !writers.contains_key(result));
         let mut read = DatedRead { operation, newest: None, oldest: None };
         for value in siblings.unwrap_or(std::slice::from_ref(result)) {
-            let sources = writers.get(value).into_iter().flatten().copied();
-            let sources = sources.filter(|write| write.call() < operation.ret());
-            if !value.is_nil() {
-                let first = sources.clone().min_by_key(|write| write.call())?;
-                read.oldest = Some(invoked_last(read.oldest, first));
+            let sources = writers.get(value);
+            match sources.and_then(|sources| sources.newest_for(operation)) {
+                Some(newest) => read.newest = Some(completed_last(read.newest, newest)),
+                None if value.is_nil() => {}
+                None => return None,
             }
-            read.newest = sources.chain(read.newest).max_by_key(|write| write.ret());
+            // Nil may also be the initial value.
+            if let Some(sources) = sources.filter(|_| !value.is_nil()) {
+                read.oldest = Some(invoked_last(read.oldest, sources.writes[0]));
+            }
         }
         Some(read)
     }
@@ -48,11 +79,18 @@ fn invoked_last<'a>(one: Option<Operation<'a>>, other: Operation<'a>) -> Operati
     one.filter(|one| one.call() > other.call()).unwrap_or(other)
 }
 
+fn completed_last<'a>(one: Option<Operation<'a>>, other: Operation<'a>) -> Operation<'a> {
+    one.filter(|one| one.ret() > other.ret()).unwrap_or(other)
+}
+
 pub(super) fn find(history: &History, tally: &mut Tally) -> Result<(), String> {
     tally.look_for(&[StaleRead, MissedOwnWrite, BackwardRead, LostWrite]);
     let keys = accesses::by_key(history);
     for accesses in keys.values() {
-        let writers = accesses::writers_by_value(accesses);
+        let writers: SourcesByValue<'_, '_> = accesses::writers_by_value(accesses)
+            .into_iter()
+            .map(|(value, writes)| (value, Sources::new(writes)))
+            .collect();
         find_stale_reads(accesses, &writers, tally);
         find_in_sessions(accesses, &writers, tally);
         find_lost_writes(accesses, &writers, tally);
@@ -68,7 +106,7 @@ fn acknowledged_writes<'a>(accesses: &[Access<'a>]) -> Vec<Operation<'a>> {
 
 fn find_stale_reads<'a>(
     accesses: &[Access<'a>],
-    writers: &OperationsByValue<'a, '_>,
+    writers: &SourcesByValue<'a, '_>,
     tally: &mut Tally,
 ) {
     let mut writes = acknowledged_writes(accesses);
@@ -88,7 +126,7 @@ fn find_stale_reads<'a>(
 
 fn find_in_sessions<'a>(
     accesses: &[Access<'a>],
-    writers: &OperationsByValue<'a, '_>,
+    writers: &SourcesByValue<'a, '_>,
     tally: &mut Tally,
 ) {
     let mut last_writes: FxHashMap<u64, Operation<'a>> = FxHashMap::default();
@@ -117,7 +155,7 @@ fn find_in_sessions<'a>(
 
 fn find_lost_writes<'a>(
     accesses: &[Access<'a>],
-    writers: &OperationsByValue<'a, '_>,
+    writers: &SourcesByValue<'a, '_>,
     tally: &mut Tally,
 ) {
     let finals = accesses.iter().filter(|access| access.is_final_read());

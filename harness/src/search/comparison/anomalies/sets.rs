@@ -21,7 +21,7 @@ pub(super) fn find(history: &History, tally: &mut Tally) -> Result<(), String> {
 }
 
 fn find_in_key<'a>(accesses: &[Access<'a>], tally: &mut Tally) -> Result<(), String> {
-    let writes = || accesses.iter().filter(|access| access.is_acknowledged_write());
+    let writes = Vec::from_iter(accesses.iter().filter(|access| access.is_acknowledged_write()));
     // For each process, the elements that it has read, each with the last read that returned it.
     let mut sessions: FxHashMap<u64, BTreeMap<&Value, Operation<'a>>> = FxHashMap::default();
     let mut final_reads = Vec::new();
@@ -32,12 +32,13 @@ fn find_in_key<'a>(accesses: &[Access<'a>], tally: &mut Tally) -> Result<(), Str
             Value::List(elements) => elements.iter().collect(),
             _ => return Err(unknown_form(read)),
         };
-        let earlier = writes().take_while(|write| write.operation.id() < read.id());
-        let missed = earlier.filter(|write| lacks(&elements, write)).map(|write| write.operation);
-        if let Some(write) = missed.clone().find(|write| write.ret() < read.call()) {
+        let earlier = writes.iter().take_while(|write| write.operation.id() < read.id());
+        let missed = earlier.filter(|write| lacks(&elements, write));
+        let missed = Vec::from_iter(missed.map(|write| write.operation));
+        if let Some(&write) = missed.iter().find(|write| write.ret() < read.call()) {
             tally.add_once(StaleRead, read, [write]);
         }
-        if let Some(write) = missed.clone().find(|write| write.process() == read.process()) {
+        if let Some(&write) = missed.iter().find(|write| write.process() == read.process()) {
             tally.add_once(MissedOwnWrite, read, [write]);
         }
         let seen = sessions.entry(read.process()).or_default();
@@ -50,7 +51,7 @@ fn find_in_key<'a>(accesses: &[Access<'a>], tally: &mut Tally) -> Result<(), Str
         }
     }
     let Some(last) = final_reads.last() else { return Ok(()) };
-    for write in writes() {
+    for write in writes {
         let is_missed_by = |read: &FinalRead<'_, '_>| {
             write.operation.ret() < read.operation.call() && lacks(&read.elements, write)
         };

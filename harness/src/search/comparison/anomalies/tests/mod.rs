@@ -112,6 +112,14 @@ fn each_anomaly_is_found_and_nothing_else() {
         (register, "0 write 1; 0 read null", &[(StaleRead, 1), (MissedOwnWrite, 1)]),
         (register, "0 write 1; 1 ?write 2; 2 read 2; 2 read 1; 2 read 1", &[(BackwardRead, 2)]),
         (register, "0 write 1; 0 write 2; final read 1", &[(StaleRead, 1), (LostWrite, 1)]),
+        // Repeated values.
+        (register, "0 write 1; 0 write 2; 0 write 1; 1 read 1; 0 write 2", &[]),
+        (register, "0 write 1; 0 write 2; 1 read 1; 0 write 1", &[(StaleRead, 1)]),
+        (register, "0 ?write 1; 1 write 1; 1 write 2; 2 read 1", &[]),
+        // An empty list as a register's value.
+        (register, "0 write [1]; 0 write []; 0 read []; 0 cas [[],[2]]; 0 read [2]", &[]),
+        (register, "0 write [1]; 0 cas [[1],[]]; 0 read []; final read []", &[]),
+        (register, "0 write []; 0 write [1]; 1 read []", &[(StaleRead, 1)]),
         // Siblings.
         (register, "0 write 1; 1 write 2; 2 read [1,2]", &[]),
         (register, "0 write 1; 1 write 2; 1 write 3; 2 read [1,2]", &[(StaleRead, 1)]),
