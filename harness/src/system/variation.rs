@@ -118,6 +118,19 @@ mod tests {
         }
     }
 
+    /// The seeds of released hunts depend on these numbers, which releases compute with `powf`.
+    #[test]
+    fn the_numbers_are_those_of_the_standard_power() {
+        let (mut rng, mut same_rng) = (ChaCha8Rng::seed_from_u64(1), ChaCha8Rng::seed_from_u64(1));
+        for (start, end) in [(0, 0), (1, 30), (10, 150), (1_000, 1_000_000)] {
+            let (low, high) = (start as f64 + 0.5, end as f64 + 1.5);
+            for _ in 0..5_000 {
+                let expected = low * (high / low).powf(same_rng.random()) - 0.5;
+                assert_eq!(log_uniform(start..=end, &mut rng), (expected as u64).clamp(start, end));
+            }
+        }
+    }
+
     #[test]
     fn every_value_of_a_small_range_is_generated() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
