@@ -24,7 +24,7 @@ use crate::{campaign_runner, compare};
 #[derive(Debug, Args)]
 pub(crate) struct ReportArguments {
     /// History file in any format that `rashomon check` reads, a directory of results such as
-    /// runs/latest, or `-` for standard input
+    /// runs/latest or another command's --out, or `-` for standard input
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// Path of the HTML report. Default: next to the history, with the extension .html, or the page
