@@ -19,7 +19,106 @@ pub(crate) mod home {
     pub type Seeds = crate::home::SeedRow;
 }
 
+pub(crate) mod hunt {
+    use rashomon_harness::campaign::Shard;
+    use rashomon_harness::hunt::{Covered, Summary};
+
+    use crate::document::{Row, to_plain_text};
+    use crate::hunt::{coverage, view};
+
+    /// Summarises the hunt's result in one line.
+    #[doc(hidden)]
+    #[deprecated(note = "use `view`")]
+    pub fn sentence(summary: &Summary) -> String {
+        let missing = Shard::finding(&summary.missing).map(|gap| format!("; {}", gap.message));
+        view(summary, "", &|_| None).headline + &missing.unwrap_or_default()
+    }
+
+    /// Returns the label and the lines of each row of the coverage table.
+    #[doc(hidden)]
+    #[deprecated(note = "use `view`")]
+    pub fn coverage_rows(covered: &Covered) -> Vec<(String, Vec<String>)> {
+        let split = |row: Row| {
+            let lines = to_plain_text(&row.value).lines().map(str::to_owned).collect();
+            (row.label, lines)
+        };
+        coverage::coverage_rows(covered).into_iter().map(split).collect()
+    }
+}
+
+/// The page of a hunt, without the figures of its runs.
+#[doc(hidden)]
+pub mod hunt_page {
+    use rashomon_harness::hunt::Summary;
+
+    /// Renders the page of a hunt of `store`. Its links are relative to the hunt's directory.
+    #[deprecated(note = "use `hunt::view`")]
+    pub fn render(summary: &Summary, store: &str) -> String {
+        crate::hunt::view(summary, store, &|_| None).page()
+    }
+}
+
+/// The table of a hunt's properties.
+#[doc(hidden)]
+pub mod properties {
+    use std::marker::PhantomData;
+
+    use rashomon_harness::hunt::PropertyRuns;
+
+    use crate::document::to_plain_text;
+    use crate::wording::properties as current;
+
+    /// One row of the table.
+    #[derive(Clone, Debug)]
+    pub struct PropertyRow<'a> {
+        row: current::PropertyRow,
+        source: PhantomData<&'a PropertyRuns>,
+    }
+
+    impl<'a> PropertyRow<'a> {
+        /// Returns the rows of a hunt's summary.
+        #[deprecated(note = "use `hunt::view`")]
+        pub fn of_hunt(properties: &'a [PropertyRuns]) -> Vec<Self> {
+            let rows = current::PropertyRow::of_hunt(properties).into_iter();
+            rows.map(|row| PropertyRow { row, source: PhantomData }).collect()
+        }
+    }
+
+    /// Counts the `rows` by status, as in `1 failed, 12 held`. They must be sorted by status.
+    #[deprecated(note = "use `hunt::view`")]
+    pub fn totals(rows: &[PropertyRow<'_>]) -> String {
+        current::totals(&unwrapped(rows))
+    }
+
+    /// Formats up to `limit` of the `rows` as aligned lines.
+    #[deprecated(note = "use `hunt::view`")]
+    pub fn lines(rows: &[PropertyRow<'_>], limit: usize) -> Vec<String> {
+        let table = current::terminal_table(&unwrapped(rows), limit);
+        to_plain_text(&table).lines().map(str::to_owned).collect()
+    }
+
+    fn unwrapped(rows: &[PropertyRow<'_>]) -> Vec<current::PropertyRow> {
+        rows.iter().map(|wrapper| wrapper.row.clone()).collect()
+    }
+}
+
 pub(crate) mod known {
+    use rashomon_harness::triage::Leftovers;
+
+    use crate::summary::{facts_in_full, leftovers};
+
+    /// Formats `left`. `report` returns the path of a run's report.
+    #[doc(hidden)]
+    #[deprecated(note = "use `campaign::view`")]
+    pub fn leftovers_text(left: &Leftovers, report: &dyn Fn(&str) -> String) -> String {
+        let Leftovers { waived, fatal_lines, unmatched_known_issues } = left;
+        let notes = leftovers::notes(waived, fatal_lines, unmatched_known_issues, report);
+        let entries = notes.iter().map(|note| &note.entry);
+        entries
+            .map(|entry| format!("\n{}\n{}", entry.heading(), facts_in_full(&entry.facts)))
+            .collect()
+    }
+
     /// Returns `lines` in a column, with `label` before the first.
     #[doc(hidden)]
     #[deprecated(note = "use the rows of `document`")]

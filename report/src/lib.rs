@@ -50,6 +50,8 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::version::Versioned;
 
 #[doc(hidden)]
+pub use deprecated::properties;
+#[doc(hidden)]
 pub use wording::known;
 
 /// An error writing a report file.

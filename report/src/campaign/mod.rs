@@ -37,7 +37,13 @@ pub fn triaged_text(triaged: &Triaged, place: &str) -> String {
 
 /// Summarises the campaign's result in one line.
 pub fn sentence(summary: &Summary) -> String {
-    headline(&summary.into()) + &remarks(summary)
+    let (counts, mut text) = (summary.counts, headline(&summary.into()));
+    // The headline then counts only the valid runs.
+    if summary.kinds.is_empty() && (1..counts.runs()).contains(&counts.valid) {
+        let _ =
+            write!(text, ", {} without a verdict", count((counts.runs() - counts.valid) as usize));
+    }
+    text + &remarks(summary)
 }
 
 /// Says what the campaign found. Runs without a verdict do not count as free of violations.
@@ -112,7 +118,7 @@ pub fn short(why: &str) -> String {
 
 /// Truncates each line of the reason why a run has no verdict. A run that fails to start has no
 /// report, and the node's error is on the last line.
-pub(crate) fn short_lines(why: &str) -> Vec<String> {
+pub fn short_lines(why: &str) -> Vec<String> {
     why.lines().map(short).collect()
 }
 
@@ -224,6 +230,18 @@ mod tests {
         assert_eq!(lines[0], "3 violations of 1 kind in 30 runs");
         let last = "VIOLATION  26 runs valid, 0 untested, 3 failed, 1 could not be set up";
         assert_eq!(lines.last(), Some(&last));
+    }
+
+    #[test]
+    fn the_sentence_accounts_for_every_run() {
+        let (plan, mut records) = sample_campaign();
+        let sentence_of = |records: &[Record]| sentence(&Summary::of(&plan, Shard::WHOLE, records));
+        assert_eq!(sentence_of(&records), "3 violations of 1 kind in 30 runs");
+        records.retain(|record| record.ending != Ending::Violation);
+        assert_eq!(
+            sentence_of(&records),
+            "26 runs without a violation, 1 without a verdict; 3 more runs were planned but not executed"
+        );
     }
 
     #[test]

@@ -135,8 +135,8 @@ impl Block {
 /// A labelled value.
 #[derive(Clone, Debug)]
 pub struct Row {
-    label: String,
-    value: Vec<Block>,
+    pub(crate) label: String,
+    pub(crate) value: Vec<Block>,
     ink: Option<Ink>,
 }
 

@@ -10,7 +10,7 @@ use rashomon_nemesis::verbs;
 use crate::document::{Block, Row};
 
 /// Returns the rows of the section on coverage.
-pub(super) fn coverage_rows(covered: &Covered) -> Vec<Row> {
+pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {
     let lists = covered.tested.lists().into_iter().zip(covered.untested.lists());
     let mut rows: Vec<Row> = lists
         .filter_map(|((title, tested), (_, untested))| choices_row(title, tested, untested))

@@ -1,6 +1,6 @@
 //! The terminal summary and the page of a hunt.
 
-mod coverage;
+pub(crate) mod coverage;
 mod discoveries;
 #[cfg(test)]
 mod tests;
@@ -8,7 +8,9 @@ mod view;
 
 use rashomon_harness::figures::many;
 use rashomon_harness::hunt::Summary;
-pub use view::{FindRun, reproduction_text, view};
+pub use view::{FindRun, NOT_CLAIMED, reproduction_text, view};
+
+pub use crate::deprecated::hunt::*;
 
 /// Says what the hunt found.
 fn headline(summary: &Summary) -> String {

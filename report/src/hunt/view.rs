@@ -17,7 +17,7 @@ use crate::summary::{
 use crate::wording::properties::PropertyRow;
 
 /// The reason given for a weakness that has no source in the store's documentation.
-const NOT_CLAIMED: &str = "the store does not claim this guarantee with these settings";
+pub const NOT_CLAIMED: &str = "the store does not claim this guarantee with these settings";
 
 /// A function that returns the directory of the run with a given name, if it exists.
 pub type FindRun<'a> = &'a dyn Fn(&str) -> Option<PathBuf>;
