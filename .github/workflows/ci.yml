@@ -77,5 +77,5 @@ jobs:
       - run: >-
           cargo test --locked --test suite --
           check:: cluster:: compare:: compat::digests:: determinism:: embedded:: live_runs:: sim::
-          doctor::doctor_probes_faults docs::the_quick_commands_of_the_readme_work
+          doctor::doctor_probes_faults docs::terminal_output::the_quick_commands_of_the_readme_work
           store_files::a_store_file_is_enough postgres::transactions_stay_serializable
