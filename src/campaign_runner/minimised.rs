@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::{Identified, Minimised, MinimisedRun, Shard, Summary};
+use rashomon_harness::campaign::{Identified, Minimised, Shard, Summary};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
@@ -28,17 +28,52 @@ use crate::output;
 
 /// The subdirectory of a campaign that holds the results.
 const DIRECTORY: &str = "minimised";
-/// The work that all kinds together may spend, as a percentage of the campaign's own.
+/// The work that all kinds of a large campaign may spend, as a percentage of the campaign's own.
 const BUDGET_PERCENT: u64 = 13;
 /// The least that one kind may spend, as a multiple of the work of its run.
 const BUDGET_RUNS_MIN: u64 = 3;
 /// The most that one kind may spend, in the same unit. A kind is minimised on a single thread.
 const BUDGET_RUNS_MAX: u64 = 300;
+/// Number of runs from which a campaign is large. A share of fewer runs would leave long schedules.
+const LARGE_CAMPAIGN_RUNS: u64 = 100;
+/// What each kind of a small campaign may spend, as a multiple of the work of its run.
+const SMALL_BUDGET_RUNS: u64 = 25;
+/// The limit of that work, which an optimised build does in about a second.
+const SMALL_BUDGET_MAX: u64 = 1_100_000;
+
+/// What one kind may spend on minimising.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Budget {
+    /// The budget in a small campaign, which is the same in each of its shards.
+    Small,
+    /// The kind's share of the work of a large campaign.
+    Share(u64),
+}
+
+impl Budget {
+    /// Returns the budget of each of the `kinds` in a campaign of `runs` runs. `work` is that of the
+    /// runs in this shard.
+    fn of(runs: u64, work: u64, kinds: usize) -> Self {
+        if runs < LARGE_CAMPAIGN_RUNS {
+            return Budget::Small;
+        }
+        Budget::Share(work / 100 * BUDGET_PERCENT / kinds as u64)
+    }
+
+    /// Returns the work for minimising a run that took `own_work`.
+    fn work(self, own_work: u64) -> u64 {
+        let work = match self {
+            Budget::Small => own_work.saturating_mul(SMALL_BUDGET_RUNS).min(SMALL_BUDGET_MAX),
+            Budget::Share(work) => work.min(own_work.saturating_mul(BUDGET_RUNS_MAX)),
+        };
+        work.max(own_work.saturating_mul(BUDGET_RUNS_MIN))
+    }
+}
 
 /// The stored results of minimising.
 #[derive(Debug, Default)]
 pub(crate) struct MinimisedRuns {
-    pub(super) results: Vec<MinimisedRun>,
+    pub(super) results: Vec<Minimised>,
     /// A message for each file that cannot be read. No verdict depends on these files.
     pub(crate) warnings: Vec<String>,
 }
@@ -64,13 +99,13 @@ impl MinimisedRuns {
     }
 }
 
-fn read_result(file: &Path) -> io::Result<MinimisedRun> {
-    let mut result: MinimisedRun = serde_json::from_slice(&fs::read(file)?)?;
+fn read_result(file: &Path) -> io::Result<Minimised> {
+    let mut result: Minimised = serde_json::from_slice(&fs::read(file)?)?;
     let scenario = file.with_extension("toml");
     if !scenario.is_file() {
         return Err(io::Error::other(format!("{} is missing", scenario.display())));
     }
-    result.minimised.command = replay_command(&scenario);
+    result.command = replay_command(&scenario);
     Ok(result)
 }
 
@@ -87,8 +122,8 @@ struct Task<'a> {
 }
 
 impl CampaignExecutor<'_> {
-    /// Adds the results of minimising to `stored`, the runs of `shard`. Minimises one run of
-    /// each kind that has no result yet, unless the caller has requested a stop.
+    /// Adds the results of minimising to `stored`, the runs of `shard`. Minimises the best run of
+    /// each kind if it has no result yet, unless the caller has requested a stop.
     pub(crate) fn minimise(&self, stored: &mut Stored, shard: Shard) {
         if stored.plan.manner != Mode::Sim {
             return;
@@ -102,22 +137,23 @@ impl CampaignExecutor<'_> {
         while summary.counts.violations > 0 && !self.is_stopped() {
             let kinds = stored.triage(summary.clone(), shard).findings;
             let lines = stored.lines_of(shard);
-            let open = kinds.iter().filter(|kind| kind.minimised.is_none());
-            let mut tasks = Vec::from_iter(open.filter_map(|kind| self.task(kind, &lines)));
+            let mut tasks = Vec::from_iter(kinds.iter().filter_map(|kind| self.task(kind, &lines)));
             tasks.retain(|task| tried.insert(task.name.clone()));
             if tasks.is_empty() {
                 return;
             }
             let works = lines.iter().filter_map(|line| line.evidence.as_ref()?.simulated_work());
-            let share = works.sum::<u64>() / 100 * BUDGET_PERCENT / kinds.len() as u64;
+            // A limit can end a campaign long before its plan does.
+            let runs = if shard == Shard::WHOLE { lines.len() as u64 } else { stored.plan.runs() };
+            let budget = Budget::of(runs, works.fold(0, u64::saturating_add), kinds.len());
             let mut results = Vec::new();
-            let keep = |result: Option<MinimisedRun>| {
+            let keep = |result: Option<Minimised>| {
                 results.extend(result);
                 ControlFlow::Continue(())
             };
             // A panic in one candidate must not lose the campaign's summary.
             let run = |task: &Task<'_>| {
-                catch_unwind(AssertUnwindSafe(|| self.minimise_run(task, share))).ok().flatten()
+                catch_unwind(AssertUnwindSafe(|| self.minimise_run(task, budget))).ok().flatten()
             };
             pool::unordered(self.limits.jobs, tasks.iter(), || self.is_stopped(), run, keep);
             stored.minimised.results.extend(results);
@@ -126,7 +162,7 @@ impl CampaignExecutor<'_> {
 
     /// Returns the task for `kind`, whose runs are among `lines`.
     fn task<'t>(&'t self, kind: &Identified, lines: &[&'t Line]) -> Option<Task<'t>> {
-        let (cell, seed) = &kind.to_minimise;
+        let (cell, seed) = kind.to_minimise.as_ref()?;
         let job = self.jobs.iter().find(|job| job.part.cell == *cell)?;
         let JobKind::Sim(settings) = &job.work else { return None };
         let line =
@@ -135,13 +171,12 @@ impl CampaignExecutor<'_> {
         Some(Task { name: RunDir::file_name(&name), settings, line })
     }
 
-    /// Minimises one run with the campaign's `share` of work for each kind, and stores the result.
-    fn minimise_run(&self, task: &Task<'_>, share: u64) -> Option<MinimisedRun> {
+    /// Minimises one run within `budget`, and stores the result.
+    fn minimise_run(&self, task: &Task<'_>, budget: Budget) -> Option<Minimised> {
         let Line { record, evidence } = task.line;
         let evidence: &Evidence = evidence.as_ref()?;
         // The logs of earlier releases lack the evidence.
-        let own_work = evidence.simulated_work()?;
-        let work = share.clamp(BUDGET_RUNS_MIN * own_work, BUDGET_RUNS_MAX * own_work);
+        let work = budget.work(evidence.simulated_work()?);
         let scenario = Scenario::generate(record.seed, task.settings);
         let short = shorten(&scenario, evidence, work, &|| self.is_stopped())?;
         // An interrupted result would depend on timing, and a resumed campaign would keep it.
@@ -149,17 +184,15 @@ impl CampaignExecutor<'_> {
             return None;
         }
         let file = self.directory.join(DIRECTORY).join(format!("{}.toml", task.name));
-        let result = MinimisedRun {
+        let result = Minimised {
             cell: record.cell.clone(),
             seed: record.seed,
             violation: evidence.identifying_signature()?.clone(),
-            minimised: Minimised {
-                steps: short.faults,
-                needs: short.kinds,
-                operations: short.scenario.operations.operations().len(),
-                is_minimal: short.is_minimal,
-                command: replay_command(&file),
-            },
+            steps: short.faults,
+            needs: short.kinds,
+            operations: short.scenario.operations.operations().len(),
+            is_minimal: short.is_minimal,
+            command: replay_command(&file),
         };
         if let Err(error) = self.save(&result, &short.scenario, &file) {
             let message = format!("cannot write {}: {error}", file.display());
@@ -170,7 +203,7 @@ impl CampaignExecutor<'_> {
     }
 
     /// Writes `scenario` to `file`, and `result` beside it.
-    fn save(&self, result: &MinimisedRun, scenario: &Scenario, file: &Path) -> io::Result<()> {
+    fn save(&self, result: &Minimised, scenario: &Scenario, file: &Path) -> io::Result<()> {
         output::create_directory_inside(self.directory, DIRECTORY)?;
         let writer = std::process::id().to_string();
         let text = ScenarioFile::text(scenario);
@@ -180,5 +213,19 @@ impl CampaignExecutor<'_> {
             &writer,
             &serde_json::to_vec_pretty(result)?,
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_small_campaign_spends_more_than_its_share() {
+        const RUN: u64 = 40_000;
+        let in_runs = |runs, kinds| Budget::of(runs, runs * RUN, kinds).work(RUN) / RUN;
+        assert_eq!([in_runs(1, 1), in_runs(10, 3), in_runs(99, 1)], [25; 3]);
+        assert_eq!([in_runs(100, 1), in_runs(1_000, 2), in_runs(1_000_000, 1)], [13, 65, 300]);
+        assert_eq!(Budget::Small.work(100 * RUN), 300 * RUN);
     }
 }

@@ -36,7 +36,7 @@ const FAMILIES: [(&str, &[&str]); 9] = [
     ("cut", &["partition"]),
     (LINK, &["partition", "hold", "slow", "lose", "duplicate", "limit", "reset", "half-open"]),
     ("clock", &["clock-jump", "clock-drift", "clock-strobe"]),
-    ("disk", &["stall", "full-disk", "fsync-failure", "disk-error", POWER_LOSS]),
+    ("disk", &["stall", "slow-disk", "full-disk", "fsync-failure", "disk-error", POWER_LOSS]),
     (DAMAGE, &["flip", "truncate", "rollback", "bit-rot"]),
     ("membership", &["add", "remove", "retire", "transfer"]),
     ("cpu", &["slow-cpu"]),
@@ -98,9 +98,9 @@ pub(crate) fn contains(kinds: &Kinds, name: &str) -> bool {
 
 /// Returns the kinds that each of `sets` [`contains`].
 pub(crate) fn common(sets: &BTreeSet<Kinds>) -> Kinds {
-    let all = sets.iter().flatten().map(String::as_str).chain([RESTART]);
+    let all = BTreeSet::from_iter(sets.iter().flatten().map(String::as_str).chain([RESTART]));
     let is_common = |kind: &&str| sets.iter().all(|set| contains(set, kind));
-    let mut common = Kinds::from_iter(all.filter(is_common).map(str::to_owned));
+    let mut common = Kinds::from_iter(all.into_iter().filter(is_common).map(str::to_owned));
     if common.remove(RESTART) && !contains(&common, RESTART) {
         common.insert(RESTART.to_owned());
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use rashomon_harness::campaign::{Identified, Kind, Past, Trend, Triaged};
+use rashomon_harness::campaign::{Example, Identified, Kind, Minimised, Past, Trend, Triaged};
 use rashomon_harness::figures::{count, many};
 
 use super::{headline, remarks};
@@ -54,6 +54,7 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     let command = Fact::command_of_run(&first.command, directory.as_deref());
     match identified.and_then(|found| found.minimised.as_ref()) {
         Some(minimised) => facts.extend([
+            Fact::lines("minimised", other_minimised_run(minimised, first)),
             Fact::schedule(&minimised.steps, minimised.is_minimal),
             Fact::command(&minimised.command),
             command.labelled("whole run").as_detail(),
@@ -65,10 +66,25 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     Entry {
         trend: kind.trend,
         run: first.run.clone(),
+        guarantee: Some(signature.guarantee.clone()),
         facts,
         known_issue: identified.map_or(String::new(), |found| found.known_issue.clone()),
         ..Entry::titled(format!("{system}: {title}"), format_frequency(kind))
     }
+}
+
+/// Names the run that was `minimised`, unless it is the `example`.
+fn other_minimised_run(minimised: &Minimised, example: &Example) -> Option<String> {
+    let Minimised { cell, seed, .. } = minimised;
+    let mut differences = String::new();
+    if cell.workload != example.workload {
+        differences += &format!(" of the {} workload", cell.workload);
+    }
+    if cell.faults != example.faults {
+        differences += &format!(" with --nemesis {}", cell.faults);
+    }
+    let is_example = *seed == example.seed && differences.is_empty();
+    (!is_example).then(|| format!("another run of this kind, seed {seed}{differences}"))
 }
 
 /// Adds the faults that all runs of a kind have to its title, if another kind has the same title.

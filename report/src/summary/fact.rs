@@ -140,6 +140,11 @@ impl Fact {
         matches!(self.value, Value::Diagram(_))
     }
 
+    /// Returns whether the fact is a counterexample that is not empty.
+    pub(super) fn has_proof(&self) -> bool {
+        matches!(&self.value, Value::Diagram(proof) if !proof.is_empty())
+    }
+
     /// Returns the whole fact, as a page shows it.
     pub(crate) fn row(&self) -> Row {
         let blocks = match &self.value {

@@ -53,7 +53,7 @@ impl SummaryView {
     /// Renders the summary of `runs` as a page, with their grid, faults and plots.
     pub fn page_with_runs(&self, runs: &Runs<'_>, stage: Stage) -> String {
         let (faults, performance) = (Faults::of(runs), Performance::of(runs));
-        let grid = Grid::of(runs, &performance, stage == Stage::Running);
+        let grid = Grid::of(runs, &self.kinds, &performance, stage == Stage::Running);
         let mut blocks = Vec::from_iter(stage_note(stage, runs));
         if stage == Stage::Finished || !runs.is_empty() {
             blocks.extend([self.lead(), key_figures(runs, &faults), self.remarks()]);
@@ -238,6 +238,11 @@ fn read_excerpt(kind: &Entry, directory: &Path) -> Option<Excerpt> {
     if let Some(guarantee) = &kind.guarantee {
         let first = explained(&results);
         results.focus_on(guarantee);
+        // A kind has no proof if the run's own counterexample is of a violation that was waived.
+        let has_proof = kind.facts.iter().any(Fact::has_proof);
+        if !has_proof && explained(&results).is_some_and(|shown| shown != *guarantee) {
+            return None;
+        }
         // The stored cause is that of the first violation.
         if explained(&results) != first {
             results.cause = None;

@@ -3,8 +3,18 @@
 use rashomon_harness::triage::Measures;
 use rashomon_nemesis::{Action, NodeFault};
 
-use crate::scenario::environment::Chance;
+use crate::scenario::environment::{Chance, Environment, Latency};
 use crate::verdict::CheckedRun;
+
+/// A latency that varies by this many nanoseconds is a fault, and not that of a quiet data centre.
+const SLOW_SPREAD: u64 = 4_000_000;
+
+impl Latency {
+    /// Returns whether this latency is a fault, where `usual` is none.
+    pub(crate) fn is_slow(self, usual: Latency) -> bool {
+        self.least > usual.least || self.spread >= SLOW_SPREAD
+    }
+}
 
 impl CheckedRun {
     /// Adds the faults of the environment to `measures`. Each applies throughout the run, and counts
@@ -22,6 +32,13 @@ impl CheckedRun {
             if chance != Chance::NEVER {
                 measures.add_fault(kind, took_effect);
             }
+        }
+        let usual = Environment::FAULT_FREE;
+        if environment.latency.is_slow(usual.latency) || environment.uneven != usual.uneven {
+            measures.add_fault("slow", true);
+        }
+        if environment.fsync.is_slow(usual.fsync) {
+            measures.add_fault("slow-disk", true);
         }
         if environment.drift_ppm > 0 {
             measures.add_fault("clock-drift", true);

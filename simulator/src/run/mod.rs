@@ -174,7 +174,8 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         let result = resumed.and_then(|()| self.run_phases());
         self.keep_first_violation(result);
         if let Some(checkpoints) = checkpoints {
-            checkpoints.breaches = self.breaches;
+            checkpoints.times.breaches = self.breaches;
+            checkpoints.times.first_power_loss_ns = self.world.first_power_loss_ns;
         }
         let mut sightings = self.checker.as_ref().map_or_else(Vec::new, W::sightings);
         sightings.extend(self.world.stats.coverage_counters());

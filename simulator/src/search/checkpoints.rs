@@ -32,8 +32,8 @@ pub struct Checkpoints {
     pub base: Scenario,
     /// Number of events that runs skipped by resuming from a checkpoint.
     pub skipped: u64,
-    /// The invariants that the latest run violated, with the times that its output lacks.
-    pub(crate) breaches: Vec<Breach>,
+    /// The times of the latest run.
+    pub(crate) times: Times,
     /// Whether runs save checkpoints.
     is_saving: bool,
     saved: VecDeque<Checkpoint>,
@@ -47,14 +47,23 @@ struct Checkpoint {
     run: Box<dyn Any>,
 }
 
+/// The times that the output of a run lacks.
+#[derive(Debug, Default)]
+pub(crate) struct Times {
+    /// The first violation of each invariant.
+    pub(crate) breaches: Vec<Breach>,
+    /// The time of the environment's first power loss.
+    pub(crate) first_power_loss_ns: Option<u64>,
+}
+
 impl Checkpoints {
     /// Creates an empty set of checkpoints for scenarios that share a prefix with `base`.
     pub fn new(base: Scenario) -> Self {
-        let (breaches, saved) = (Vec::new(), VecDeque::new());
-        Checkpoints { base, skipped: 0, breaches, is_saving: true, saved }
+        let (times, saved) = (Times::default(), VecDeque::new());
+        Checkpoints { base, skipped: 0, times, is_saving: true, saved }
     }
 
-    /// Creates a set that stays empty, for a single run whose [`Self::breaches`] are needed.
+    /// Creates a set that stays empty, for a single run whose [`Self::times`] are needed.
     pub(crate) fn for_single_run(scenario: Scenario) -> Self {
         Checkpoints { is_saving: false, ..Checkpoints::new(scenario) }
     }

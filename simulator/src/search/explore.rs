@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
 
+use super::checkpoints::Times;
 use super::pool;
 use crate::system::{Simulated, Stores};
 use crate::verdict::{CheckedRun, SeedError, run_system_seed};
@@ -229,7 +230,8 @@ fn surveyed_line(run: &CheckedRun) -> Line {
     let results = &run.judged.results;
     let workload = results.plan.workload.name.to_owned();
     let cell = Cell { store: String::new(), bug: None, workload, faults: String::new() };
-    let (mut record, mut evidence) = (Record::of(&cell, results), run.evidence(&[], None));
+    let (mut record, mut evidence) =
+        (Record::of(&cell, results), run.evidence(&Times::default(), None));
     if let Some(breach) = &run.recorded.breach {
         let signature = record.kind.insert(Signature::invariant(breach.invariant));
         evidence.add_invariant(signature, &record.why);

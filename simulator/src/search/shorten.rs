@@ -8,9 +8,10 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_harness::triage::{Breach, Evidence};
+use rashomon_harness::triage::Evidence;
 use rashomon_nemesis::{FaultKind, Node, Schedule, Step, TextDuration};
 
+use super::checkpoints::Times;
 use super::edits::{
     map_times, operations, steps, truncated_at, with_operations, with_renamed_nodes,
     with_rounded_times, with_steps,
@@ -18,7 +19,7 @@ use super::edits::{
 use super::shrink::{Limits, Shrinker, Symptom};
 use crate::Scenario;
 use crate::faults::random_faults::RandomFault;
-use crate::scenario::environment::{Chance, Environment, Latency};
+use crate::scenario::environment::{Chance, Environment};
 use crate::system::Stores;
 use crate::verdict::CheckedRun;
 
@@ -29,6 +30,8 @@ const LAST_FAULTS_PERCENT: u64 = 70;
 const ALL_FAULTS_PERCENT: u64 = 95;
 /// Operations are removed only if the faults took less than this percentage of the budget.
 const OPERATIONS_PERCENT: u64 = 33;
+/// Operations are removed only if the budget pays for this many whole runs.
+const OPERATIONS_RUNS_MIN: u64 = 50;
 /// The time for which clients continue after a violation, which may come later in a similar run.
 const AFTERMATH: Duration = Duration::from_millis(300);
 /// The time for which clients work before the first of the steps that are moved to the start.
@@ -39,15 +42,13 @@ const ATTEMPTS_MAX: u32 = 12;
 const RETRY_DELAY: Duration = Duration::from_millis(13);
 /// The numbers of last faults that are tried without the earlier ones.
 const LAST_FAULTS: [usize; 6] = [1, 2, 3, 5, 8, 13];
-/// A latency that varies by this many nanoseconds is a fault, and not that of a quiet data centre.
-const SLOW_SPREAD: u64 = 4_000_000;
 
 /// A scenario that has the violation of a longer one.
 #[derive(Debug)]
 pub struct Shortened {
     /// The scenario, which was run and showed the violation.
     pub scenario: Scenario,
-    /// Its steps, followed by the faults of its environment.
+    /// The steps of its run, followed by the faults of its environment.
     pub faults: Vec<String>,
     /// The kinds of these faults.
     pub kinds: BTreeSet<String>,
@@ -65,8 +66,8 @@ pub fn shorten(
 ) -> Option<Shortened> {
     let latest = RefCell::new(Evidence::default());
     let lines_max = scenario.schedule.lines().len();
-    let keep = |run: &CheckedRun, breaches: &[Breach]| {
-        let own = Some(run.evidence(breaches, None)).filter(|own| own.repeats(evidence))?;
+    let keep = |run: &CheckedRun, times: &Times| {
+        let own = Some(run.evidence(times, None)).filter(|own| own.repeats(evidence))?;
         if run.scenario.schedule.lines().len() > lines_max {
             return None;
         }
@@ -90,16 +91,19 @@ pub fn shorten(
     if !steps(&shrinker.best).is_empty() {
         shrinker.round_times();
     }
-    shrinker.limits.work = work / 100 * OPERATIONS_PERCENT;
-    shrinker.drop_clients();
-    shrinker.remove_chunks(operations, with_operations);
+    if evidence.simulated_work().is_some_and(|own_work| work / OPERATIONS_RUNS_MIN >= own_work) {
+        shrinker.limits.work = work / 100 * OPERATIONS_PERCENT;
+        shrinker.drop_clients();
+        shrinker.remove_chunks(operations, with_operations);
+    }
     // A scenario that was cut off has not been run in that form. If it passes, its witness remains.
     let is_confirmed = shrinker.witness.as_ref()?.scenario == shrinker.best
         || shrinker.run_candidate(shrinker.best.clone());
     let run = shrinker.witness?;
     let breach = run.recorded.breach.as_ref().map(|breach| Symptom::Breach(breach.invariant));
     let expect = breach.or_else(|| Symptom::of(&run)).map(|symptom| symptom.to_string());
-    let steps = run.scenario.schedule.lines();
+    // A run reaches only a small part of a sequence.
+    let steps = with_timed_steps(&run).schedule.lines();
     let kinds = latest.borrow().fault_kinds_with(&steps);
     let environment = environment_faults(&run.scenario.climate).into_iter();
     let environment = environment.map(|fault| format!("throughout: {}", fault.description));
@@ -274,22 +278,20 @@ fn environment_faults(environment: &Environment) -> Vec<EnvironmentFault> {
     }
     add(format!("{loss} of messages are lost"), &|calm| calm.loss = Chance::NEVER);
     add(format!("{duplication} of messages are duplicated"), &|calm| {
-        calm.duplication = Chance::NEVER
+        calm.duplication = Chance::NEVER;
     });
     add(format!("{holding} of messages are delayed"), &|calm| calm.holding = Chance::NEVER);
     add(format!("power is lost in {power_loss} of fsyncs"), &|calm| {
-        calm.power_loss = Chance::NEVER
+        calm.power_loss = Chance::NEVER;
     });
     add(format!("clocks drift by up to {} ppm", environment.drift_ppm), &|calm| calm.drift_ppm = 0);
     add(format!("links differ in latency by up to {uneven} times"), &|calm| {
-        calm.uneven = FAULT_FREE.uneven
+        calm.uneven = FAULT_FREE.uneven;
     });
-    let is_slow =
-        |own: Latency, usual: Latency| own.least > usual.least || own.spread >= SLOW_SPREAD;
-    if is_slow(latency, FAULT_FREE.latency) {
+    if latency.is_slow(FAULT_FREE.latency) {
         add(format!("messages take {latency}"), &|calm| calm.latency = FAULT_FREE.latency);
     }
-    if is_slow(fsync, FAULT_FREE.fsync) {
+    if fsync.is_slow(FAULT_FREE.fsync) {
         add(format!("fsyncs take {fsync}"), &|calm| calm.fsync = FAULT_FREE.fsync);
     }
     faults

@@ -14,7 +14,7 @@ use rashomon_checker::explain::Cause;
 use rashomon_nemesis::Node;
 use serde::Serialize;
 
-use super::checkpoints::Checkpoints;
+use super::checkpoints::{Checkpoints, Times};
 use super::edits::{
     active_clients, map_times, operations, steps, truncated_at, with_operations,
     with_rounded_times, with_steps, without_node,
@@ -26,7 +26,6 @@ use crate::verdict::{CheckedRun, SeedError, check_recorded, run_scenario};
 use crate::{RecordOptions, Scenario, Values};
 use rashomon_harness::guarantees::LINEARIZABLE;
 use rashomon_harness::script::Planned;
-use rashomon_harness::triage::Breach;
 
 /// The kind of violation that a run shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -146,7 +145,7 @@ pub fn shrink_until(
     let Some(symptom) = Symptom::of(&run) else { return Ok(None) };
     // A run is the same without the operations and faults that it did not execute.
     let executed = |run: &CheckedRun| run.scenario.resolved(&run.recorded);
-    let keep = |run: &CheckedRun, _: &[Breach]| {
+    let keep = |run: &CheckedRun, _: &Times| {
         (Symptom::of(run).as_ref() == Some(&symptom)).then(|| executed(run))
     };
     let limits =
@@ -172,9 +171,9 @@ const SMALL_SCENARIO_OPERATIONS: usize = 30;
 /// Number of other seeds with which a candidate scenario is rerun if it shows no violation.
 const EXTRA_SEEDS: usize = 7;
 
-/// Decides whether a run, which violated the given invariants, has the violation to be preserved.
+/// Decides whether a run, which had the given times, has the violation to be preserved.
 /// If so, returns its scenario without the parts that cannot matter.
-pub(super) type Keep<'a> = &'a dyn Fn(&CheckedRun, &[Breach]) -> Option<Scenario>;
+pub(super) type Keep<'a> = &'a dyn Fn(&CheckedRun, &Times) -> Option<Scenario>;
 
 /// The conditions on which shrinking stops.
 #[derive(Clone, Copy)]
@@ -287,7 +286,7 @@ impl<'a> Shrinker<'a> {
             return false;
         };
         self.work += run.work() - (self.checkpoints.skipped - skipped_before);
-        let Some(kept) = (self.keep)(&run, &self.checkpoints.breaches) else { return false };
+        let Some(kept) = (self.keep)(&run, &self.checkpoints.times) else { return false };
         self.checkpoints.base = kept.clone();
         (self.best, self.witness) = (kept, Some(run));
         true
@@ -376,7 +375,8 @@ impl<'a> Shrinker<'a> {
         let mut length = items(&self.best).len().div_ceil(2);
         while length > 0 {
             let mut from = 0;
-            while from < items(&self.best).len() {
+            // Building a candidate copies every item, even if the candidate is not run.
+            while from < items(&self.best).len() && !self.should_stop() {
                 let all = items(&self.best);
                 let to = all.len().min(from + length);
                 let rest = [&all[..from], &all[to..]].concat();

@@ -167,6 +167,8 @@ pub(super) struct World<R: Replica, W> {
     /// Nodes that started, not yet passed to the invariant checker.
     started: Vec<NodeId>,
     pub(super) stats: FaultStats,
+    /// The time of the environment's first power loss.
+    pub(super) first_power_loss_ns: Option<u64>,
     /// Number of events processed so far.
     pub(super) events: u64,
     livelock_detector: LivelockDetector,
@@ -210,6 +212,7 @@ impl<R: Replica, W> World<R, W> {
             reads: Vec::new(),
             started: Vec::new(),
             stats: FaultStats::default(),
+            first_power_loss_ns: None,
             events: 0,
             livelock_detector: LivelockDetector::default(),
             event_log: None,

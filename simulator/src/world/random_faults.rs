@@ -223,6 +223,7 @@ impl<R: Replica, W> World<R, W> {
         {
             return WorldEvent::Nothing;
         }
+        self.first_power_loss_ns.get_or_insert(self.now);
         let duration = DOWNTIME_MIN << self.fault_rng.random_range(0..DOWNTIME_DOUBLINGS);
         let at = self.now + self.fault_rng.random_range(DOWNTIME_MIN..=2 * duration);
         self.nodes[node_index(id)].restart_at = Some(at);

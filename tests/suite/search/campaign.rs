@@ -161,14 +161,27 @@ fn a_campaign_and_its_merged_shards_get_the_same_page() {
     let expected = page("whole").expect("a campaign has a page");
     let first = json(&whole)["kinds"][0]["first"]["run"].as_str().expect("a run").to_owned();
     assert!(expected.contains(&format!("href=\"./{first}/report.html\"")), "{expected}");
-    assert!(dir.path().join("whole").join(first).join("report.html").is_file());
+    assert!(dir.path().join("whole").join(&first).join("report.html").is_file());
 
     run(&["--out=shards", "--shard=1/2"]);
     run(&["--out=shards", "--shard=2/2"]);
     assert!(page("shards").is_err(), "a shard must not write a page of partial results");
+    let entries = fs::read_dir(dir.path().join("shards")).expect("the directory exists").flatten();
+    let reports = entries.filter(|entry| entry.path().join("report.html").is_file()).count();
+    assert_eq!(reports, 2, "each shard reports its own example");
     assert_eq!(dir.rashomon(&["merge", "shards"]).code(), Some(1));
     let expected = expected.replace("whole/minimised/", "shards/minimised/");
     assert_eq!(page("shards").expect("merge writes the page"), expected);
+
+    // Without a result for the example, the schedule is that of another run, which is named.
+    dir.write(&format!("shards/minimised/{first}.json"), "");
+    let seed =
+        json(&dir.rashomon(&["merge", "shards", "--json"]))["findings"][0]["minimised"]["seed"]
+            .clone();
+    let merged = dir.rashomon(&["merge", "shards"]);
+    let line = format!("\nminimised  another run of this kind, seed {seed}\n");
+    assert!(merged.stdout.contains(&line), "{}", merged.full_output());
+    fs::remove_dir_all(dir.path().join("shards/minimised")).expect("the directory exists");
 
     dir.write("shards/seeds-extra.json", "[]");
     for directories in [&["shards"][..], &["shards", "missing"]] {

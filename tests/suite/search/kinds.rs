@@ -1,6 +1,7 @@
 //! Tests that one planted bug is one kind of violation, with one known-issue entry and a short
 //! schedule.
 
+use std::cell::Cell;
 use std::fs;
 use std::time::Duration;
 
@@ -210,4 +211,18 @@ fn a_shortened_scenario_has_the_violation_and_no_more_steps_whenever_it_is_stopp
         }
     }
     assert!(shortened >= 4, "{shortened}");
+}
+
+#[test]
+fn a_stopped_shrinker_builds_no_candidate_for_each_operation() {
+    let (run, evidence) = simulate(&planted_bug("sibling-dropped", 3), 1).unwrap();
+    let polls = Cell::new(0);
+    let stop = || {
+        polls.set(polls.get() + 1);
+        true
+    };
+    let work = 100 * evidence.simulated_work().unwrap();
+    let short = shorten(&run.scenario, &evidence, work, &stop).unwrap();
+    let operations = short.scenario.operations.operations().len();
+    assert!(polls.get() < operations, "{polls:?} polls for {operations} operations");
 }

@@ -8,9 +8,24 @@ use super::summary::{KindRuns, Summary, group_violations};
 use super::{Cell, Signature};
 use crate::search::triage::{Evidence, Run};
 
+/// Minimising that ran out of budget has shown which faults matter if at most this many kinds remain.
+const NEEDS_MAX: usize = 2;
+/// Violations in the same period of this length are equally cheap to minimise.
+const PERIOD_NS: u64 = 2_000_000_000;
+/// A run without a counterexample is minimised only if it fails about this many periods sooner than
+/// every run with one.
+const COUNTEREXAMPLE_PERIODS: u64 = 3;
+
 /// The short form of a simulated run that still shows the run's kind of violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Minimised {
+    /// The store, workload and faults of the run.
+    #[serde(flatten)]
+    pub cell: Cell,
+    /// The run's seed.
+    pub seed: u64,
+    /// The violation that was preserved. Known issues can leave a run with another one.
+    pub violation: Signature,
     /// The short schedule, one step or environment fault per line. Empty if none is needed.
     pub steps: Vec<String>,
     /// The kinds of fault that remain, named as in a run's evidence.
@@ -23,29 +38,9 @@ pub struct Minimised {
     pub command: String,
 }
 
-/// Minimising that ran out of budget has shown which faults matter if at most this many kinds remain.
-const NEEDS_MAX: usize = 2;
-/// Violations in the same period of this length are equally cheap to minimise.
-const SIMILAR_TIME_NS: u64 = 2_000_000_000;
-
-/// The stored result of minimising one run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MinimisedRun {
-    /// The store, workload and faults of the run.
-    #[serde(flatten)]
-    pub cell: Cell,
-    /// The run's seed.
-    pub seed: u64,
-    /// The violation that was preserved. Known issues can leave a run with another one.
-    pub violation: Signature,
-    /// The short form of the run.
-    #[serde(flatten)]
-    pub minimised: Minimised,
-}
-
-impl MinimisedRun {
+impl Minimised {
     /// Returns whether this is the short form of `run`.
-    fn is_of(&self, run: &Run<'_>) -> bool {
+    pub(super) fn is_of(&self, run: &Run<'_>) -> bool {
         let violation = run.evidence.and_then(Evidence::identifying_signature);
         (self.seed, &self.cell) == (run.record.seed, &run.record.cell)
             && violation == Some(&self.violation)
@@ -55,44 +50,57 @@ impl MinimisedRun {
     pub(super) fn of_kind<'a>(group: &KindRuns<'_>, all: &'a [Self]) -> Option<&'a Self> {
         let with_result = |run: &Run<'_>| {
             let result = all.iter().find(|result| result.is_of(run))?;
-            Some((unsuitability(run, group), result))
+            Some((Unsuitability::of(run, group), result))
         };
         let results = group.runs.iter().filter_map(with_result);
         results.min_by_key(|(unsuitability, _)| *unsuitability).map(|(_, result)| result)
     }
 }
 
-/// Returns the first run of `group`, unless a later one has its violation much sooner. Every fault
-/// before the violation costs runs to remove, and each of these runs lasts until the violation.
+/// Returns the first of the runs of `group` that are the best to minimise.
 pub(super) fn run_to_minimise<'a>(group: &KindRuns<'a>) -> Run<'a> {
-    group.runs.iter().copied().min_by_key(|run| unsuitability(run, group)).unwrap_or(group.first)
+    let best = group.runs.iter().min_by_key(|run| Unsuitability::of(run, group));
+    *best.expect("a kind has runs")
 }
 
-/// Returns a key that is least for the runs of `group` that are the best to minimise.
-fn unsuitability(run: &Run<'_>, group: &KindRuns<'_>) -> impl Ord + Copy + use<> {
-    let violation = run.evidence.and_then(Evidence::identifying_signature);
-    let has_other_violation = violation != Some(group.identity.subject());
-    let at_ns = run.evidence.and_then(Evidence::time_of_violation).unwrap_or(u64::MAX);
-    let is_example = std::ptr::eq(run.record, group.first.record);
-    (has_other_violation, at_ns / SIMILAR_TIME_NS, !is_example)
+/// Orders the runs of a kind, the best to minimise first. The order of two runs does not depend on
+/// the kind's example, so the best run of a campaign is also the best of its shard.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Unsuitability {
+    /// Whether another violation than the one in the kind's title identifies the run.
+    has_other_violation: bool,
+    /// The period of the violation. Every fault before it costs runs to remove, and each of these
+    /// runs lasts until the violation.
+    period: u64,
+}
+
+impl Unsuitability {
+    fn of(run: &Run<'_>, group: &KindRuns<'_>) -> Self {
+        let violation = run.evidence.and_then(Evidence::identifying_signature);
+        let at_ns = run.evidence.and_then(Evidence::time_of_violation).unwrap_or(u64::MAX);
+        let handicap = if run.record.proof.is_empty() { COUNTEREXAMPLE_PERIODS } else { 0 };
+        Unsuitability {
+            has_other_violation: violation != Some(group.identity.subject()),
+            period: at_ns / PERIOD_NS + handicap,
+        }
+    }
 }
 
 /// Returns `runs` with the needs of one minimised run for each kind of violation.
 pub(super) fn with_needs<'a>(
     runs: &[Run<'a>],
     summary: &Summary,
-    minimised: &'a [MinimisedRun],
+    minimised: &'a [Minimised],
 ) -> Vec<Run<'a>> {
     if minimised.is_empty() {
         return runs.to_vec();
     }
     let groups = group_violations(runs, &summary.cells);
     let mut chosen =
-        Vec::from_iter(groups.iter().filter_map(|group| MinimisedRun::of_kind(group, minimised)));
-    chosen
-        .retain(|result| result.minimised.is_minimal || result.minimised.needs.len() <= NEEDS_MAX);
+        Vec::from_iter(groups.iter().filter_map(|group| Minimised::of_kind(group, minimised)));
+    chosen.retain(|result| result.is_minimal || result.needs.len() <= NEEDS_MAX);
     let add_needs = |run: &Run<'a>| match chosen.iter().find(|result| result.is_of(run)) {
-        Some(&result) => Run { needs: Some(&result.minimised.needs), ..*run },
+        Some(&result) => Run { needs: Some(&result.needs), ..*run },
         None => *run,
     };
     runs.iter().map(add_needs).collect()

@@ -35,7 +35,7 @@ mod triaged;
 pub use entries_file::{ENTRIES_FILE, update_entries_file};
 pub use log::{Loaded, Log, LogError};
 #[doc(hidden)]
-pub use minimised::{Minimised, MinimisedRun};
+pub use minimised::Minimised;
 pub use plan::{Part, Plan, Shard, ShardError, Slot};
 pub use summary::{Counts, Example, InconclusiveRuns, Kind, Row, Summary, runs_of, runs_of_shard};
 #[doc(hidden)]

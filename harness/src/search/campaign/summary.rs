@@ -292,8 +292,6 @@ fn records_by_slot<'a, T: Borrow<Record>>(plan: &Plan, lines: &'a [T]) -> BTreeM
 pub(super) struct KindRuns<'a> {
     pub(super) kind: Kind,
     pub(super) identity: Identity,
-    /// The run that is the kind's example.
-    pub(super) first: Run<'a>,
     /// All runs of the kind, in order.
     pub(super) runs: Vec<Run<'a>>,
 }
@@ -325,7 +323,7 @@ pub(super) fn group_violations<'a>(runs: &[Run<'a>], cells: &[Row]) -> Vec<KindR
                 first: Example { why: why.to_owned(), ..Example::of(first.record) },
                 trend: None,
             };
-            kinds.push(KindRuns { kind, identity: group.identity, first, runs: members });
+            kinds.push(KindRuns { kind, identity: group.identity, runs: members });
         }
     }
     let order =

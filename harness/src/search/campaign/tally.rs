@@ -50,7 +50,7 @@ impl Tally {
     pub(super) fn add(&mut self, &Run { record, evidence, .. }: &Run<'_>) {
         match record.ending {
             Ending::Valid => {
-                self.known += u64::from(evidence.is_some_and(Evidence::has_known_issue))
+                self.known += u64::from(evidence.is_some_and(Evidence::has_known_issue));
             }
             Ending::Unknown if record.untested => {
                 self.untested += 1;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::minimised::{Minimised, MinimisedRun, run_to_minimise, with_needs};
+use super::minimised::{Minimised, run_to_minimise, with_needs};
 use super::plan::{Plan, Shard};
 use super::summary::{KindRuns, Summary, group_violations, shard_records_by_slot};
 use super::{Cell, Ending, Record, Tally};
@@ -17,7 +17,7 @@ use crate::search::triage::{
 fn associations_of(
     groups: &[KindRuns<'_>],
     runs: &[Run<'_>],
-    minimised: &[MinimisedRun],
+    minimised: &[Minimised],
 ) -> Vec<Vec<Association>> {
     fn slot(record: &Record) -> (u64, u32, &Cell) {
         (record.seed, record.round, &record.cell)
@@ -28,7 +28,7 @@ fn associations_of(
     };
     let members: Vec<Vec<usize>> = groups.iter().map(members_of).collect();
     let kinds = groups.iter().zip(&members).map(|(group, members)| {
-        let short = MinimisedRun::of_kind(group, minimised).map(|result| &result.minimised);
+        let short = Minimised::of_kind(group, minimised);
         // A hunt minimises its runs by itself.
         let of_hunt = || group.runs.iter().find_map(|run| run.needs);
         ComparedKind {
@@ -58,9 +58,9 @@ pub struct Identified {
     pub minimised: Option<Minimised>,
     /// The faults, workloads and settings with which the violation is more frequent.
     pub associations: Vec<Association>,
-    /// The cell and the seed of the run that a simulated campaign minimises.
+    /// The cell and the seed of the run that a simulated campaign has yet to minimise.
     #[serde(skip)]
-    pub to_minimise: (Cell, u64),
+    pub to_minimise: Option<(Cell, u64)>,
     #[serde(skip)]
     identity: Identity,
 }
@@ -93,12 +93,12 @@ impl Triaged {
         mut summary: Summary,
         runs: &[Run<'_>],
         known: &KnownIssues,
-        minimised: &[MinimisedRun],
+        minimised: &[Minimised],
     ) -> Self {
         let runs = &with_needs(runs, &summary, minimised)[..];
         let describe = |(group, associations): (KindRuns<'_>, _)| {
-            let result = MinimisedRun::of_kind(&group, minimised);
-            let Record { cell, seed, .. } = run_to_minimise(&group).record;
+            let (result, best) = (Minimised::of_kind(&group, minimised), run_to_minimise(&group));
+            let is_done = result.is_some_and(|result| result.is_of(&best));
             let KindRuns { kind, identity, .. } = group;
             let identified = Identified {
                 title: identity.title(None),
@@ -106,9 +106,9 @@ impl Triaged {
                 evidence: identity.lines().to_vec(),
                 faults: identity.preceding_faults(),
                 known_issue: identity.known_issue(),
-                minimised: result.map(|result| result.minimised.clone()),
+                minimised: result.cloned(),
                 associations,
-                to_minimise: (cell.clone(), *seed),
+                to_minimise: (!is_done).then(|| (best.record.cell.clone(), best.record.seed)),
                 identity,
             };
             (kind, identified)

@@ -1,33 +1,40 @@
-//! Derives the symptoms and faults of the one entry that makes a finding a known issue.
+//! Derives the symptoms and causes of the one entry that makes a finding a known issue.
 //!
-//! The entry matches every run of the finding. It lists only symptoms that occurred, so it hides
-//! nothing worse. It requires no fault that some run lacked, or that minimising removed.
+//! The entry matches every run of the finding, and lists only symptoms that occurred. It requires no
+//! fault that some run lacked, or that minimising removed. A loss of data has conditions of its own,
+//! so that a milder symptom which needs less does not widen them.
 
 use std::collections::BTreeSet;
 
 use rashomon_checker::verdict::FindingKind;
 
 use super::groups::Failure;
-use super::known::ALTERNATIVE;
+use super::known::Causes;
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::violation::{Severity, Violation, symptoms};
 
 /// Number of unrelated kinds of fault above which an entry accepts any fault.
 const ALTERNATIVES_MAX: usize = 3;
 
-/// The symptoms and faults of a finding's violations.
+/// The symptoms and circumstances of a finding's violations.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Occurrences {
     symptoms: BTreeSet<String>,
-    /// The sets of faults with which a violation has occurred.
-    fault_sets: BTreeSet<Kinds>,
+    all: Circumstances,
+    /// The circumstances of the violations that lost data.
+    losses: Circumstances,
 }
 
 impl Occurrences {
-    /// Adds `violation`, from the run `member`. `has_invariant` says whether the entry requires an
-    /// internal invariant.
+    /// Adds `violation`, from the run `member`. `has_invariant` says whether every run of the
+    /// finding violated an internal invariant.
     pub(super) fn add(&mut self, member: &Failure<'_>, violation: &Violation, has_invariant: bool) {
-        self.fault_sets.extend(member.needs.into_iter().chain([&violation.faults]).cloned());
+        self.all.add(member, violation, member.needs);
+        if violation.severity == Severity::DataLoss {
+            // Minimising preserves only the violation that identifies the run.
+            let needs = member.needs.filter(|_| member.worst().severity == Severity::DataLoss);
+            self.losses.add(member, violation, needs);
+        }
         let is_anomaly = violation.kind == FindingKind::Guarantee
             && !violation.signature.guarantee.starts_with("no-lost-");
         // The invariant identifies the bug. Which anomaly clients then see is chance.
@@ -48,30 +55,84 @@ impl Occurrences {
         self.symptoms.iter().cloned().collect()
     }
 
-    /// Returns the entry's conditions on faults, for a finding that only its symptoms identify.
-    /// `is_minimised` says whether one of the sets of faults is known to be needed.
-    pub(super) fn faults(&self, is_minimised: bool) -> Vec<String> {
+    /// Returns the causes that the entry requires of every violation. `has_log` says whether it
+    /// requires a log line.
+    pub(super) fn causes(&self, has_log: bool) -> Causes {
+        self.all.causes(has_log)
+    }
+
+    /// Returns the further causes that the entry requires of a loss of data.
+    pub(super) fn causes_of_loss(&self, has_log: bool) -> Causes {
+        let (own, general) = (self.losses.causes(has_log), self.all.causes(has_log));
+        let is_identified = has_log || !general.invariants.is_empty();
+        if is_identified || own == general { Causes::default() } else { own }
+    }
+}
+
+/// What preceded some violations.
+#[derive(Clone, Debug, Default)]
+struct Circumstances {
+    /// The sets of faults with which a violation has occurred.
+    fault_sets: BTreeSet<Kinds>,
+    /// Whether one of these sets is the result of minimising.
+    is_minimised: bool,
+    /// The invariants that the runs violated first.
+    invariants: BTreeSet<String>,
+    /// Whether some run violated none.
+    lacks_invariant: bool,
+}
+
+impl Circumstances {
+    fn add(&mut self, member: &Failure<'_>, violation: &Violation, needs: Option<&Kinds>) {
+        self.fault_sets.extend(needs.into_iter().chain([&violation.faults]).cloned());
+        self.is_minimised |= needs.is_some();
+        let invariant = member.evidence.root_cause().map(Violation::symptom);
+        self.lacks_invariant |= invariant.is_none();
+        self.invariants.extend(invariant);
+    }
+
+    /// Faults are required only if neither an invariant nor a log line identifies the bug.
+    fn causes(&self, has_log: bool) -> Causes {
+        if !self.lacks_invariant {
+            let invariants = self.invariants.iter().cloned().collect();
+            return Causes { invariants, faults: Vec::new() };
+        }
+        Causes { invariants: Vec::new(), faults: if has_log { Vec::new() } else { self.faults() } }
+    }
+
+    /// Returns sets of kinds of fault. Every violation followed one kind from each set.
+    fn faults(&self) -> Vec<Kinds> {
         if self.fault_sets.contains(&Kinds::new()) {
             return Vec::new();
         }
-        let one_of = |kinds: Kinds| vec![Vec::from_iter(kinds).join(ALTERNATIVE)];
         let common = fault_kinds::common(&self.fault_sets);
         if common.is_empty() {
-            let is_minimal = |set: &&Kinds| {
-                !self.fault_sets.iter().any(|other| other != *set && other.is_subset(set))
-            };
-            let seen: Kinds =
-                self.fault_sets.iter().filter(is_minimal).flatten().cloned().collect();
-            let is_short = seen.len() <= ALTERNATIVES_MAX;
-            return if is_short { one_of(seen) } else { vec![fault_kinds::ANY.to_owned()] };
+            return vec![self.alternatives()];
         }
-        if is_minimised {
-            return common.into_iter().collect();
+        if self.is_minimised {
+            return common.into_iter().map(|kind| Kinds::from([kind])).collect();
         }
         // Many stores cannot survive these faults, so the same symptom without them is another bug.
         let destructive: Kinds =
             common.iter().filter(|kind| fault_kinds::destroys_data(kind)).cloned().collect();
-        one_of(if destructive.is_empty() { common } else { destructive })
+        vec![if destructive.is_empty() { common } else { destructive }]
+    }
+
+    /// Returns the kinds in the sets of faults that contain no other set, or `any` if they are many.
+    fn alternatives(&self) -> Kinds {
+        let mut sets = Vec::from_iter(&self.fault_sets);
+        rashomon_checker::sort::by(&mut sets, |set| set.len());
+        let (mut smallest, mut kinds) = (Vec::<&Kinds>::new(), Kinds::new());
+        for set in sets {
+            if !smallest.iter().any(|smaller| smaller.is_subset(set)) {
+                smallest.push(set);
+                kinds.extend(set.iter().cloned());
+            }
+            if kinds.len() > ALTERNATIVES_MAX {
+                return Kinds::from([fault_kinds::ANY.to_owned()]);
+            }
+        }
+        kinds
     }
 }
 
@@ -160,6 +221,38 @@ mod tests {
         ] {
             let line = simulated(2, invariants, violations, "");
             assert_eq!(is_waived(&entry, &line), expected, "{invariants:?} {violations:?}");
+        }
+    }
+
+    #[test]
+    fn a_milder_symptom_does_not_widen_the_conditions_of_a_loss() {
+        let mut line = run(1, &["lost", "stale"], "power-loss");
+        line.evidence.as_mut().unwrap().violations[1].faults.clear();
+        let entry = groups(std::slice::from_ref(&line))[0].identity.known_issue();
+        assert!(is_waived(&entry, &line), "{entry}");
+        let with = |faults| is_waived(&entry, &run(2, &["lost"], faults));
+        assert_eq!(["power-loss", "kill", ""].map(with), [true, false, false], "{entry}");
+
+        // The run that only fails to recover joins the other, so not every run has the invariant.
+        let lines = [
+            simulated(1, &["log matching"], &["lost", "outage"], "kill"),
+            simulated(2, &[], &["outage"], "kill"),
+        ];
+        let [found] = &groups(&lines)[..] else { panic!("expected one finding") };
+        let entry = found.identity.known_issue();
+        assert!(lines.iter().all(|line| is_waived(&entry, line)), "{entry}");
+        assert!(!is_waived(&entry, &simulated(3, &[], &["lost"], "kill")), "{entry}");
+    }
+
+    #[test]
+    fn a_title_names_only_the_faults_that_every_simulated_run_had() {
+        for (other_faults, expected) in [("pause slow", " after pause"), ("partition", "")] {
+            let lines = [(1, "kill pause"), (2, other_faults)]
+                .map(|(seed, faults)| simulated(seed, &["read safety"], &[], faults));
+            let needs = kinds("pause");
+            let runs = [Run { needs: Some(&needs), ..lines[0].as_run() }, lines[1].as_run()];
+            let title = group(&runs)[0].identity.title(None);
+            assert_eq!(title, format!("read safety (invariant){expected}"));
         }
     }
 

@@ -274,6 +274,8 @@ struct Cluster<'a> {
     guarantees: BTreeSet<String>,
     /// The sets of faults with which the violation has occurred.
     sufficient: BTreeSet<&'a Kinds>,
+    /// Those of them that contain no earlier one. They are few even among millions of runs.
+    smallest: Vec<&'a Kinds>,
     /// The violated guarantees, the faults and the settings that all runs have.
     common_guarantees: BTreeSet<String>,
     faults: Kinds,
@@ -292,6 +294,7 @@ impl<'a> Cluster<'a> {
             origins: BTreeSet::new(),
             guarantees: BTreeSet::new(),
             sufficient: BTreeSet::new(),
+            smallest: Vec::new(),
             common_guarantees: members[0].guarantees(),
             faults: members[0].faults().clone(),
             settings: members[0].evidence.settings(),
@@ -308,6 +311,9 @@ impl<'a> Cluster<'a> {
         self.guarantees.extend(failure.guarantees());
         self.common_guarantees = &self.common_guarantees & &failure.guarantees();
         self.sufficient.insert(failure.faults());
+        if !self.smallest.iter().any(|kinds| kinds.is_subset(failure.faults())) {
+            self.smallest.push(failure.faults());
+        }
         self.faults.retain(|kind| fault_kinds::contains(failure.faults(), kind));
         self.settings = &self.settings & &failure.evidence.settings();
         self.fixed_settings.extend(failure.evidence.fixed_settings());
@@ -350,7 +356,7 @@ impl<'a> Cluster<'a> {
         {
             return None;
         }
-        if self.sufficient.iter().any(|kinds| kinds.iter().all(has)) {
+        if self.smallest.iter().any(|kinds| kinds.iter().all(has)) {
             return Some(2);
         }
         // Until minimising shows what is needed, one fault in common is enough.

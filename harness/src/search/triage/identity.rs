@@ -47,8 +47,7 @@ pub struct Identity {
     needs: Option<Kinds>,
     /// The internal invariants that the runs violated first.
     invariants: BTreeSet<String>,
-    /// Whether every run violated one of them.
-    needs_invariant: bool,
+    is_simulated: bool,
     occurrences: Occurrences,
     /// Whether `lines` may have nothing to do with the bug. One run and its reruns have many lines
     /// in common.
@@ -70,7 +69,7 @@ impl Identity {
         let causes =
             Vec::from_iter(members.iter().filter_map(|member| member.evidence.root_cause()));
         let invariants = causes.iter().map(|cause| cause.signature.cause.clone()).collect();
-        let needs_invariant = causes.len() == members.len();
+        let has_invariant = causes.len() == members.len();
         let mut occurrences = Occurrences::default();
         for (member, violation) in
             members.iter().flat_map(|it| it.evidence.counted().map(move |one| (it, one)))
@@ -84,7 +83,7 @@ impl Identity {
                 _ => {}
             }
             lacks_frames |= violation.fatal.len() == 1;
-            occurrences.add(member, violation, needs_invariant);
+            occurrences.add(member, violation, has_invariant);
             symptoms.entry(&violation.signature).or_insert_with(|| (violation.clone(), 0)).1 += 1;
         }
         let mut symptoms = Vec::from_iter(symptoms.into_values());
@@ -103,7 +102,7 @@ impl Identity {
             basis,
             symptoms,
             invariants,
-            needs_invariant,
+            is_simulated: members[0].evidence.simulation.is_some(),
             occurrences,
             guarantees: members.iter().flat_map(|it| it.guarantees()).collect(),
             lines,
@@ -206,7 +205,11 @@ impl Identity {
             _ if matches!(self.basis, Basis::Signature(_)) => {}
             _ if self.sufficient.contains(&Kinds::new()) => title += " without faults",
             Some(needs) => {
-                title += &format!(" after {}", Vec::from_iter(needs.clone()).join(" and "));
+                // One simulated run is minimised, and the others may have had other faults.
+                let faults = if self.is_simulated { self.common_faults() } else { needs.clone() };
+                if !faults.is_empty() {
+                    title += &format!(" after {}", Vec::from_iter(faults).join(" and "));
+                }
             }
             None => {}
         }
@@ -274,19 +277,15 @@ impl Identity {
         let patterns = lines.map(|line| templates::pattern(line));
         let log =
             Vec::from_iter(patterns.filter(|text| !text.is_empty() && !self.has_doubtful_line));
-        let is_identified = !log.is_empty() || self.needs_invariant;
-        let invariants = self.invariants.iter().filter(|_| self.needs_invariant);
+        let has_log = !log.is_empty();
         let is_path = |it: &&String| it.starts_with("program=") || it.starts_with("config=");
         let entry = EntryText {
             name: &self.title(None),
             store: &self.store,
             symptoms: self.occurrences.symptoms(),
-            invariants: invariants.map(|name| name.replace(' ', "-")).collect(),
             log,
-            faults: match is_identified {
-                true => Vec::new(),
-                false => self.occurrences.faults(self.needs.is_some()),
-            },
+            causes: self.occurrences.causes(has_log),
+            loss: self.occurrences.causes_of_loss(has_log),
             settings: self.settings.iter().filter(|it| !is_path(it)).cloned().collect(),
         };
         entry.to_string()

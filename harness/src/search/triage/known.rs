@@ -22,7 +22,53 @@ use crate::run::run_dir::RunDir;
 use crate::text::text_file;
 
 /// Separates the kinds of fault of which a condition requires one, as in `kill or pause`.
-pub(super) const ALTERNATIVE: &str = " or ";
+const ALTERNATIVE: &str = " or ";
+
+/// The conditions of an entry on what led to a violation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Causes {
+    /// Unless this is empty, the run violated one of these invariants.
+    pub(super) invariants: Vec<String>,
+    /// One kind of fault from each of these sets took effect before the violation.
+    pub(super) faults: Vec<Kinds>,
+}
+
+impl Causes {
+    fn parse(
+        invariants: Option<Spanned<Texts>>,
+        faults: Option<Spanned<Texts>>,
+    ) -> Result<Self, Problem> {
+        let invariants = convert_each(invariants, Ok)?;
+        let faults = convert_each(faults, |text| {
+            let alternatives = Kinds::from_iter(text.split(ALTERNATIVE).map(str::to_owned));
+            let Some(name) = alternatives.iter().find(|name| !fault_kinds::is_name(name)) else {
+                return Ok(alternatives);
+            };
+            let names = Vec::from_iter(fault_kinds::names()).join(", ");
+            Err(format!("unknown fault {name:?}; expected {names}, admin NAME or inject NAME"))
+        })?;
+        Ok(Causes { invariants, faults })
+    }
+
+    fn fault_texts(&self) -> Vec<String> {
+        let text = |kinds: &Kinds| Vec::from_iter(kinds.clone()).join(ALTERNATIVE);
+        self.faults.iter().map(text).collect()
+    }
+
+    fn accepts_faults(&self, faults: &Kinds) -> bool {
+        let has_one_of =
+            |kinds: &Kinds| kinds.iter().any(|kind| fault_kinds::contains(faults, kind));
+        self.faults.iter().all(has_one_of)
+    }
+
+    fn accepts_invariant_in(&self, evidence: &Evidence) -> bool {
+        let is_listed = |violation: &Violation| {
+            violation.kind == FindingKind::Invariant
+                && self.invariants.iter().any(|name| violation.is_named(name))
+        };
+        self.invariants.is_empty() || evidence.violations.iter().any(is_listed)
+    }
+}
 
 /// A known issue. A violation matches if it meets every condition.
 #[derive(Clone, Debug, Default)]
@@ -31,12 +77,11 @@ struct KnownIssue {
     link: String,
     /// The violation has one of these symptoms.
     symptoms: Vec<String>,
-    /// Unless this is empty, the run violated one of these invariants.
-    invariants: Vec<String>,
     /// Each pattern matches a log line.
     log: Vec<Regex>,
-    /// One kind of fault from each of these lists took effect before the violation.
-    faults: Vec<Vec<String>>,
+    causes: Causes,
+    /// The further conditions of a violation that lost data.
+    loss: Causes,
     store: Option<String>,
     settings: Kinds,
 }
@@ -60,13 +105,13 @@ impl KnownIssue {
             violation.fatal.iter().chain([&violation.why]).any(|line| pattern.is_match(line))
                 || !is_one_of_several && lines.any(|line| pattern.is_match(&line) && counts(&line))
         };
-        let is_invariant = |other: &Violation| {
-            other.kind == FindingKind::Invariant
-                && self.invariants.iter().any(|name| other.is_named(name))
-        };
+        let faults = &violation.faults | &evidence.events;
+        let meets_loss_conditions = violation.severity < Severity::DataLoss
+            || self.loss.accepts_invariant_in(evidence) && self.loss.accepts_faults(&faults);
         self.symptoms.iter().any(|name| violation.is_named(name))
-            && (self.invariants.is_empty() || evidence.violations.iter().any(is_invariant))
-            && self.can_occur(&evidence.store, &(&violation.faults | &evidence.events))
+            && self.causes.accepts_invariant_in(evidence)
+            && self.can_occur(&evidence.store, &faults)
+            && meets_loss_conditions
             && self.log.iter().all(is_logged)
     }
 
@@ -74,9 +119,7 @@ impl KnownIssue {
     fn can_occur(&self, store: &str, faults: &Kinds) -> bool {
         self.store.as_ref().is_none_or(|it| evidence::store_name(it) == evidence::store_name(store))
             && self.settings.is_subset(&evidence::settings(store))
-            && self.faults.iter().all(|alternatives| {
-                alternatives.iter().any(|kind| fault_kinds::contains(faults, kind))
-            })
+            && self.causes.accepts_faults(faults)
     }
 }
 
@@ -85,9 +128,9 @@ pub(super) struct EntryText<'a> {
     pub(super) name: &'a str,
     pub(super) store: &'a str,
     pub(super) symptoms: Vec<String>,
-    pub(super) invariants: Vec<String>,
     pub(super) log: Vec<String>,
-    pub(super) faults: Vec<String>,
+    pub(super) causes: Causes,
+    pub(super) loss: Causes,
     pub(super) settings: Vec<String>,
 }
 
@@ -97,10 +140,12 @@ impl fmt::Display for EntryText<'_> {
         writeln!(f, "[[issue]]\nname = {name}\nlink = \"\"\nstore = {store}")?;
         let conditions = [
             ("symptom", &self.symptoms),
-            ("invariant", &self.invariants),
+            ("invariant", &self.causes.invariants),
             ("log", &self.log),
-            ("faults", &self.faults),
+            ("faults", &self.causes.fault_texts()),
             ("settings", &self.settings),
+            ("loss.invariant", &self.loss.invariants),
+            ("loss.faults", &self.loss.fault_texts()),
         ];
         for (key, values) in conditions.into_iter().filter(|(_, values)| !values.is_empty()) {
             writeln!(f, "{key} = {}", toml::Value::from(values.clone()))?;
@@ -129,6 +174,15 @@ struct Entry {
     log: Option<Spanned<Texts>>,
     faults: Option<Spanned<Texts>>,
     settings: Option<Spanned<Texts>>,
+    #[serde(default)]
+    loss: LossEntry,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "the key `loss.invariant` or `loss.faults`")]
+struct LossEntry {
+    invariant: Option<Spanned<Texts>>,
+    faults: Option<Spanned<Texts>>,
 }
 
 #[derive(Deserialize)]
@@ -187,28 +241,24 @@ impl Entry {
                 format!("{text:?} is not a regular expression: {reason}")
             })
         })?;
-        let invariants = convert_each(self.invariant, Ok)?;
-        let faults = convert_each(self.faults, |text| {
-            let alternatives = Vec::from_iter(text.split(ALTERNATIVE).map(str::to_owned));
-            let Some(name) = alternatives.iter().find(|name| !fault_kinds::is_name(name)) else {
-                return Ok(alternatives);
-            };
-            let names = Vec::from_iter(fault_kinds::names()).join(", ");
-            Err(format!("unknown fault {name:?}; expected {names}, admin NAME or inject NAME"))
-        })?;
+        let causes = Causes::parse(self.invariant, self.faults)?;
+        let loss = Causes::parse(self.loss.invariant, self.loss.faults)?;
         let settings = convert_each(self.settings, |text| match text.contains('=') {
             true => Ok(evidence::settings(&format!(":{text}"))),
             false => Err(format!("{text:?} is not a setting; write NAME=VALUE, as in --store")),
         })?;
         let (name, store) = (self.name.into_inner(), self.store.map(Spanned::into_inner));
         let settings = settings.into_iter().flatten().collect();
-        Ok(KnownIssue { name, link: self.link, symptoms, invariants, log, faults, store, settings })
+        Ok(KnownIssue { name, link: self.link, symptoms, log, causes, loss, store, settings })
     }
 }
 
 /// The entries of a file of known issues.
 #[derive(Clone, Debug, Default)]
-pub struct KnownIssues(Vec<KnownIssue>);
+pub struct KnownIssues {
+    issues: Vec<KnownIssue>,
+    text: String,
+}
 
 impl KnownIssues {
     /// Reads a file of known issues.
@@ -227,15 +277,22 @@ impl KnownIssues {
                 let hint = "each entry starts with [[issue]], and has a name and a symptom";
                 (error.span().unwrap_or(0..0), format!("{}; {hint}", error.message().trim_end()))
             })?;
-            file.issue.into_iter().map(Entry::validate).collect::<Result<_, _>>().map(KnownIssues)
+            let issues = file.issue.into_iter().map(Entry::validate).collect::<Result<_, _>>()?;
+            Ok(KnownIssues { issues, text: text.to_owned() })
         };
         let line = |span: Range<usize>| text.bytes().take(span.start).filter(|it| *it == b'\n');
         parse().map_err(|(span, why)| (line(span).count() + 1, why))
     }
 
+    /// Returns the text of the file, which is empty if there was none.
+    #[doc(hidden)]
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
     /// Waives the known violations of the run in `line`. Its directory is in one of `directories`.
     pub fn waive(&self, line: &mut Line, directories: &[PathBuf]) {
-        if self.0.is_empty() || line.record.kind.is_none() {
+        if self.issues.is_empty() || line.record.kind.is_none() {
             return;
         }
         let Line { record, evidence } = line;
@@ -256,7 +313,8 @@ impl KnownIssues {
         let mut paths = directories.iter().filter_map(|it| Some(it.join(record.run.as_ref()?)));
         let run = paths.find(|path| path.is_dir()).map(RunDir::open);
         evidence.waive(record, |violation, evidence| {
-            let issue = self.0.iter().find(|it| it.matches(violation, evidence, run.as_ref()))?;
+            let issue =
+                self.issues.iter().find(|it| it.matches(violation, evidence, run.as_ref()))?;
             let reason = match &*issue.link {
                 "" => "a known issue".to_owned(),
                 link => format!("a known issue ({link})"),
@@ -267,17 +325,19 @@ impl KnownIssues {
 
     /// Returns the names of the entries that are not among `matched`.
     pub(super) fn unmatched(&self, matched: &BTreeSet<&String>) -> Vec<String> {
-        self.0.iter().map(|it| &it.name).filter(|it| !matched.contains(it)).cloned().collect()
+        self.issues.iter().map(|it| &it.name).filter(|it| !matched.contains(it)).cloned().collect()
     }
 
     /// Returns whether a run of `store` with `faults` meets the conditions of a known issue.
     pub(crate) fn can_occur(&self, store: &str, faults: &Kinds) -> bool {
-        self.0.iter().any(|it| it.can_occur(store, faults))
+        self.issues.iter().any(|it| it.can_occur(store, faults))
     }
 
     /// Like [`can_occur`](Self::can_occur), but ignores issues that can occur in every run of
     /// `own`, the store with the user's settings.
     pub(crate) fn is_triggered_by(&self, store: &str, faults: &Kinds, own: &str) -> bool {
-        self.0.iter().any(|it| it.can_occur(store, faults) && !it.can_occur(own, &Kinds::new()))
+        self.issues
+            .iter()
+            .any(|it| it.can_occur(store, faults) && !it.can_occur(own, &Kinds::new()))
     }
 }

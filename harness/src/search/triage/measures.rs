@@ -111,9 +111,8 @@ impl Measures {
             "slow" | "lose" | "duplicate" | "limit" | "reset" | "half-open" => FaultKind::Link,
             "clock-jump" | "clock-drift" | "clock-strobe" => FaultKind::Clock,
             "add" | "remove" | "retire" | "transfer" => FaultKind::Membership,
-            "stall" | "full-disk" | "fsync-failure" | "disk-error" | "power-loss" | "bit-rot" => {
-                FaultKind::Disk
-            }
+            "stall" | "slow-disk" | "full-disk" | "fsync-failure" | "disk-error" | "power-loss"
+            | "bit-rot" => FaultKind::Disk,
             _ => return None,
         })
     }

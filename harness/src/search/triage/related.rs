@@ -57,6 +57,8 @@ struct Traits<'a> {
     first_symptoms: BTreeSet<&'a str>,
     /// For each run that violated an invariant, its other invariants and its anomalies.
     further_symptoms: Vec<BTreeSet<&'a str>>,
+    /// For each run that violated several invariants, the second one.
+    second_invariants: Vec<&'a str>,
     /// The guarantees that were violated in runs that violated no invariant.
     guarantees: BTreeSet<&'a str>,
     /// The guarantees that were violated before the first invariant of their run.
@@ -89,6 +91,7 @@ impl<'a> Traits<'a> {
             Some((first, later)) if member.worst().is_root_cause => {
                 self.first_symptoms.insert(&first.invariant);
                 let later = later.iter().map(|breach| breach.invariant.as_str());
+                self.second_invariants.extend(later.clone().next());
                 self.further_symptoms.push(later.chain(causes).collect());
                 anomalies.retain(|anomaly| anomaly.at_ns.is_some_and(|at_ns| at_ns < first.at_ns));
                 self.early_guarantees.extend(anomalies.into_iter().map(guarantee));
@@ -109,18 +112,30 @@ impl<'a> Traits<'a> {
 
     /// Returns whether the bug of this finding also explains the runs of `other`.
     fn explains(&self, other: &Traits<'_>) -> bool {
-        let has_invariant = !self.further_symptoms.is_empty();
         let own_runs = self.runs_with_symptom_of(other);
         let other_runs = other.runs_with_symptom_of(self);
-        // If each invariant has been violated before the other, neither is the other's cause.
-        let is_either_first = own_runs > 0 && other_runs > 0;
+        // If each invariant is often violated before the other, neither is the other's cause.
+        let is_either_first =
+            own_runs > 0 && other_runs > 0 && own_runs + other_runs >= self.runs.min(other.runs);
         // An invariant that is violated only after the anomaly can also miss it altogether.
         let is_detected_late = !self.early_guarantees.is_disjoint(&other.guarantees);
-        // Most bugs lead to the same few symptoms, so a frequent one must be a bug of its own.
-        let is_rare_form = has_invariant
-            && own_runs + other_runs >= other.runs
-            && self.runs >= RARITY_MIN * other.runs;
-        is_either_first || is_detected_late || is_rare_form
+        is_either_first || is_detected_late || self.has_rare_form(other)
+    }
+
+    /// Returns whether `other` looks like those runs of this finding's bug in which the first
+    /// invariant happened to hold.
+    fn has_rare_form(&self, other: &Traits<'_>) -> bool {
+        // Most bugs lead to the same few invariants in the end. One that comes first in several
+        // runs is therefore a bug of its own, unless it directly follows this finding's invariant.
+        let has_repeated_invariant = other.runs > 1 && !other.further_symptoms.is_empty();
+        let linking_runs = if has_repeated_invariant {
+            let second = self.second_invariants.iter();
+            second.filter(|invariant| other.first_symptoms.contains(**invariant)).count()
+        } else {
+            self.runs_with_symptom_of(other) + other.runs_with_symptom_of(self)
+        };
+        let has_invariant = !self.further_symptoms.is_empty();
+        has_invariant && linking_runs >= other.runs && self.runs >= RARITY_MIN * other.runs
     }
 
     /// Returns whether the runs of `other` violated no invariant, and differ from these only in the
@@ -161,13 +176,19 @@ mod tests {
 
     #[test]
     fn findings_are_joined_only_if_their_runs_link_them() {
-        let cases: [(&[Runs<'_>], usize); 14] = [
+        let cases: [(&[Runs<'_>], usize); 17] = [
             (&[(3, &[], &["stale"]), (1, &[], &["unordered"])], 1),
             (&[(3, &[], &["stale"]), (1, &[], &["expired"])], 2),
             (&[(1, &["a", "b"], &[]), (1, &["b", "a"], &[])], 1),
             (&[(4, &["a", "b"], &[]), (1, &["b"], &[])], 1),
             (&[(4, &["a", "b"], &[]), (2, &["b"], &[])], 2),
             (&[(4, &["a"], &[]), (1, &["b", "a"], &[])], 1),
+            (&[(6, &["a", "b"], &[]), (2, &["b"], &[])], 1),
+            (&[(6, &["a", "c", "b"], &[]), (2, &["b"], &[])], 2),
+            (
+                &[(4, &["a"], &[]), (1, &["a", "b"], &[]), (4, &["b"], &[]), (1, &["b", "a"], &[])],
+                2,
+            ),
             (&[(4, &["a"], &[]), (2, &["b", "a"], &[])], 2),
             (&[(4, &[], &["stale"]), (1, &["a"], &["stale"])], 2),
             (&[(7, &["a"], &[]), (1, &["a", "b"], &[]), (2, &["b"], &[])], 2),

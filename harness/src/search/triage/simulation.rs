@@ -1,16 +1,15 @@
 //! The evidence that only a simulated run has, and the test of whether a shorter run still shows
 //! the same violation.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_checker::verdict::FindingKind;
 use serde::{Deserialize, Serialize};
 
 use super::evidence::Evidence;
-use super::measures::Measures;
 use crate::judge::fault_kinds;
 use crate::judge::signature::Signature;
-use crate::judge::violation::Violation;
+use crate::judge::violation::{Severity, Violation};
 
 /// What the simulator saw of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,21 +32,30 @@ pub struct Breach {
 }
 
 impl Evidence {
-    /// Adds what the simulator saw. `environment` has the faults that applied throughout the run,
-    /// and `why` describes the run's violation.
-    pub fn add_simulation(&mut self, simulation: Simulation, environment: &Measures, why: &str) {
-        let effective = environment.faults.iter().filter(|(_, count)| count.effective > 0);
-        for (kind, _) in effective {
-            self.faults.insert(kind.clone());
-            for violation in &mut self.violations {
-                violation.faults.insert(kind.clone());
-            }
-        }
+    /// Adds what the simulator saw. `environment` has the kinds of fault that the history does not
+    /// record, each with the time from which it took effect, in nanoseconds. `why` describes the
+    /// run's violation.
+    pub fn add_simulation(
+        &mut self,
+        simulation: Simulation,
+        environment: &BTreeMap<String, u64>,
+        why: &str,
+    ) {
         // One bug can cause many anomalies, so a run is identified by the first invariant that it
         // violates, which is closer to the cause.
         if let Some(first) = simulation.breaches.first() {
             self.add_invariant(&Signature::invariant(&first.invariant), why);
             self.violations[0].at_ns = Some(first.at_ns);
+        }
+        self.faults.extend(environment.keys().cloned());
+        for violation in &mut self.violations {
+            // As with other faults, a loss of data is final only at the end of the run.
+            let end_ns = violation.at_ns.filter(|_| violation.severity < Severity::DataLoss);
+            for (kind, from_ns) in environment {
+                if end_ns.is_none_or(|end_ns| *from_ns <= end_ns) {
+                    violation.faults.insert(kind.clone());
+                }
+            }
         }
         self.simulation = Some(simulation);
     }
@@ -103,5 +111,29 @@ impl Evidence {
     pub fn fault_kinds_with(&self, steps: &[String]) -> BTreeSet<String> {
         let scheduled = steps.iter().filter_map(|step| fault_kinds::of_step(step));
         self.faults.iter().cloned().chain(scheduled).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::record::Ending;
+    use super::super::tests::{run, waived};
+    use super::*;
+
+    #[test]
+    fn a_fault_of_the_environment_excuses_only_the_violations_that_it_can_have_caused() {
+        let entry = "[[issue]]\nname = 'n'\nsymptom = 'any'\nfaults = 'power-loss'";
+        for (symptom, from_ns, expected) in [
+            ("stale", 4, Ending::Valid),
+            ("stale", 6, Ending::Violation),
+            ("lost", 6, Ending::Valid),
+        ] {
+            let mut line = run(1, &[symptom], "pause");
+            let evidence = line.evidence.as_mut().unwrap();
+            evidence.violations[0].at_ns = Some(5);
+            let environment = BTreeMap::from([("power-loss".to_owned(), from_ns)]);
+            evidence.add_simulation(Simulation::default(), &environment, "");
+            assert_eq!(waived(entry, line).record.ending, expected, "{symptom} {from_ns}");
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of findings and known issues, using fake runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
@@ -80,7 +80,7 @@ pub(super) fn simulated(seed: u64, invariants: &[&str], violations: &[&str], fau
         at_ns: second * 1_000_000_000,
     };
     let breaches = (1..).zip(invariants).map(breach).collect();
-    evidence.add_simulation(Simulation { work: 1, breaches }, &Measures::default(), "");
+    evidence.add_simulation(Simulation { work: 1, breaches }, &BTreeMap::new(), "");
     evidence.update(&mut record);
     Line { record, evidence: Some(evidence) }
 }
@@ -451,6 +451,8 @@ fn a_mistake_in_a_file_of_known_issues_names_its_line() {
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nfaults = 'kil'", 4, "kill"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nfaults = 'kill or paus'", 4, "\"paus\""),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\ninvariant = ''", 4, "empty string"),
+        ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nloss.faults = 'kil'", 4, "kill"),
+        ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nloss.log = 'a'", 4, "unknown field `log`"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nlog = '('", 4, "not a regular expression"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nlog = ''", 4, "empty string"),
         ("[[issue]]\nname = 'a'\nsymptom = 'crash'\nsettings = 'w'", 4, "NAME=VALUE"),

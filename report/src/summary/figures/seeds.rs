@@ -17,7 +17,7 @@ use crate::document::Block;
 use crate::document::escape::{relative_url, replace_unsafe_chars};
 use crate::home::{seed_rows, sign_of};
 use crate::html::markup::script_safe_json;
-use crate::summary::REPORT_FILE;
+use crate::summary::{Entry, REPORT_FILE};
 
 /// Number of cells in the grid.
 const CELLS_MAX: usize = 1_000_000;
@@ -85,7 +85,12 @@ struct Description {
 
 impl Grid {
     /// If the campaign `is_running`, the grid also has room for its next seeds.
-    pub(in crate::summary) fn of(runs: &Runs<'_>, plots: &Performance, is_running: bool) -> Self {
+    pub(in crate::summary) fn of(
+        runs: &Runs<'_>,
+        kinds: &[Entry],
+        plots: &Performance,
+        is_running: bool,
+    ) -> Self {
         let plan = runs.plan;
         let columns = runs.all.iter().map(|run| run.place.column.saturating_add(1)).max();
         let columns = columns.unwrap_or(1);
@@ -115,12 +120,12 @@ impl Grid {
             runs: Vec::new(),
             omitted_seeds: columns.saturating_sub(shown),
         };
-        grid.add_details(runs, plots);
+        grid.add_details(runs, kinds, plots);
         grid
     }
 
     /// Adds each run's link or command, and then its description, until there is no room left.
-    fn add_details(&mut self, runs: &Runs<'_>, plots: &Performance) {
+    fn add_details(&mut self, runs: &Runs<'_>, kinds: &[Entry], plots: &Performance) {
         let mut ranked = Vec::from_iter(&runs.all);
         rashomon_checker::sort::by(&mut ranked, |run| {
             let is_outlier = plots.outliers.contains(&run.place);
@@ -131,7 +136,7 @@ impl Grid {
         let mut room = BYTES_MAX.saturating_sub(cells + DESCRIPTION_BYTES_MIN);
         let mut all = Vec::new();
         for run in &ranked {
-            let details = Details::of(run, runs, self.rows[run.place.row].command.is_some());
+            let details = Details::of(run, runs, kinds, self.rows[run.place.row].command.is_some());
             let size = if details.is_empty() { 0 } else { json_size(&details) };
             let Some(left) = room.checked_sub(size) else { break };
             room = left;
@@ -188,13 +193,15 @@ impl SharedCommand {
 }
 
 impl Details {
-    fn of(run: &Run<'_>, runs: &Runs<'_>, has_shared_command: bool) -> Self {
+    fn of(run: &Run<'_>, runs: &Runs<'_>, kinds: &[Entry], has_shared_command: bool) -> Self {
         let record = run.record;
-        // A simulated campaign saves the example of each kind of violation afterwards.
+        // A simulated campaign saves the example of each kind of violation afterwards. The examples
+        // of single shards are left out, so that the page does not depend on the sharding.
+        let is_example = |name: &String| kinds.iter().any(|kind| kind.run.as_ref() == Some(name));
         let saved_later = || {
             let Record { cell, seed, .. } = record;
             let name = || report_directory(&cell.system(), &cell.workload, &cell.faults, *seed);
-            (record.ending == Ending::Violation).then(name)
+            (record.ending == Ending::Violation).then(name).filter(is_example)
         };
         let has_report = |name: &String| {
             runs.find(name).is_some_and(|directory| directory.join(REPORT_FILE).is_file())
