@@ -35,7 +35,7 @@ use tokio::sync::watch;
 pub(crate) use executor::{CampaignExecutor, ShardRuns};
 pub(crate) use hunt::input_changed_since_last_run;
 pub(crate) use limits::CampaignLimits;
-pub(crate) use page::{PAGE_FILE, RunningPage, render_page, write_page};
+pub(crate) use page::{APPLIED_ISSUES_FILE, PAGE_FILE, RunningPage, render_page, write_page};
 pub(crate) use records::record_with_verdict;
 pub(crate) use simulated::write_violation_reports;
 pub(crate) use stored::{Stored, load_hunt};

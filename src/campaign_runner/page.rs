@@ -8,7 +8,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::campaign::{Loaded, Plan, Shard};
+use rashomon_harness::campaign::{Loaded, Plan, Shard, update_entries_file};
 use rashomon_harness::text_file;
 use rashomon_harness::triage::KnownIssues;
 use rashomon_report::summary::{Runs, Stage, SummaryView};
@@ -19,13 +19,16 @@ use crate::output::OutputKind;
 
 /// Name of the page in the directory of a campaign or hunt.
 pub(crate) const PAGE_FILE: &str = "index.html";
+/// Name of the copy of the known issues with which the page was written. `rashomon report` needs them
+/// to reach the same verdict.
+pub(crate) const APPLIED_ISSUES_FILE: &str = "applied-known-issues.toml";
 /// The shortest pause between two versions of the page.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 /// A pause lasts this many times as long as writing the page did, so writing takes 3 % of the time.
 const PAUSE_FACTOR: u32 = 33;
 
-/// Atomically replaces the page in `directory` with that of `view`, the summary of `stored`. Refuses
-/// to replace a file that Rashomon did not write.
+/// Atomically replaces the page in `directory` with that of `view`, the summary of `stored`, and saves
+/// its known issues. Refuses to replace a file that Rashomon did not write.
 pub(crate) fn write_page(
     directory: &Path,
     view: &SummaryView,
@@ -34,6 +37,7 @@ pub(crate) fn write_page(
 ) -> io::Result<PathBuf> {
     let path = directory.join(PAGE_FILE);
     OutputKind::Page.check(&path)?;
+    update_entries_file(&directory.join(APPLIED_ISSUES_FILE), &[stored.known.text()], None)?;
     let page = render_page(directory, view, stored, stage);
     text_file::replace(&path, &std::process::id().to_string(), page.as_bytes())?;
     Ok(path)

@@ -17,7 +17,7 @@ pub(crate) struct Stored {
     lines: Vec<Line>,
     /// One rerun for each finding of a hunt that only reruns showed.
     reruns: Vec<Line>,
-    known: KnownIssues,
+    pub(super) known: KnownIssues,
     pub(crate) hunt: Option<Hunt>,
     pub(crate) minimised: MinimisedRuns,
 }

@@ -4,12 +4,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::campaign::{Loaded, LogError, Shard};
+use rashomon_harness::campaign::{Ending, Loaded, LogError, Shard, Summary};
+use rashomon_harness::shell::quote;
 use rashomon_harness::triage::KnownIssues;
 use rashomon_report::campaign::{link, view};
 use rashomon_report::summary::{Stage, SummaryView};
 
-use crate::campaign_runner::{Stored, render_page};
+use crate::campaign_runner::{APPLIED_ISSUES_FILE, Stored, render_page};
 use crate::cli::campaign::{Place, SummaryOptions, pages};
 use crate::cli::shared::shards::{Mergeable, ShardResult, merge};
 use crate::cli::sim::shards::ShardedSeeds;
@@ -152,7 +153,14 @@ pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
         return Ok(seeds.map(|(view, exit)| MergedPage { page: view.page(), view, place, exit }));
     };
     let place = if let [only] = &paths[..] { only.clone() } else { directory.to_owned() };
-    let (stored, summary) = Stored::read(merged, &paths, KnownIssues::default())?;
+    let (stored, summary) = Stored::read(merged, &paths, applied_issues(&place)?)?;
+    if summary.verdict == Ending::Violation && ended_without_violation(&place) {
+        print_stderr!(
+            "warning: these runs ended without a violation, probably because of --known; \
+             to apply that file again, run: rashomon merge {} --known FILE",
+            quote(place.display())
+        );
+    }
     let render = |view: &SummaryView| render_page(&place, view, &stored, Stage::Finished);
     if stored.hunt.is_some() {
         let (summary, view) = hunt::summarise_hunt(&stored, &summary, &paths);
@@ -166,13 +174,31 @@ pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
     Ok(Some(MergedPage { view, page, place, exit: triaged.summary.verdict.into() }))
 }
 
+/// Returns the known issues with which the page in `directory` was last written.
+fn applied_issues(directory: &Path) -> Result<KnownIssues, String> {
+    let path = directory.join(APPLIED_ISSUES_FILE);
+    if !path.exists() {
+        return Ok(KnownIssues::default());
+    }
+    print_stderr!("note: applying the known issues in {}", path.display());
+    KnownIssues::read(&path)
+}
+
+/// Returns whether the summary that was saved in `directory` after the last run has no violation.
+/// That is the only trace of `--known` in the directories of earlier releases.
+fn ended_without_violation(directory: &Path) -> bool {
+    let text = fs::read(directory.join("summary.json")).unwrap_or_default();
+    serde_json::from_slice(&text).is_ok_and(|saved: Summary| saved.verdict != Ending::Violation)
+}
+
 /// Returns the directories to search for results: `directory` and, unless it holds a campaign, its
-/// immediate subdirectories, sorted and without symlinks.
+/// immediate subdirectories that may hold shards, sorted and without symlinks.
 fn searched(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     let is_parent = !Loaded::is_in(directory);
     paths.retain(|path| is_parent && path.is_dir() && !path.is_symlink());
+    paths.retain(|path| !ShardedSeeds::is_whole_result(path));
     paths.sort();
     paths.insert(0, directory.to_owned());
     paths

@@ -17,6 +17,9 @@ use super::summary::{Summary, print_summary, view};
 use crate::cli::shared::shards::{self, ShardResult, Work};
 use crate::exit::Exit;
 
+/// The name of a directory with the result of an unsharded range, between its time and its seeds.
+const WHOLE_RESULT_NAME: &str = "sim-seeds";
+
 /// The full seed range and the settings that all shards share.
 #[derive(Clone, Serialize, Deserialize)]
 pub(in crate::cli) struct ShardedSeeds {
@@ -58,11 +61,17 @@ impl ShardedSeeds {
         parent: &Path,
         summary: &Summary,
     ) -> Result<(), Box<dyn std::error::Error>> {
-        let name = format!("sim-seeds-{}-to-{}", self.first, self.last);
+        let name = format!("{WHOLE_RESULT_NAME}-{}-to-{}", self.first, self.last);
         let directory = RunDir::create(parent, &name, SystemTime::now()).map_err(|error| {
             format!("cannot create a directory in {}: {error}", parent.display())
         })?;
         self.write_result(directory.path(), Shard::WHOLE, summary)
+    }
+
+    /// Returns whether [`Self::write_whole_result`] created `directory`, which is then no shard.
+    pub(in crate::cli) fn is_whole_result(directory: &Path) -> bool {
+        let name = directory.file_name().unwrap_or_default().to_string_lossy();
+        name.contains(&format!("Z-{WHOLE_RESULT_NAME}-"))
     }
 
     /// Writes the result file of `shard` to `directory`.

@@ -194,9 +194,8 @@ fn first_entry(results: &Results, kind: Option<&SurveyedKind>, coverage: &Covera
     facts.extend(kind.map(|kind| Fact::associations(&kind.associations)));
     facts.push(Fact::command(&results.reproduce));
     if !results.run.as_os_str().is_empty() {
-        facts.push(Fact::report(Some(""), &|_| {
-            RunDir::open(&results.run).report().display().to_string()
-        }));
+        let run = RunDir::open(&results.run);
+        facts.push(Fact::report(Some(&run.name()), &|_| run.report().display().to_string()));
     }
     let without_kind = || {
         let title = Signature::of(results).map(|signature| signature.to_string());

@@ -53,6 +53,29 @@ fn the_page_of_whatever_ran_last_is_rebuilt() {
 }
 
 #[test]
+fn the_output_directory_of_any_command_is_reported_and_leaves_the_latest_run_alone() {
+    let dir = TestDir::new();
+    let simulate = format!("--nemesis partition {SMALL}");
+    run(&dir, &format!("sim --seed 1 {simulate} --out runs"), 0);
+    let latest = dir.latest_run();
+    for (command, out, page) in [
+        (format!("sim --seed 2 {simulate}"), "a", "latest/history.html"),
+        (format!("sim --seeds 1..1 --shard 1/1 {simulate}"), "b", "index.html"),
+        (
+            format!("compare eventual --workload set --sim --seed 1 {SMALL}"),
+            "c",
+            "latest/comparison.html",
+        ),
+        (format!("campaign --sim --seeds 1..1 {simulate}"), "runs/mine", "index.html"),
+        ("hunt --sim --seed 7 --time-budget 3s".to_owned(), "d", "index.html"),
+    ] {
+        run(&dir, &format!("{command} --out {out}"), 0);
+        report(&dir, out, 0, &format!("{out}/{page}"));
+        assert_eq!(dir.latest_run(), latest, "{command}");
+    }
+}
+
+#[test]
 fn an_incomplete_campaign_gets_the_page_that_merge_writes() {
     let dir = TestDir::new();
     let campaign = format!("campaign --sim --seeds 1..2 --nemesis partition {SMALL}");
@@ -76,6 +99,53 @@ fn an_incomplete_campaign_gets_the_page_that_merge_writes() {
     dir.write("notes.html", "mine");
     run(&dir, "report runs/latest --output notes.html", 2);
     assert_eq!(fs::read_to_string(dir.path().join("notes.html")).unwrap(), "mine");
+}
+
+#[test]
+fn a_rebuilt_page_waives_what_the_last_one_waived() {
+    let dir = TestDir::new();
+    dir.write("cut.txt", "at 1s cut leader | rest for 2s");
+    let campaign = "campaign --sim --bug stale-read --time-limit 4s --rate 50 --seeds 1..1 \
+                    --schedule cut.txt --out c";
+    run(&dir, campaign, 1);
+    fs::copy(dir.path().join("c/known-issues.toml"), dir.path().join("known.toml")).unwrap();
+    for (command, code) in [
+        ("merge c --known known.toml".to_owned(), 0),
+        ("merge c".to_owned(), 1),
+        (format!("{campaign} --known known.toml"), 0),
+    ] {
+        run(&dir, &command, code);
+        let original = fs::read_to_string(dir.path().join("c/index.html")).unwrap();
+        assert!(report(&dir, "c", code, "c/index.html") == original, "{command}");
+    }
+
+    // Earlier releases kept no copy of the known issues.
+    fs::remove_file(dir.path().join("c/applied-known-issues.toml")).unwrap();
+    let warned = run(&dir, "report c", 1);
+    assert!(warned.stderr.contains("rashomon merge c --known FILE"), "{}", warned.full_output());
+
+    // Waiving one of a run's violations removes its proof, which then must not explain the others.
+    let is_drawn = || report(&dir, "c", 1, "c/index.html").contains("class=\"picture\"");
+    assert!(is_drawn());
+    let log = fs::read_to_string(dir.path().join("c/runs.jsonl")).unwrap();
+    let mut record: serde_json::Value = serde_json::from_str(&log).unwrap();
+    record["proof"] = "".into();
+    dir.write("c/runs.jsonl", format!("{record}\n"));
+    assert!(!is_drawn());
+}
+
+#[test]
+fn shards_of_seeds_are_merged_apart_from_other_ranges_and_link_to_their_run() {
+    let dir = TestDir::new();
+    dir.write("cut.txt", "at 1s cut leader | rest for 2s");
+    run(&dir, &format!("sim --seeds 1..1 --nemesis none {SMALL} --out o"), 0);
+    let violating = "--bug stale-read --workload register --time-limit 4s --schedule cut.txt";
+    run(&dir, &format!("sim {violating} --nemesis none --seeds 2..2 --shard 1/1 --out o"), 1);
+    run(&dir, "merge o", 1);
+    let page = report(&dir, "o", 1, "o/index.html");
+    let (_, link) = page.split_once("href=\"./").expect("the page links to the run");
+    let (link, _) = link.split_once('"').unwrap();
+    assert!(dir.path().join("o").join(link).is_file(), "{link}");
 }
 
 #[test]
