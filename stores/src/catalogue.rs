@@ -140,10 +140,13 @@ impl Store {
     }
 
     /// Returns `true` if acknowledged writes survive the loss of a minority of the disks in a
-    /// cluster of `nodes` nodes.
+    /// cluster of `nodes` nodes, and the remaining nodes can still form every quorum.
     pub fn survives_minority_disk_loss(self, nodes: u16) -> bool {
         match self {
-            Store::Eventual(settings) => settings.writes > nodes.saturating_sub(1) / 2,
+            Store::Eventual(settings) => {
+                let lost = nodes.saturating_sub(1) / 2;
+                settings.writes > lost && settings.reads.max(settings.writes) <= nodes - lost
+            }
             Store::Paxos(settings) => settings.quorums(usize::from(nodes)).is_ok_and(|quorums| {
                 let lost = usize::from(nodes.saturating_sub(1) / 2);
                 quorums.accept.min(quorums.prepare) > lost

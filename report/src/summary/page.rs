@@ -24,8 +24,8 @@ use crate::wording::properties;
 
 /// Number of kinds of violation whose counterexample is drawn. The others keep its text form.
 const DRAWINGS_MAX: usize = 30;
-/// Number of faults that were never tested that the top of the page names.
-const NEVER_TESTED_MAX: usize = 4;
+/// Number of guarantees, or of faults that were never tested, that the top of the page names.
+const NAMES_MAX: usize = 4;
 
 /// How far a campaign or hunt has got when its page is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -215,20 +215,23 @@ fn key_figures(runs: &Runs<'_>, faults: &Faults) -> Block {
     let figure = |label: &str, section: &str, value: String| {
         Text::classed("", label) + " " + Text::link_to_section(section, Text::strong(value))
     };
-    let mut items = vec![
-        figure("Tested", "seeds", runs.subjects()),
-        figure("Operations", "performance", count(runs.operations())),
-        figure("Faults that took effect", "faults", count(faults.effective())),
-    ];
-    let mut never = Vec::from_iter(faults.never_tested().into_iter().map(str::to_owned));
-    if never.len() > NEVER_TESTED_MAX {
-        let others = never.split_off(NEVER_TESTED_MAX - 1).len();
-        never.push(format!("{others} more"));
-    }
-    if !never.is_empty() {
-        items.push(figure("Faults not tested", "faults", never.join(", ")));
-    }
+    let mut items = vec![figure("Tested", "seeds", runs.subjects())];
+    items.extend(first_names(runs.guarantees()).map(|names| figure("Checked", "seeds", names)));
+    items.extend(runs.cluster_sizes().map(|sizes| figure("Nodes", "seeds", sizes)));
+    items.push(figure("Operations", "performance", count(runs.operations())));
+    items.push(figure("Faults that took effect", "faults", count(faults.effective())));
+    let never = Vec::from_iter(faults.never_tested().into_iter().map(str::to_owned));
+    items.extend(first_names(never).map(|names| figure("Faults not tested", "faults", names)));
     Block::List { items, class: "facts" }
+}
+
+/// Lists the first of `names`, and counts the others. Returns `None` if there are none.
+fn first_names(mut names: Vec<String>) -> Option<String> {
+    if names.len() > NAMES_MAX {
+        let others = names.split_off(NAMES_MAX - 1).len();
+        names.push(format!("{others} more"));
+    }
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// Explains the violation of `kind` as the report in `directory` does, if its results can be read.

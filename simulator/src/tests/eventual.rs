@@ -11,9 +11,34 @@ use rashomon_stores::replica::{NodeId, Replica};
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 
 use super::{explore_seeds, profile, seeds, settings, workload};
+use crate::faults::random_faults::RandomFault;
 use crate::system::StoresWithoutInvariants;
 use crate::verdict::{CheckedRun, run_scenario, run_seed};
 use crate::{RecordOptions, Scenario, Settings, Simulated, Stores, Subject};
+
+#[test]
+fn bit_rot_never_destroys_a_node_that_a_quorum_needs() {
+    let mut with_bit_rot = 0;
+    for nodes in 1..=5 {
+        for (reads, writes) in (1..=nodes).flat_map(|r| (1..=nodes).map(move |w| (r, w))) {
+            let store = format!("eventual:r={reads},w={writes}");
+            let settings = Settings {
+                profile: profile(&store, nodes),
+                nodes,
+                rate: 1.0,
+                ..eventual_settings("eventual", "register", "disk")
+            };
+            let has_bit_rot = (1..=8).any(|seed| {
+                let environment = Scenario::generate(seed, &settings).climate;
+                environment.every.interval(RandomFault::BitRot).is_some()
+            });
+            let survivors = nodes / 2 + 1;
+            assert!(!has_bit_rot || reads.max(writes) <= survivors, "{store} on {nodes} nodes");
+            with_bit_rot += usize::from(has_bit_rot);
+        }
+    }
+    assert!(with_bit_rot > 0);
+}
 
 fn eventual_settings(store: &str, workload_name: &str, nemesis: &str) -> Settings {
     let settings = settings(workload(workload_name), nemesis, None);

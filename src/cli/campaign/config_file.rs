@@ -12,6 +12,12 @@ use crate::cli::{Command, first_line, parse};
 /// Reads the options in `file`. Returns `None` if the file has no keys.
 pub(super) fn read_options(file: &Path) -> Result<Option<CampaignArguments>, Failure> {
     let name = file.display();
+    if file.is_dir() {
+        return Err(format!(
+            "{name} is a directory; to resume a campaign, repeat its command with --out {name}"
+        )
+        .into());
+    }
     let text = text_file::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
     let table = DeTable::parse(&text).map_err(|error| format!("{name}: {error}"))?;
     if table.get_ref().is_empty() {

@@ -310,6 +310,7 @@ mod tests {
             ("--nemesis walk --nemesis-interval 2s", "remove --nemesis-interval"),
             ("--nemesis walk,kill", "`walk` stands alone"),
             ("--store raft --bug no-such-bug", "no-such-bug"),
+            ("--store raft --bug count-forgotten", "use --store eventual"),
         ] {
             let rejected = job_names(words).expect_err(words);
             assert!(rejected.contains(error), "{words}: {rejected}");

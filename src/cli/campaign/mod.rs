@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
-use rashomon_harness::campaign::{Loaded, Log, LogError, Plan, Shard, Summary, Triaged};
+use rashomon_harness::campaign::{Ending, Loaded, Log, LogError, Plan, Shard, Summary, Triaged};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::run::run_dir::RunDir;
@@ -372,6 +372,10 @@ fn run_campaign(
     executor.minimise(&mut stored, shard);
     let signal = runtime.signal_exit_code();
     let mut triaged = stored.triage(Summary::of(&stored.plan, shard, &stored.records()), shard);
+    // Unlike a time budget, a signal does not say that the runs so far are enough.
+    if signal.is_some() && triaged.summary.left_out() > 0 {
+        triaged.summary.verdict = triaged.summary.verdict.max(Ending::Unknown);
+    }
     let stage = pages::last_stage(signal.is_some() || written.is_err());
     let saved = written.map_err(Failure::from).and_then(|()| {
         if arguments.sim {

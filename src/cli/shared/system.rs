@@ -8,6 +8,7 @@ use std::sync::Arc;
 use rashomon_harness::plan;
 use rashomon_harness::system::{Profile, System, Unsuitable};
 use rashomon_nemesis::{ParseError, Schedule};
+use rashomon_stores::catalogue::Store;
 use rashomon_stores::raft::{Election, ReadMode};
 use rashomon_systems::UnknownSystem;
 
@@ -92,7 +93,15 @@ impl SelectedStore {
 
     /// Checks that `bug`, if given, can be planted in this store.
     pub(crate) fn check_bug(&self, bug: Option<&str>) -> Result<(), String> {
-        plan::check_bug(&*self.0, bug).map_err(|error| error.0)
+        let Err(Unsuitable(error)) = plan::check_bug(&*self.0, bug) else { return Ok(()) };
+        let has_bug = |name: &&str| {
+            rashomon_systems::find(name).is_ok_and(|store| plan::check_bug(&*store, bug).is_ok())
+        };
+        let others = Vec::from_iter(Store::ALL.iter().map(|store| store.name()).filter(has_bug));
+        if others.is_empty() {
+            return Err(error);
+        }
+        Err(format!("{error}\nTo plant this bug, use --store {}.", others.join(" or ")))
     }
 }
 

@@ -57,7 +57,10 @@ fn an_unfinished_sequence_is_a_warning_and_not_a_fault() {
 
     let sim = "sim --seeds 1..3 --rate 20 --time-limit 3s --nemesis none";
     let summary = run(&dir, &format!("{sim} --schedule 'then wait 1h; then heal'"), 0).stdout;
-    assert!(summary.contains("faults          none") && summary.contains("unfinished in "), "{summary}");
+    assert!(
+        summary.contains("faults          none") && summary.contains("unfinished in "),
+        "{summary}"
+    );
 }
 
 #[test]

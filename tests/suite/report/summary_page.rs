@@ -77,7 +77,12 @@ fn the_page_follows_a_running_campaign_and_says_that_it_was_interrupted() {
     let during = wait_for_page(&path, |page| page.contains("class=\"strip\""));
     assert!(during.contains("IN PROGRESS</h1>") && !during.contains("not executed"), "{during}");
     running.signal("INT");
-    assert_eq!(running.finish().code(), Some(130));
+    let interrupted = running.finish();
+    assert_eq!(interrupted.code(), Some(130));
+    let verdict = interrupted.stdout.lines().last().unwrap();
+    assert!(verdict.starts_with("UNKNOWN"), "{}", interrupted.full_output());
+    let checked = ">linearizable</";
+    assert!(during.contains(checked) && during.contains(">Nodes</"), "{during}");
     let last = fs::read_to_string(&path).unwrap();
     assert!(last.contains("INTERRUPTED</h1>") && !last.contains("class=\"written\""), "{last}");
 

@@ -264,6 +264,12 @@ impl<'a> CauseBuilder<'a> {
         }
         let gap = other.to.min(own.to)..=other.from.max(own.from);
         if let Some(last) = restarts.iter().rfind(|it| gap.contains(&it.time_ns)) {
+            let has_restarted = |operation: &Operation<'_>| {
+                let node = operation.answered_by();
+                last.nodes.iter().any(|restarted| Some(restarted.as_str()) == node)
+            };
+            self.facts.both_restarted = !self.facts.same_node
+                && self.other.iter().chain([&self.observer]).all(has_restarted);
             self.state_restart("Between the two operations", last);
         }
     }

@@ -66,6 +66,8 @@ pub(super) struct ViolationFacts {
     pub(super) new_leader: bool,
     /// Whether a node restarted between the two conflicting operations.
     pub(super) restarted: bool,
+    /// Whether the nodes that served the two conflicting operations were down together between them.
+    pub(super) both_restarted: bool,
     /// Whether a node restarted at any time before the violation was observed.
     pub(super) has_restarts: bool,
     /// Whether the leader changed between the two conflicting operations.
@@ -215,7 +217,12 @@ fn candidates(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
             vec![MISSED_CONFLICT, UNCONFIRMED_READ]
         }
         Symptom::Stale | Symptom::SessionAnomaly if facts.needs_agreement => {
-            stale_read_suspects(facts)
+            let mut suspects = stale_read_suspects(facts);
+            // If no later read decides it, the value may as well have been lost.
+            if facts.has_leader && facts.both_restarted && !facts.seen_again {
+                suspects.insert(1, STATE_LOST_ON_RESTART);
+            }
+            suspects
         }
         Symptom::Lost | Symptom::Other if facts.needs_agreement => lost_write_suspects(facts),
         Symptom::Reordered if facts.transactions && facts.restarted => {

@@ -372,6 +372,26 @@ fn a_follower_read_is_suggested_only_while_another_leader_is_known() {
 }
 
 #[test]
+fn lost_state_is_suggested_if_both_nodes_were_down_and_the_value_never_returned() {
+    let later_read = || operation(3, "read", "1", 3000, 3010, "n1");
+    for (kill, later, is_suggested) in [
+        ("kill n1, n2, n3", None, true),
+        ("kill n1, n2, n3", Some(later_read()), false),
+        ("kill n2", None, false),
+    ] {
+        let mut parts = vec![
+            leader_event("n1", 1, 30),
+            operation(1, "write", "1", 1000, 1010, "n1"),
+            fault(1, kill, 1200, 1500),
+            operation(2, "read", "null", 2000, 2010, "n3"),
+        ];
+        parts.extend(later);
+        let cause = diagnose(parts, "linearizable", "raft");
+        assert_eq!(suspect_names(&cause).contains(&"amnesia"), is_suggested, "{kill}: {cause:?}");
+    }
+}
+
+#[test]
 fn a_value_is_called_lost_only_if_later_reads_prove_it() {
     let read = |value, node| operation(4, "read", value, 3000, 3010, node);
     let write = |value| operation(5, "write", value, 2700, 2710, "n1");

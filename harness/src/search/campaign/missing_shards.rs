@@ -15,7 +15,10 @@ impl Shard {
     #[doc(hidden)]
     pub fn finding(missing: &[Shard]) -> Option<Finding> {
         let names: Vec<String> = missing.iter().map(Shard::to_string).collect();
-        let message = format!("incomplete: shard {}", names.join(", "));
+        let message = match missing {
+            [Shard::WHOLE] => "incomplete: the command did not finish".to_owned(),
+            _ => format!("incomplete: shard {}", names.join(", ")),
+        };
         (!missing.is_empty()).then(|| Finding::new(FindingKind::MissingShards, message))
     }
 }

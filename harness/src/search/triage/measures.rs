@@ -25,6 +25,12 @@ const WARNING_LENGTH_MAX: usize = 400;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Measures {
+    /// The guarantees that were checked, separated by commas.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub checked: String,
+    /// Number of nodes at the start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<u16>,
     /// The share of the workload's time that was not part of an outage, in thousandths. Unknown for
     /// a long run, and for commands, which set their own pace.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,7 +77,10 @@ impl Measures {
         let history = history.filter(|history| history.len() >= results.totals()[0]);
         let outage = history.and_then(|history| Outage::of(results, history));
         let shorten = |warning: &str| warning.chars().take(WARNING_LENGTH_MAX).collect();
+        let claimed = results.guarantees.iter().filter(|row| row.given);
         let mut measures = Measures {
+            checked: Vec::from_iter(claimed.map(|row| &*row.guarantee)).join(","),
+            nodes: Some(results.plan.nodes),
             available_permille: outage.and_then(available_permille),
             latency: history.and_then(latency),
             warnings: results.verdict_warnings().take(WARNINGS_MAX).map(shorten).collect(),

@@ -76,7 +76,9 @@ impl Faults {
         if self.stores.iter().any(|store| !store.by_name.is_empty()) {
             blocks.push(Block::note(
                 "Each figure counts the faults that took effect, out of those injected. \
-                 For example, a partition that blocked no message had no effect.",
+                 For example, a partition that blocked no message had no effect. A fault \
+                 that lasts for a whole simulated run counts once. The manual's page on faults \
+                 explains each one.",
             ));
         }
         blocks.extend(self.note_on_earlier_release.clone());

@@ -120,6 +120,20 @@ impl<'a> Runs<'a> {
         format!("{} · {}", list(stores, "store"), list(workloads, "workload"))
     }
 
+    /// Returns the guarantees that the runs checked.
+    pub(super) fn guarantees(&self) -> Vec<String> {
+        let measures = self.all.iter().filter_map(Run::measures);
+        let names = measures.flat_map(|measures| measures.checked.split_terminator(','));
+        BTreeSet::from_iter(names).into_iter().map(str::to_owned).collect()
+    }
+
+    /// Returns the sizes of the clusters, `5` or `3 to 7`, if the runs recorded them.
+    pub(super) fn cluster_sizes(&self) -> Option<String> {
+        let sizes = BTreeSet::from_iter(self.all.iter().filter_map(|run| run.measures()?.nodes));
+        let (least, most) = (sizes.first()?, sizes.last()?);
+        Some(if least == most { least.to_string() } else { format!("{least} to {most}") })
+    }
+
     /// Returns the number of client operations in all runs.
     pub(super) fn operations(&self) -> usize {
         self.all.iter().map(|run| run.record.operations).sum()
