@@ -219,7 +219,7 @@ fn key_figures(runs: &Runs<'_>, faults: &Faults) -> Block {
     items.extend(first_names(runs.guarantees()).map(|names| figure("Checked", "seeds", names)));
     items.extend(runs.cluster_sizes().map(|sizes| figure("Nodes", "seeds", sizes)));
     items.push(figure("Operations", "performance", count(runs.operations())));
-    items.push(figure("Faults that took effect", "faults", count(faults.effective())));
+    items.push(figure("Effective faults", "faults", count(faults.effective())));
     let never = Vec::from_iter(faults.never_tested().into_iter().map(str::to_owned));
     items.extend(first_names(never).map(|names| figure("Faults not tested", "faults", names)));
     Block::List { items, class: "facts" }
