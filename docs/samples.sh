@@ -20,4 +20,4 @@ cp -RL runs/latest report
 cp -RL runs/latest comparison
 rm -r runs
 
-"$RASHOMON" -q campaign --sim --store raft,paxos --bug stale-read --workload register,set --seeds 1..3 --out campaign || [ $? = 1 ]
+"$RASHOMON" -q campaign --sim --bug amnesia --time-limit 4s --rate 50 --seeds 1..20 --out campaign || [ $? = 1 ]

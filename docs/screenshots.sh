@@ -18,4 +18,4 @@ screenshot() {
 
 screenshot samples/report/report.html report 620
 screenshot samples/comparison/comparison.html compare 780
-screenshot samples/campaign/index.html campaign 900
+screenshot samples/campaign/index.html campaign 1240
