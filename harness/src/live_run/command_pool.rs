@@ -33,6 +33,8 @@ const MAX_READ_BYTES: u64 = 2 << 20;
 const MAX_LOG_BYTES: u64 = 64 << 20;
 /// The directory in a run's directory that the commands on the clients' side write to.
 const EXCHANGE_DIRECTORY: &str = "commands.tmp";
+/// The message of LeakSanitizer in a traced command that has replaced the supervisor's options.
+const LEAK_CHECK_FAILURE: &str = "LeakSanitizer does not work under ptrace";
 
 /// One execution of a command.
 struct Execution {
@@ -373,6 +375,9 @@ impl<'a> CommandPool<'a> {
             (None, excuse) => {
                 let obstacle = match (excuse, status.and_then(|it| it.code())) {
                     (Some(Excuse::Harness(why)), _) => Some(why),
+                    _ if output.text().contains(LEAK_CHECK_FAILURE) => {
+                        Some("LeakSanitizer cannot check a traced process; add `detect_leaks=0` to `ASAN_OPTIONS`".into())
+                    }
                     (_, Some(126 | 127)) => Some("a program that it needs cannot be run".into()),
                     _ => None,
                 };

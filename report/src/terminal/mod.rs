@@ -19,6 +19,7 @@ use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 
+use crate::document::look::LABEL_COLUMN_WIDTH;
 use crate::document::{self, Block, to_plain_text, to_terminal};
 use crate::wording::crash_points::last_crash_point_hits;
 use crate::wording::properties::{self, PropertyRow};
@@ -188,10 +189,15 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
             return String::new();
         }
         quoted.push(finding.details.clone());
-        let lines = finding.details.iter().map(|line| line.chars().take(MAX_DETAIL_CHARS));
-        lines
-            .map(|line| look.field(Ink::Faint, "", &format!("| {}", String::from_iter(line))))
-            .collect()
+        let quote = |line: &String| {
+            let line = String::from_iter(line.chars().take(MAX_DETAIL_CHARS));
+            // A declaration is pasted into a store file, so it has no margin and is not wrapped.
+            if line.starts_with("expected_exits = ") {
+                return format!("{:LABEL_COLUMN_WIDTH$}{}\n", "", printable(&line));
+            }
+            look.field(Ink::Faint, "", &format!("| {line}"))
+        };
+        finding.details.iter().map(quote).collect()
     };
     let decisive = findings.decisive();
     let is_violation = findings.verdict() == VerdictKind::Violation;

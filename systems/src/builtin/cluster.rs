@@ -521,6 +521,7 @@ fn monitoring_rules() -> Rules {
         // the error of `node::serve` exits with status 1.
         .with_expected_exit(storage_error(4))
         .with_expected_exit(storage_error(1))
+        .with_deliberate_stops("^[Ee]rror: ")
         .with_expected_exit(ExpectedExit::with_log_line(
             "No space left on device|Disk quota exceeded|File too large",
         ))

@@ -4,6 +4,8 @@ mod disks;
 #[cfg(target_os = "linux")]
 mod durability;
 mod elections;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod exits;
 mod fault_options;
 mod heal;
 mod members;

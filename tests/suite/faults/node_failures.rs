@@ -238,7 +238,7 @@ fn a_run_continues_without_a_node_that_rejects_corrupted_files() {
     dir.write("store.py", STORE);
     // `store.py` crashes on purpose if its node name is n2. The script passes the name `node`
     // instead, so that only the injected faults stop n2.
-    let start = "mkdir -p $1; [ -e $1/f ] || printf whole > $1/f; grep -qx whole $1/f && exec python3 store.py node $2";
+    let start = "mkdir -p $1; [ -e $1/f ] || printf whole > $1/f; grep -qx whole $1/f && exec python3 store.py node $2; echo f is corrupt; exit 1";
     dir.write("start.sh", start);
     dir.write(
         "store.toml",

@@ -5,6 +5,8 @@
 //! stack traces (`frames`). It does not decide whether an exit is a bug.
 
 mod frames;
+mod python;
+mod reason;
 mod shapes;
 #[cfg(test)]
 mod tests;
@@ -14,6 +16,8 @@ use std::collections::BTreeSet;
 use rashomon_checker::text::prefix_within;
 
 use super::severity;
+#[doc(hidden)]
+pub use reason::stated_reason;
 use shapes::Shape;
 
 /// Maximum number of frames that identify a failure.
@@ -54,7 +58,7 @@ pub struct Fatal {
 impl Fatal {
     /// Returns the report of the last failure in `log`, which is the end of a node's log.
     pub fn find(log: &str) -> Option<Fatal> {
-        let lines: Vec<&str> = log.lines().map(shorten).filter(|it| !it.is_empty()).collect();
+        let lines = readable_lines(log);
         let report = Report::last(&lines)?;
         Some(Fatal {
             line: lines[report.line].trim_start().to_owned(),
@@ -74,6 +78,11 @@ pub(crate) fn is_fatal_line(line: &str) -> bool {
         Some(Shape::Exception | Shape::Suspect) => shapes::is_runtime_error(line),
         Some(_) => true,
     }
+}
+
+/// Returns the lines of `log` in which reports are searched.
+fn readable_lines(log: &str) -> Vec<&str> {
+    python::simplify(&Vec::from_iter(log.lines().map(shorten).filter(|line| !line.is_empty())))
 }
 
 fn shorten(line: &str) -> &str {

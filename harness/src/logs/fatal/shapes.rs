@@ -76,7 +76,8 @@ const SHAPES: [(Shape, &[&str]); 9] = [
             // C and C++.
             ASSERTION,
             r"(ERROR|WARNING): \w+Sanitizer|:\d+:\d+: runtime error: ",
-            r"^(free|malloc|realloc|munmap_chunk)\(\): |^double free or corruption|^corrupted (size|double)",
+            HEAP_CORRUPTION,
+            "^Fatal glibc error: ",
             r"^\*\*\* (stack smashing|buffer overflow) detected",
             // PostgreSQL.
             r"\bPANIC:  |^TRAP: ",
@@ -124,18 +125,39 @@ const RUNTIME_ERRORS: &[&str] = &[
     r"attempt to .* with overflow|attempt to divide by zero|with a divisor of zero",
     r"Option::unwrap\(\)` on a `None`|already (mutably )?borrowed|entered unreachable code",
     "has overflowed its stack|fatal runtime error: stack overflow",
+    // Rust's collections. Those that do not give their caller's location give their own.
+    r"index \(is \d+\) should be <|byte index \d+ is out of bounds|\) when slicing `",
+    r"source slice length \(\d+\) does not match|^destination and source slices have different",
+    r"^(mid > len|Out of bounds access|(dest is|`at`) out of bounds|no entry found for key)$",
+    r"^((chunk|window) size must be non-zero|capacity overflow|cannot remove a char from the end.*)$",
+    r"^assertion failed: (self\.is_char_boundary\(|\w+ <=? self\.len\(\)$)",
+    r"panicked at \S*library/(core/src/(slice|str|time)|alloc/src/(vec|raw_vec|collections|string))\b",
     // Java, Python and JavaScript.
     r"(NullPointer|IndexOutOfBounds|ClassCast|\bArithmetic|ConcurrentModification|NegativeArraySize)Exception\b",
     r"\bStackOverflowError\b",
     r"^(Uncaught )?(Type|Attribute|Index|Key|Name|UnboundLocal|ZeroDivision|Recursion|Reference)Error\b",
     "Maximum call stack size exceeded",
+    r"^(Uncaught )?RangeError( \[ERR_(BUFFER_OUT_OF_BOUNDS|OUT_OF_RANGE)\]|: Offset is outside|: Invalid (typed )?array length)",
     // C and C++.
-    r"\w+Sanitizer: [^ao]|\w+Sanitizer: attempting|std::(out_of_range|bad_function_call|bad_optional_access)",
-    r"^(free|malloc|realloc|munmap_chunk)\(\): |^double free or corruption|^corrupted (size|double)",
+    r"\w+Sanitizer: ([^ao]|attempting|alloc-dealloc-mismatch|odr-violation)",
+    r"std::(out_of_range|bad_function_call|bad_optional_access)",
+    HEAP_CORRUPTION,
     r"(stack smashing|buffer overflow) detected",
     // Erlang. A failed match is the usual way to stop after an error.
     r"\{(badarith|badarg|badfun|badarity|undef),|evaluating an arithmetic expression|error: bad argument",
+    r"\{function_clause,|\{bad(key|map),|error: (no function clause matching|bad key: |bad map: )",
 ];
+
+/// The network failures of JavaScript's `fetch`, which have the class of a runtime error.
+const FAILED_FETCH: &str = "^(Uncaught )?TypeError: (fetch failed|terminated)$";
+
+/// The messages of glibc's checks of the heap.
+const HEAP_CORRUPTION: &str = concat!(
+    r"^(free|malloc|realloc|malloc_consolidate|m(unmap|remap)_chunk|tcache_thread_shutdown",
+    r"|int_mallinfo|__malloc_info|_int_memalign)\(\): |^double free or corruption",
+    r"|^corrupted (size|double)|^invalid fastbin entry|^break adjusted to free malloc space",
+    r"|^Fatal glibc error: (malloc|array index)|\bmalloc\.c:\d+: \w+: Assertion ",
+);
 
 /// Failed assertions, after which some programs force a core dump with an invalid access.
 const ASSERTION: &str =
@@ -184,7 +206,17 @@ pub(super) fn is_handled_exception(lines: &[&str]) -> bool {
 
 pub(super) fn is_runtime_error(line: &str) -> bool {
     static RUNTIME: LazyLock<Regex> = LazyLock::new(|| any_of(RUNTIME_ERRORS));
-    RUNTIME.is_match(line.as_bytes())
+    static FETCH: LazyLock<Regex> = LazyLock::new(|| any_of(&[FAILED_FETCH]));
+    RUNTIME.is_match(line.as_bytes()) && !FETCH.is_match(line.as_bytes())
+}
+
+/// Returns whether `line` starts a panic, an exception or a failed assertion, rather than being a
+/// log entry or a notice.
+pub(super) fn is_panic(line: &str) -> bool {
+    match Shape::of(line) {
+        Some(Shape::RustPanic | Shape::Terminate | Shape::Traceback | Shape::Exception) => true,
+        _ => line.starts_with("panic: ") || is_assertion(line),
+    }
 }
 
 pub(super) fn is_assertion(line: &str) -> bool {

@@ -91,6 +91,22 @@ fn an_exception_that_the_program_survived_is_not_the_reason_for_its_exit() {
     }
 }
 
+#[test]
+fn the_stated_reason_has_an_earlier_error_only_if_that_led_to_the_exit() {
+    for (log, has_error) in [
+        ("ERROR EIO\nINFO closing\nINFO closing\nINFO closing\nINFO closed", true),
+        ("ERROR EIO\nFATAL cannot continue", true),
+        ("write: EIO\nAborted (core dumped)", true),
+        ("WARN EIO", true),
+        ("{\"level\":\"panic\",\"error\":\"EIO\"}\npanic: cannot save", true),
+        ("ERROR EIO\npanic: slot is taken", false),
+        ("WARN EIO\nFATAL two leaders", false),
+        ("EIO\nserved\nserved\ntwo leaders", false),
+    ] {
+        assert_eq!(stated_reason(log).concat().contains("EIO"), has_error, "{log}");
+    }
+}
+
 proptest! {
     #[test]
     fn any_mixture_of_lines_gives_an_excerpt_with_the_same_line(

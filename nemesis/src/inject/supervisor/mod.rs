@@ -11,6 +11,7 @@ mod own_signals;
 mod process_image;
 mod ptrace;
 mod refused_calls;
+mod sanitizers;
 mod seen_points;
 mod symbols;
 mod syscalls;
@@ -44,6 +45,7 @@ use tracer::Tracer;
 
 pub(crate) use ptrace::add_seccomp_filter;
 pub use refused_calls::RefusedCall;
+pub(crate) use sanitizers::disable_leak_detection;
 
 /// Timeout for the tracer to observe that all killed processes have exited.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);

@@ -23,25 +23,39 @@ const FAULTS: [(FaultCondition, bool); 6] = [
     (FaultCondition::Stopping, false),
 ];
 
-struct Watched {
+/// A line that reports the error of every fault.
+const ANY_ERROR: &str = "panic: no space left, out of memory or corrupt";
+
+pub(super) fn store_file_rules() -> Rules {
+    Rules { has_store_file: true, ..Rules::default() }
+}
+
+/// Returns the rules of a store file into which the declaration in `finding` was pasted.
+pub(super) fn declared_in(finding: &Finding) -> Rules {
+    let mut file: BTreeMap<String, Vec<ExpectedExit>> =
+        toml::from_str(finding.details.last().unwrap()).unwrap();
+    Rules { expected_exits: file.remove("expected_exits").unwrap(), ..store_file_rules() }
+}
+
+pub(super) struct Watched {
     monitor: Monitor,
     log: tempfile::NamedTempFile,
 }
 
 impl Watched {
-    fn new(rules: Rules) -> Self {
+    pub(super) fn new(rules: Rules) -> Self {
         let (monitor, log) = (Monitor::new(rules), tempfile::NamedTempFile::new().unwrap());
         monitor.watch(N1, log.path().to_owned(), None);
         Watched { monitor, log }
     }
 
-    fn under(self, condition: FaultCondition) -> Self {
+    pub(super) fn under(self, condition: FaultCondition) -> Self {
         self.monitor.state().fault_conditions.mark_active(N1, condition);
         self
     }
 
     /// Returns the findings after the node logs `text`, and ends with the wait status `status`.
-    fn findings(&mut self, text: &str, status: Option<i32>) -> Vec<Finding> {
+    pub(super) fn findings(&mut self, text: &str, status: Option<i32>) -> Vec<Finding> {
         writeln!(self.log, "{text}").unwrap();
         self.monitor.check_nodes(status.map(|raw| (N1, ExitStatus::from_raw(raw))).as_slice());
         self.monitor.take_findings()
@@ -54,7 +68,7 @@ impl Watched {
 }
 
 #[test]
-fn a_fault_excuses_a_deliberate_stop_but_no_runtime_error() {
+fn a_fault_excuses_only_a_stop_that_reports_its_error() {
     let python = "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
     let java = "Exception in thread \"main\" java.lang.NullPointerException\n\tat a.B.c(B.java:1)";
     let survived = format!("Check failed: n{}", "\nserved".repeat(20));
@@ -68,9 +82,13 @@ fn a_fault_excuses_a_deliberate_stop_but_no_runtime_error() {
             (FORCED_DUMP, 139 << 8),
             ("Check failed: n", 4),
         ] {
-            let expected = if is_recorded { &[true][..] } else { &[] };
-            assert_eq!(node().waivers(log, status), expected, "{fault:?}: {log}");
+            let kinds =
+                Vec::from_iter(node().findings(log, Some(status)).iter().map(|found| found.kind));
+            let expected = if is_recorded { &[FindingKind::Undecided][..] } else { &[] };
+            assert_eq!(kinds, expected, "{fault:?}: {log}");
         }
+        let expected = if is_recorded { &[true][..] } else { &[] };
+        assert_eq!(node().waivers(ANY_ERROR, 2 << 8), expected, "{fault:?}");
         let signals = [4, 8, 11].into_iter().flat_map(|it| [("", it), ("", (128 + it) << 8)]);
         for (log, status) in signals.chain([
             (NIL_DEREFERENCE, 2 << 8),
@@ -79,9 +97,50 @@ fn a_fault_excuses_a_deliberate_stop_but_no_runtime_error() {
             ("FATAL: disk\nGot signal: 11", 11),
             (&survived, 11),
         ]) {
-            assert_eq!(node().waivers(log, status), [false], "{fault:?}: {log} {status}");
+            let found = node().findings(log, Some(status));
+            assert!(found[0].is_certain_violation(), "{fault:?}: {log} {status}");
         }
     }
+}
+
+#[test]
+fn the_error_of_another_fault_is_no_excuse() {
+    let errors = [
+        (FaultCondition::FullDisk, "fsync: Input/output error"),
+        (FaultCondition::LowMemory, "memory allocation of 8 bytes failed"),
+        (FaultCondition::DamagedFiles, "wal: crc mismatch"),
+    ];
+    for (fault, _) in errors {
+        for (cause, log) in errors {
+            let node = Watched::new(Rules::default()).under(fault);
+            assert_eq!(node.waivers(log, 1 << 8), [fault == cause], "{fault:?}: {log}");
+        }
+    }
+}
+
+#[test]
+fn a_pasted_declaration_excuses_its_exit_and_changes_nothing_else() {
+    let panic = |slot: u32| format!("panic: slot {slot} is taken{}", GO_STACK.repeat(600));
+    let node = |rules| Watched::new(rules).under(FaultCondition::FullDisk);
+    let rules = declared_in(&node(store_file_rules()).findings(&panic(1), Some(2 << 8))[0]);
+    assert_eq!(node(rules.clone()).waivers(&panic(23), 2 << 8), [true]);
+    assert_eq!(node(rules.clone()).waivers(ANY_ERROR, 1 << 8), [true]);
+    let other = node(rules.clone()).findings("panic: two leaders", Some(2 << 8));
+    assert_eq!(other[0].kind, FindingKind::Undecided);
+    let with_bug = format!("slot 1 failed\n{NIL_DEREFERENCE}\nslot 1 is taken");
+    let broad = Rules::default().with_deliberate_stops("slot");
+    assert!(node(broad).findings(&with_bug, Some(2 << 8))[0].is_certain_violation());
+    assert!(is_violation(rules, "panic: slot 1 is taken", Some(2 << 8)), "without a fault");
+}
+
+#[test]
+fn excused_exits_do_not_crowd_out_an_unrecognised_one() {
+    let mut node = Watched::new(Rules::default()).under(FaultCondition::FullDisk);
+    for file in 'a'..='z' {
+        node.findings(&format!("panic: {file}: ENOSPC"), Some(2 << 8));
+    }
+    let found = node.findings("starting\npanic: two leaders", Some(2 << 8));
+    assert_eq!(found[0].kind, FindingKind::Undecided);
 }
 
 #[test]
@@ -128,7 +187,7 @@ fn an_exception_that_a_node_survived_does_not_make_its_exit_a_crash() {
         "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
     let mut node = Watched::new(Rules::default());
     assert_eq!(node.findings(exception, None), []);
-    assert_eq!(node.under(FaultCondition::InjectedIoError).waivers("", 1 << 8), [true]);
+    assert_eq!(node.under(FaultCondition::InjectedIoError).waivers("EIO", 1 << 8), [true]);
     for status in [0, 15, 143 << 8] {
         let stopping = Watched::new(Rules::default()).under(FaultCondition::Stopping);
         assert!(stopping.waivers(exception, status).is_empty(), "{status}");
@@ -169,7 +228,7 @@ fn every_finding_about_a_panic_quotes_it_despite_a_long_stack_dump() {
 #[test]
 fn an_excused_exit_is_recorded_once_per_message() {
     let mut node = Watched::new(Rules::default()).under(FaultCondition::FullDisk);
-    let counts = ["panic: write 1", "panic: write 2", "panic: sync"]
+    let counts = ["panic: write 1: EIO", "panic: write 2: EIO", "panic: sync: EIO"]
         .map(|log| node.findings(log, Some(2 << 8)).len());
     assert_eq!(counts, [1, 0, 1]);
 }

@@ -30,6 +30,9 @@ pub(crate) enum FaultCondition {
     DamagedFiles,
     /// The node is not a member yet, or its removal was requested.
     Membership,
+    /// The node has a full or failing disk, too little memory or damaged files, or `then fail` has
+    /// made one of its calls fail.
+    InjectedError,
     /// The node was asked to stop. Some databases panic then.
     #[serde(skip)]
     Stopping,
@@ -42,6 +45,20 @@ pub(crate) enum FaultCondition {
 }
 
 impl FaultCondition {
+    /// Whether this condition is an error that a node may report and then stop. Only rules name
+    /// [`Self::InjectedError`], which stands for all of these.
+    pub(super) fn is_injected_error(self) -> bool {
+        self.as_excuse().is_some()
+    }
+
+    /// Whether this condition of a rule holds for a node that has the conditions `active`.
+    pub(super) fn is_among(self, active: &[FaultCondition]) -> bool {
+        match self {
+            FaultCondition::InjectedError => active.iter().any(|other| other.is_injected_error()),
+            _ => active.contains(&self),
+        }
+    }
+
     /// Returns the words that name this condition as the excuse for an exit. Returns `None` if such
     /// an exit is routine, and not worth recording.
     pub(crate) fn as_excuse(self) -> Option<&'static str> {

@@ -7,7 +7,10 @@ mod evidence;
 #[cfg(test)]
 mod excuse_tests;
 mod fault_conditions;
+mod injected_errors;
 pub(crate) mod log;
+#[cfg(test)]
+mod program_tests;
 #[cfg(target_os = "linux")]
 mod refusals;
 #[cfg(target_os = "linux")]

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
 use super::evidence::MatchedLine;
+use super::injected_errors::{reports_error, reports_lack_of_memory};
 use super::{FaultCondition, fatal_report};
 
 /// Patterns that match the first line of a panic or of a fatal runtime error in a Go program.
@@ -34,10 +35,6 @@ const CRASH_SIGNALS: [Signal; 7] =
 /// The signals that a program does not raise to stop deliberately.
 const RUNTIME_ERROR_SIGNALS: [Signal; 4] = [Signal::BUS, Signal::FPE, Signal::ILL, Signal::SEGV];
 
-/// Matches a report of a failed allocation. Some runtimes crash while they handle one.
-const OUT_OF_MEMORY_PATTERN: &str = "(?i-u)out ?of ?memory|cannot allocate|failed to allocate|\
-    allocation .*failed|insufficient memory|bad_alloc|MemoryError|ENOMEM|pthread_create failed";
-
 /// Matches a report of SIGBUS by a runtime that handles the signal, or by a parent process.
 const BUS_ERROR_PATTERN: &str = r"(?-u)\bSIGBUS\b|Bus error|\b(got|Got|by) signal:? 7\b";
 
@@ -48,6 +45,8 @@ pub(super) enum Judgement {
     Expected,
     /// It is a runtime error that is waived for this reason.
     Waived(&'static str),
+    /// It follows an injected error, but neither reports that error nor is a runtime error.
+    Unrecognised,
     /// It is a violation.
     Bug,
 }
@@ -61,6 +60,8 @@ pub(crate) struct Rules {
     pub(crate) expected_exits: Vec<ExpectedExit>,
     /// Whether the server can outlive the process that was started, as with a wrapper script.
     pub(crate) may_detach: bool,
+    /// Whether the rules come from a store file, in which the user can declare more exits.
+    pub(crate) has_store_file: bool,
 }
 
 impl Rules {
@@ -74,6 +75,19 @@ impl Rules {
     pub(crate) fn with_expected_exit(mut self, exit: ExpectedExit) -> Self {
         self.expected_exits.push(exit);
         self
+    }
+
+    /// Declares how a store stops on purpose: with a line that matches `pattern` after an injected
+    /// error, and in any way but a runtime error after its files were damaged.
+    pub(crate) fn with_deliberate_stops(self, pattern: &str) -> Self {
+        let after_error = ExpectedExit {
+            during: Some(FaultCondition::InjectedError),
+            log: Some(Pattern::built_in(pattern)),
+            ..ExpectedExit::default()
+        };
+        let after_damage =
+            ExpectedExit { during: Some(FaultCondition::DamagedFiles), ..ExpectedExit::default() };
+        self.with_expected_exit(after_error).with_expected_exit(after_damage)
     }
 
     /// Declares that the store does not claim to survive damaged files.
@@ -111,7 +125,7 @@ impl Rules {
         tail: &[u8],
     ) -> impl Iterator<Item = &ExpectedExit> + Clone {
         self.expected_exits.iter().filter(move |rule| {
-            rule.during.is_none_or(|during| fault_conditions.contains(&during))
+            rule.during.is_none_or(|during| during.is_among(fault_conditions))
                 && rule.status.is_none_or(|code| status.code() == Some(code.into()))
                 && rule.signal.is_none_or(|signal| status.signal() == Some(signal))
                 && !(rule.excludes_crashes && is_crash(status))
@@ -130,6 +144,7 @@ impl Rules {
     ) -> &'a [u8] {
         let has_error = |log| fatal_report(log).is_some_and(|fatal| fatal.is_runtime_error);
         let matching = self.matching_exits(status, fault_conditions, tail);
+        let matching = matching.filter(|rule| rule.may_excuse_runtime_error());
         match matching.filter_map(|rule| rule.log.as_ref()?.find_lines(recent).last()).max() {
             Some(line) if has_error(recent) && !has_error(&recent[line..]) => &recent[line..],
             _ => recent,
@@ -146,7 +161,8 @@ impl Rules {
         recent: &[u8],
     ) -> Judgement {
         let mut matching = self.matching_exits(status, fault_conditions, tail);
-        if !self.expects_any_exit(fault_conditions) && matching.clone().next().is_none() {
+        let is_declared = matching.clone().next().is_some();
+        if !self.expects_any_exit(fault_conditions) && !is_declared {
             return Judgement::Bug;
         }
         // A process that ends normally, or by a signal from outside, has survived what it logged.
@@ -156,7 +172,17 @@ impl Rules {
         let fatal = fatal.filter(|fatal| fatal.is_runtime_error);
         let is_runtime_error =
             fatal.is_some() || ends_by(status, &RUNTIME_ERROR_SIGNALS) && !is_forced_dump;
-        if !is_runtime_error || matching.any(|rule| rule.names_failure(fatal.as_ref())) {
+        if !is_runtime_error {
+            let explains_exit = |condition: &FaultCondition| {
+                self.expects_any_exit(&[*condition])
+                    && (!condition.is_injected_error() || reports_error(*condition, status, recent))
+            };
+            let is_expected = is_declared || fault_conditions.iter().any(explains_exit);
+            return if is_expected { Judgement::Expected } else { Judgement::Unrecognised };
+        }
+        if matching
+            .any(|rule| rule.may_excuse_runtime_error() && rule.names_failure(fatal.as_ref()))
+        {
             return Judgement::Expected;
         }
         let is_bus_error = ends_by(status, &[Signal::BUS])
@@ -188,11 +214,9 @@ impl Rules {
         fault_conditions: &[FaultCondition],
         log: &[u8],
     ) -> Judgement {
-        static OUT_OF_MEMORY: LazyLock<Pattern> =
-            LazyLock::new(|| Pattern::built_in(OUT_OF_MEMORY_PATTERN));
         let has = |condition| fault_conditions.contains(&condition);
         if has(FaultCondition::PowerLoss)
-            || has(FaultCondition::LowMemory) && OUT_OF_MEMORY.find_line(log).is_some()
+            || has(FaultCondition::LowMemory) && reports_lack_of_memory(log)
         {
             Judgement::Expected
         } else if has(FaultCondition::DamagedFiles)
@@ -237,7 +261,8 @@ pub(crate) struct ExpectedExit {
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub(crate) signal: Option<i32>,
     /// This fault affects the node, or did in the last 10 s: `partition` (any link fault), `pause`
-    /// (also a slow CPU), `clock`, `full-disk`, `low-memory`, `damaged-files` or `membership`.
+    /// (also a slow CPU), `clock`, `full-disk`, `low-memory`, `damaged-files`, `membership` or
+    /// `injected-error` (a disk or memory fault, file damage or `then fail`).
     pub(crate) during: Option<FaultCondition>,
     /// A line in the last 32 KiB of the node's log matches this regular expression.
     pub(crate) log: Option<Pattern>,
@@ -255,6 +280,12 @@ impl ExpectedExit {
     pub(crate) fn with_log_line(pattern: &str) -> Self {
         let log = Some(Pattern::built_in(pattern));
         ExpectedExit { log, excludes_crashes: true, ..ExpectedExit::default() }
+    }
+
+    /// Whether the rule can excuse a runtime error. One for all injected errors cannot, because a
+    /// program's deliberate stops and its bugs often share a status and a last line.
+    fn may_excuse_runtime_error(&self) -> bool {
+        self.during != Some(FaultCondition::InjectedError)
     }
 
     /// Whether this rule, which matches an exit, names its status, its signal or its `fatal` line.
@@ -281,24 +312,31 @@ impl ExpectedExit {
     }
 }
 
+/// The signals that a rule can name.
+const SIGNALS: [(&str, Signal); 14] = [
+    ("ABRT", Signal::ABORT),
+    ("ALRM", Signal::ALARM),
+    ("BUS", Signal::BUS),
+    ("FPE", Signal::FPE),
+    ("HUP", Signal::HUP),
+    ("ILL", Signal::ILL),
+    ("INT", Signal::INT),
+    ("KILL", Signal::KILL),
+    ("PIPE", Signal::PIPE),
+    ("QUIT", Signal::QUIT),
+    ("SEGV", Signal::SEGV),
+    ("TERM", Signal::TERM),
+    ("TRAP", Signal::TRAP),
+    ("XFSZ", Signal::XFSZ),
+];
+
+/// Returns the name of the signal `number`, without `SIG`, if a rule can name it.
+pub(super) fn signal_name(number: i32) -> Option<&'static str> {
+    SIGNALS.iter().find(|(_, signal)| signal.as_raw() == number).map(|(name, _)| *name)
+}
+
 /// Deserializes a signal name, with or without `SIG`.
 fn signal<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i32>, D::Error> {
-    const SIGNALS: [(&str, Signal); 14] = [
-        ("ABRT", Signal::ABORT),
-        ("ALRM", Signal::ALARM),
-        ("BUS", Signal::BUS),
-        ("FPE", Signal::FPE),
-        ("HUP", Signal::HUP),
-        ("ILL", Signal::ILL),
-        ("INT", Signal::INT),
-        ("KILL", Signal::KILL),
-        ("PIPE", Signal::PIPE),
-        ("QUIT", Signal::QUIT),
-        ("SEGV", Signal::SEGV),
-        ("TERM", Signal::TERM),
-        ("TRAP", Signal::TRAP),
-        ("XFSZ", Signal::XFSZ),
-    ];
     let text = String::deserialize(deserializer)?;
     let name = text.strip_prefix("SIG").unwrap_or(&text);
     let Some((_, signal)) = SIGNALS.iter().find(|(known, _)| *known == name) else {
@@ -379,15 +417,18 @@ mod tests {
             ("during = 'partition'", abort, &[Clock], false),
             ("log = '^lease lost$'", code(1), &[], true),
             ("log = 'starting\\slease'", code(1), &[], false),
-            // Any exit is expected while the disk is full, unless there is a more specific rule for
-            // a full disk.
+            ("during = 'injected-error'", abort, &[LowMemory], true),
+            ("during = 'injected-error'", abort, &[Partition], false),
+            // An exit that reports the full disk is expected, unless there is a more specific rule
+            // for a full disk.
+            ("during = 'injected-error'\nstatus = 3", abort, &[FullDisk], true),
             ("status = 3", abort, &[FullDisk], true),
             ("during = 'full-disk'\nstatus = 28", code(28), &[FullDisk], true),
             ("during = 'full-disk'\nstatus = 28", abort, &[FullDisk], false),
             ("during = 'full-disk'\nstatus = 28", code(28), &[], false),
         ] {
             let rules = Rules::default().with_expected_exit(toml::from_str(rule).expect(rule));
-            let log = b"starting\nlease lost\nbye\n";
+            let log = b"starting\nlease lost\nENOSPC\nbye\n";
             let found = rules.judge_exit(status, fault_conditions, log, log) == Judgement::Expected;
             assert_eq!(found, is_expected, "{rule}: {status} in {fault_conditions:?}");
         }

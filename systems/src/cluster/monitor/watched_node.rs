@@ -12,15 +12,16 @@ use rashomon_nemesis::Node;
 use rustix::process::Signal;
 
 use super::evidence::{MatchedLine, describe_exit, exit_finding, finding_with_log};
+use super::injected_errors::{declaration, unrecognised_exit};
 use super::rules::{EXIT_CAUSING_CONDITIONS, Judgement, ends_by};
-use super::{FaultCondition, Rules, log};
+use super::{FaultCondition, Rules, fatal_report, log};
 
 /// Time for which a kill for lack of memory explains a SIGKILL. A large process exits slowly.
 const OOM_KILL_WINDOW: Duration = Duration::from_secs(10);
 /// Timeout for connecting to a local node. A closed port refuses the connection immediately.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(20);
-/// Maximum number of different excused exits that are recorded for a node.
-const MAX_EXCUSED_EXITS: usize = 10;
+/// Maximum number of different excused exits, and of unrecognised ones, that are recorded for a node.
+const MAX_RECORDED_EXITS: usize = 10;
 /// Maximum number of matches of a log pattern that are examined in one check.
 const MAX_MATCHES_PER_CHECK: usize = 8;
 
@@ -39,6 +40,8 @@ pub(super) struct WatchedNode {
     matched: BTreeSet<usize>,
     /// The messages, without digits, of the excused exits that were recorded.
     excused_exits: BTreeSet<String>,
+    /// The same for the exits that were not recognised.
+    unrecognised_exits: BTreeSet<String>,
     has_flooded: bool,
     /// The latest result of [`oom_kills`], and the time at which it was seen to rise.
     oom_kills: (u64, Option<Instant>),
@@ -159,7 +162,9 @@ impl WatchedNode {
             true => &log::read_end(&self.log, since_fault),
             false => &log,
         };
-        let tail = log::tail_of(&log);
+        // A long stack dump can push the fatal line out of the tail.
+        let fatal_line = fatal_report(recent).map(|fatal| fatal.line).unwrap_or_default();
+        let tail = &[fatal_line.as_bytes(), b"\n", log::tail_of(&log)].concat();
         let recent = rules.skip_survived_error(status, conditions, tail, recent);
         let judgement = rules.judge_exit(status, conditions, tail, recent);
         let describe = |cause: &str| {
@@ -172,6 +177,7 @@ impl WatchedNode {
         self.needs_restart = judgement != Judgement::Bug
             && !conditions.iter().any(|it| EXIT_CAUSING_CONDITIONS.contains(it));
         let lacks_memory = self.oom_kills.1.is_some_and(|it| it.elapsed() < OOM_KILL_WINDOW);
+        let excuse = conditions.iter().find_map(|condition| condition.as_excuse());
         let finding = match judgement {
             Judgement::Bug if ends_by(status, &[Signal::KILL]) && lacks_memory => {
                 let message = format!(
@@ -181,15 +187,28 @@ impl WatchedNode {
             }
             Judgement::Bug => return Some(exit_finding(&node.to_string(), status, recent)),
             Judgement::Waived(_) => apply_waiver(describe(""), judgement),
+            Judgement::Unrecognised => {
+                let exit =
+                    format!("{node} {}{}", describe_exit(status), excuse.unwrap_or_default());
+                let mut finding = unrecognised_exit(&exit, recent);
+                if finding.details.is_empty() {
+                    finding.details = log::last_lines(&log);
+                }
+                if rules.has_store_file {
+                    finding.details.extend(declaration(status, recent));
+                }
+                finding
+            }
             Judgement::Expected => {
-                let mut finding = describe(conditions.iter().find_map(|it| it.as_excuse())?);
+                let mut finding = describe(excuse?);
                 finding.waived = true;
                 finding
             }
         };
         let message = finding.message.replace(|it: char| it.is_ascii_digit(), "");
-        (self.excused_exits.len() < MAX_EXCUSED_EXITS && self.excused_exits.insert(message))
-            .then_some(finding)
+        let recorded =
+            if finding.waived { &mut self.excused_exits } else { &mut self.unrecognised_exits };
+        (recorded.len() < MAX_RECORDED_EXITS && recorded.insert(message)).then_some(finding)
     }
 }
 

@@ -302,7 +302,9 @@ struct EtcdGateway {
 
 impl Database for EtcdGateway {
     fn monitoring_rules(&self) -> Rules {
-        Rules::with_patterns(GO_PANIC_PATTERNS)
+        // etcd logs the error that stops it at a fatal level, as JSON since version 3.5.
+        let stop = r#""level":"(fatal|panic)".*"error":| C \| "#;
+        Rules::with_patterns(GO_PANIC_PATTERNS).with_deliberate_stops(stop)
     }
 
     fn configuration(&self) -> Option<&Configuration> {

@@ -355,7 +355,9 @@ fn monitoring_rules() -> Rules {
     let exit = ExpectedExit::with_log_line(EXPECTED_EXIT_PATTERN);
     let signal = Some(rustix::process::Signal::ABORT.as_raw());
     let abort = ExpectedExit { signal, excludes_crashes: false, ..exit.clone() };
-    Rules::with_patterns(BUG_LOG_PATTERNS).with_expected_exit(exit).with_expected_exit(abort)
+    let stop = r"\[FATAL\] InnoDB|\[ERROR\].* Aborting|WSREP: \S+: Terminated";
+    let rules = Rules::with_patterns(BUG_LOG_PATTERNS).with_deliberate_stops(stop);
+    rules.with_expected_exit(exit).with_expected_exit(abort)
 }
 
 impl Database for Galera {

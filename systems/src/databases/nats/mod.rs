@@ -350,7 +350,7 @@ struct NatsCluster {
 
 impl Database for NatsCluster {
     fn monitoring_rules(&self) -> Rules {
-        Rules::with_patterns(GO_PANIC_PATTERNS)
+        Rules::with_patterns(GO_PANIC_PATTERNS).with_deliberate_stops(r"\[FTL\]")
     }
 
     fn configuration(&self) -> Option<&Configuration> {

@@ -302,9 +302,11 @@ impl Database for PatroniCluster {
     fn monitoring_rules(&self) -> Rules {
         // Patroni exits if it starts while etcd has no quorum, and relies on a service manager to
         // restart it, so that exit is expected.
-        Rules::with_patterns(postgres::BUG_LOG_PATTERNS).with_expected_exit(
-            ExpectedExit::with_log_line("EtcdConnectionFailed: No more machines"),
-        )
+        Rules::with_patterns(postgres::BUG_LOG_PATTERNS)
+            .with_deliberate_stops(postgres::STOP_PATTERN)
+            .with_expected_exit(ExpectedExit::with_log_line(
+                "EtcdConnectionFailed: No more machines",
+            ))
     }
 
     fn configuration(&self) -> Option<&Configuration> {

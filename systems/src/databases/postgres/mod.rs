@@ -226,6 +226,9 @@ pub(crate) const BUG_LOG_PATTERNS: &[&str] = &[
     r"\(PID \d+\) was terminated by signal ([45789]|1[02346-9]|[2-6]\d)\b",
 ];
 
+/// Matches the lines with which the server gives up after a failed system call.
+pub(crate) const STOP_PATTERN: &str = r"\bPANIC:  could not |\bFATAL:  could not (write|open|create|read|fsync|map)|due to startup process failure";
+
 /// Shell script that initialises the data directory if necessary, and starts the server.
 ///
 /// The script runs as an unprivileged user, because every process in a sandbox is root and
@@ -298,7 +301,7 @@ struct Server {
 
 impl Database for Server {
     fn monitoring_rules(&self) -> Rules {
-        Rules::with_patterns(BUG_LOG_PATTERNS)
+        Rules::with_patterns(BUG_LOG_PATTERNS).with_deliberate_stops(STOP_PATTERN)
     }
 
     fn configuration(&self) -> Option<&Configuration> {

@@ -322,6 +322,9 @@ impl Database for RabbitCluster {
     /// its peers.
     fn monitoring_rules(&self) -> Rules {
         Rules::default()
+            .with_deliberate_stops(
+                "BOOT FAILED|Kernel pid terminated|reached_max_restart_intensity",
+            )
             .with_expected_exit(ExpectedExit::with_log_line("timeout_waiting_for_tables"))
     }
 

@@ -292,6 +292,7 @@ exec "$program" ${config:+"$config"} --port 6379 --bind "$own" --protected-mode 
 impl Database for Redis {
     fn monitoring_rules(&self) -> Rules {
         Rules::with_patterns(&["=== [A-Z]+ BUG REPORT START"])
+            .with_deliberate_stops(r"# (Fatal|.*([Ee]xiting|[Aa]borting))")
     }
 
     fn configuration(&self) -> Option<&Configuration> {

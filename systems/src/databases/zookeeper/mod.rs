@@ -38,7 +38,7 @@ use crate::client::api::{
     answer_within, guarantees_for_cluster_size,
 };
 use crate::cluster::managed_cluster::{self, Database, ManagedCluster};
-use crate::cluster::monitor::ReplicaProperties;
+use crate::cluster::monitor::{ReplicaProperties, Rules};
 use crate::databases::binary::{self, Binary, CommonSettings};
 use crate::databases::config_file::Configuration;
 use crate::databases::stress_settings::{Padding, Stress};
@@ -312,6 +312,11 @@ const START_SCRIPT: &str =
     r#"[ -s "$0/myid" ] || { mkdir -p "$0" && echo "$1" > "$0/myid"; } && shift && exec "$@""#;
 
 impl Database for ZooKeeperEnsemble {
+    fn monitoring_rules(&self) -> Rules {
+        let stop = "Severe unrecoverable error|exiting abnormally|Exiting JVM with code";
+        Rules::default().with_deliberate_stops(stop)
+    }
+
     fn configuration(&self) -> Option<&Configuration> {
         self.config.as_ref()
     }

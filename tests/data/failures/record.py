@@ -1,0 +1,66 @@
+"""Builds the programs in this directory, and records how they fail.
+
+Usage: record.py DIRECTORY SOURCE...
+
+Each program takes the name of a failure, whose first word says what it is:
+
+- `runtime`: an error that no program raises on purpose;
+- `reported`: a stop that reports a real I/O error;
+- `unfamiliar`: any other stop.
+
+DIRECTORY/SOURCE.txt gets each failure's output after the line `#### NAME WAIT_STATUS`. The tests in
+systems/src/cluster/monitor/program_tests.rs read these files. The exit status is 77 if a toolchain is missing.
+"""
+
+import os
+import re
+import resource
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+# The command that builds each source, and the command that runs it.
+COMMANDS = {
+    "fail.go": (["go", "build", "-trimpath", "-o", "fail", "fail.go"], ["./fail"]),
+    "fail.rs": (["rustc", "--edition", "2021", "fail.rs"], ["./fail"]),
+    "fail.py": ([], [sys.executable, "-I", "-S", "fail.py"]),
+    # With its trap handler, `fetch` reserves more memory than a limited process may.
+    "fail.js": ([], ["node", "--disable-wasm-trap-handler", "fail.js"]),
+    "Fail.java": (["javac", "-J-Xmx256m", "Fail.java"], ["java", "-Xmx64m", "-cp", ".", "Fail"]),
+    "fail.c": (["cc", "-w", "-o", "fail", "fail.c"], ["./fail"]),
+    "sanitized.cpp": (["c++", "-w", "-fsanitize=address", "-o", "fail", "sanitized.cpp"], ["./fail"]),
+    "fail.escript": ([], ["escript", "fail.escript"]),
+}
+MISSING_TOOLCHAIN = 77
+
+
+def record(source, directory):
+    build, run = COMMANDS[source]
+    if not shutil.which((build or run)[0]):
+        print(f"`{(build or run)[0]}` is not installed", file=sys.stderr)
+        sys.exit(MISSING_TOOLCHAIN)
+    text = Path(shutil.copy(Path(__file__).with_name(source), directory)).read_text()
+    if build:
+        subprocess.run(build, cwd=directory, check=True)
+    environment = {"PATH": os.environ["PATH"], "HOME": directory}
+    for name in re.findall(r'"((?:runtime|reported|unfamiliar)-[a-z-]+)"', text):
+        ended = subprocess.run(
+            [*run, name], cwd=directory, env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+        )
+        status = ended.returncode << 8 if ended.returncode >= 0 else -ended.returncode
+        output = ended.stdout.replace(directory, "/src").replace(sys.base_prefix, "/usr")
+        yield f"#### {name} {status}\n{output}"
+
+
+def main():
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    for source in sys.argv[2:]:
+        with tempfile.TemporaryDirectory() as directory:
+            recording = "".join(record(source, os.path.realpath(directory)))
+        Path(sys.argv[1], f"{source}.txt").write_text(recording)
+
+
+if __name__ == "__main__":
+    main()

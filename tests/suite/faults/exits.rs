@@ -1,0 +1,74 @@
+//! Tests the verdict on a node that exits after an injected error, and on a program that was built
+//! with a sanitizer.
+
+use std::fs;
+use std::process::Command;
+
+use crate::support::{CommandOutput, TestDir};
+
+const START: &str = "start = 'sh node.sh {data}'\n";
+const FAILED_WRITE: &str = "at 0.2s when n1 calls write on log then fail EIO; at 1.5s restart";
+
+fn test(dir: &TestDir, schedule: &str, command: &str) -> CommandOutput {
+    let load = "test --store store.toml --nodes 1 --time-limit 3s --schedule";
+    dir.rashomon(&[&Vec::from_iter(load.split(' '))[..], &[schedule, "--", command]].concat())
+}
+
+/// Returns whether `run` was possible on this machine.
+fn has_sandbox(run: &CommandOutput) -> bool {
+    let is_missing = matches!(run.code(), Some(2 | 4)) && run.stderr.contains("no sandbox");
+    if is_missing {
+        rashomon_prerequisite::missing(run.stderr.trim());
+    }
+    !is_missing
+}
+
+#[test]
+fn an_unrecognised_exit_is_unknown_until_the_printed_declaration_is_pasted() {
+    let dir = TestDir::new();
+    let node = "while echo entry 2>/dev/null >>$1/log; do sleep 0.05; done\n\
+                echo \"panic: slot $$ is already taken\"; exit 2";
+    dir.write("node.sh", node);
+    dir.write("store.toml", START);
+    let run = test(&dir, FAILED_WRITE, "sleep 0.1");
+    if !has_sandbox(&run) {
+        return;
+    }
+    let check = dir.rashomon(&["check", "runs/latest/history.jsonl"]);
+    for output in [&run, &check] {
+        assert_eq!(output.code(), Some(3), "{}", output.full_output());
+        for text in ["reason that is not recognised", "| panic: slot ", "expected_exits = "] {
+            assert!(output.stdout.contains(text), "{text}: {}", output.full_output());
+        }
+    }
+
+    let declaration = run.stdout.lines().find(|line| line.contains("expected_exits")).unwrap();
+    dir.write("store.toml", format!("{declaration}\n{START}"));
+    let run = test(&dir, FAILED_WRITE, "sleep 0.1");
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stdout.contains("2 after an injected I/O error"), "{}", run.full_output());
+}
+
+#[test]
+fn a_program_with_a_sanitizer_runs_under_the_supervisor_with_its_own_options() {
+    let dir = TestDir::new();
+    dir.write("driver.c", "int main(void) { return 0; }");
+    let mut compiler = Command::new("cc");
+    compiler.args(["-fsanitize=address", "-o", "driver", "driver.c"]).current_dir(dir.path());
+    if !compiler.output().is_ok_and(|output| output.status.success()) {
+        return rashomon_prerequisite::missing("no C compiler has AddressSanitizer");
+    }
+    let driver = dir.path().join("driver");
+    let command = format!("echo \"$ASAN_OPTIONS\"; echo entry >>log; {}", driver.display());
+    let schedule = "at 0.2s when n1 calls write on log then continue";
+    let mut rashomon = Command::new(env!("CARGO_BIN_EXE_rashomon"));
+    rashomon.args(["test", "--time-limit", "3s", "--schedule", schedule, "--", &command]);
+    let run = dir.spawn(rashomon.env("ASAN_OPTIONS", "detect_leaks=1:exitcode=9")).finish();
+    if !has_sandbox(&run) {
+        return;
+    }
+    assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
+    let log = fs::read_to_string(dir.latest_run().join("commands.log")).unwrap();
+    assert!(log.contains("and passed\ndetect_leaks=1:exitcode=9:detect_leaks=0\n"), "{log}");
+    assert!(!log.contains("LeakSanitizer"), "{log}");
+}
