@@ -113,6 +113,8 @@ impl SpawnEnvironment {
         #[cfg(target_os = "linux")]
         if let Some(supervisor) = &self.supervisor {
             let mut command = command;
+            let has_image = self.host.as_ref().is_some_and(ConfinedHost::has_image);
+            crate::inject::supervisor::disable_leak_detection(&mut command, !has_image);
             return Ok(Spawned::Waiting(command.spawn()?, supervisor.clone()));
         }
         tokio::process::Command::from(command).kill_on_drop(true).spawn().map(Spawned::Running)

@@ -241,8 +241,8 @@ pub(crate) struct File {
     /// Exits that are not reported as crashes. If `start` exits while the node's port stays open,
     /// the node has crashed only when the port closes. An external node has crashed if a request
     /// fails and its port then refuses three connections in a row; only `during` applies to such
-    /// nodes. Any exit during `full-disk`, `low-memory`, `damaged-files` or `membership` is
-    /// expected, unless an entry names that fault in `during`.
+    /// nodes. An exit that reports a `full-disk`, `low-memory` or `damaged-files` fault, and any
+    /// exit during `membership`, is expected, unless an entry names that fault in `during`.
     #[serde(default)]
     pub(crate) expected_exits: Vec<ExpectedExit>,
     /// The query that determines whether a node is the leader. Default: the store has no leader.
@@ -506,18 +506,20 @@ impl File {
             log_patterns: self.log_patterns.clone(),
             expected_exits: self.expected_exits.clone(),
             may_detach: true,
+            has_store_file: true,
         }
     }
 
     pub(crate) fn list_format(&self) -> ListFormat {
-        let role = |(role, nodes): (&Role, _)| {
-            (role.name.clone(), nodes, role.member.as_ref().unwrap_or(&self.member).clone())
+        let role = |(role, nodes): (&Role, std::ops::RangeInclusive<u16>)| {
+            let member = role.member.as_ref().unwrap_or(&self.member);
+            (role.name.clone(), nodes.collect(), member.clone())
         };
-        // With Compose, `{nodes}` lists all services that serve clients, which are numbered first.
-        let clients =
-            self.numbered_roles().filter(|it| self.compose.is_some() && it.0.clients).last();
-        let clients =
-            clients.map(|(_, nodes)| (String::new(), 1..=*nodes.end(), self.member.clone()));
+        // With Compose, `{nodes}` lists all services that serve clients.
+        let clients = self.compose.as_ref().map(|_| {
+            let serving = self.numbered_roles().filter(|(role, _)| role.clients);
+            (String::new(), serving.flat_map(|(_, nodes)| nodes).collect(), self.member.clone())
+        });
         let roles = clients.into_iter().chain(self.numbered_roles().map(role)).collect();
         ListFormat {
             member: self.member.clone(),
