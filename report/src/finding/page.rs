@@ -159,7 +159,7 @@ impl Page {
         let is_paired = parts.len() % 2 == 1 && !text.contains("``");
         // An invisible word joiner keeps trackers from notifying users or linking issues.
         let plain =
-            |text: &str| escape_markdown(text).replace('@', "@&#8288;").replace('#', "#&#8288;");
+            |text: &str| escape_markdown(text).replace('#', "#&#8288;").replace('@', "@&#8288;");
         if !is_paired {
             return plain(&text);
         }

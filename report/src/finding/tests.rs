@@ -229,6 +229,12 @@ fn untrusted_text_never_becomes_markup() {
 }
 
 #[test]
+fn mentions_and_issue_numbers_are_defused_but_read_as_before() {
+    let escaped = super::page::Page::new(STORE, None).escape("rabbit@n1 lost #7");
+    assert_eq!(escaped, "rabbit@&#8288;n1 lost #&#8288;7");
+}
+
+#[test]
 fn passwords_are_hidden_and_sentences_are_not_changed() {
     for (text, expected) in [
         ("mysql://root:s3:x@db/a b@c", "mysql://root:HIDDEN@db/a b@c"),
