@@ -12,6 +12,7 @@ use rashomon_harness::campaign::{
     Cell, Ending, Log, LogError, Plan, Record, Shard, Slot, lines_of_shard,
 };
 use rashomon_harness::hunt::{Entry, is_hunt};
+use rashomon_harness::system::redaction::overwrite_in_killed_runs;
 use rashomon_harness::triage::{KnownIssues, Line, Ordinary};
 use rashomon_simulator::pool;
 
@@ -81,6 +82,9 @@ impl<'a> CampaignExecutor<'a> {
         let directories = [self.directory.to_owned()];
         earlier.iter_mut().for_each(|line| self.known.waive(line, &directories));
         let observer = self.environment.observer;
+        for failure in overwrite_in_killed_runs(self.directory) {
+            observer.save_failed(&failure);
+        }
         let key = |slot: &Slot| (&plan.parts[slot.part].cell, slot.seed, slot.round);
         // The directory may also hold the records of other shards.
         let done: BTreeMap<(&Cell, u64, u32), &Record> = lines_of_shard(plan, shard, &earlier)

@@ -270,6 +270,7 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
 
 /// Writes `text` to standard error, ignoring write errors.
 fn write_stderr(text: &str) {
+    let text = rashomon_harness::system::redaction::redact(text);
     let _ = io::stderr().lock().write_all(text.as_bytes());
 }
 

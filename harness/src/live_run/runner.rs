@@ -184,10 +184,8 @@ impl<'a> Runner<'a> {
         }
         results.figures.extend(match overwritten {
             Ok(0) => None,
-            Ok(_) => Some(
-                "secrets from environment variables are hidden in the saved logs and data".into(),
-            ),
-            Err(error) => Some(format!("logs or data may hold environment variables: {error}")),
+            Ok(_) => Some("secrets are hidden in the saved logs and data".into()),
+            Err(error) => Some(format!("logs or data may hold secrets: {error}")),
         });
         if results.verdict != VerdictKind::Violation {
             notes.iter().for_each(|note| results.add_warning(note));

@@ -7,7 +7,7 @@
 //! | `inputs` | copies and checksums of the system's input files |
 //! | `logs`, `messages`, `node_data` | the nodes' logs, network messages and data |
 //! | `transcript` | the server's version and commands, and the requests that were sent |
-//! | `redaction` | keeping the values of environment variables out of these files |
+//! | `redaction` | keeping secrets out of these files |
 
 mod compressed;
 #[doc(hidden)]

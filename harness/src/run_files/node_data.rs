@@ -1,4 +1,7 @@
 //! Copies the nodes' data directories into the run directory after a violation.
+//!
+//! A data directory also holds the node's copies of mounted files. Only the files that the node
+//! wrote are saved.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -7,6 +10,7 @@ use std::path::{Path, PathBuf};
 use crate::results::NODE_DATA_NOTE;
 use rashomon_nemesis::Node;
 
+use super::redaction::is_secret_file;
 use super::run_dir::RunDir;
 
 /// Maximum data kept per node, in bytes. Blocks of zeros are stored as holes and do not count.
@@ -49,7 +53,7 @@ impl Drop for NodeDataDirs {
 }
 
 /// Copies the regular files under `source`, smallest first, up to [`LIMIT`]. Returns the number of
-/// files that did not fit. Private keys are left out.
+/// files that did not fit. Secrets, and mounted files that the node has not changed, are left out.
 ///
 /// # Errors
 /// Fails if a file cannot be read or written.
@@ -60,13 +64,19 @@ pub fn copy(source: &Path, target: &Path) -> io::Result<usize> {
 fn copy_within_budget(source: &Path, target: &Path, mut budget: u64) -> io::Result<usize> {
     let (mut files, mut directories) = (Vec::new(), vec![PathBuf::new()]);
     while let Some(directory) = directories.pop() {
-        fs::create_dir_all(target.join(&directory))?;
+        if !is_withheld_copy(source, &directory) {
+            fs::create_dir_all(target.join(&directory))?;
+        }
         for entry in fs::read_dir(source.join(&directory))? {
             let entry = entry?;
             let (metadata, path) = (entry.metadata()?, directory.join(entry.file_name()));
             if metadata.is_dir() {
                 directories.push(path);
-            } else if metadata.is_file() && !is_private_key(&entry.path(), metadata.len()) {
+            } else if metadata.is_file()
+                && !is_withheld_copy(source, &path)
+                && !is_secret_file(&entry.path())
+                && !is_private_key(&entry.path(), metadata.len())
+            {
                 files.push((metadata.len(), path));
             }
         }
@@ -74,6 +84,7 @@ fn copy_within_budget(source: &Path, target: &Path, mut budget: u64) -> io::Resu
     files.sort();
     let mut left_out = 0;
     for (_, path) in files {
+        target.join(&path).parent().into_iter().try_for_each(fs::create_dir_all)?;
         match copy_file(&source.join(&path), &target.join(&path), budget)? {
             Some(size) => budget -= size,
             None => {
@@ -83,6 +94,23 @@ fn copy_within_budget(source: &Path, target: &Path, mut budget: u64) -> io::Resu
         }
     }
     Ok(left_out)
+}
+
+/// Whether `path`, in the data directory `data`, began as a copy for a mount, and is either unchanged
+/// or a copy of a secret. A disk fault may have changed it, so it need not be the node's own work.
+#[cfg(target_os = "linux")]
+fn is_withheld_copy(data: &Path, path: &Path) -> bool {
+    rashomon_nemesis::hosts::MountedCopy::at(data, path).is_some_and(|copy| {
+        let directory = copy.original.parent().unwrap_or(&copy.original);
+        copy.is_unchanged
+            || is_secret_file(&copy.original)
+            || super::inputs::looks_secret(&copy.original, directory, b"")
+    })
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_withheld_copy(_data: &Path, _path: &Path) -> bool {
+    false
 }
 
 /// Whether the file at `path`, which has `size` bytes, is a private key in PEM format.

@@ -189,6 +189,27 @@ pub fn runs_needing_cleanup(parent: &Path) -> Vec<RunDir> {
     runs.filter(|directory| directory.leases().exists()).collect()
 }
 
+/// Returns the runs in `parent` that have no results, because they were killed or are in progress.
+pub(super) fn unfinished_runs(parent: &Path) -> Vec<RunDir> {
+    let runs = subdirectories(parent).into_iter().map(RunDir::open);
+    runs.filter(|run| is_run_name(&run.name()) && !run.results().exists()).collect()
+}
+
+/// Returns whether `path` is the directory of a run, a campaign or a hunt, or holds unpacked inputs.
+/// Such a directory is never an input, and is not copied into a container.
+#[doc(hidden)]
+pub fn is_output_directory(path: &Path) -> bool {
+    let name = RunDir::open(path).name();
+    let has = |file: &str| path.join(file).is_file();
+    let is_log = |entry: fs::DirEntry| {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        name.starts_with("runs") && name.ends_with(".jsonl")
+    };
+    let is_run = is_run_name(&name) && (has("plan.toml") || has("scenario.toml"));
+    let has_log = || fs::read_dir(path).into_iter().flatten().flatten().any(is_log);
+    is_run || name == super::inputs::WORKSPACES_DIR || has("campaign.json") && has_log()
+}
+
 /// Returns the sorted subdirectories of `parent`, excluding links such as `latest`.
 fn subdirectories(parent: &Path) -> Vec<PathBuf> {
     let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());

@@ -46,6 +46,8 @@ use nodes::steps::PROBE_TIMEOUT;
 pub const NO_NODES: &str = "none";
 /// The file name extensions of a store file, and of the Compose files that can stand in for one.
 const EXTENSIONS: [&str; 3] = [".toml", ".yaml", ".yml"];
+/// The settings of a Compose file that are keys of its implied store file, not variables.
+const KEY_SETTINGS: [&str; 2] = ["port", "guarantees"];
 
 /// A store that is described by a store file.
 pub(crate) struct StoreFileDefinition {
@@ -82,8 +84,7 @@ fn implied_store_file(path: &str, settings: &[(String, String)]) -> Option<Strin
     let (mut keys, mut variables) = (toml::Table::new(), toml::Table::new());
     for (name, value) in settings {
         let number = value.parse().ok().filter(|_| name == "port").map(toml::Value::Integer);
-        let table =
-            if ["port", "guarantees"].contains(&&**name) { &mut keys } else { &mut variables };
+        let table = if KEY_SETTINGS.contains(&&**name) { &mut keys } else { &mut variables };
         table.insert(name.clone(), number.unwrap_or_else(|| value.as_str().into()));
     }
     if path == NO_NODES {
@@ -141,6 +142,9 @@ impl StoreFileDefinition {
             }
             None => File::read(Path::new(path), directory, &settings)?,
         };
+        if let (Some(_), Some(project)) = (&implied, &file.project) {
+            project.check_settings(file.settings.keys()).map_err(|why| format!("{path}: {why}"))?;
+        }
         // Leaking is fine: there are few systems, and each lives until the process exits.
         let functions = file.functions().into_iter().map(|f| &*f.to_owned().leak());
         let functions = functions.collect::<Vec<_>>().leak();
@@ -270,6 +274,10 @@ impl System for StoreFileDefinition {
         self.file.spared_nodes()
     }
 
+    fn setup_notes(&self) -> Vec<String> {
+        self.file.project.as_ref().map(|project| project.notes.clone()).unwrap_or_default()
+    }
+
     fn custom_faults(&self) -> Vec<String> {
         self.file.custom_faults.keys().cloned().collect()
     }
@@ -334,16 +342,13 @@ impl System for StoreFileDefinition {
         inputs.listed_files.extend(self.file.files.iter().map(path));
         let Inputs { commands, programs, listed_files, .. } = &inputs;
         // Unlike the entries of `files`, these are not saved if they look like secrets.
-        let (of_compose, secrets) = self.file.compose_inputs();
+        let of_containers = self.file.container_inputs(&self.directory);
         let template = Vec::from_iter(self.file.commands.iter().map(path));
-        let mounted = [of_compose, self.file.mounted_files(&self.directory), template];
-        let listed = [listed_files.clone(), mounted.concat()].concat();
+        let listed =
+            [listed_files.clone(), Vec::from_iter(of_containers.needed), template].concat();
         let find = || supporting_files::find(commands, programs, &listed, &self.directory);
         inputs.supporting_files = self.supporting_files.get_or_init(find).clone();
-        let secrets = Vec::from_iter(secrets.iter().flat_map(|it| it.canonicalize()));
-        inputs
-            .supporting_files
-            .retain(|it| !it.canonicalize().is_ok_and(|it| secrets.contains(&it)));
+        inputs.mounted_directories.extend(of_containers.mounted_directories);
         #[cfg(target_os = "linux")]
         for name in self.file.images() {
             inputs

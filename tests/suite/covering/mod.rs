@@ -18,6 +18,7 @@ mod generator;
 mod oracle;
 mod reports;
 mod rules;
+mod secrets;
 mod slice;
 mod store;
 

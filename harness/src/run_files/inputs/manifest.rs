@@ -24,6 +24,9 @@ pub(super) struct Manifest {
     pub(super) root: Option<PathBuf>,
     pub(super) files: Vec<SavedFile>,
     pub(super) programs: Vec<Program>,
+    /// The mounted directories of which some files were not saved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) incomplete_directories: Vec<PathBuf>,
 }
 
 /// A file that the system's name or settings refer to.

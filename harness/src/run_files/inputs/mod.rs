@@ -38,6 +38,8 @@ pub use saving::save;
 pub(crate) use saving::save_inputs;
 #[doc(hidden)]
 pub use saving::{MAX_FILES, entries, files_below, is_installed, read_copyable, save_and_warn};
+pub(super) use secrets::looks_secret;
+pub(super) use workspace::WORKSPACES_DIR;
 
 const INPUTS_DIR: &str = "inputs";
 const MANIFEST: &str = "manifest.json";
@@ -61,6 +63,9 @@ pub struct Inputs {
     /// `supporting_files`. A file that is itself listed is saved even if it looks like a secret.
     #[doc(hidden)]
     pub listed_files: Vec<PathBuf>,
+    /// The directories that nodes mount. Only their files in `supporting_files` are saved.
+    #[doc(hidden)]
+    pub mounted_directories: Vec<PathBuf>,
     /// The system's project directory, if that is not the working directory.
     pub project: Option<PathBuf>,
     /// Whether the system's commands run in the working directory.
@@ -150,7 +155,7 @@ pub fn original_directory(file: &Path) -> Option<PathBuf> {
 /// Returns whether `file` is a copy that a run saved, or that was unpacked to repeat a run.
 #[doc(hidden)]
 pub fn is_saved_copy(file: &Path) -> bool {
-    file.iter().any(|it| it == workspace::WORKSPACES_DIR) || original_directory(file).is_some()
+    file.iter().any(|it| it == WORKSPACES_DIR) || original_directory(file).is_some()
 }
 
 fn find_in_path(name: &OsStr) -> Option<PathBuf> {

@@ -69,6 +69,13 @@ pub fn restore_with(
                 "{reason}, so the files saved with the run are used, unpacked in {}",
                 workspace.path().display()
             ));
+            restored.warnings.extend(manifest.incomplete_directories.iter().map(|mounted| {
+                format!(
+                    "of the mounted directory {}, the run saved only the files that commands name; \
+                     to save others, list them in the store file's `files`",
+                    mounted.display()
+                )
+            }));
             Some(workspace)
         }
         _ => None,

@@ -9,6 +9,8 @@ use super::{
     FILES_DIR, INPUTS_DIR, Inputs, MANIFEST, RunDir, canonical_directory, find_in_path,
     original_directory, path_error, sha256, split_path,
 };
+use crate::run_files::redaction::is_secret_file;
+use crate::run_files::run_dir::is_output_directory;
 use crate::system::System;
 
 /// Maximum size of a copied script or other named file, in bytes.
@@ -68,11 +70,24 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
     }
     let runs_in_project = inputs.project.is_some() || inputs.needs_working_directory;
     let (programs, contents, over_limit) = read_programs(inputs, &project, runs_in_project);
+    let is_recorded = |file: &PathBuf| {
+        let path = locate(file, inputs, &project).unwrap_or_default();
+        programs.iter().any(|program| program.path == path)
+            || files.iter().any(|saved| saved.original() == path)
+    };
+    let is_complete = |mounted: &Path| {
+        let below = files_below(mounted);
+        !below.is_empty() && below.iter().all(is_recorded)
+    };
+    let incomplete = inputs.mounted_directories.iter().filter(|mounted| !is_complete(mounted));
+    let incomplete_directories = Vec::from_iter(incomplete.map(|path| canonical_directory(path)));
     // Relative paths such as `../lib/node.sh` must lead to the same files in the mirror.
     let mirrored =
         programs.iter().filter(|it| it.is_copied || !it.is_in_path && !is_installed(&it.path));
     let directories = mirrored.filter_map(|it| it.path.parent());
     let directories = directories.chain(files.iter().map(|it| &*it.directory));
+    let mounted = incomplete_directories.iter().map(PathBuf::as_path);
+    let directories = directories.chain(mounted.filter(|path| !is_installed(path)));
     let root = common_ancestor(directories.chain(runs_in_project.then_some(&*project)));
     for (program, bytes) in programs.iter().filter(|it| it.is_copied).zip(contents) {
         let inside = program.path.strip_prefix(&root).map_err(io::Error::other)?;
@@ -93,6 +108,7 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
         project: project.clone(),
         files,
         programs,
+        incomplete_directories,
     };
     fs::write(
         inputs_dir.join(MANIFEST),
@@ -143,8 +159,9 @@ fn read_programs(
             || (runs_in_project || is_supporting)
                 && (is_own || !is_in_path && (!is_installed(&path) || !runs_in_project));
         let small = read_small(&path).filter(|_| is_portable);
-        let is_secret =
-            !is_listed && small.as_ref().is_some_and(|bytes| looks_secret(&path, project, bytes));
+        let is_secret = is_secret_file(&path)
+            || !is_listed
+                && small.as_ref().is_some_and(|bytes| looks_secret(&path, project, bytes));
         let total: usize = contents.iter().map(Vec::len).sum();
         let mut bytes = small.filter(|_| !is_secret);
         let excess =
@@ -189,14 +206,18 @@ fn locate(program: &Path, inputs: &Inputs, project: &Path) -> Option<PathBuf> {
     Some(if is_linked { path } else { resolved })
 }
 
-/// Returns `path` if it is a file, or else the files below it, except hidden ones.
+/// Returns `path` if it is a file, or else the files below it, except hidden ones and those of
+/// earlier runs.
 pub fn files_below(path: &Path) -> Vec<PathBuf> {
     let (mut files, mut pending) = (Vec::new(), vec![path.to_owned()]);
     for _ in 0..MAX_ENTRIES {
         let Some(path) = pending.pop() else { break };
         match path.is_file() {
             true => files.push(path),
-            false => pending.extend(entries(&path).into_iter().rev()),
+            false => {
+                let inside = entries(&path).into_iter().rev();
+                pending.extend(inside.filter(|entry| !is_output_directory(entry)));
+            }
         }
     }
     files
@@ -219,10 +240,11 @@ pub fn is_installed(path: &Path) -> bool {
 }
 
 /// Returns the contents of `path`, unless it is a binary, is too large to copy, or looks secret and
-/// is not one of the `listed` files.
+/// is not one of the `listed` files. A file that is secret by its role is never read.
 pub fn read_copyable(path: &Path, project: &Path, listed: &[PathBuf]) -> Option<Vec<u8>> {
     let is_listed = listed.iter().any(|it| it == path);
-    read_small(path).filter(|bytes| is_listed || !looks_secret(path, project, bytes))
+    let bytes = read_small(path).filter(|_| !is_secret_file(path));
+    bytes.filter(|bytes| is_listed || !looks_secret(path, project, bytes))
 }
 
 fn read_small(path: &Path) -> Option<Vec<u8>> {

@@ -32,7 +32,7 @@ const SCRIPT_EXTENSIONS: [&str; 10] =
 
 /// Returns whether the file at `path`, which contains `bytes`, looks like a secret. The names of the
 /// directories that it shares with `project` are ignored.
-pub(super) fn looks_secret(path: &Path, project: &Path, bytes: &[u8]) -> bool {
+pub(crate) fn looks_secret(path: &Path, project: &Path, bytes: &[u8]) -> bool {
     let extension = path.extension().unwrap_or_default();
     let is_script = bytes.starts_with(b"#!") || SCRIPT_EXTENSIONS.iter().any(|it| extension == *it);
     let shared = path.iter().zip(project).take_while(|(a, b)| a == b).count();

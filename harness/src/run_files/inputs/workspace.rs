@@ -13,7 +13,7 @@ use super::manifest::{Program, SavedInputs};
 use super::{FILES_DIR, is_installed, path_error};
 
 /// The subdirectory that holds the workspaces.
-pub(super) const WORKSPACES_DIR: &str = ".unpacked";
+pub(crate) const WORKSPACES_DIR: &str = ".unpacked";
 
 /// A directory with a run's saved files.
 pub(super) struct Workspace {
@@ -56,6 +56,10 @@ impl Workspace {
             fs::create_dir_all(&new).map_err(|error| path_error("create", &new, &error))?;
             // A directory that still exists may hold other things, as `/tmp` does.
             workspace.moves.extend((!old.exists()).then(|| (text(old), text(&new))));
+        }
+        for old in &manifest.incomplete_directories {
+            let Some(new) = workspace.location(old) else { continue };
+            fs::create_dir_all(&new).map_err(|error| path_error("create", &new, &error))?;
         }
         rashomon_checker::sort::by(&mut workspace.moves, |(old, _)| Reverse(old.len()));
         for file in &manifest.files {

@@ -54,7 +54,8 @@ pub(crate) use confinement::ConfinedHost;
 pub use confinement::Confinement;
 #[doc(hidden)]
 pub use confinement::{
-    Container, Mount, MountContents, ProcessSettings, User, has_user_ids, resolve_in_root,
+    Container, Mount, MountContents, MountedCopy, ProcessSettings, User, has_user_ids,
+    resolve_in_root,
 };
 pub use host_names::publish_names;
 #[doc(hidden)]

@@ -14,7 +14,7 @@ use crate::store_file::format::file::File;
 use crate::store_file::format::template::Template;
 
 /// The directory of the test templates in a container, as in Antithesis.
-const TEMPLATES_DIRECTORY: &str = "/opt/antithesis/test/v1";
+pub(crate) const TEMPLATES_DIRECTORY: &str = "/opt/antithesis/test/v1";
 /// The name of the workload without commands, in which the nodes drive themselves.
 const SELF_DRIVING_WORKLOAD: &str = "assertions";
 /// The process of an embedded database's only node. It keeps the node's namespaces alive.

@@ -4,11 +4,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rashomon_harness::run::run_dir::is_output_directory;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::hosts::{
     self, Confinement, Container, MountContents, ProcessSettings, User, has_user_ids,
     resolve_in_root,
 };
+use rustix::process::Signal;
 
 use super::compose::{Mount, MountSource, Service};
 use super::image::Image;
@@ -28,6 +30,29 @@ pub(crate) fn command_line(service: &Service, image: &Image) -> Vec<String> {
     let entrypoint = service.entrypoint.as_ref().unwrap_or(&image.entrypoint);
     let entrypoint = entrypoint.iter().filter(|it| entrypoint.len() > 1 || !it.is_empty());
     entrypoint.chain(service.command.as_ref().or(default).into_iter().flatten()).cloned().collect()
+}
+
+/// Parses a stop signal: a number, or a name with or without `SIG`. Returns `None` for a real-time
+/// signal, and for one that no program stops on.
+pub(crate) fn parse_stop_signal(text: &str) -> Option<Signal> {
+    const SIGNALS: [(&str, Signal); 11] = [
+        ("ABRT", Signal::ABORT),
+        ("ALRM", Signal::ALARM),
+        ("HUP", Signal::HUP),
+        ("INT", Signal::INT),
+        ("KILL", Signal::KILL),
+        ("PWR", Signal::POWER),
+        ("QUIT", Signal::QUIT),
+        ("TERM", Signal::TERM),
+        ("USR1", Signal::USR1),
+        ("USR2", Signal::USR2),
+        ("WINCH", Signal::WINCH),
+    ];
+    let text = text.to_ascii_uppercase();
+    let wanted = text.strip_prefix("SIG").unwrap_or(&text);
+    let is_wanted =
+        |(name, signal): &(&str, Signal)| *name == wanted || text.parse() == Ok(signal.as_raw());
+    SIGNALS.into_iter().find(is_wanted).map(|(_, signal)| signal)
 }
 
 /// Returns the place on this machine of the file that a process in `container` would run as `name`.
@@ -124,11 +149,12 @@ pub(crate) fn set_user(
     let user = image_user::identity(&given, later.as_ref(), has_user_ids);
     let is_mapped = matches!(user, User::Mapped(..));
     let starts_as = later.as_ref().filter(|_| is_mapped).unwrap_or(&given);
-    let variables = &mut container.process.variables;
-    let has_home = |it: &(String, String)| it.0 == "HOME" && it.1 != "/root";
-    if !variables.iter().any(has_home) {
-        variables.push(("HOME".into(), starts_as.home.clone()));
-    }
+    let own_home = service.environment.iter().rfind(|(name, _)| name == "HOME");
+    let declared_home = own_home.map(|(_, home)| home).or(image.home.as_ref());
+    // The entry point would have replaced root's home when it switched to the other user.
+    let skips_switch = is_mapped && later.is_some();
+    let home = declared_home.filter(|home| !skips_switch || *home != "/root");
+    container.process.variables.push(("HOME".into(), home.unwrap_or(&starts_as.home).clone()));
     // A mapped user owns only the files of root.
     if !is_mapped {
         (container.owner, container.owners) = (later.unwrap_or(given).ids, image.owners.clone());
@@ -185,6 +211,7 @@ impl StoreFileCluster {
             source: MountSource::Anonymous,
             target: it.clone(),
             is_read_only: false,
+            starts_empty: false,
         });
         let mounts = service
             .mounts
@@ -205,7 +232,13 @@ impl StoreFileCluster {
             limits: service.ulimits.clone(),
             ..ProcessSettings::default()
         };
-        Container { working_directory, mounts, process, ..Container::default() }
+        Container {
+            working_directory,
+            mounts,
+            process,
+            is_left_out: Some(is_output_directory),
+            ..Container::default()
+        }
     }
 
     /// Returns the copy of this machine's `path` in a directory that a setup service has mounted,
@@ -226,10 +259,15 @@ impl StoreFileCluster {
 
     /// Chooses where `mount` of `node` is stored. A directory that one node writes to is part of that
     /// node's disk, also for the setup services that mount it. If several nodes use it, it is shared
-    /// and has no disk faults.
+    /// and has no disk faults. So is a file that is mounted several times, and can be written.
     fn stored_mount(&self, node: Node, mount: Mount) -> hosts::Mount {
-        let Mount { source, target, is_read_only } = mount;
+        let Mount { source, target, is_read_only, starts_empty } = mount;
+        let scratch = scratch_directory(&data_directory(&self.run, node));
         let (contents, is_directory) = match &source {
+            // The copy of a missing path is an empty directory.
+            MountSource::Volume(_) | MountSource::Anonymous if starts_empty => {
+                (MountContents::CopyOf(scratch.join("missing")), true)
+            }
             MountSource::Volume(_) | MountSource::Anonymous => (MountContents::FromImage, true),
             MountSource::Bind(path) => {
                 let path = self.prepared_by_setup(path).unwrap_or_else(|| path.clone());
@@ -238,12 +276,7 @@ impl StoreFileCluster {
             MountSource::Content(text) => (MountContents::Text(text.clone()), false),
             MountSource::Tmpfs => (MountContents::Temporary, false),
         };
-        let name = match &source {
-            MountSource::Volume(name) => Path::new(name),
-            MountSource::Bind(path) if is_directory => path,
-            _ => &target,
-        };
-        let is_shareable = is_directory && source != MountSource::Anonymous;
+        let is_shareable = matches!(source, MountSource::Volume(_) | MountSource::Bind(_));
         let uses = self.file.numbered_services().flat_map(|(node, service)| {
             let same = service.mounts.iter().filter(|it| is_shareable && it.source == source);
             same.map(move |it| (node, service.is_setup, it.is_read_only))
@@ -252,16 +285,24 @@ impl StoreFileCluster {
         if uses.is_empty() {
             uses.push((node, false, is_read_only));
         }
+        let is_written = uses.iter().any(|(.., is_read_only)| !is_read_only);
+        let is_shared_file = !is_directory && uses.len() > 1 && is_written;
+        let name = match &source {
+            MountSource::Volume(name) => Path::new(name),
+            MountSource::Bind(path) if is_directory || is_shared_file => path,
+            _ => &target,
+        };
         let nodes = Vec::from_iter(uses.iter().filter(|(_, is_setup, _)| !is_setup));
         let directory = match nodes.first() {
-            _ if !is_directory => scratch_directory(&data_directory(&self.run, node)),
+            _ if is_shared_file => shared_directory(&self.run),
+            _ if !is_directory => scratch,
             Some((first, ..))
                 if nodes.iter().all(|it| it.0 == *first) && nodes.iter().any(|it| !it.2) =>
             {
                 data_directory(&self.run, *first)
             }
             // Without Compose, nodes share nothing.
-            _ if self.file.compose.is_none() => scratch_directory(&data_directory(&self.run, node)),
+            _ if self.file.compose.is_none() => scratch,
             _ => shared_directory(&self.run),
         };
         hosts::Mount {
@@ -269,6 +310,21 @@ impl StoreFileCluster {
             target,
             contents,
             is_read_only,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stop_signals_are_names_or_numbers() {
+        for text in ["SIGINT", "INT", "sigint", "2"] {
+            assert_eq!(parse_stop_signal(text), Some(Signal::INT), "{text}");
+        }
+        for text in ["", "0", "SIG2", "SIGRTMIN+3"] {
+            assert_eq!(parse_stop_signal(text), None, "{text}");
         }
     }
 }

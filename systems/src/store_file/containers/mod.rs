@@ -9,4 +9,6 @@ pub(crate) mod dependencies;
 pub(crate) mod image;
 #[cfg(target_os = "linux")]
 pub(crate) mod image_user;
+pub(crate) mod inputs;
 pub(crate) mod services;
+pub(crate) mod targets;

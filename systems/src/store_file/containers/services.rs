@@ -1,14 +1,13 @@
 //! Turns the services of a Compose file into the roles of a store file.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rashomon_harness::results::SERVICES_NOTE;
-use rashomon_harness::system::redaction;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 
-use super::compose::{self, Condition, MountSource, Project, Service};
+use super::compose::{self, Condition, Project, Service};
 use crate::store_file::clients::test_commands::templates_of;
 use crate::store_file::format::file::File;
 use crate::store_file::format::roles::Role;
@@ -18,10 +17,11 @@ use crate::store_file::format::roles::Role;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ServiceSelection {
-    /// The services that clients talk to. Default: those that share the most common image.
-    clients: Option<Vec<String>>,
-    /// The services that random faults hit. Default: those that share the most common image.
-    faults: Option<Vec<String>>,
+    /// The services that clients talk to. Default: the largest set of like services that serve the port.
+    pub(super) clients: Option<Vec<String>>,
+    /// The services that random faults hit. Default: the largest set of like services, and all with a
+    /// volume or a published port.
+    pub(super) faults: Option<Vec<String>>,
     /// The services that run once and exit. They are not nodes. Default: those that another service
     /// waits for to complete, or that look like setup.
     setup: Option<Vec<String>>,
@@ -30,12 +30,12 @@ pub(crate) struct ServiceSelection {
     profiles: Vec<String>,
     /// The port of each service that does not use the top-level `port`.
     #[serde(default)]
-    ports: BTreeMap<String, u16>,
+    pub(super) ports: BTreeMap<String, u16>,
 }
 
 impl ServiceSelection {
-    /// Marks the setup services of `project`, and returns those for clients and for faults.
-    fn select(&self, project: &mut Project) -> Result<[Vec<String>; 2], String> {
+    /// Marks the setup services and servers of `project`, and returns those for clients and for faults.
+    fn select(&self, project: &mut Project, port: Option<u16>) -> Result<[Vec<String>; 2], String> {
         let lists = [("clients", &self.clients), ("faults", &self.faults), ("setup", &self.setup)];
         let listed =
             lists.iter().flat_map(|(key, names)| names.iter().flatten().map(move |it| (*key, it)));
@@ -63,8 +63,11 @@ impl ServiceSelection {
             }
             *is_setup = must_exit || *is_setup && self.setup.is_none() && !is_node;
         }
-        let selected = [&self.clients, &self.faults]
-            .map(|it| it.clone().unwrap_or_else(|| project.default_clients()));
+        let super::targets::Targets { clients, faults, servers } = self.targets(project, port);
+        for service in &mut project.services {
+            service.is_server = servers.contains(&service.group);
+        }
+        let selected = [clients, faults];
         match selected.iter().any(Vec::is_empty) {
             true => Err("`[services]` needs a service in both `clients` and `faults`".into()),
             false => Ok(selected),
@@ -75,7 +78,7 @@ impl ServiceSelection {
     /// position `port` has in another service of the same image, or else its first. If no service
     /// declares `port`, it applies to all that serve clients.
     fn port_of(&self, service: &Service, all: &[Service], port: u16, is_client: bool) -> u16 {
-        let peers = all.iter().filter(|it| it.image == service.image);
+        let peers = all.iter().filter(|other| other.is_alike(service));
         let position = peers.filter_map(|it| it.ports.iter().position(|it| *it == port)).next();
         let is_of_others = !is_client || all.iter().any(|it| it.ports.contains(&port));
         let declared = position.or(is_of_others.then_some(0)).and_then(|it| service.ports.get(it));
@@ -86,7 +89,7 @@ impl ServiceSelection {
 
 impl File {
     /// Reads the Compose file, if there is one, and adds a role for each service that keeps running.
-    /// The nodes that serve clients come first, and the setup services are numbered after all nodes.
+    /// The setup services are numbered after all nodes.
     pub(crate) fn add_services(
         &mut self,
         directory: &Path,
@@ -101,7 +104,8 @@ impl File {
             service.is_setup &= found.is_empty();
             templates.insert(service.name.clone(), found);
         }
-        let [clients, faults] = self.services.select(&mut project)?;
+        let known_port = (!self.command_setup.lacks_port).then_some(self.port);
+        let [clients, faults] = self.services.select(&mut project, known_port)?;
         let servers =
             Vec::from_iter(project.services.iter().filter(|it| clients.contains(&it.group)));
         if self.command_setup.lacks_port
@@ -109,9 +113,7 @@ impl File {
         {
             (self.port, self.command_setup.lacks_port) = (port, false);
         }
-        let rank =
-            |it: &Service| (it.is_setup, !clients.contains(&it.group), !faults.contains(&it.group));
-        rashomon_checker::sort::by(&mut project.services, rank);
+        self.services.number_services(&mut project);
         let groups = project.services.chunk_by(|one, other| one.group == other.group);
         for replicas in groups.filter(|it| !it[0].is_setup) {
             let (service, clients) = (&replicas[0], clients.contains(&replicas[0].group));
@@ -157,19 +159,21 @@ impl File {
         self.numbered_services().find(|it| it.0 == node).map(|it| it.1)
     }
 
-    /// Whether `node` is a service that neither clients nor random faults use. Its port may be
+    /// Whether `node` is a service that is neither a server nor used by clients. Its port may be
     /// unknown, so only its process is watched.
     pub(crate) fn has_unknown_port(&self, node: Node) -> bool {
-        self.compose.is_some()
-            && self.role_of(node).is_some_and(|it| !it.clients && it.faults == Some(false))
+        self.service(node).is_some_and(|service| !service.is_server)
+            && self.role_of(node).is_some_and(|role| !role.clients)
     }
 
-    /// Whether the service `node` may be the leader: it is in use, and has the image of a service that
-    /// faults hit. A proxy would pass the leader's answer on as its own.
+    /// Whether the service `node` may be the leader: it is in use, and has the image of a server. A
+    /// proxy would pass the leader's answer on as its own.
     pub(crate) fn is_replica_service(&self, node: Node) -> bool {
-        let mut targets = self.numbered_roles().filter(|it| it.0.faults == Some(true));
-        let image = self.role_of(node).map(|it| &it.image);
-        !self.has_unknown_port(node) && targets.any(|it| Some(&it.0.image) == image)
+        let Some(own) = self.service(node).filter(|service| !service.is_setup) else {
+            return false;
+        };
+        let mut services = self.numbered_services().map(|(_, service)| service);
+        !self.has_unknown_port(node) && services.any(|other| other.is_server && other.is_alike(own))
     }
 
     /// Returns the services in start order. A service that waits for another to be healthy or
@@ -192,32 +196,6 @@ impl File {
             let Some((index, _)) = next else { return order };
             order.push(waiting.remove(index).0);
         }
-    }
-
-    /// Returns the Compose files and the paths that services mount. Those that may hold secrets are
-    /// returned second.
-    pub(crate) fn compose_inputs(&self) -> (Vec<PathBuf>, Vec<PathBuf>) {
-        let mounts = self.numbered_services().flat_map(|it| &it.1.mounts);
-        let sources = mounts.filter_map(|it| match &it.source {
-            MountSource::Bind(path) => Some((path, it.target.starts_with("/run/secrets"))),
-            _ => None,
-        });
-        let is_yaml = |path: &Path| path.extension().is_some_and(|it| it == "yaml" || it == "yml");
-        let files = self.project.iter().flat_map(|it| &it.files).map(|it| (it, !is_yaml(it)));
-        let all = Vec::from_iter(files.chain(sources));
-        let select =
-            |is_secret| all.iter().filter(|it| it.1 == is_secret).map(|it| it.0.clone()).collect();
-        (select(false), select(true))
-    }
-
-    /// Keeps the Compose file's secret variables out of runs, unless the store file's `text` or a
-    /// saved file spells them out.
-    pub(crate) fn hide_compose_secrets(&self, text: &str) -> Result<(), String> {
-        let Some(project) = &self.project else { return Ok(()) };
-        let saved = self.compose_inputs().0.into_iter().filter(|it| project.files.contains(it));
-        let public = String::from_iter(saved.flat_map(std::fs::read_to_string)) + text;
-        let mut hidden = project.secrets.iter().filter(|it| !public.contains(&it.1));
-        hidden.try_for_each(|(name, value)| redaction::register(name, value))
     }
 }
 
@@ -246,10 +224,10 @@ services:
     #[test]
     fn services_get_their_uses_and_ports_by_default_or_from_the_table() {
         for (selection, expected) in [
-            ("", "a:7001cf b-1:7002cf b-2:7002cf c:7001cf proxy:80 init"),
-            ("clients = ['proxy']", "proxy:80c a:7001f b-1:7002f b-2:7002f c:7001f init"),
+            ("", "a:7001cf b-1:7002cf b-2:7002cf c:7001cf proxy:80f init"),
+            ("clients = ['proxy']", "proxy:80cf a:7001f b-1:7002f b-2:7002f c:7001f init"),
             ("faults = ['c']\nports.c = 1", "c:1cf a:7001c b-1:7002c b-2:7002c proxy:80 init"),
-            ("setup = ['proxy']", "init:7001cf a:7001cf b-1:7002cf b-2:7002cf c:7001cf proxy"),
+            ("setup = ['proxy']", "init:7001 a:7001cf b-1:7002cf b-2:7002cf c:7001cf proxy"),
         ] {
             let file = file(selection).unwrap();
             let describe = |(node, service): (Node, &Service)| match file.role_of(node) {
@@ -277,9 +255,20 @@ services:
 
     #[test]
     fn the_leader_is_sought_among_the_databases_but_not_at_a_proxy() {
-        let file = file("clients = ['proxy', 'a']\nfaults = ['c']").unwrap();
-        let replicas = file.numbered_services().filter(|it| file.is_replica_service(it.0));
-        assert_eq!(Vec::from_iter(replicas.map(|it| &*it.1.name)), ["a", "c"]);
+        for (selection, expected) in [
+            ("clients = ['proxy', 'a']\nfaults = ['c']", "a c"),
+            ("clients = ['proxy']", "a b-1 b-2 c"),
+            ("", "a b-1 b-2 c"),
+        ] {
+            let file = file(selection).unwrap();
+            let replicas = file.numbered_services().filter(|it| file.is_replica_service(it.0));
+            assert_eq!(Vec::from_iter(replicas.map(|it| &*it.1.name)).join(" "), expected);
+        }
+    }
+
+    #[test]
+    fn node_lists_leave_out_a_worker_that_is_numbered_first() {
+        assert_eq!(file("setup = ['proxy']").unwrap().list_format().roles[0].1, [2, 3, 4, 5]);
     }
 
     #[test]

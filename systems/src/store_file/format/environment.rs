@@ -74,9 +74,7 @@ pub(crate) fn expand(string: &str, text: &str) -> Result<String, String> {
             ));
         }
         // Every run saves the file, so text that the file spells out is no secret.
-        if !text.contains(&value) {
-            redaction::register(name, &value)?;
-        }
+        redaction::register_unless_public(&[redaction::Secret::variable(name, &value)], text)?;
         Ok(value)
     })
 }

@@ -8,6 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
+use super::mounted_copy;
 use super::mounts::{self, error_context};
 use super::process_settings::{ProcessSettings, has_user_ids};
 use super::{Confinement, PRIVATE_SUBDIRECTORY, backing_directory_name, create_directory};
@@ -32,6 +33,8 @@ pub struct Container {
     /// The user and group that own the node's new directories and copied files.
     pub owner: (u32, u32),
     pub mounts: Vec<Mount>,
+    /// Selects the directories that the copy of a mounted directory leaves out.
+    pub is_left_out: Option<fn(&Path) -> bool>,
     pub process: ProcessSettings,
 }
 
@@ -95,11 +98,12 @@ fn set_owner(path: &Path, (user, group): (u32, u32)) -> io::Result<()> {
 }
 
 /// Copies the regular files, directories and symbolic links at `from`. `owner` gives the owner of
-/// each copy, from the original's path.
+/// each copy, from the original's path. `is_left_out` selects the subdirectories to skip.
 fn copy_tree(
     from: &Path,
     to: &Path,
     owner: &dyn Fn(&Path) -> (u32, u32),
+    is_left_out: Option<fn(&Path) -> bool>,
     copied_bytes: &mut u64,
 ) -> io::Result<()> {
     let metadata = fs::symlink_metadata(from).map_err(error_context("read", from))?;
@@ -110,15 +114,20 @@ fn copy_tree(
     }
     if metadata.is_dir() {
         create_directory(to)?;
+        mounted_copy::record(from, to)?;
         for entry in fs::read_dir(from).map_err(error_context("read", from))? {
-            let name = entry?.file_name();
-            copy_tree(&from.join(&name), &to.join(name), owner, copied_bytes)?;
+            let entry = entry?;
+            let (path, is_directory) = (entry.path(), entry.file_type()?.is_dir());
+            if !(is_directory && is_left_out.is_some_and(|is_left_out| is_left_out(&path))) {
+                copy_tree(&path, &to.join(entry.file_name()), owner, is_left_out, copied_bytes)?;
+            }
         }
         fs::set_permissions(to, metadata.permissions())?;
     } else if metadata.is_symlink() {
         symlink(fs::read_link(from)?, to)?;
     } else if metadata.is_file() {
         fs::copy(from, to).map_err(error_context("copy", from))?;
+        mounted_copy::record(from, to).map_err(error_context("read", to))?;
     } else {
         return Ok(());
     }
@@ -166,7 +175,7 @@ impl Confinement {
     /// Fails if the initial contents cannot be copied.
     #[doc(hidden)]
     pub fn create_storage(&self) -> io::Result<()> {
-        let Container { mounts, owners, owner, .. } = &self.container;
+        let Container { mounts, owners, owner, is_left_out, .. } = &self.container;
         for Mount { target, storage, contents, .. } in mounts {
             storage.parent().into_iter().try_for_each(create_directory)?;
             let in_image = self.root.as_ref().map(|root| (root, below(root, target)));
@@ -185,13 +194,14 @@ impl Confinement {
                     fs::set_permissions(storage, Permissions::from_mode(0o644))?;
                 }
                 (MountContents::CopyOf(path), _) if path.exists() => {
-                    copy_tree(&path.canonicalize()?, storage, &|_| *owner, &mut 0)?;
+                    copy_tree(&path.canonicalize()?, storage, &|_| *owner, *is_left_out, &mut 0)?;
                 }
                 (MountContents::FromImage, Some((root, path))) if path.is_dir() => {
                     let owners = owners.iter().filter(|it| it.0.starts_with(target));
                     let owners =
                         BTreeMap::from_iter(owners.map(|it| (below(root, &it.0), (it.1, it.2))));
-                    copy_tree(&path, storage, &|it| *owners.get(it).unwrap_or(owner), &mut 0)?;
+                    let owner_of = |path: &Path| *owners.get(path).unwrap_or(owner);
+                    copy_tree(&path, storage, &owner_of, None, &mut 0)?;
                 }
                 _ => create_directory(storage).and_then(|()| set_owner(storage, *owner))?,
             }

@@ -10,6 +10,7 @@
 //! against misconfiguration, not against a malicious binary.
 
 mod container;
+mod mounted_copy;
 pub(super) mod mounts;
 mod process_settings;
 
@@ -22,12 +23,14 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Component, Path, PathBuf};
 
+use rustix::process::Signal;
 use rustix::thread::{
     CapabilitySet, LinkNameSpaceType, move_into_link_name_space,
     remove_capability_from_bounding_set,
 };
 
 pub use container::{Container, Mount, MountContents, resolve_in_root};
+pub use mounted_copy::MountedCopy;
 use mounts::error_context;
 pub use process_settings::{ProcessSettings, User, has_user_ids};
 
@@ -69,6 +72,7 @@ pub struct Confinement {
     /// The unpacked container image, if any, that is the node's root file system.
     root: Option<PathBuf>,
     host_name: Option<String>,
+    stop_signal: Signal,
     container: Container,
 }
 
@@ -102,6 +106,7 @@ impl Confinement {
             working_directory,
             root: None,
             host_name: None,
+            stop_signal: Signal::TERM,
             container: Container::default(),
         }
     }
@@ -146,6 +151,12 @@ impl Confinement {
     /// Sets the node's host name.
     pub fn host_name(&mut self, name: &str) {
         self.host_name = Some(name.to_owned());
+    }
+
+    /// Sets the signal that asks the node to shut down, instead of SIGTERM.
+    #[doc(hidden)]
+    pub fn stop_signal(&mut self, signal: Signal) {
+        self.stop_signal = signal;
     }
 
     /// Returns the private directories that are stored with the node's data.
@@ -319,6 +330,10 @@ impl ConfinedHost {
     /// Whether the node runs its image's entry point.
     pub(crate) fn is_container(&self) -> bool {
         self.confinement.container.working_directory.is_some()
+    }
+
+    pub(crate) fn stop_signal(&self) -> Signal {
+        self.confinement.stop_signal
     }
 
     /// Whether the node's root file system is an image, which need not have a shell.

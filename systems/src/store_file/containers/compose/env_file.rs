@@ -16,6 +16,8 @@ pub(super) fn read(
     reading: &mut Reading,
 ) -> Result<(), String> {
     let text = reading.text(path)?;
+    super::references::find_in_env_file(&text, &mut reading.references.in_env_files);
+    reading.secrets.files.push(path.to_owned());
     let mut rest = text.trim_start();
     while !rest.is_empty() {
         let start = text.len() - rest.len();

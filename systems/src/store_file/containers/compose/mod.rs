@@ -9,7 +9,10 @@
 //! | `keys` | which keys are supported, ignored or refused |
 //! | `service`, `mounts`, `values` | one service's keys |
 //! | `project` | profiles, dependencies, replicas and setup services |
+//! | `sharing` | mounts that overlap between services |
+//! | `references` | which variables the files use |
 //! | `reading` | the limits, and the files and notes collected on the way |
+//! | `secrets` | the values and files that runs must not store |
 //! | `starter` | the store file that `rashomon init --from` writes |
 
 mod env_file;
@@ -19,7 +22,10 @@ mod merge;
 mod mounts;
 mod project;
 mod reading;
+mod references;
+mod secrets;
 mod service;
+mod sharing;
 pub(crate) mod starter;
 #[cfg(test)]
 mod tests;
@@ -40,8 +46,8 @@ pub(crate) struct Project {
     pub(crate) files: Vec<PathBuf>,
     /// Messages for the user. All ignored keys share one note.
     pub(crate) notes: Vec<String>,
-    /// The variables of the environment and of its files whose names sound like secrets.
-    pub(crate) secrets: Vec<(String, String)>,
+    pub(crate) secrets: secrets::Secrets,
+    references: references::References,
 }
 
 /// One container.
@@ -57,6 +63,8 @@ pub(crate) struct Service {
     pub(crate) image: String,
     /// The command that builds the image, if the service has `build`.
     pub(crate) build_command: Option<String>,
+    /// The same command without the image's name. It is equal for services with the same `build`.
+    pub(crate) build_recipe: Option<String>,
     pub(crate) entrypoint: Option<Vec<String>>,
     pub(crate) command: Option<Vec<String>>,
     /// The variables of `env_file` and `environment`, sorted by name.
@@ -74,12 +82,20 @@ pub(crate) struct Service {
     pub(crate) healthcheck: Option<Vec<String>>,
     /// The longest time after which Docker would declare the container unhealthy.
     pub(crate) health_patience: Option<Duration>,
+    /// The timeout of one health check, if the service sets it.
+    pub(crate) health_timeout: Option<Duration>,
+    /// The name or number of the signal that stops the container, if the service sets it.
+    pub(crate) stop_signal: Option<String>,
     /// Volumes, `tmpfs`, configs and secrets, with distinct targets.
     pub(crate) mounts: Vec<Mount>,
     /// Name, soft limit and hard limit. `u64::MAX` means unlimited.
     pub(crate) ulimits: Vec<(String, u64, u64)>,
     /// The container's TCP ports from `ports` and `expose`.
     pub(crate) ports: Vec<u16>,
+    /// Whether the service has `ports`, as opposed to only `expose`.
+    pub(crate) publishes_port: bool,
+    /// Whether the service is one of the [servers](super::targets::Targets::servers).
+    pub(crate) is_server: bool,
     /// Whether the service is expected to do one job and exit.
     pub(crate) is_setup: bool,
     /// Whether the service contains a test template.
@@ -100,6 +116,8 @@ pub(crate) struct Mount {
     /// An absolute path without `..`.
     pub(crate) target: PathBuf,
     pub(crate) is_read_only: bool,
+    /// Whether a volume is not filled from the image, because of `nocopy`.
+    pub(crate) starts_empty: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,24 +145,4 @@ pub(crate) fn read(
     let variables = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     project::read(path, profiles, &variables.chain(settings.iter().cloned()).collect())
-}
-
-impl Project {
-    /// Returns the groups that share the most common image, counting replicas but not setup
-    /// services. Of equally common images, the first in the file wins. One or two services
-    /// with test commands are taken to be the workload, if there is any other service.
-    pub(crate) fn default_clients(&self) -> Vec<String> {
-        let servers = || self.services.iter().filter(|service| !service.is_setup);
-        let users = |of: &Service| servers().filter(|it| it.image == of.image).collect::<Vec<_>>();
-        let rank = |it: &Vec<&Service>| {
-            (it.len() > 2 || it.iter().any(|service| !service.has_commands), it.len())
-        };
-        let mut most = servers().rev().map(users).max_by_key(rank).unwrap_or_default();
-        if most.iter().any(|it| !it.has_commands) {
-            most.retain(|it| !it.has_commands);
-        }
-        let mut groups: Vec<_> = most.iter().map(|service| service.group.clone()).collect();
-        groups.dedup();
-        groups
-    }
 }

@@ -1,6 +1,6 @@
 //! Relates the services to each other: profiles, dependencies, setup services and replicas.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::Path;
 
 use super::loader::{Definition, Model};
@@ -8,7 +8,7 @@ use super::reading::{MAX_SERVICES, Reading, display_name, normalize};
 use super::service::{self, count, valid_name};
 use super::variables::Variables;
 use super::yaml::{Node, Value};
-use super::{Condition, Mount, MountSource, Project, Service, keys};
+use super::{Condition, Mount, MountSource, Project, Service, keys, sharing};
 
 /// Words in a service's name that suggest a one-shot job, as do words that start with `create`.
 const SETUP_WORDS: &str = "bootstrap configure creator init initialize initializer \
@@ -43,10 +43,14 @@ pub(super) fn read(
     }
     note_networks(&groups, &model, reading)?;
     note_override(&path, reading);
-    let services = expand_replicas(&groups, &model.name)?;
+    let mut services = expand_replicas(&groups, &model.name)?;
+    sharing::resolve_tmpfs_volumes(&mut services, &reading.tmpfs_volumes);
+    sharing::share_nested_binds(&mut services, &path, reading)?;
+    let references = std::mem::take(&mut reading.references);
+    reading.secrets.add_definitions(&model, &services);
     let (files, secrets) =
         (std::mem::take(&mut reading.files), std::mem::take(&mut reading.secrets));
-    Ok(Project { services, notes: reading.all_notes(), files, secrets })
+    Ok(Project { services, references, notes: reading.all_notes(), files, secrets })
 }
 
 fn active_groups<'a>(
@@ -190,9 +194,13 @@ fn start_order(groups: &[Group]) -> Result<Vec<usize>, String> {
 
 /// Applies `volumes_from`. An anonymous volume gets a name, so that the services share it.
 fn inherit_volumes(groups: &mut [Group], index: usize) -> Result<(), String> {
+    let mounts = &groups[index].service.mounts;
+    let mut targets: HashSet<_> = mounts.iter().map(|mount| mount.target.clone()).collect();
+    let mut inherited = HashSet::new();
     for item in groups[index].node.items_of("volumes_from") {
         let (name, mode) = reference(item)?;
-        let Some(from) = position(groups, name) else { continue };
+        let from = position(groups, name).filter(|from| inherited.insert(*from));
+        let Some(from) = from else { continue };
         for (number, mount) in groups[from].service.mounts.iter_mut().enumerate() {
             if mount.source == MountSource::Anonymous {
                 mount.source = MountSource::Volume(format!("{name}.anonymous.{number}"));
@@ -201,7 +209,7 @@ fn inherit_volumes(groups: &mut [Group], index: usize) -> Result<(), String> {
         for mount in groups[from].service.mounts.clone() {
             let own = &mut groups[index].service.mounts;
             let is_shared = matches!(mount.source, MountSource::Volume(_) | MountSource::Bind(_));
-            if is_shared && own.iter().all(|it| it.target != mount.target) {
+            if is_shared && targets.insert(mount.target.clone()) {
                 own.push(Mount { is_read_only: mount.is_read_only || mode == Some("ro"), ..mount });
             }
         }
@@ -211,13 +219,20 @@ fn inherit_volumes(groups: &mut [Group], index: usize) -> Result<(), String> {
 
 /// Applies the aliases of `links`. All services see them, so each must name one service.
 fn add_link_aliases(groups: &mut [Group]) -> Result<(), String> {
+    let mut owners: HashMap<String, BTreeSet<usize>> = HashMap::new();
+    for (index, Group { service, .. }) in groups.iter().enumerate() {
+        for name in service.aliases.iter().chain([&service.group]) {
+            owners.entry(name.clone()).or_default().insert(index);
+        }
+    }
     for item in groups.iter().flat_map(|it| it.node.items_of("links")).collect::<Vec<_>>() {
         let (name, Some(alias)) = reference(item)? else { continue };
         let Some(target) = position(groups, name) else { continue };
         let alias = valid_name(item, alias)?;
-        let mut others = groups.iter().map(|it| &it.service).filter(|it| it.group != name);
-        if let Some(other) = others.find(|it| it.group == alias || it.aliases.contains(&alias)) {
-            let other = &other.group;
+        let named = owners.entry(alias.clone()).or_default();
+        named.insert(target);
+        if let Some(other) = named.iter().find(|owner| **owner != target) {
+            let other = &groups[*other].service.group;
             return Err(item.error(format!("`{alias}` already names `{other}`; use another alias")));
         }
         groups[target].service.aliases.push(alias);

@@ -6,6 +6,8 @@ use std::path::{Component, Path, PathBuf};
 
 use rashomon_harness::text_file;
 
+use super::secrets::Secrets;
+
 /// Limit on the size of one file, and of one value after interpolation.
 pub(super) const MAX_FILE_BYTES: usize = 1 << 20;
 /// Limit on the size of a project after aliases, variables, `extends` and `include` are expanded.
@@ -22,19 +24,20 @@ pub(super) struct Reading {
     pub(super) files: Vec<PathBuf>,
     pub(super) ignored_keys: BTreeSet<String>,
     pub(super) unset_variables: BTreeSet<String>,
+    pub(super) references: super::references::References,
+    /// The names of the volumes with `type: tmpfs`.
+    pub(super) tmpfs_volumes: BTreeSet<String>,
     pub(super) notes: Vec<String>,
-    pub(super) secrets: Vec<(String, String)>,
+    pub(super) secrets: Secrets,
     expanded_bytes: usize,
 }
 
 impl Reading {
-    /// Records the variable `name` if it sounds like a secret.
+    /// Records the secrets of the variable `name`, if it is set.
     pub(super) fn note_variable(&mut self, name: &str, value: Option<&String>) {
-        let word = name.rsplit(['_', '.', '-']).next().unwrap_or(name).to_ascii_lowercase();
-        let is_secret =
-            ["password", "passwd", "secret", "token"].iter().any(|it| word.ends_with(it))
-                || ["pass", "key"].contains(&&*word);
-        self.secrets.extend(value.filter(|_| is_secret).map(|it| (name.to_owned(), it.clone())));
+        if let Some(value) = value {
+            self.secrets.add_variable(name, value);
+        }
     }
 
     /// Returns the text of the file at the absolute `path`, with LF line endings.

@@ -34,6 +34,7 @@ pub(super) fn interpolate(
 ) -> Result<String, String> {
     let result = expand(text, scopes, reading, 0)?;
     reading.charge(result.len())?;
+    reading.secrets.add_passwords(&result);
     Ok(result)
 }
 
@@ -94,7 +95,7 @@ fn expand(
 }
 
 /// Splits `text` after the variable name that it starts with, which may be empty.
-fn split_name(text: &str) -> (&str, &str) {
+pub(super) fn split_name(text: &str) -> (&str, &str) {
     let is_name = |(index, byte): (usize, u8)| {
         byte == b'_' || byte.is_ascii_alphabetic() || index > 0 && byte.is_ascii_digit()
     };

@@ -1,0 +1,95 @@
+//! Recognises the values and files of a project that are secret by their role.
+
+use std::fs;
+use std::path::PathBuf;
+
+use rashomon_harness::run::inputs::files_below;
+use rashomon_harness::system::redaction::Secret;
+
+use super::loader::Model;
+use super::yaml::Node;
+use super::{MountSource, Service};
+
+/// The endings of the last word of a secret variable's name.
+const SECRET_ENDINGS: [&str; 6] = ["apikey", "passphrase", "passwd", "password", "secret", "token"];
+/// Like [`SECRET_ENDINGS`], but too common at the end of other words.
+const SECRET_WORDS: [&str; 2] = ["key", "pass"];
+/// Size in bytes above which the contents of a secret's file are not searched for.
+const MAX_HIDDEN_BYTES: u64 = 64 << 10;
+
+/// The secrets of a project.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Secrets {
+    pub(crate) values: Vec<Secret>,
+    /// The environment files and the files of secrets.
+    pub(crate) files: Vec<PathBuf>,
+}
+
+impl Secrets {
+    /// Adds `value` if the variable `name` sounds like a secret, and otherwise the passwords in it.
+    pub(super) fn add_variable(&mut self, name: &str, value: &str) {
+        if is_secret_name(name) {
+            self.values.push(Secret::variable(name, value));
+        } else {
+            self.add_passwords(value);
+        }
+    }
+
+    /// Adds the passwords of the URLs in `text`.
+    pub(super) fn add_passwords(&mut self, text: &str) {
+        self.values.extend(Secret::passwords_in(text));
+    }
+
+    /// Adds the secrets and environment files of `model`, even those that none of the active
+    /// `services` uses, and the files that these mount among their secrets. Errors in an unused
+    /// definition are ignored, as they are elsewhere.
+    pub(super) fn add_definitions(&mut self, model: &Model, services: &[Service]) {
+        for definition in model.section("secrets") {
+            let node = &definition.node;
+            let text_of = |key| node.text_of(key).ok().flatten();
+            if let Some(name) = text_of("environment")
+                && let Some(value) = definition.variables.get(name)
+            {
+                self.values.push(Secret::variable(name, value));
+            }
+            self.values.extend(text_of("content").map(|text| Secret::named(&node.key, text)));
+            if let Some(Ok(path)) = node.get("file").map(Node::path) {
+                self.add_secret_file(&node.key, path);
+            }
+        }
+        for item in model.section("services").flat_map(|service| service.node.items_of("env_file"))
+        {
+            self.files.extend(item.get("path").unwrap_or(item).path());
+        }
+        for mount in services.iter().flat_map(|service| &service.mounts) {
+            if let MountSource::Bind(path) = &mount.source
+                && mount.target.starts_with("/run/secrets")
+                && !self.files.contains(path)
+            {
+                let name = mount.target.file_name().unwrap_or_default().to_string_lossy();
+                self.add_secret_file(&name, path.clone());
+            }
+        }
+    }
+
+    /// Adds the file or directory at `path`, and its text.
+    fn add_secret_file(&mut self, name: &str, path: PathBuf) {
+        let is_small =
+            |file: &PathBuf| file.metadata().is_ok_and(|status| status.len() <= MAX_HIDDEN_BYTES);
+        for text in files_below(&path).into_iter().filter(is_small).flat_map(fs::read_to_string) {
+            self.values.push(Secret::named(name, &text));
+            // The file may be a configuration, of which a server logs single values.
+            for (key, value) in text.lines().filter_map(|line| line.split_once(['=', ':'])) {
+                let [key, value] =
+                    [key, value].map(|word| word.trim_matches([' ', '"', '\'', ',']));
+                self.values.extend(is_secret_name(key).then(|| Secret::named(name, value)));
+            }
+        }
+        self.files.push(path);
+    }
+}
+
+fn is_secret_name(name: &str) -> bool {
+    let word = name.rsplit(['_', '.', '-']).next().unwrap_or(name).to_ascii_lowercase();
+    SECRET_ENDINGS.iter().any(|ending| word.ends_with(ending)) || SECRET_WORDS.contains(&&*word)
+}

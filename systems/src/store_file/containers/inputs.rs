@@ -1,0 +1,105 @@
+//! Chooses the files of containers that a run saves, and registers the secrets that it must not.
+//!
+//! A mounted directory may be the user's whole project, so a file is never saved only because it is
+//! in one. It is saved if a command, a variable or a saved script names it, or if it is a test command.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rashomon_harness::run::inputs::{MAX_FILES, read_copyable};
+use rashomon_harness::system::redaction;
+
+use super::compose::{Mount, MountSource, Project};
+use crate::programs::command_line::is_output_file;
+use crate::store_file::clients::test_commands::TEMPLATES_DIRECTORY;
+use crate::store_file::format::file::File;
+use crate::store_file::format::roles::parse_mount;
+use crate::store_file::format::template::Template;
+
+/// The paths of this machine that containers use.
+#[derive(Debug, Default)]
+pub(crate) struct ContainerInputs {
+    /// The files that they are known to need, and the directories of test commands.
+    pub(crate) needed: BTreeSet<PathBuf>,
+    pub(crate) mounted_directories: BTreeSet<PathBuf>,
+}
+
+impl ContainerInputs {
+    /// Adds the inputs of a container with `mounts`, whose commands and variables are `texts`.
+    fn add(&mut self, mounts: &[Mount], texts: &[String], project: &Path) {
+        for mount in mounts {
+            let MountSource::Bind(source) = &mount.source else { continue };
+            if source.is_file() || mount.target.starts_with(TEMPLATES_DIRECTORY) {
+                self.needed.insert(source.clone());
+            } else if source.is_dir() {
+                self.mounted_directories.insert(source.clone());
+                self.needed
+                    .extend(source_of(TEMPLATES_DIRECTORY, mount).filter(|path| path.is_dir()));
+            }
+        }
+        let mut pending = Vec::from_iter(texts.iter().flat_map(|text| words(text)));
+        let mut named = BTreeSet::new();
+        while let Some(word) = pending.pop().filter(|_| named.len() <= MAX_FILES) {
+            for file in mounts.iter().filter_map(|mount| source_of(&word, mount)) {
+                if file.is_file() && !is_output_file(&file) && named.insert(file.clone()) {
+                    // The search for supporting files follows a script's relative paths.
+                    let script = read_copyable(&file, project, &[]).unwrap_or_default();
+                    let script = String::from_utf8(script).unwrap_or_default();
+                    pending.extend(words(&script).filter(|word| word.starts_with('/')));
+                }
+            }
+        }
+        self.needed.extend(named);
+    }
+}
+
+/// Returns the words of `text` that could be paths.
+fn words(text: &str) -> impl Iterator<Item = String> {
+    let is_separator = |letter: char| !letter.is_alphanumeric() && !"_-+./".contains(letter);
+    let words = text.split(is_separator).filter(|word| !word.is_empty() && !word.contains(".."));
+    words.map(str::to_owned)
+}
+
+/// Returns the path on this machine that a container's `path` would have in `mount`. The working
+/// directory may come from the image, so a relative path is taken to start at the mount.
+fn source_of(path: &str, mount: &Mount) -> Option<PathBuf> {
+    let MountSource::Bind(source) = &mount.source else { return None };
+    let path = mount.target.join(path);
+    Some(source.components().chain(path.strip_prefix(&mount.target).ok()?.components()).collect())
+}
+
+impl File {
+    /// Returns the inputs of the Compose project and of the nodes' `mounts`. `directory` is that of
+    /// the store file.
+    pub(crate) fn container_inputs(&self, directory: &Path) -> ContainerInputs {
+        let mut inputs = ContainerInputs::default();
+        inputs.needed.extend(self.project.iter().flat_map(|project| project.files.clone()));
+        for (_, service) in self.numbered_services() {
+            let commands = [&service.entrypoint, &service.command, &service.healthcheck];
+            let values = service.environment.iter().map(|(_name, value)| value);
+            let texts = commands.into_iter().flatten().flatten().chain(values).cloned();
+            inputs.add(&service.mounts, &Vec::from_iter(texts), directory);
+        }
+        for settings in self.all_node_settings() {
+            let fixed =
+                settings.mounts.iter().map(Template::text).filter(|text| !text.contains('{'));
+            let mounts = Vec::from_iter(fixed.flat_map(|text| parse_mount(&text, directory)));
+            let command = settings.command.into_iter().flatten();
+            let texts = command.chain(settings.start).chain(settings.init).map(Template::text);
+            inputs.add(&mounts, &Vec::from_iter(texts), directory);
+        }
+        inputs
+    }
+
+    /// Keeps the Compose project's secrets out of runs, except the values that the store file's
+    /// `text` or a Compose file spells out.
+    pub(crate) fn hide_compose_secrets(&self, text: &str) -> Result<(), String> {
+        let Some(Project { files, secrets, .. }) = &self.project else { return Ok(()) };
+        let secret_files = BTreeSet::from_iter(&secrets.files);
+        secret_files.iter().for_each(|path| redaction::register_file(path));
+        let saved = files.iter().filter(|path| !secret_files.contains(path));
+        let public = String::from_iter(saved.flat_map(fs::read_to_string)) + text;
+        redaction::register_unless_public(&secrets.values, &public)
+    }
+}

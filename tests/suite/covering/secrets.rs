@@ -1,0 +1,162 @@
+//! Plants a distinct made-up secret in each place that can hold one, and searches every output.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use super::store::Programs;
+use crate::support::{CommandOutput, TestDir};
+
+/// The word that every secret contains.
+const MARK: &str = "planted";
+
+const COMPOSE: &str = r#"
+services:
+  db:
+    image: IMAGE
+    entrypoint: [sh, /app/bin/main.sh, "db://app:${LOGIN}@db"]
+    env_file: [variables.yaml]
+    environment: {A: "${DB_PASSWORD}", B: "${DATABASE_URL}", C: "${SHELL_TOKEN}", D: "${setting}"}
+    volumes: [".:/app", "./mounted.txt:/run/secrets/mounted"]
+    secrets: [plain, variable, {source: moved, target: /etc/login}]
+  inactive: {image: IMAGE, profiles: [other], env_file: inactive.txt}
+secrets:
+  plain: {file: one.txt}
+  moved: {file: two.txt}
+  unused: {file: three.txt}
+  variable: {environment: WORD}
+"#;
+
+const STORE: &str = r#"compose = "compose.yaml"
+settings.setting = "{env:OF_STORE}"
+files = ["one.txt", "listed.txt"]
+"#;
+
+/// Prints, stores and reports every secret that it can reach, and copies or changes their files.
+const SCRIPT: &str = r#"
+. /app/lib/more.sh
+seen="$1 $A $B $C $D $FILE_SECRET $(cat /run/secrets/plain) $(cat /run/secrets/variable)"
+seen="$seen $(cat /run/secrets/mounted) $(cat /etc/login)"
+cd /app
+echo "$seen" >written; echo more >>changed; echo more >>.env; cat variables.yaml >copied
+echo "sees $seen" runs/*/plan.toml
+[ -e fails ] || exec sleep 1000
+report() { echo "$1" >>"$ANTITHESIS_SDK_LOCAL_OUTPUT"; }
+report '{"antithesis_setup":{"status":"complete"}}'
+report "{\"assert_type\":\"always\",\"condition\":false,\"message\":\"leaks $seen\"}"
+exec sleep 1000
+"#;
+
+const FILES: [(&str, &str); 13] = [
+    (".env", "DB_PASSWORD=planted-1\nDATABASE_URL=db://a:planted-2@db\nLOGIN=planted-3\n"),
+    ("variables.yaml", "FILE_SECRET=planted-4\nORDINARY=planted-5\n"),
+    ("inactive.txt", "ORDINARY=planted-6\n"),
+    ("one.txt", "planted-7\n"),
+    ("two.txt", "planted-8\n"),
+    ("three.txt", "planted-9\n"),
+    ("mounted.txt", "planted-10\n"),
+    ("private/notes.txt", "planted-11\n"),
+    ("listed.txt", "listed\n"),
+    ("changed", "original\n"),
+    ("lib/more.sh", ":\n"),
+    ("bin/main.sh", SCRIPT),
+    ("store.toml", STORE),
+];
+const VARIABLES: [(&str, &str); 3] =
+    [("SHELL_TOKEN", "planted-12"), ("WORD", "planted-13"), ("OF_STORE", "planted-14")];
+const OPTIONS: &str = "--store store.toml --time-limit 1s --nemesis none";
+
+fn create_project(programs: &Programs) -> TestDir {
+    let dir = TestDir::new();
+    for (name, text) in FILES {
+        fs::create_dir_all(dir.path().join(name).parent().unwrap()).unwrap();
+        dir.write(name, text);
+    }
+    dir.write("compose.yaml", COMPOSE.replace("IMAGE", &programs.image()));
+    dir
+}
+
+fn command(programs: &Programs, home: &TestDir, arguments: &str) -> Command {
+    let mut command = Command::new(&programs.rashomon);
+    command.args(arguments.split(' ')).envs(VARIABLES).env("HOME", home.path());
+    command
+}
+
+/// Returns the regular files below `directory`.
+fn files_below(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let files = |entry: fs::DirEntry| match entry.file_type() {
+        Ok(kind) if kind.is_file() => vec![entry.path()],
+        Ok(kind) if kind.is_dir() => files_below(&entry.path()),
+        _ => Vec::new(),
+    };
+    entries.flat_map(files).collect()
+}
+
+fn file_names(directory: &Path) -> Vec<String> {
+    let name = |path: PathBuf| path.file_name().unwrap().to_string_lossy().into_owned();
+    Vec::from_iter(BTreeSet::from_iter(files_below(directory).into_iter().map(name)))
+}
+
+/// Returns the files below `directory` that contain a secret, after decompressing them.
+fn leaks(directory: &Path) -> Vec<PathBuf> {
+    let has_secret = |path: &PathBuf| {
+        let mut bytes = fs::read(path).unwrap_or_default();
+        if path.extension().is_some_and(|extension| extension == "gz") {
+            let compressed = std::mem::take(&mut bytes);
+            // A killed run's file is cut short, and is searched up to that point.
+            let _ = flate2::read::MultiGzDecoder::new(&compressed[..]).read_to_end(&mut bytes);
+        }
+        String::from_utf8_lossy(&bytes).contains(MARK)
+    };
+    files_below(directory).into_iter().filter(has_secret).collect()
+}
+
+#[track_caller]
+fn assert_violation_without_secrets(output: &CommandOutput, directory: &Path) {
+    let text = output.full_output();
+    assert!(output.code() == Some(1) && !text.contains(MARK), "{text}");
+    assert_eq!(leaks(directory), [] as [PathBuf; 0], "{text}");
+}
+
+#[test]
+fn a_run_saves_only_written_and_needed_files_and_can_be_repeated() {
+    let Some(programs) = Programs::shared() else { return };
+    let (dir, home) = (create_project(&programs), TestDir::new());
+    dir.write("fails", "");
+    for arguments in [&format!("test {OPTIONS}"), "again runs/latest"] {
+        let output = dir.spawn(&mut command(&programs, &home, arguments)).finish();
+        assert_violation_without_secrets(&output, &dir.path().join("runs"));
+        let run = dir.latest_run();
+        assert_eq!(file_names(&run.join("nodes/n1/data")), ["changed", "written"]);
+        let inputs = file_names(&run.join("inputs/files"));
+        assert_eq!(inputs, ["compose.yaml", "index.json", "listed.txt", "main.sh", "more.sh"]);
+        let log = fs::read_to_string(run.join("nodes/n1/log")).unwrap();
+        // The pattern is printed as it is, because the node sees no run.
+        assert!(log.contains("sees db://app:*********@db") && log.contains("runs/*/"), "{log}");
+    }
+}
+
+#[test]
+fn a_resumed_campaign_hides_the_secrets_that_its_killed_run_left() {
+    let Some(programs) = Programs::shared() else { return };
+    let (dir, home) = (create_project(&programs), TestDir::new());
+    let out = dir.path().join("out");
+    let arguments = format!("campaign {OPTIONS} --seeds 1..1 --out out --junit out/junit.xml");
+    let running = dir.spawn(&mut command(&programs, &home, &arguments));
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while leaks(&out).is_empty() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    running.signal("KILL");
+    let killed = running.finish().full_output();
+    assert!(!leaks(&out).is_empty() && !killed.contains(MARK), "{killed}");
+
+    dir.write("fails", "");
+    let output = dir.spawn(&mut command(&programs, &home, &arguments)).finish();
+    assert_violation_without_secrets(&output, &out);
+    assert!(fs::read_to_string(out.join("junit.xml")).unwrap().contains("{env:DB_PASSWORD}"));
+}
