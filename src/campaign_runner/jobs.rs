@@ -106,6 +106,8 @@ pub(crate) fn fit_to_stores(
             notes.insert(note);
         }
         notes.extend(request.notes(&plan));
+        let name = rashomon_harness::plan::as_given(&plan.store);
+        notes.extend(store.setup_notes().iter().map(|note| format!("{name}: {note}")));
         stores.push(capabilities);
     }
     Capabilities::check_together(&stores)?;

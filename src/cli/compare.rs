@@ -116,6 +116,9 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
     if let Some(exit) = needs.and_then(|store| store.enter_sandbox(needs_disks)) {
         return exit;
     }
+    for store in &arguments.stores {
+        store.0.setup_notes().iter().for_each(|note| print_stderr!("note: {store}: {note}"));
+    }
     for (store, candidate) in capabilities.iter().zip(&candidates) {
         // A live run reports these notes as its warnings.
         let simulated = arguments.sim.then(|| shared.plan_of(candidate, shared.seed));

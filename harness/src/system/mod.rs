@@ -160,6 +160,13 @@ pub trait System: Send + Sync {
         BTreeSet::new()
     }
 
+    /// Returns sentences on how the user's description of the system was understood, such as which
+    /// services get faults. A command that starts many runs prints them once.
+    #[doc(hidden)]
+    fn setup_notes(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the names of the system's [custom faults](Cluster::custom_fault).
     fn custom_faults(&self) -> Vec<String> {
         Vec::new()

@@ -34,6 +34,24 @@ pub(crate) struct SpawnEnvironment {
 }
 
 impl SpawnEnvironment {
+    /// Whether the node runs its image's entry point.
+    pub(crate) fn is_container(&self) -> bool {
+        #[cfg(target_os = "linux")]
+        if let Some(host) = &self.host {
+            return host.is_container();
+        }
+        false
+    }
+
+    /// Returns the signal that asks the node to shut down.
+    pub(crate) fn stop_signal(&self) -> Signal {
+        #[cfg(target_os = "linux")]
+        if let Some(host) = &self.host {
+            return host.stop_signal();
+        }
+        Signal::TERM
+    }
+
     pub(crate) fn command(&self, launch: &Launch) -> Command {
         let mut command = Command::new(&launch.program);
         command.args(&launch.args);
@@ -55,7 +73,7 @@ impl SpawnEnvironment {
     /// a pipe, as in Docker: any of its users may open `/dev/stdout`, and that truncates nothing.
     pub(crate) fn output(&self, log: File) -> io::Result<(File, LogCopier)> {
         #[cfg(target_os = "linux")]
-        if self.host.as_ref().is_some_and(ConfinedHost::is_container) {
+        if self.is_container() {
             let ((mut reader, writer), mut log) = (io::pipe()?, log);
             rustix::fs::fchmod(&writer, rustix::fs::Mode::from_raw_mode(0o666))?;
             // Keep reading after a failed write, so that the node does not die of a broken pipe.

@@ -180,7 +180,13 @@ impl NodeProcess {
         self.namespace = namespace;
     }
 
-    /// Waits until the other processes of a killed node have exited and released their ports and
+    /// Whether the node runs its image's entry point, so that its other processes end with the first
+    /// one.
+    pub(crate) fn is_container(&self) -> bool {
+        self.environment.is_container()
+    }
+
+    /// Kills the node's remaining processes, and waits until they have released their ports and
     /// files.
     pub(crate) async fn wait_for_namespace_processes(&self) {
         let began = Instant::now();
@@ -373,12 +379,13 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// Sends SIGTERM. Returns `false` if the process has already exited.
+    /// Sends SIGTERM, or the stop signal of the node's container. Returns `false` if the process has
+    /// already exited.
     ///
     /// # Errors
     /// Fails if the signal cannot be sent.
     pub fn terminate(&mut self) -> Result<bool, ProcessError> {
-        self.send_signal(Signal::TERM)
+        self.send_signal(self.environment.stop_signal())
     }
 
     fn send_signal(&mut self, signal: Signal) -> Result<bool, ProcessError> {
@@ -490,6 +497,9 @@ impl NodeProcess {
     pub async fn restart(&mut self) -> Result<(), ProcessError> {
         self.guests.end();
         self.kill().await?;
+        if self.is_container() {
+            self.wait_for_namespace_processes().await;
+        }
         (self.is_paused, self.original_memory_limit) = (false, None);
         (self.child, self.stdin_pipe, self.entry, self.log_copier) =
             spawn_node(self.node, &self.launch, &self.environment, &self.journal)?;

@@ -134,6 +134,7 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
     // Entering the sandbox re-executes the command, so print nothing before this point: it would
     // appear twice.
     store.enter_sandbox(false).unwrap_or_else(|| {
+        store.0.setup_notes().iter().for_each(|note| print_stderr!("note: {note}"));
         limit.iter().for_each(|(_, note)| print_stderr!("note: {note}"));
         let jobs = limit.map(|(jobs, _)| jobs).or(arguments.jobs);
         run_hunt(&HuntArguments { jobs, ..arguments.clone() }, stores, space)

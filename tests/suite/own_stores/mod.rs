@@ -2,6 +2,8 @@
 
 mod client_errors;
 #[cfg(target_os = "linux")]
+mod compose;
+#[cfg(target_os = "linux")]
 mod confinement;
 mod custom_workloads;
 mod embedded;

@@ -428,7 +428,7 @@ impl<W: Network> Injector<W> {
             if let Some(process) = self.processes.get_mut(node) {
                 let status = process.wait_or_kill(SHUTDOWN_GRACE).await?;
                 process.guests.end();
-                if shutdown == Shutdown::Kill {
+                if shutdown == Shutdown::Kill || process.is_container() {
                     process.wait_for_namespace_processes().await;
                 }
                 if shutdown == Shutdown::Kill && status.signal() != Some(Signal::KILL.as_raw()) {
@@ -550,8 +550,8 @@ impl<W: Network> Injector<W> {
     }
 }
 
-/// Requests a graceful shutdown without waiting: closes standard input, and also sends SIGTERM to
-/// an external process.
+/// Requests a graceful shutdown without waiting: closes standard input, and also sends an external
+/// process its stop signal.
 async fn request_shutdown<W: Network>(process: &mut NodeProcess) -> Result<(), ProcessError> {
     process.start_stop().await?;
     if !W::HEARD {

@@ -10,10 +10,13 @@ use rashomon_harness::system::SystemError;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::hosts::Confinement;
 use rashomon_nemesis::runner::{self, CommandError};
+use tokio::net::TcpStream;
 
 use super::compose::{Condition, Service};
+use crate::client::api::answer_within;
 use crate::cluster::managed_cluster::ProcessState;
 use crate::store_file::nodes::cluster::StoreFileCluster;
+use crate::store_file::nodes::steps::PROBE_TIMEOUT;
 
 /// Bounds of the time for which a dependency is awaited. Within them, its health check decides.
 const DEPENDENCY_TIMEOUT: (Duration, Duration) =
@@ -21,7 +24,12 @@ const DEPENDENCY_TIMEOUT: (Duration, Duration) =
 /// Time for which the workload waits for health checks and setup services on which no service
 /// depends. Compose does not wait for them at all.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(60);
-const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
+/// Docker's timeout for a health check that sets none.
+const DEFAULT_HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
+/// Lower bound of a health check's timeout, because a traced node on a busy machine is slow.
+const MIN_HEALTH_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum number of a service's ports that are tried.
+const MAX_PROBED_PORTS: usize = 16;
 /// Pause between health checks. It replaces their `interval`, which is meant for a running service.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -34,6 +42,8 @@ pub(crate) struct LaunchedNode {
     pub(crate) confinement: Option<Confinement>,
     /// The command of the health check. Empty if there is none, or if it has succeeded.
     pub(crate) healthcheck: Vec<String>,
+    /// The timeout that the service or its image gives to the health check.
+    pub(crate) health_timeout: Option<Duration>,
     pub(crate) state: Option<ProcessState>,
 }
 
@@ -41,6 +51,11 @@ impl LaunchedNodes {
     pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<Node, LaunchedNode>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns the time after which a health check with the timeout `given` is killed.
+fn health_time_limit(given: Option<Duration>) -> Duration {
+    given.unwrap_or(DEFAULT_HEALTH_TIMEOUT).clamp(MIN_HEALTH_TIMEOUT, DEPENDENCY_TIMEOUT.1)
 }
 
 /// The reason why a condition does not hold, and whether waiting is pointless.
@@ -76,18 +91,50 @@ impl StoreFileCluster {
         let awaits_health = self.file.ready.is_none() && self.file.setup.is_empty();
         let deadline = Instant::now() + OPTIONAL_TIMEOUT;
         for (node, service) in self.file.numbered_services() {
+            let role = self.file.role_of(node);
+            let is_in_use = role.is_some_and(|role| role.clients || role.faults == Some(true));
             let condition = match service.is_setup {
                 true => Condition::Completed,
-                false if awaits_health && !self.file.has_unknown_port(node) => Condition::Healthy,
+                false if awaits_health && is_in_use => Condition::Healthy,
                 false => continue,
             };
-            if let Err(why) = self.wait_until((node, service), condition, deadline).await {
+            let mut outcome = self.wait_until((node, service), condition, deadline).await;
+            // Nothing else waits for this service, and a fault must not interrupt its first start.
+            if outcome.is_ok() && self.file.has_unknown_port(node) {
+                outcome = self.wait_for_any_port((node, service), deadline).await;
+            }
+            if let Err(why) = outcome {
                 // An unwritable run directory is reported when the history is written.
                 let _ = Remarks::of_warnings([format!("the workload began although {why}")])
                     .add_to(&self.run);
             }
         }
         Ok(())
+    }
+
+    /// Waits until `service` has opened one of the ports that it declares, if it declares any.
+    async fn wait_for_any_port(
+        &self,
+        (node, service): (Node, &Service),
+        deadline: Instant,
+    ) -> Result<(), String> {
+        let endpoint = self.endpoints.get().and_then(|all| all.iter().find(|end| end.node == node));
+        let Some(endpoint) = endpoint.filter(|_| !service.ports.is_empty()) else { return Ok(()) };
+        loop {
+            for port in service.ports.iter().take(MAX_PROBED_PORTS) {
+                let connecting = TcpStream::connect((endpoint.address.ip(), *port));
+                if answer_within(PROBE_TIMEOUT, connecting).await.is_ok() {
+                    return Ok(());
+                }
+            }
+            if Instant::now() > deadline {
+                return Err(format!(
+                    "{} has opened none of its ports; to leave it out, set `faults` in `[services]`",
+                    service.name
+                ));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn wait_until(
@@ -112,7 +159,7 @@ impl StoreFileCluster {
     }
 
     async fn test_condition(&self, node: Node, condition: Condition) -> Result<(), Unmet> {
-        let LaunchedNode { confinement, healthcheck, state } =
+        let LaunchedNode { confinement, healthcheck, health_timeout, state } =
             self.launched.lock().get(&node).cloned().unwrap_or_default();
         let (pid, confinement, (program, arguments)) =
             match (condition, state, confinement, healthcheck.split_first()) {
@@ -129,8 +176,8 @@ impl StoreFileCluster {
             };
         let mut command = Command::new(program);
         command.args(arguments);
-        let Err(error) = runner::run_beside(pid, &confinement, command, HEALTH_CHECK_TIMEOUT).await
-        else {
+        let time_limit = health_time_limit(health_timeout);
+        let Err(error) = runner::run_beside(pid, &confinement, command, time_limit).await else {
             self.launched.lock().entry(node).or_default().healthcheck.clear();
             return Ok(());
         };
@@ -147,5 +194,18 @@ impl StoreFileCluster {
             format!("is not healthy: `{}` fails with {error}", healthcheck.join(" ")),
             lacks_program,
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_health_check_gets_at_least_the_time_that_docker_gives_it() {
+        for (given, expected) in [(None, 30), (Some(1), 15), (Some(45), 45), (Some(u64::MAX), 600)]
+        {
+            assert_eq!(health_time_limit(given.map(Duration::from_secs)).as_secs(), expected);
+        }
     }
 }

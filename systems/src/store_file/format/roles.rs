@@ -114,6 +114,7 @@ pub(crate) fn parse_mount(text: &str, directory: &Path) -> Result<Mount, String>
         source: MountSource::Bind(directory.join(source)),
         target: target.into(),
         is_read_only: paths.is_some(),
+        starts_empty: false,
     })
 }
 

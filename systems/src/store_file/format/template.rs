@@ -5,7 +5,6 @@
 
 use std::marker::PhantomData;
 use std::net::IpAddr;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use base64::Engine;
@@ -254,7 +253,7 @@ pub(crate) struct ListFormat {
     pub(crate) separator: String,
     /// For each role: its name, its node numbers, and the template that formats one of its nodes in
     /// a list.
-    pub(crate) roles: Vec<(String, RangeInclusive<u16>, Template<MemberScope>)>,
+    pub(crate) roles: Vec<(String, Vec<u16>, Template<MemberScope>)>,
     /// The run that owns the nodes' data directories. `None` for external nodes.
     #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux starts nodes"))]
     pub(crate) run: Option<RunDir>,
@@ -397,8 +396,10 @@ pub(crate) mod tests {
     fn node_lists_contain_only_the_nodes_of_one_role() {
         let (endpoints, mut list_format) = (endpoints(), list_format("{address}", ","));
         let member = |text| Template::parse(text).unwrap();
-        list_format.roles =
-            vec![("a".into(), 1..=1, member("{host}")), ("b".into(), 2..=3, member("<{node}>"))];
+        list_format.roles = vec![
+            ("a".into(), vec![1], member("{host}")),
+            ("b".into(), vec![2, 3], member("<{node}>")),
+        ];
         let names = NodePlaceholders {
             endpoint: endpoints[1],
             endpoints: &endpoints,

@@ -319,7 +319,8 @@ impl DatabaseApi for StoreFileCluster {
     }
 
     fn is_auxiliary(&self, node: Node) -> bool {
-        self.file.spared_nodes().contains(&node) && !self.serves_clients(node)
+        self.file.has_unknown_port(node)
+            || self.file.spared_nodes().contains(&node) && !self.serves_clients(node)
     }
 
     fn is_replica(&self, node: Node) -> bool {

@@ -30,6 +30,7 @@ use crate::store_file::format::template::{NodeScope, Template, host_name};
 /// The ID of the user and group `nobody`, which exist in nearly every system and container image.
 const NOBODY: u32 = 65_534;
 const HOSTS_FILE: &str = "/etc/hosts";
+const HOST_NAME_FILE: &str = "/etc/hostname";
 const LOCALHOST: &str = "127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n";
 
 /// Returns the address of `node`, which may be a setup service that `endpoints` lacks.
@@ -50,6 +51,19 @@ fn share_certificates(container: &mut Container, storage: PathBuf) -> io::Result
         container.mounts.push(Mount { target, storage, contents, is_read_only: true });
     }
     Ok(())
+}
+
+/// Gives `container` the host name `name`, also in `/etc/hostname` unless it mounts that file itself.
+fn set_host_name(container: &mut Container, name: String, scratch: &Path) {
+    if container.mounts.iter().all(|mount| mount.target != Path::new(HOST_NAME_FILE)) {
+        container.mounts.push(Mount {
+            target: HOST_NAME_FILE.into(),
+            storage: scratch.join("hostname"),
+            contents: MountContents::Text(format!("{name}\n")),
+            is_read_only: false,
+        });
+    }
+    container.process.variables.insert(0, ("HOSTNAME".into(), name));
 }
 
 impl StoreFileCluster {
@@ -129,6 +143,24 @@ impl StoreFileCluster {
         let start = self.fill(start, endpoint, endpoints);
         script += &exec_server(&start).unwrap_or(start);
         Ok(vec![SHELL.into(), "-c".into(), script.into(), self.directory.as_os_str().into()])
+    }
+
+    /// Applies the stop signal of `service` or its `image`, or notes that it cannot be sent.
+    fn set_stop_signal(
+        &self,
+        confinement: &mut Confinement,
+        service: &Service,
+        image: &image::Image,
+    ) -> io::Result<()> {
+        let Some(name) = service.stop_signal.as_ref().or(image.stop_signal.as_ref()) else {
+            return Ok(());
+        };
+        if let Some(signal) = container::parse_stop_signal(name) {
+            confinement.stop_signal(signal);
+            return Ok(());
+        }
+        let note = format!("{} is stopped with SIGTERM, not its stop signal {name}", service.name);
+        Remarks { figures: vec![note], ..Remarks::default() }.add_to(&self.run)
     }
 
     fn confine(
@@ -258,7 +290,7 @@ impl Database for StoreFileCluster {
                 command = container::command_line(&service, image);
                 words = command.iter().map(OsString::from).collect();
                 let name = service.hostname.clone().unwrap_or_else(|| host_name(&endpoint));
-                container.process.variables.insert(0, ("HOSTNAME".into(), name));
+                set_host_name(&mut container, name, &scratch);
             }
             container::check_mounts(&service, &container, image).map_err(io::Error::other)?;
             let mut checked = container::check_program(&command, &container, image);
@@ -285,13 +317,19 @@ impl Database for StoreFileCluster {
         let (program, log) =
             (words.remove(0).into(), directory.node(&node.to_string()).join("log"));
         let launch = Launch { program, args: words, data, log };
-        let confinement = (self.file.confine || image.is_some())
+        let mut confinement = (self.file.confine || image.is_some())
             .then(|| self.confine(endpoint, &launch, image.as_ref(), container));
+        if let (Some(confinement), Some(image), None) = (&mut confinement, &image, settings.start) {
+            self.set_stop_signal(confinement, &service, image)?;
+        }
         // The initial contents must exist before a supervisor takes them as durable.
         confinement.iter().try_for_each(Confinement::create_storage)?;
+        let health_timeout =
+            service.health_timeout.or(image.as_ref().and_then(|image| image.health_timeout));
         let healthcheck =
             service.healthcheck.or(image.map(|it| it.healthcheck)).unwrap_or_default();
-        self.launched.lock().insert(node, LaunchedNode { confinement, healthcheck, state: None });
+        let launched = LaunchedNode { confinement, healthcheck, health_timeout, state: None };
+        self.launched.lock().insert(node, launched);
         Ok(launch)
     }
 

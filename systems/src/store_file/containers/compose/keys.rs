@@ -26,13 +26,14 @@ pub(super) const SERVICE: Keys = Keys {
     prefix: "",
     supported: "build command configs container_name depends_on deploy domainname entrypoint \
         env_file environment expose extends extra_hosts healthcheck hostname image init links \
-        networks profiles scale secrets tmpfs ulimits user volumes volumes_from working_dir",
+        networks profiles scale secrets stop_signal tmpfs ulimits user volumes volumes_from \
+        working_dir",
     ignored: "annotations attach blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count \
         cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset \
         develop dns dns_opt dns_search group_add isolation label_file labels logging mac_address \
         mem_limit mem_reservation mem_swappiness memswap_limit oom_kill_disable oom_score_adj \
         pids_limit platform ports pull_policy pull_refresh_after read_only restart security_opt \
-        shm_size stdin_open stop_grace_period stop_signal storage_opt sysctls tty userns_mode",
+        shm_size stdin_open stop_grace_period storage_opt sysctls tty userns_mode",
     refused: &[
         ("privileged", "services run without privileges; remove the key"),
         (
@@ -92,7 +93,7 @@ pub(super) const MOUNT: Keys = Keys {
 };
 pub(super) const MOUNT_VOLUME: Keys = Keys {
     refused: &[("subpath", "volumes are mounted whole; use a separate volume")],
-    ..keys("volumes.volume.", "", "labels nocopy")
+    ..keys("volumes.volume.", "nocopy", "labels")
 };
 pub(super) const VOLUME: Keys = keys("volumes.", "driver_opts name", "driver external labels");
 

@@ -7,7 +7,7 @@ use super::merge::{canonicalize, merge};
 use super::reading::{MAX_CHAIN, Reading, display_name};
 use super::variables::{Variables, interpolate_tree};
 use super::yaml::{self, Node, Origin, Value};
-use super::{env_file, keys};
+use super::{env_file, keys, references};
 
 const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 
@@ -199,6 +199,9 @@ fn parse(
     let documents = yaml::parse(&reading.text(path)?, origin, reading)?;
     if documents.is_empty() {
         return Err(format!("{} is empty; add `services`", display_name(path)));
+    }
+    for document in &documents {
+        references::find_in_yaml(document, &mut reading.references.in_yaml);
     }
     Ok(documents)
 }

@@ -1,6 +1,8 @@
 //! Merges definitions by Compose's rules: mappings merge, lists are joined, and scalars and
 //! commands are replaced.
 
+use std::collections::HashMap;
+
 use super::yaml::{Node, Value};
 
 /// Rewrites the keys of a service that have several forms, so that any two services can be merged.
@@ -8,7 +10,17 @@ pub(super) fn canonicalize(service: &mut Node) -> Result<(), String> {
     let Value::Map(entries) = &mut service.value else { return service.entries().map(drop) };
     for entry in entries.iter_mut().filter(|entry| !entry.is_null()) {
         match (&*entry.key, &entry.value) {
-            ("environment" | "args" | "depends_on" | "networks", Value::List(items)) => {
+            // The short form spells out the defaults, so it overrides an inherited condition.
+            ("depends_on", Value::List(items)) => {
+                let dependencies = items.iter().map(|item| {
+                    let defaults = [("condition", "service_started"), ("required", "true")];
+                    let keys =
+                        defaults.map(|(key, text)| item.derive(key, Value::Text(text.into())));
+                    Ok(item.derive(item.text()?, Value::Map(keys.into())))
+                });
+                entry.value = Value::Map(dependencies.collect::<Result<_, String>>()?);
+            }
+            ("environment" | "args" | "networks", Value::List(items)) => {
                 let pairs = items.iter().map(|item| {
                     Ok(match item.text()?.split_once('=') {
                         Some((name, value)) => item.derive(name, Value::Text(value.into())),
@@ -46,8 +58,11 @@ fn merge_under(parent: &str, base: &mut Node, mut over: Node) {
     match (&mut base.value, &mut over.value) {
         _ if over.replaces => *base = over,
         (Value::Map(entries), Value::Map(overrides)) => {
+            let mut positions: HashMap<_, usize> =
+                entries.iter().map(|entry| entry.key.clone()).zip(0..).collect();
             for entry in overrides.drain(..) {
-                match entries.iter_mut().rfind(|old| old.key == entry.key) {
+                let position = *positions.entry(entry.key.clone()).or_insert(entries.len());
+                match entries.get_mut(position) {
                     Some(old) => merge_under(&over.key, old, entry),
                     None => entries.push(entry),
                 }

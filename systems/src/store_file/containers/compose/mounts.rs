@@ -1,5 +1,6 @@
 //! Reads a service's `volumes`, `tmpfs`, `configs` and `secrets`.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use super::loader::Model;
@@ -14,7 +15,7 @@ pub(super) fn read(
     model: &Model,
     reading: &mut Reading,
 ) -> Result<Vec<Mount>, String> {
-    let mut mounts: Vec<Mount> = Vec::new();
+    let (mut mounts, mut positions) = (Vec::<Mount>::new(), HashMap::new());
     for key in ["volumes", "tmpfs", "configs", "secrets"] {
         for item in service.items_of(key) {
             let mount = match key {
@@ -23,11 +24,15 @@ pub(super) fn read(
                 "tmpfs" => {
                     let (path, options) =
                         item.text()?.split_once(':').unwrap_or((item.text()?, ""));
+                    if options.split(',').any(|option| !["", "ro", "rw"].contains(&option)) {
+                        reading.ignore("tmpfs options");
+                    }
                     mount(item, MountSource::Tmpfs, path, options.split(',').any(|it| it == "ro"))?
                 }
                 _ => file(item, key, model, reading)?,
             };
-            match mounts.iter_mut().find(|old| old.target == mount.target) {
+            let position = *positions.entry(mount.target.clone()).or_insert(mounts.len());
+            match mounts.get_mut(position) {
                 Some(old) => *old = mount,
                 None => mounts.push(mount),
             }
@@ -46,7 +51,7 @@ fn mount(
     if path.parent().is_none() {
         return Err(item.error(format!("cannot mount at `{target}`; give a path such as /data")));
     }
-    Ok(Mount { source, target: path, is_read_only })
+    Ok(Mount { source, target: path, is_read_only, starts_empty: false })
 }
 
 fn short_volume(item: &Node, model: &Model, reading: &mut Reading) -> Result<Mount, String> {
@@ -65,13 +70,16 @@ fn short_volume(item: &Node, model: &Model, reading: &mut Reading) -> Result<Mou
         true => bind(item, item.resolve(source)?)?,
         false => volume(item, source, model, reading)?,
     };
-    mount(item, source, target, options.split(',').any(|option| option == "ro"))
+    let has = |wanted: &str| options.split(',').any(|option| option == wanted);
+    Ok(Mount { starts_empty: has("nocopy"), ..mount(item, source, target, has("ro"))? })
 }
 
 fn long_volume(item: &Node, model: &Model, reading: &mut Reading) -> Result<Mount, String> {
     keys::MOUNT.check(item, reading)?;
+    let mut starts_empty = false;
     if let Some(options) = item.get("volume") {
         keys::MOUNT_VOLUME.check(options, reading)?;
+        starts_empty = options.flag_of("nocopy")? == Some(true);
     }
     let kind = item.require("type")?;
     let source = match (kind.text()?, item.text_of("source")?) {
@@ -86,7 +94,8 @@ fn long_volume(item: &Node, model: &Model, reading: &mut Reading) -> Result<Moun
         }
     };
     let is_read_only = item.flag_of("read_only")?.unwrap_or(false);
-    mount(item, source, item.require("target")?.text()?, is_read_only)
+    let target = item.require("target")?.text()?;
+    Ok(Mount { starts_empty, ..mount(item, source, target, is_read_only)? })
 }
 
 /// Refuses the paths for which a private copy cannot stand in.
@@ -113,14 +122,14 @@ fn volume(
 ) -> Result<MountSource, String> {
     let volume = &model.find("volumes", name, item)?.node;
     keys::VOLUME.check(volume, reading)?;
+    let own_name = || valid_name(volume, volume.text_of("name")?.unwrap_or(name));
     let Some(options) = volume.get("driver_opts") else {
-        return Ok(MountSource::Volume(valid_name(
-            volume,
-            volume.text_of("name")?.unwrap_or(name),
-        )?));
+        return Ok(MountSource::Volume(own_name()?));
     };
     if options.text_of("type")? == Some("tmpfs") {
-        Ok(MountSource::Tmpfs)
+        let name = own_name()?;
+        reading.tmpfs_volumes.insert(name.clone());
+        Ok(MountSource::Volume(name))
     } else if options.text_of("o")?.is_some_and(|flags| flags.contains("bind")) {
         bind(options, options.require("device")?.path()?)
     } else {

@@ -34,12 +34,14 @@ pub(super) fn read(
         _ => return Err(node.error("the service has no image; add `image` or `build`")),
     };
     let build = node.get("build").map(|build| build_command(build, &image, reading));
+    let recipe = node.get("build").map(|build| build_command(build, "", reading));
     let directory = node.text_of("working_dir")?;
     let mut service = Service {
         group: name.clone(),
         name,
         place: node.place(),
         build_command: build.transpose()?,
+        build_recipe: recipe.transpose()?,
         image,
         entrypoint: node.get("entrypoint").map(|it| command(it, reading)).transpose()?,
         command: node.get("command").map(|it| command(it, reading)).transpose()?,
@@ -49,6 +51,8 @@ pub(super) fn read(
         hostname: name_of(node, "hostname")?,
         mounts: mounts::read(node, model, reading)?,
         ports: ports(node, reading)?,
+        publishes_port: !node.items_of("ports").is_empty(),
+        stop_signal: node.text_of("stop_signal")?.map(str::to_owned),
         ..Service::default()
     };
     read_network(node, model, &mut service, reading)?;
@@ -261,6 +265,7 @@ fn read_healthcheck(
     let attempts =
         time("interval", 30)?.saturating_add(time("timeout", 30)?).saturating_mul(retries);
     let total = time("start_period", 0)?.saturating_add(attempts).min(MAX_HEALTH_WAIT);
+    service.health_timeout = Some(time("timeout", 0)?).filter(|timeout| !timeout.is_zero());
     service.health_patience = (service.healthcheck != Some(Vec::new())).then_some(total);
     Ok(())
 }

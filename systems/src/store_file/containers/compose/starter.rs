@@ -3,6 +3,8 @@
 use std::path::{Component, Path, PathBuf};
 
 use super::{Project, Service};
+use crate::store_file::containers::services::ServiceSelection;
+use crate::store_file::containers::targets::Targets;
 
 #[derive(Clone, Copy, Debug)]
 enum Protocol {
@@ -76,7 +78,8 @@ fn relative(path: &Path, base: &Path) -> PathBuf {
 }
 
 pub(super) fn render(project: &Project, path: &str) -> String {
-    let groups = project.default_clients();
+    let Targets { clients: groups, faults, .. } =
+        ServiceSelection::default().targets(project, None);
     let clients = Vec::from_iter(project.services.iter().filter(|it| groups.contains(&it.group)));
     let names = |is_setup| {
         let services = project.services.iter().filter(|it| it.is_setup == is_setup);
@@ -117,9 +120,9 @@ port = {port}
 {fields}
 # These are the defaults. The services that keep running are: {servers}.
 [services]
-# The services that clients talk to, and those that random faults hit.
+# The services that clients talk to, and those that random faults hit. A service that you list must open its port.
 # clients = {groups:?}
-# faults = {groups:?}
+# faults = {faults:?}
 # The services that run once and exit.
 # setup = {setup:?}
 # The Compose profiles to enable.

@@ -1,6 +1,7 @@
 use std::fs;
 
 use super::*;
+use crate::store_file::containers::services::ServiceSelection;
 
 /// Reads the first of `files` in a directory named `demo`. In the result's `Debug` text and in
 /// errors, [`relative`] removes that directory's path.
@@ -93,7 +94,7 @@ fn each_key_has_its_meaning() {
         ("volumes: ['$PWD/y:/a']", r#"Bind("y")"#),
         (
             "volumes: ['v:/a', /a]",
-            r#"mounts: [Mount { source: Anonymous, target: "/a", is_read_only: false }]"#,
+            r#"mounts: [Mount { source: Anonymous, target: "/a", is_read_only: false, starts_empty: false }]"#,
         ),
         (
             "volumes: [{type: bind, source: y, target: /a, read_only: true}]",
@@ -104,6 +105,11 @@ fn each_key_has_its_meaning() {
             r#"Volume("b.anonymous.0"), target: "/shared", is_read_only: true"#,
         ),
         ("tmpfs: /a:size=1m", r#"Tmpfs, target: "/a""#),
+        ("tmpfs: /a:mode=700", "no effect here: tmpfs options"),
+        ("volumes: ['v:/a:nocopy']", "starts_empty: true"),
+        ("volumes: [{type: volume, target: /a, volume: {nocopy: true}}]", "starts_empty: true"),
+        ("stop_signal: SIGINT", r#"stop_signal: Some("SIGINT")"#),
+        ("healthcheck: {timeout: 45s}", "health_timeout: Some(45s)"),
         ("configs: [file]", r#"Bind("f"), target: "/file", is_read_only: true"#),
         ("configs: [{source: text, target: /t}]", r#"Content("x"), target: "/t""#),
         ("secrets: [key]", r#"Content("x"), target: "/run/secrets/key""#),
@@ -270,7 +276,7 @@ services:
         r#"place: "c.yaml, line 6""#,
         r#"entrypoint: None, command: Some(["new"]), environment: [("A", "1"), ("B", "3")]"#,
         r#"Some("/two"), user: Some("one"), hostname: Some("own")"#,
-        r#"Bind("sub/a"), target: "/a", is_read_only: false }, Mount { source: Bind("new")"#,
+        r#"Bind("sub/a"), target: "/a", is_read_only: false, starts_empty: false }, Mount { source: Bind("new")"#,
         "ports: [2]",
         r#"image: "innerx""#,
         r#"user: Some("over")"#,
@@ -280,6 +286,98 @@ services:
     ] {
         assert_has(&project, expected);
     }
+}
+
+#[test]
+fn a_list_of_dependencies_overrides_inherited_conditions() {
+    let project = project(
+        "a: {extends: base, depends_on: [x]}, x: {image: i}, y: {image: i},
+        base: {image: i, depends_on: {x: &up {condition: service_healthy}, y: *up}}",
+    );
+    let expected = [("x".to_owned(), Condition::Started), ("y".to_owned(), Condition::Healthy)];
+    assert_eq!(project.services[0].depends_on, expected);
+}
+
+#[test]
+fn a_setting_must_be_a_variable_that_the_project_uses() {
+    let text = "# $COMMENT
+x-list: &list [LISTED, GIVEN=1]
+services:
+  a: {image: '${SET:-${NESTED}}', user: $PLAIN$$ESCAPED, env_file: e, environment: {MAPPED: , FIXED: 1}}
+  b: {profiles: [p], build: {args: [ARGUMENT]}, environment: *list}
+secrets: {s: {environment: SOURCE}}";
+    let files = [("c.yaml", text), ("e", "BARE\nDEFINED=$INNER\n# $REMARK"), (".env", "UNUSED=1")];
+    let project = read_files(&files, &[]).0.unwrap();
+    let check = |name: &str| project.check_settings([name.to_owned()].iter());
+    for name in
+        "SET NESTED PLAIN MAPPED ARGUMENT LISTED SOURCE BARE INNER COMPOSE_PROFILES".split(' ')
+    {
+        assert_eq!(check(name), Ok(()));
+    }
+    for name in "COMMENT ESCAPED FIXED GIVEN DEFINED REMARK UNUSED plain".split(' ') {
+        let error = check(name).unwrap_err();
+        assert_has(&error, &format!("unknown setting {name:?}"));
+        assert!(error.ends_with("ARGUMENT, LISTED, MAPPED, NESTED, PLAIN, SET, SOURCE"), "{error}");
+    }
+}
+
+#[test]
+fn overlapping_mounts_get_the_same_source() {
+    for (first, second, expected) in [
+        ("'./s:/s'", "'./s/x/y:/t'", "s:/s s/x/y:/s/x/y"),
+        ("'./s:/s:ro'", "'./s/file:/t'", "s:/s s/file:/s/file"),
+        ("'./s:/s'", "'./s/x:/t:ro'", "s:/s s/x:/s/x"),
+        ("'./s:/s:ro'", "'./s/x:/t:ro'", "s:/s"),
+        ("'./s:/s', /s/x", "'./s/x/y:/t'", "s:/s Anonymous:/s/x"),
+        ("'.:/app'", "'./s:/t:ro'", ":/app s:/app/s"),
+        ("'.:/app'", "'./s/file:/t'", ":/app"),
+        ("'.:/app'", "'./data:/t'", ":/app noted"),
+        ("'.:/app', './data:/t'", "", ":/app data:/t data:/app/data"),
+        ("'memory:/m'", "'memory:/t'", "Volume(\"memory\"):/m"),
+        ("'memory:/m'", "", "Tmpfs:/m"),
+    ] {
+        let text = format!(
+            "services: {{a: {{image: i, volumes: [{first}]}}, b: {{image: i, volumes: [{second}]}}}}\n\
+             volumes: {{memory: {{driver_opts: {{type: tmpfs}}}}}}"
+        );
+        let (project, directory) = read_files(&[("c.yaml", &text), ("s/file", "")], &[]);
+        let project = project.unwrap();
+        let describe = |mount: &Mount| {
+            let source = match &mount.source {
+                MountSource::Bind(path) => {
+                    path.strip_prefix(&directory).unwrap().display().to_string()
+                }
+                other => format!("{other:?}"),
+            };
+            format!("{source}:{}", mount.target.display())
+        };
+        let mut found = Vec::from_iter(project.services[0].mounts.iter().map(describe));
+        found.extend(project.notes.iter().map(|_| "noted".to_owned()));
+        assert_eq!(found.join(" "), expected, "{first} and {second}");
+    }
+}
+
+/// A reader that compares all pairs of items needs minutes for these files.
+#[test]
+#[ignore = "slow tier"]
+fn the_longest_lists_are_read() {
+    let list = |count: usize, prefix: &str| {
+        Vec::from_iter((0..count).map(|number| format!("{prefix}{number:x}"))).join(",")
+    };
+    let (old, new) = (list(32_500, "OLD_"), list(32_500, "NEW_"));
+    let variables = project(&format!(
+        "a: {{extends: b, environment: [{new}, C=1]}}, b: {{image: i, environment: [{old}, C=0]}}"
+    ));
+    assert_eq!(variables.services[0].environment, [("C".to_owned(), "1".to_owned())]);
+    let mounts = list(60_000, "/");
+    let mounts = project(&format!(
+        "a: {{image: i, volumes_from: [b]}}, b: {{image: i, volumes: [{mounts}, /0]}}"
+    ));
+    assert_eq!(mounts.services[0].mounts.len(), 60_000);
+    let links = [list(30_000, "'a:x"), list(30_000, "'b:y")].join(",").replace(',', "',");
+    let linked =
+        project(&format!("a: {{image: i}}, b: {{image: i}}, c: {{image: i, links: [{links}']}}"));
+    assert_eq!(linked.services[0].aliases.len(), 30_001);
 }
 
 #[test]
@@ -358,7 +456,8 @@ fn setup_services_are_recognised_and_are_not_clients() {
         let project = project(&format!("{servers}, {other}"));
         let found = project.services.iter().filter(|it| it.is_setup).map(|it| it.name.as_str());
         assert_eq!(String::from_iter(found), setup, "{other}");
-        assert_eq!(project.default_clients().join(" "), clients, "{other}");
+        let targets = ServiceSelection::default().targets(&project, None);
+        assert_eq!(targets.clients.join(" "), clients, "{other}");
     }
 }
 

@@ -36,6 +36,8 @@ pub(crate) struct Image {
     pub(crate) digest: String,
     /// The image's environment variables, as `NAME=value`.
     pub(crate) environment: Vec<String>,
+    /// The value of `HOME`, if the image sets it. Otherwise `environment` has that of `user`.
+    pub(crate) home: Option<String>,
     pub(crate) entrypoint: Vec<String>,
     pub(crate) command: Vec<String>,
     pub(crate) working_directory: Option<PathBuf>,
@@ -44,6 +46,9 @@ pub(crate) struct Image {
     pub(crate) volumes: Vec<PathBuf>,
     /// The program and arguments of the health check. Empty if there is none.
     pub(crate) healthcheck: Vec<String>,
+    pub(crate) health_timeout: Option<Duration>,
+    /// The name or number of the signal that stops the container.
+    pub(crate) stop_signal: Option<String>,
     /// The absolute path, user and group of each file or directory that `root:root` does not own
     /// in the image, parents first. Below `root`, the current user owns everything.
     pub(crate) owners: Arc<[(PathBuf, u32, u32)]>,
@@ -124,16 +129,23 @@ fn load(cache: &Path, id: &str) -> Result<Image, String> {
         }
         _ => Vec::new(),
     };
+    // Docker treats zero as unset.
+    let timeout_ns = config["Healthcheck"]["Timeout"].as_u64().filter(|timeout| *timeout > 0);
+    let variables = strings(&config["Env"]);
+    let home = variables.iter().rev().find_map(|variable| variable.strip_prefix("HOME="));
     Ok(Image {
         root: Some(entry.join("rootfs")).filter(|it| it.is_dir()).ok_or_else(damaged)?,
         digest: format!("sha256:{id}"),
         environment: strings(&runtime["process"]["env"]),
+        home: home.map(str::to_owned),
         entrypoint: strings(&config["Entrypoint"]),
         command: strings(&config["Cmd"]),
         working_directory: text("WorkingDir").map(|it| Path::new("/").join(it)),
         user: text("User").map(str::to_owned),
         volumes: keys("Volumes").map(|it| Path::new("/").join(it).components().collect()).collect(),
         healthcheck,
+        health_timeout: timeout_ns.map(Duration::from_nanos),
+        stop_signal: text("StopSignal").map(str::to_owned),
         owners: unpack::read_owners(&entry).ok_or_else(damaged)?,
     })
 }

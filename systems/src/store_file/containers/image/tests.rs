@@ -97,7 +97,8 @@ fn config(command: &str) -> Json {
     json!({ "os": "linux", "architecture": unpack::architecture(), "config": {
         "Env": ["PATH=/bin", "a.b=c d"], "Entrypoint": ["entry", "-x"], "Cmd": [command],
         "WorkingDir": "/data", "User": "999:5", "Volumes": { "/data/": {} },
-        "Healthcheck": { "Test": ["CMD-SHELL", "test -e up"] },
+        "Healthcheck": { "Test": ["CMD-SHELL", "test -e up"], "Timeout": 40_000_000_000_u64 },
+        "StopSignal": "SIGINT",
     }})
 }
 
@@ -129,6 +130,8 @@ fn every_form_and_compression_gives_the_same_image() {
             assert_eq!(image.user.as_deref(), Some("999:5"));
             assert_eq!(image.volumes, [Path::new("/data")]);
             assert_eq!(image.healthcheck, ["/bin/sh", "-c", "test -e up"]);
+            assert_eq!(image.health_timeout, Some(Duration::from_secs(40)));
+            assert_eq!((image.stop_signal.as_deref(), image.home), (Some("SIGINT"), None));
             let owners = [
                 ("/data", 999, 70_000),
                 ("/data/locked", 999, 70_000),

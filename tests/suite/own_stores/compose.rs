@@ -1,0 +1,126 @@
+//! Tests of how the services of a Compose file are chosen, set up and stopped.
+
+use std::fs;
+use std::process::Command;
+
+use crate::support::{CommandOutput, TestDir, lacks_network_namespaces};
+
+/// Builds the OCI layout `image`, with a shell and a few tools of this machine.
+const BUILD_IMAGE: &str = r#"
+mkdir -p root/bin root/etc root/seed root/tmp
+for tool in sh cat flock ls sleep; do
+  path=$(PATH=/usr/bin:/bin; command -v $tool); cp "$path" root/bin/
+  cp --parents -L $(ldd "$path" | grep -o '/[^ ]*') root/
+done
+printf 'root:x:0:0::/root:/bin/sh\napp:x:1000:1000::/home/app:/bin/sh\n' >root/etc/passwd
+echo builder >root/etc/hostname; : >root/seed/old
+tar -C root --owner=0 --group=0 -cf layer.tar .
+umoci init --layout image; umoci new --image image:1; umoci raw add-layer --image image:1 layer.tar
+umoci config --image image:1 --config.user app --config.stopsignal SIGUSR1 --config.env PATH=/bin
+"#;
+
+/// `wrapped` starts its server without `exec`. The other two report the signal that stops them.
+const COMPOSE: &str = r#"
+x-common: &common {image: ./image, user: root, healthcheck: {test: [CMD, cat, /tmp/up]}}
+services:
+  wrapped:
+    <<: *common
+    volumes: [/data, ./shared:/shared, ./file:/file, memory:/memory]
+    command:
+      - sh
+      - -c
+      - |
+        echo nested >/shared/out/x; echo single >/file; echo volume >/memory/x
+        flock -n /data/lock sh -c 'echo locked; : >/tmp/up; exec sleep 1000'; echo ended
+  probe:
+    <<: *common
+    hostname: own
+    volumes: [./shared/out:/out, ./file:/other, memory:/memory, "empty:/seed:nocopy"]
+    depends_on: {wrapped: {condition: service_healthy}}
+    command:
+      - sh
+      - -c
+      - |
+        echo $$HOME $$(cat /etc/hostname /out/x /other /memory/x) "[$$(ls /seed)]"
+        trap 'echo USR1; exit' USR1; : >/tmp/up; sleep 1000 & wait
+  other:
+    <<: *common
+    stop_signal: SIGQUIT
+    environment: {HOME: /given}
+    command: [sh, -c, "trap 'echo QUIT $$HOME; exit' QUIT; : >/tmp/up; sleep 1000 & wait"]
+volumes: {empty: , memory: {driver_opts: {type: tmpfs}}}
+"#;
+
+fn with_image() -> Option<TestDir> {
+    let dir = TestDir::new();
+    let shell = |script| dir.spawn(Command::new("sh").args(["-ec", script])).finish();
+    if shell("skopeo -v; umoci -v").code() != Some(0) {
+        rashomon_prerequisite::missing("needs skopeo and umoci");
+        return None;
+    }
+    let built = shell(BUILD_IMAGE);
+    assert_eq!(built.code(), Some(0), "{}", built.full_output());
+    Some(dir)
+}
+
+/// Runs `rashomon` with its cache in `dir`. Returns `None` if it cannot create a sandbox.
+fn run(dir: &TestDir, words: &str, more: &[&str]) -> Option<CommandOutput> {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
+    command.args(words.split(' ')).args(more).env("XDG_CACHE_HOME", dir.path().join("cache"));
+    Some(dir.spawn(&mut command).finish()).filter(|run| !lacks_network_namespaces(run))
+}
+
+#[test]
+fn services_start_share_files_and_stop_as_in_docker() {
+    let Some(dir) = with_image() else { return };
+    dir.write("compose.yaml", COMPOSE);
+    dir.write("file", "original");
+    fs::create_dir_all(dir.path().join("shared/out")).unwrap();
+    let schedule = ["--schedule", "at 100ms stop everyone for 100ms"];
+    let Some(run) = run(&dir, "test --store compose.yaml --time-limit 3s", &schedule) else {
+        return;
+    };
+    // The services make no assertions, so there is no evidence for VALID.
+    assert_eq!(run.code(), Some(3), "{}", run.full_output());
+    let log =
+        |name| fs::read_to_string(dir.latest_run().join(format!("nodes/{name}/log"))).unwrap();
+    let (wrapped, probe, other) = (log("wrapped"), log("probe"), log("other"));
+    assert!(wrapped.starts_with("locked\nlocked\n"), "{wrapped}");
+    assert!(probe.starts_with("/root own nested single volume []\nUSR1\n"), "{probe}");
+    assert!(other.starts_with("QUIT /given\n"), "{other}");
+    assert_eq!(fs::read_to_string(dir.path().join("file")).unwrap(), "original");
+}
+
+#[test]
+fn every_command_prints_the_default_targets() {
+    let Some(dir) = with_image() else { return };
+    // The services exit at once, which ends each command.
+    dir.write(
+        "compose.yaml",
+        "services:
+  db: {image: ./image, user: root, expose: [7000], command: [sh, -c, 'exit ${CODE:-1}']}
+  worker: {image: ./image, user: root, volumes: [/data], command: [ls, /missing]}",
+    );
+    let requests = "read.request = 'GET /'\nwrite.request = 'PUT /'\nsettings.CODE = 1";
+    dir.write("store.toml", format!("compose = 'compose.yaml'\nport = 7000\n{requests}"));
+    for words in [
+        "campaign --store store.toml --seeds 1..1 --time-limit 1s --nemesis kill --out campaign",
+        "hunt --store store.toml --jobs 1 --time-budget 1s --out hunt",
+        "compare store.toml store.toml:CODE=2 --time-limit 1s",
+    ] {
+        let Some(run) = run(&dir, words, &[]) else { return };
+        let choice = "clients use db; random faults hit db, worker";
+        assert!(run.stderr.contains(choice), "{words}: {}", run.full_output());
+    }
+}
+
+#[test]
+fn an_unknown_setting_is_refused() {
+    let dir = TestDir::new();
+    dir.write("compose.yaml", "services: {db: {image: ./db.tar, command: '${MODE:-sync}'}}");
+    let run = dir.rashomon(&["test", "--store", "compose.yaml:port=1,MODE=a,MODEE=b"]);
+    assert_eq!(run.code(), Some(2), "{}", run.full_output());
+    for words in ["unknown setting \"MODEE\"", "known: port, guarantees, MODE"] {
+        assert!(run.stderr.contains(words), "{}", run.full_output());
+    }
+}
