@@ -21,9 +21,9 @@ const DISK_ERROR_PATTERN: &str = "(?i-u)input/output error|no space left|disk qu
     \\b(i/o|disk) error|disk (is )?full|short write|sync failed";
 
 /// Matches a report of a failed allocation. Some runtimes crash while they handle one.
-const OUT_OF_MEMORY_PATTERN: &str = "(?i-u)out ?of ?memory|cannot allocate|failed to allocate|\
+const OUT_OF_MEMORY_PATTERN: &str = "(?i-u)out ?of ?memory|can(no|')t allocate|failed to allocate|\
     allocation .*failed|insufficient memory|bad_alloc|MemoryError|ENOMEM|pthread_create failed|\
-    (start new|create new OS|spawn) thread";
+    (can't|failed to) (start new|create new OS|spawn) thread|failed to map segment";
 
 /// Matches the usual words for a file that cannot be decoded.
 const DAMAGE_PATTERN: &str = "(?i-u)corrupt|damaged|checksum|\\bcrc|truncated|malformed|\
@@ -121,6 +121,21 @@ fn constant_words(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_thread_or_an_allocation_that_failed_shows_a_lack_of_memory() {
+        for (line, expected) in [
+            ("RuntimeError: can't start new thread", true),
+            ("RuntimeError: can't allocate lock", true),
+            ("runtime: failed to create new OS thread", true),
+            ("failed to spawn thread: Os { code: 11 }", true),
+            ("libz.so.1: failed to map segment from shared object", true),
+            ("INFO spawn thread 3", false),
+            ("INFO start new thread for a client", false),
+        ] {
+            assert_eq!(reports_lack_of_memory(line.as_bytes()), expected, "{line}");
+        }
+    }
 
     #[test]
     fn a_suggested_pattern_leaves_out_what_differs_between_runs() {

@@ -302,8 +302,9 @@ struct EtcdGateway {
 
 impl Database for EtcdGateway {
     fn monitoring_rules(&self) -> Rules {
-        // etcd logs the error that stops it at a fatal level, as JSON since version 3.5.
-        let stop = r#""level":"(fatal|panic)".*"error":| C \| "#;
+        // etcd logs the error that stops it at a fatal level, as JSON since version 3.5. A broken
+        // invariant has the same level, but names no error.
+        let stop = r#""level":"(fatal|panic)".*"error":| C \| .*(error|failed|cannot)"#;
         Rules::with_patterns(GO_PANIC_PATTERNS).with_deliberate_stops(stop)
     }
 
