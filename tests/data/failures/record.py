@@ -24,16 +24,17 @@ from pathlib import Path
 # The command that builds each source, and the command that runs it.
 COMMANDS = {
     "fail.go": (["go", "build", "-trimpath", "-o", "fail", "fail.go"], ["./fail"]),
-    "fail.rs": (["rustc", "--edition", "2021", "fail.rs"], ["./fail"]),
+    "fail.rs": ([os.environ.get("RUSTC", "rustc"), "--edition", "2021", "fail.rs"], ["./fail"]),
     "fail.py": ([], [sys.executable, "-I", "-S", "fail.py"]),
-    # With its trap handler, `fetch` reserves more memory than a limited process may.
-    "fail.js": ([], ["node", "--disable-wasm-trap-handler", "fail.js"]),
+    "fail.js": ([], ["node", "fail.js"]),
     "Fail.java": (["javac", "-J-Xmx256m", "Fail.java"], ["java", "-Xmx64m", "-cp", ".", "Fail"]),
     "fail.c": (["cc", "-w", "-o", "fail", "fail.c"], ["./fail"]),
     "sanitized.cpp": (["c++", "-w", "-fsanitize=address", "-o", "fail", "sanitized.cpp"], ["./fail"]),
     "fail.escript": ([], ["escript", "fail.escript"]),
 }
 MISSING_TOOLCHAIN = 77
+# With its trap handler, `fetch` reserves more memory than a limited process may. Node.js 18 lacks this option.
+NO_TRAP_HANDLER = "--disable-wasm-trap-handler"
 
 
 def record(source, directory):
@@ -41,6 +42,8 @@ def record(source, directory):
     if not shutil.which((build or run)[0]):
         print(f"`{(build or run)[0]}` is not installed", file=sys.stderr)
         sys.exit(MISSING_TOOLCHAIN)
+    if run[0] == "node" and NO_TRAP_HANDLER in subprocess.check_output(["node", "--help"], text=True):
+        run = ["node", NO_TRAP_HANDLER, *run[1:]]
     text = Path(shutil.copy(Path(__file__).with_name(source), directory)).read_text()
     if build:
         subprocess.run(build, cwd=directory, check=True)

@@ -3,15 +3,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use rashomon_checker::verdict::FindingKind;
 
 use super::excuse_tests::{Watched, declared_in, store_file_rules};
 use super::*;
-
-/// The exit status of `record.py` if a compiler or an interpreter is not installed.
-const MISSING_TOOLCHAIN: i32 = 77;
 
 fn programs() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/data/failures")
@@ -60,6 +56,9 @@ fn each_recorded_failure_is_a_crash_or_waived_or_undecided() {
 #[cfg(target_os = "linux")]
 #[ignore = "slow tier"]
 fn the_installed_toolchains_fail_in_ways_that_are_recognised() {
+    /// The exit status of `record.py` if a compiler or an interpreter is not installed.
+    const MISSING_TOOLCHAIN: i32 = 77;
+
     let sources = "sanitized.cpp fail.c fail.go fail.rs fail.py fail.js Fail.java fail.escript";
     let temporary = tempfile::tempdir().unwrap();
     let directory = match std::env::var_os("UPDATE_EXPECTED") {
@@ -67,7 +66,9 @@ fn the_installed_toolchains_fail_in_ways_that_are_recognised() {
         None => temporary.path().to_owned(),
     };
     for source in sources.split(' ') {
-        let mut recorder = Command::new("python3");
+        let mut recorder = std::process::Command::new("python3");
+        // Under sudo, rustup's proxy for `rustc` finds no toolchain.
+        recorder.env("RUSTC", Path::new(env!("CARGO")).with_file_name("rustc"));
         recorder.arg(programs().join("record.py")).arg(&directory).arg(source);
         let output = recorder.output().expect("Python is installed");
         let errors = String::from_utf8_lossy(&output.stderr);
