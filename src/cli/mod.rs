@@ -44,6 +44,7 @@ use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use rashomon_harness::campaign::{Shard, ShardError};
 use rashomon_harness::format1;
+use rashomon_harness::system::redaction::redact;
 use rashomon_harness::version::{self, Versioned};
 use rashomon_report::terminal::{Detail, Look, one_line, printable};
 use serde::Serialize;
@@ -117,8 +118,7 @@ pub fn run() -> Exit {
     let arguments = match parse_arguments(std::env::args_os()) {
         Ok(arguments) => arguments,
         Err(error) => {
-            // Ignore a closed pipe while printing help.
-            let _ = error.print();
+            print_parse_error(&error);
             return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
         }
     };
@@ -268,9 +268,20 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
     Arguments::from_arg_matches(&command.try_get_matches_from(words)?)
 }
 
-/// Writes `text` to standard error, ignoring write errors.
+/// Prints help or a usage error. The error of a store file may quote a secret.
+fn print_parse_error(error: &clap::Error) {
+    let text = error.to_string();
+    if error.use_stderr() && redact(&text) != text {
+        write_stderr(&text);
+    } else {
+        // Ignore a closed pipe while printing help.
+        let _ = error.print();
+    }
+}
+
+/// Writes `text` to standard error without secrets, ignoring write errors.
 fn write_stderr(text: &str) {
-    let text = rashomon_harness::system::redaction::redact(text);
+    let text = redact(text);
     let _ = io::stderr().lock().write_all(text.as_bytes());
 }
 
@@ -290,9 +301,14 @@ fn print_summary(text: &str, exit: Exit) {
     print_text(if is_quiet() && is_verdict { &text[last_line..] } else { text });
 }
 
+/// Writes `text` to standard output, without secrets.
+fn print(text: &str) {
+    write_stdout(&redact(text));
+}
+
 /// Writes `text` to standard output. A closed pipe, as with `head`, is ignored. Any other error,
 /// such as a full disk, is reported once.
-fn print(text: &str) {
+fn write_stdout(text: &str) {
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error)
@@ -305,10 +321,11 @@ fn print(text: &str) {
     }
 }
 
-/// Prints `data` as one line of JSON.
+/// Prints `data` as one line of JSON. Its messages were filtered when they were made. Filtering the
+/// line would change the results of operations, and could break its syntax.
 fn print_json(data: &impl Serialize) {
     let text = serde_json::to_string(data).expect("results have string keys only");
-    print(&(text + "\n"));
+    write_stdout(&(text + "\n"));
 }
 
 /// Like [`print_json`], for the results of runs and checks. Adds Rashomon's version, and adds the

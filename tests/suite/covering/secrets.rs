@@ -141,6 +141,18 @@ fn a_run_saves_only_written_and_needed_files_and_can_be_repeated() {
 }
 
 #[test]
+fn an_error_in_a_compose_file_quotes_no_secret() {
+    let Some(programs) = Programs::shared() else { return };
+    let (dir, home) = (create_project(&programs), TestDir::new());
+    dir.write("compose.yaml", "services: {db: {image: db, expose: ['${DB_PASSWORD}']}}");
+    for store in ["compose.yaml", "store.toml"] {
+        let arguments = format!("test --store {store}");
+        let text = dir.spawn(&mut command(&programs, &home, &arguments)).finish().full_output();
+        assert!(text.contains("`{env:DB_PASSWORD}` is not") && !text.contains(MARK), "{text}");
+    }
+}
+
+#[test]
 fn a_resumed_campaign_hides_the_secrets_that_its_killed_run_left() {
     let Some(programs) = Programs::shared() else { return };
     let (dir, home) = (create_project(&programs), TestDir::new());

@@ -38,6 +38,7 @@ pub use saving::save;
 pub(crate) use saving::save_inputs;
 #[doc(hidden)]
 pub use saving::{MAX_FILES, entries, files_below, is_installed, read_copyable, save_and_warn};
+#[cfg(target_os = "linux")]
 pub(super) use secrets::looks_secret;
 pub(super) use workspace::WORKSPACES_DIR;
 

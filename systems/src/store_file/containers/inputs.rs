@@ -4,7 +4,6 @@
 //! in one. It is saved if a command, a variable or a saved script names it, or if it is a test command.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use rashomon_harness::run::inputs::{MAX_FILES, read_copyable};
@@ -96,10 +95,9 @@ impl File {
     /// `text` or a Compose file spells out.
     pub(crate) fn hide_compose_secrets(&self, text: &str) -> Result<(), String> {
         let Some(Project { files, secrets, .. }) = &self.project else { return Ok(()) };
-        let secret_files = BTreeSet::from_iter(&secrets.files);
-        secret_files.iter().for_each(|path| redaction::register_file(path));
-        let saved = files.iter().filter(|path| !secret_files.contains(path));
-        let public = String::from_iter(saved.flat_map(fs::read_to_string)) + text;
-        redaction::register_unless_public(&secrets.values, &public)
+        for path in BTreeSet::from_iter(&secrets.files) {
+            redaction::register_file(path);
+        }
+        secrets.register_values(files, text)
     }
 }

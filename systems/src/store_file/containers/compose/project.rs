@@ -28,9 +28,19 @@ pub(super) fn read(
 ) -> Result<Project, String> {
     let absolute = std::path::absolute(path);
     let path = normalize(&absolute.map_err(|error| format!("cannot read {path:?}: {error}"))?);
-    let reading = &mut Reading::default();
-    let model = Model::load(&path, environment, reading)?;
-    let mut groups = active_groups(&path, &model, profiles, reading)?;
+    let mut reading = Reading::default();
+    let project = read_absolute(&path, profiles, environment, &mut reading);
+    project.map_err(|message| reading.secrets.hide_in_error(&message, &reading.files))
+}
+
+fn read_absolute(
+    path: &Path,
+    profiles: &[String],
+    environment: &Variables,
+    reading: &mut Reading,
+) -> Result<Project, String> {
+    let model = Model::load(path, environment, reading)?;
+    let mut groups = active_groups(path, &model, profiles, reading)?;
     for index in 0..groups.len() {
         add_dependencies(&mut groups, index, &model, reading)?;
     }
@@ -42,10 +52,10 @@ pub(super) fn read(
         groups[index].service.is_setup = is_setup(&groups[index], &groups);
     }
     note_networks(&groups, &model, reading)?;
-    note_override(&path, reading);
+    note_override(path, reading);
     let mut services = expand_replicas(&groups, &model.name)?;
     sharing::resolve_tmpfs_volumes(&mut services, &reading.tmpfs_volumes);
-    sharing::share_nested_binds(&mut services, &path, reading)?;
+    sharing::share_nested_binds(&mut services, path, reading)?;
     let references = std::mem::take(&mut reading.references);
     reading.secrets.add_definitions(&model, &services);
     let (files, secrets) =

@@ -1,10 +1,11 @@
 //! Recognises the values and files of a project that are secret by their role.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
 use rashomon_harness::run::inputs::files_below;
-use rashomon_harness::system::redaction::Secret;
+use rashomon_harness::system::redaction::{self, Secret};
 
 use super::loader::Model;
 use super::yaml::Node;
@@ -69,6 +70,23 @@ impl Secrets {
                 let name = mount.target.file_name().unwrap_or_default().to_string_lossy();
                 self.add_secret_file(&name, path.clone());
             }
+        }
+    }
+
+    /// Registers the values, except those that `text` or a Compose file among the project's `files`
+    /// spells out.
+    pub(crate) fn register_values(&self, files: &[PathBuf], text: &str) -> Result<(), String> {
+        let secret_files = BTreeSet::from_iter(&self.files);
+        let saved = files.iter().filter(|path| !secret_files.contains(path));
+        let public = String::from_iter(saved.flat_map(fs::read_to_string)) + text;
+        redaction::register_unless_public(&self.values, &public)
+    }
+
+    /// Returns the error `message` without the secrets that were found in `files` before it.
+    pub(super) fn hide_in_error(&self, message: &str, files: &[PathBuf]) -> String {
+        match self.register_values(files, "") {
+            Ok(()) => redaction::redact(message),
+            Err(too_long) => too_long,
         }
     }
 
