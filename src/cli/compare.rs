@@ -205,6 +205,7 @@ fn resolve_arguments(
     }
     let (mut candidates, mut capabilities): (Vec<Candidate>, Vec<_>) = Default::default();
     for selected in &arguments.stores {
+        selected.check_settings(None)?;
         let name = selected.to_string();
         if candidates.iter().any(|known| known.profile.name == name) {
             return Err(format!("the store {name} is listed twice").into());

@@ -177,6 +177,7 @@ pub(super) fn parse_seed(text: &str) -> Result<u64, String> {
 
 pub(super) fn run(arguments: &TestArguments) -> Exit {
     let planned = arguments.store.selected().and_then(|store| {
+        store.check_settings(None)?;
         let request = arguments.request(&store)?;
         Ok((request.plan(&*store.0)?, request, store))
     });

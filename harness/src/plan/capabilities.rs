@@ -76,6 +76,8 @@ pub struct Capabilities {
     pub nodes: u16,
     /// The nodes that random faults may target: all that are not [spared](System::spared_nodes).
     pub(crate) exposed: Vec<Node>,
+    /// Those of `exposed` that are not [unreplicated](System::unreplicated_nodes).
+    pub(crate) replicas: Vec<Node>,
     /// The store as the user named it, for messages.
     name: String,
     hosting: Hosting,
@@ -98,8 +100,12 @@ impl Capabilities {
         if exposed.is_empty() {
             return Err(Unsuitable(format!("{} spares every node", as_given(&system.name()))));
         }
+        let unreplicated = system.unreplicated_nodes();
+        let replicas =
+            exposed.iter().copied().filter(|node| !unreplicated.contains(node)).collect();
         Ok(Capabilities {
             exposed,
+            replicas,
             name: as_given(&system.name()).to_owned(),
             hosting: system.hosting(),
             admin_actions: system.admin_actions(),
@@ -117,6 +123,7 @@ impl Capabilities {
             profile,
             nodes,
             exposed: Node::first(nodes).collect(),
+            replicas: Node::first(nodes).collect(),
             hosting: Hosting::Processes,
             machine: Machine {
                 has_volumes: rashomon_nemesis::is_real_root(),

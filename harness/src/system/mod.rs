@@ -160,6 +160,20 @@ pub trait System: Send + Sync {
         BTreeSet::new()
     }
 
+    /// Returns the nodes whose data the other nodes may lack, such as the services beside a store's
+    /// servers. Random faults do not damage their files.
+    #[doc(hidden)]
+    fn unreplicated_nodes(&self) -> BTreeSet<Node> {
+        BTreeSet::new()
+    }
+
+    /// Returns the error for a setting that has no effect, if there is one. A new command is refused
+    /// with it, but stored plans still open.
+    #[doc(hidden)]
+    fn unused_setting(&self) -> Option<String> {
+        None
+    }
+
     /// Returns sentences on how the user's description of the system was understood, such as which
     /// services get faults. A command that starts many runs prints them once.
     #[doc(hidden)]

@@ -69,6 +69,7 @@ pub(super) fn expand_jobs(
     let default_store = if arguments.commands.has_commands() { NO_NODES } else { "raft" };
     let stores = or_default(&arguments.store, default_store);
     for (store, bug) in pair_stores_with_bugs(&stores, &arguments.bug, &mut notes)? {
+        store.check_settings(arguments.out.as_deref())?;
         for workload in &workloads(&store)? {
             for faults in &faults {
                 match build_job(arguments, &store, bug.as_deref(), workload, *faults) {

@@ -146,6 +146,7 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
 /// can choose from.
 fn search_space(arguments: &HuntArguments) -> Result<(SelectedStore, Stores, Space), Failure> {
     let store = arguments.store.selected()?;
+    store.check_settings(arguments.out.as_deref())?;
     store.check_bug(arguments.bug.as_deref())?;
     if arguments.sim && rashomon_systems::builtin::parse_store(&store.0.name()).is_err() {
         let name = plan::as_given(&store.0.name()).to_owned();

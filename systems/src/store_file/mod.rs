@@ -55,6 +55,8 @@ pub(crate) struct StoreFileDefinition {
     name: String,
     /// Whether the name stands for a store file that does not exist.
     is_implied: bool,
+    /// The error for a setting that the Compose file does not use.
+    unused_setting: Option<String>,
     file: Arc<File>,
     /// The file's directory, which is the working directory of its commands.
     directory: Arc<Path>,
@@ -133,7 +135,7 @@ impl StoreFileDefinition {
         let original = inputs::original_directory(&absolute_path);
         let directory = original.as_deref().or(absolute_path.parent()).unwrap_or(&absolute_path);
         let implied = implied_store_file(path, &settings);
-        let (file, mut workloads) = match &implied {
+        let (mut file, mut workloads) = match &implied {
             Some(text) => {
                 File::of_text((Path::new(path), text), directory, &[]).map_err(|error| {
                     let has_name = error.message.contains(path);
@@ -142,8 +144,12 @@ impl StoreFileDefinition {
             }
             None => File::read(Path::new(path), directory, &settings)?,
         };
-        if let (Some(_), Some(project)) = (&implied, &file.project) {
-            project.check_settings(file.settings.keys()).map_err(|why| format!("{path}: {why}"))?;
+        let mut unused_setting = None;
+        if let (Some(_), Some(project)) = (&implied, &mut file.project)
+            && let Err(why) = project.check_settings(file.settings.keys())
+        {
+            unused_setting = Some(format!("{path}: {why}"));
+            project.notes.push(why);
         }
         // Leaking is fine: there are few systems, and each lives until the process exits.
         let functions = file.functions().into_iter().map(|f| &*f.to_owned().leak());
@@ -161,6 +167,7 @@ impl StoreFileDefinition {
         Ok(StoreFileDefinition {
             name,
             is_implied: implied.is_some(),
+            unused_setting,
             file: file.into(),
             directory: directory.into(),
             functions,
@@ -272,6 +279,15 @@ impl System for StoreFileDefinition {
 
     fn spared_nodes(&self) -> std::collections::BTreeSet<Node> {
         self.file.spared_nodes()
+    }
+
+    fn unreplicated_nodes(&self) -> std::collections::BTreeSet<Node> {
+        let others = self.file.numbered_services().filter(|(_, service)| !service.is_server);
+        others.map(|(node, _)| node).collect()
+    }
+
+    fn unused_setting(&self) -> Option<String> {
+        self.unused_setting.clone()
     }
 
     fn setup_notes(&self) -> Vec<String> {

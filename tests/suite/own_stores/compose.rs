@@ -118,9 +118,12 @@ fn every_command_prints_the_default_targets() {
 fn an_unknown_setting_is_refused() {
     let dir = TestDir::new();
     dir.write("compose.yaml", "services: {db: {image: ./db.tar, command: '${MODE:-sync}'}}");
-    let run = dir.rashomon(&["test", "--store", "compose.yaml:port=1,MODE=a,MODEE=b"]);
-    assert_eq!(run.code(), Some(2), "{}", run.full_output());
-    for words in ["unknown setting \"MODEE\"", "known: port, guarantees, MODE"] {
-        assert!(run.stderr.contains(words), "{}", run.full_output());
+    let store = "compose.yaml:port=1,MODE=a,MODEE=b";
+    for command in ["test --store", "hunt --store", "campaign --store", "compare raft"] {
+        let run = dir.rashomon(&Vec::from_iter(command.split(' ').chain([store])));
+        assert_eq!(run.code(), Some(2), "{}", run.full_output());
+        for words in ["unknown setting \"MODEE\"", "known: port, guarantees, MODE"] {
+            assert!(run.stderr.contains(words), "{}", run.full_output());
+        }
     }
 }

@@ -21,6 +21,8 @@ pub(in crate::search::hunt) const UPGRADE: &str = "upgrade";
 /// The admin action that transfers leadership to the node it runs on. A store may call it unsuited
 /// to running in the background, but a walk can use it.
 const TRANSFER_LEADER: &str = "transfer-leader";
+/// The fewest replicas of which a majority keeps the data when the files of one are damaged.
+const MIN_REPLICAS: usize = 3;
 
 #[derive(Clone, Debug)]
 pub(in crate::search::hunt) struct StoreConfig {
@@ -28,6 +30,8 @@ pub(in crate::search::hunt) struct StoreConfig {
     pub(in crate::search::hunt) nodes: u16,
     /// The nodes that are not spared.
     exposed: Vec<Node>,
+    /// Those of `exposed` that hold the same data.
+    replicas: Vec<Node>,
     pub(in crate::search::hunt) weight: u32,
     pub(in crate::search::hunt) profile: Profile,
     /// One step for each fault, admin action and custom fault, with placeholders for its nodes and
@@ -110,7 +114,7 @@ fn is_worth_injecting(fault: &Fault, capabilities: &Capabilities) -> bool {
             is_durable && (can_crash_at_points || has(FaultKind::Disk))
         }
         // Only if a majority keeps the data.
-        Fault::File(..) => can_crash_at_points && nodes >= 3,
+        Fault::File(..) => can_crash_at_points && capabilities.replicas.len() >= MIN_REPLICAS,
         Fault::Transfer(_) => profile.hands_over && nodes > 1,
         _ if fault.is_reconfiguration() => profile.changes_members && nodes >= 3,
         Fault::Link(..) if capabilities.nodes == 1 => false,
@@ -152,6 +156,7 @@ impl StoreConfig {
             store: system.name(),
             nodes,
             exposed: capabilities.exposed,
+            replicas: capabilities.replicas,
             weight,
             profile: capabilities.profile,
             steps,
@@ -182,6 +187,7 @@ impl StoreConfig {
             nodes,
             steps: fault_steps(&capabilities),
             exposed: capabilities.exposed,
+            replicas: capabilities.replicas,
             weight: 1,
             profile: capabilities.profile,
             restrictions: Vec::new(),
@@ -206,6 +212,15 @@ impl StoreConfig {
     /// Returns a random node that faults may target.
     pub(in crate::search::hunt) fn random_node(&self, rng: &mut ChaCha8Rng) -> Node {
         self.exposed[usize::from(rng.random_range(1..=self.exposed_count()) - 1)]
+    }
+
+    /// Returns a random node for disk faults. It is a replica whenever files may be damaged.
+    pub(in crate::search::hunt) fn random_node_to_damage(&self, rng: &mut ChaCha8Rng) -> Node {
+        if self.replicas.len() < MIN_REPLICAS {
+            return self.random_node(rng);
+        }
+        let count = self.replicas.len() as u16;
+        self.replicas[usize::from(rng.random_range(1..=count) - 1)]
     }
 
     /// Returns the configuration of `system`, which is the same store with more settings. They may

@@ -387,6 +387,18 @@ fn a_crash_point_that_needs_a_setting_is_aimed_at_only_with_that_setting() {
 }
 
 #[test]
+fn files_are_damaged_only_on_one_of_three_or_more_replicas() {
+    for (nodes, has_damage) in [(3, false), (4, cfg!(target_arch = "x86_64"))] {
+        let space = Space::of_size(&[&*find("store:tiers").unwrap()], Some(nodes)).unwrap();
+        let log = run_fake_hunt_in(&space, 200, |_| false).1;
+        let mut lines = Vec::from_iter(trials(&log).flat_map(|trial| trial.timeline.lines()));
+        lines.retain(|line| line.contains("flip n") || line.contains("truncate n"));
+        assert_eq!(!lines.is_empty(), has_damage, "{nodes} nodes");
+        assert!(lines.iter().all(|line| !line.contains(" n1")), "{lines:?}");
+    }
+}
+
+#[test]
 fn no_trial_names_a_spared_node() {
     let space = Space::of_size(&[&*find("store:spare").unwrap()], Some(4)).unwrap();
     let log = run_fake_hunt_in(&space, 200, |_| false).1;

@@ -66,6 +66,10 @@ impl System for FakeStore {
         BTreeSet::from_iter(self.settings.contains("spare").then_some(Node(2)))
     }
 
+    fn unreplicated_nodes(&self) -> BTreeSet<Node> {
+        BTreeSet::from_iter(self.settings.contains("tiers").then_some(Node(1)))
+    }
+
     fn admin_actions(&self) -> Vec<String> {
         let flush = self.settings.contains("mode=lazy").then_some("flush");
         let all = ["compact", "defrag", "rescale", "upgrade"].into_iter().chain(flush);

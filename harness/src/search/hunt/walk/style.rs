@@ -149,7 +149,7 @@ impl Style {
             aiming: rng.random_range(0.2..0.9),
             longest_wait: log_uniform(election / 10..=2 * election, rng),
             most_writes: log_uniform(2..=u64::from(rate) / 2 + 2, rng),
-            damaged_node: target.random_node(rng),
+            damaged_node: target.random_node_to_damage(rng),
         }
     }
 }
