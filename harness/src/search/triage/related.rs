@@ -125,8 +125,9 @@ impl<'a> Traits<'a> {
     /// Returns whether `other` looks like those runs of this finding's bug in which the first
     /// invariant happened to hold.
     fn has_rare_form(&self, other: &Traits<'_>) -> bool {
-        // Most bugs lead to the same few invariants in the end. One that comes first in several
-        // runs is therefore a bug of its own, unless it directly follows this finding's invariant.
+        // Most bugs eventually violate the same few invariants, so sharing one is weak evidence.
+        // An invariant that several runs violate first indicates a separate bug, unless this
+        // finding's runs violate it directly after their first invariant.
         let has_repeated_invariant = other.runs > 1 && !other.further_symptoms.is_empty();
         let linking_runs = if has_repeated_invariant {
             let second = self.second_invariants.iter();
