@@ -1,15 +1,22 @@
-"""Reads a list such as bugs.toml: the releases, the bugs, and the rules that recognise them."""
+"""Reads a list such as bugs.toml: the releases, the bugs, and the rules that recognise and confirm them."""
 
 import re
 import tomllib
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 # The time allowed for finding a bug, in seconds, unless the list has a `limit`.
 LIMIT, CRASH_POINT_LIMIT = 600, 1800
 TOP_LEVEL_FIELDS = ("limit", "releases", "configs", "symptom_groups", "bugs")
+# What a run can show about etcd's revisions; see evidence.py.
+REVISIONS = ("higher", "lower", "reused", "repeated")
+# The names of activities in a hunt's summary.
+ACTIVITY = re.compile(
+    r"writes|first start|recovery|graceful stop|catch-up|leader change|membership change|rare log lines"
+    r"|(admin|catch-up after|command|rare calls on) \S+"
+)
 
 
 class CatalogueError(Exception):
@@ -45,7 +52,7 @@ class Target:
 class Rule:
     """Conditions on an observation. All must hold; an empty one always does."""
 
-    symptoms: Sequence[str]
+    symptoms: Sequence[str] = ()
     why: str = ""
     settings: str = ""
     workloads: Sequence[str] = ()
@@ -56,16 +63,31 @@ class Rule:
 
 
 @dataclass(frozen=True)
+class Confirmation(Rule):
+    """Conditions that confirm the cause of a candidate. benches/README.md explains them."""
+
+    minimised: bool = False
+    point: str = ""
+    source: str = ""
+    log: str = ""
+    not_logged: str = ""
+    faults: str = ""
+    revisions: str = ""
+    control: bool = False
+
+
+@dataclass(frozen=True)
 class Bug:
     id: str
     source: str
     summary: str
     target: Target
     control: Target | None
-    rules: Sequence[Rule]
+    rules: Sequence[Rule]  # Any one makes an observation a candidate.
+    confirm: Sequence[Confirmation]  # Any one confirms a candidate.
     limit: int  # The time allowed for finding it, in seconds.
     crash_point: bool = False
-    added_later: bool = False  # Counted apart, so that the headline figure stays comparable.
+    activity: str = ""  # The activity whose drills can trigger it; `a|b` means either.
 
 
 @dataclass(frozen=True)
@@ -102,12 +124,16 @@ def _release(fields: dict[str, Any]) -> Release:
     return release
 
 
-def _rule(fields: dict[str, Any], groups: dict[str, list[str]]) -> Rule:
-    symptoms = [name for symptom in fields["symptoms"] for name in groups.get(symptom, [symptom])]
-    rule = replace(Rule(**fields), symptoms=symptoms)
-    re.compile(rule.why)
-    re.compile(rule.settings)
-    return rule
+def _conditions(fields: dict[str, Any], groups: dict[str, list[str]]) -> dict[str, Any]:
+    """Checks the fields of a rule or a confirmation, and expands the groups among its symptoms."""
+    if not any(fields.values()):
+        raise ValueError("give every rule and confirmation a condition")
+    for name in ("why", "settings", "point", "source", "log", "not_logged", "faults"):
+        re.compile(fields.get(name, ""))
+    if fields.get("revisions", REVISIONS[0]) not in REVISIONS:
+        raise ValueError(f"revisions must be one of {', '.join(REVISIONS)}")
+    symptoms = [name for symptom in fields.get("symptoms", []) for name in groups.get(symptom, [symptom])]
+    return fields | {"symptoms": symptoms}
 
 
 def _bug(fields: dict[str, Any], data: dict[str, Any], limit: int | None) -> Bug:
@@ -119,9 +145,16 @@ def _bug(fields: dict[str, Any], data: dict[str, Any], limit: int | None) -> Bug
             raise ValueError(f"add {it.release} to [releases]")
         if it.config and it.config not in data.get("configs", {}):
             raise ValueError(f"add {it.config} to [configs]")
-    rules = [_rule(rule, data.get("symptom_groups", {})) for rule in fields.pop("rules")]
+    groups = data.get("symptom_groups", {})
+    rules = [Rule(**_conditions(rule, groups)) for rule in fields.pop("rules")]
+    confirm = [Confirmation(**_conditions(wanted, groups)) for wanted in fields.pop("confirm")]
+    can_repeat = control is not None and bool(control.config) == bool(target.config)
+    if any(wanted.control for wanted in confirm) and not can_repeat:
+        raise ValueError("`control = true` needs a control that replaces the bug's release or its config")
+    if "activity" in fields and not all(map(ACTIVITY.fullmatch, fields["activity"].split("|"))):
+        raise ValueError(f"there is no activity {fields['activity']}; take a name from a hunt's summary")
     limit = limit or (CRASH_POINT_LIMIT if fields.get("crash_point") else LIMIT)
-    return Bug(target=target, control=control, rules=rules, limit=limit, **fields)
+    return Bug(target=target, control=control, rules=rules, confirm=confirm, limit=limit, **fields)
 
 
 def load(path: Path) -> Catalogue:

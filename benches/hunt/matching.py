@@ -25,8 +25,12 @@ CURRENT_VERBS = {
     "fill": "full-disk",
     "balk": "fsync-failure",
 }
-# The verbs of steps that inject no fault: directives, waits, and the ends of faults.
-HARMLESS_VERBS = {"seed", "list", "space", "wait", "end", "heal", "restart", "resume", "steady", "clear"}
+# The verbs of steps that inject no fault: directives and settings, waits and repeats, and the ends of faults.
+HARMLESS_VERBS = {
+    *("seed", "list", "space", "track", "allow"),
+    *("wait", "repeat", "end"),
+    *("heal", "restart", "resume", "steady", "clear"),
+}
 # Everything in a step before its action or crash point.
 TIMING = re.compile(r"(?:then |after \d+ operations |when leader changes |(?:at|every|from|until|after|\+) \S+ )*")
 
@@ -139,6 +143,11 @@ class Observation(Conditions):
     found_after: float | None  # In seconds.
     reproduced: int
     attempts: int
+    command: str
+    run: str | None  # Relative to the hunt's directory.
+    is_minimised: bool
+    point: str  # The crash point that minimising showed to be needed.
+    sources: str  # The documentation that admits a weakness.
 
     @classmethod
     def of(cls, item: dict[str, Any], is_finding: bool) -> "Observation":
@@ -164,11 +173,17 @@ class Observation(Conditions):
             found_after=item.get("found_after"),
             reproduced=item.get("reproduced", 0),
             attempts=item.get("attempts", 0),
+            command=item["command"],
+            run=item.get("run"),
+            is_minimised=item.get("is_minimised", False),
+            point=item.get("point") or "",
+            sources="\n".join(item.get("sources", [])),
         )
 
-    def satisfies(self, rule: Rule) -> bool:
+    def meets(self, rule: Rule) -> bool:
+        has_symptom = any(normalised(symptom) in map(normalised, rule.symptoms) for symptom in self.symptoms)
         return (
-            any(normalised(it) in map(normalised, rule.symptoms) for it in self.symptoms)
+            (has_symptom or not rule.symptoms)
             and (self.is_finding or not rule.only_findings)
             and bool(re.search(rule.why, self.why))
             and not self.lacks(rule)
@@ -176,11 +191,8 @@ class Observation(Conditions):
         )
 
     def matches(self, bug: Bug) -> bool:
-        return any(map(self.satisfies, bug.rules))
-
-    def credited_to(self, bugs: Iterable[Bug]) -> Bug | None:
-        """Returns the first of `bugs` that it matches. No other gets the credit."""
-        return next(filter(self.matches, bugs), None)
+        """Returns whether it is a candidate for `bug`."""
+        return any(map(self.meets, bug.rules))
 
 
 def observations(summary: dict[str, Any]) -> list[Observation]:

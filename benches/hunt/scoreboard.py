@@ -11,6 +11,7 @@ import json
 import math
 import os
 import platform
+import shlex
 import shutil
 import signal
 import subprocess
@@ -24,18 +25,21 @@ from typing import Any
 
 import table
 from catalogue import Catalogue, CatalogueError, Target, load, parse_time, targets
+from credit import Hunt, Result
 from install import InstallError, install
 from matching import searched
-from table import Result, Results
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 # The exit codes of a hunt that used its budget: valid, violation, unknown, and some runs could not be made.
 COMPLETE = (0, 1, 3, 4)
 # The exit codes of a hunt that a signal stopped. One that had found a violation may exit with 1.
-STOPPED = (1, 130, 143)
+INTERRUPTED = (130, 143)
+STOPPED = (1, *INTERRUPTED)
 # How often a hunt is asked for its findings, in seconds.
 POLL = 15
+
+Results = dict[Target, Result]
 
 
 def log(message: str) -> None:
@@ -76,7 +80,9 @@ def parser() -> argparse.ArgumentParser:
         "--out",
         metavar="DIR",
         type=absolute,
-        help="for the hunts (default: runs/scoreboard, or runs/LIST beside --bugs)",
+        action="append",
+        dest="outs",
+        help="for the hunts (default: runs/scoreboard, or runs/LIST beside --bugs); `table` takes several",
     )
     it.add_argument(
         "--page",
@@ -86,7 +92,7 @@ def parser() -> argparse.ArgumentParser:
     it.add_argument("--only", metavar="NAMES", action="append", help="bugs, stores or hunts, with commas")
     it.add_argument("--budget", metavar="TIME", type=seconds, help="for each hunt, instead of its bugs' time limit")
     it.add_argument("--total-time", metavar="TIME", type=seconds, help="interrupt the hunts after this time")
-    it.add_argument("--no-controls", action="store_true", help="do not hunt the fixed releases and settings")
+    it.add_argument("--no-controls", action="store_true", help="do not hunt the controls; still repeat findings")
     it.add_argument("--parallel", metavar="N", type=positive, default=1, help="hunts at once (default: 1)")
     it.add_argument("--jobs", metavar="N", type=positive, help="runs at once in a hunt (default: as the hunt chooses)")
     it.add_argument("--seed", metavar="N", type=int, default=1, help="of every hunt (default: 1)")
@@ -135,6 +141,21 @@ def read_results(catalogue: Catalogue, out: Path) -> Results:
         except (TypeError, ValueError) as error:
             raise ValueError(f"{file}: {error}; delete it to repeat the hunt") from error
     return results
+
+
+def as_hunt(catalogue: Catalogue, out: Path, target: Target, result: Result) -> Hunt:
+    bugs = [bug for bug in catalogue.bugs if bug.target == target]
+    return Hunt(target, bugs, result, out / target.name / "hunt")
+
+
+def read_hunts(catalogue: Catalogue, out: Path) -> list[Hunt]:
+    if not out.is_dir():
+        raise ValueError(f"there is no directory {out}; give the --out of an earlier run")
+    results = read_results(catalogue, out)
+    if len(used := binaries(results)) > 1:
+        raise ValueError(f"{out} mixes results of {', '.join(sorted(used))}; move each binary's hunts apart")
+    hunts = [as_hunt(catalogue, out, target, result) for target, result in results.items()]
+    return [replace(hunt, runs=searched(read_runs(out, hunt.target))) for hunt in hunts]
 
 
 def parse_summary(output: str) -> dict[str, Any] | None:
@@ -238,9 +259,11 @@ class Scoreboard:
             return False
         if not result.has_time_left or self.needs_whole_budget(target):
             return not result.has_time_left
-        bugs = [bug for bug in self.catalogue.bugs if bug.target == target]
-        scores = [table.score(bug, self.catalogue, {target: result}) for bug in bugs]
-        return all(it.found == "**weakness**" or it.rate[:1].isdecimal() for it in scores)
+        hunt = as_hunt(self.catalogue, self.options.out, target, result)
+        return all(
+            hunt.next_repeat(bug) or any(seen.attempts or not seen.is_finding for seen in hunt.credited(bug))
+            for bug in hunt.bugs
+        )
 
     def can_stop(self, target: Target, result: Result) -> bool:
         """Whether a running hunt is finished early."""
@@ -289,6 +312,29 @@ class Scoreboard:
             error = f"it ended early with exit code {run.returncode}; see {directory / 'hunt.log'}"
             self.report(target, replace(result, summary=None, failure="hunt failed", error=error))
 
+    def confirm(self, target: Target, result: Result) -> bool:
+        """Repeats a finished hunt's candidates on their controls. Returns False if --total-time ended first."""
+        hunt = as_hunt(self.catalogue, self.options.out, target, result)
+        for bug in hunt.bugs:
+            while bug.control and (seen := hunt.next_repeat(bug)):
+                if time.monotonic() >= self.deadline:
+                    return False
+                command = shlex.split(seen.command)
+                for affected, fixed in zip(self.prepare(target), self.prepare(bug.control), strict=True):
+                    if affected != fixed and not any(affected in word for word in command):
+                        raise ValueError(f"{target.name} was not hunted with {affected}; give that hunt's --cache")
+                    command = [word.replace(affected, fixed) for word in command]
+                run = subprocess.run([self.rashomon, *command[1:]], cwd=self.directory(target), capture_output=True)
+                if run.returncode < 0 or run.returncode in INTERRUPTED:
+                    return False
+                log(f"{bug.id}: a repeat on {bug.control.name} exited with {run.returncode}")
+                repeats = hunt.result.repeats
+                codes = {seen.command: [*hunt.exit_codes(seen, bug), run.returncode]}
+                repeats = {**repeats, bug.control.name: {**repeats.get(bug.control.name, {}), **codes}}
+                hunt = replace(hunt, result=replace(hunt.result, repeats=repeats))
+                self.save(target, hunt.result)
+        return True
+
     def plan(self, target: Target, earlier: Result | None, binary: str) -> Result:
         """Returns the description of a new hunt, or `earlier` if that hunt can be resumed with these options."""
         options, machine = self.options, f"{len(os.sched_getaffinity(0))} {platform.machine()} cores"
@@ -304,7 +350,7 @@ class Scoreboard:
         return earlier
 
     def run(self, wanted: list[Target]) -> int:
-        """Hunts the unfinished targets, and returns the exit code.
+        """Hunts the unfinished targets, confirms their candidates, and returns the exit code.
 
         All are installed first, so that hunts have the processors.
         """
@@ -336,10 +382,18 @@ class Scoreboard:
             finally:
                 # After Ctrl-C, which the running hunts get too, no further one starts.
                 self.interrupted.set()
+        unconfirmed = []
+        for target, result in read_results(self.catalogue, options.out).items():
+            try:
+                if target in wanted and self.is_finished(target, result) and not self.confirm(target, result):
+                    unconfirmed.append(target)
+            except InstallError as error:
+                is_installed = False
+                log(f"{target.name}: not confirmed, because a release is not installed: {error}")
         results = read_results(self.catalogue, options.out)
         if not is_installed or any(it in results and results[it].failure for it in wanted):
             return 1
-        if unfinished := [it for it in wanted if not self.is_finished(it, results.get(it))]:
+        if unfinished := [it for it in wanted if it in unconfirmed or not self.is_finished(it, results.get(it))]:
             log(f"unfinished hunts: {len(unfinished)}; the same command continues with them")
         return 3 if unfinished else 0
 
@@ -347,8 +401,11 @@ class Scoreboard:
 def carry_out(options: argparse.Namespace) -> int:
     """Returns the exit code."""
     catalogue = load(options.bugs or HERE / "bugs.toml")
-    if options.out is None:
-        options.out = options.bugs.parent / "runs" / options.bugs.stem if options.bugs else ROOT / "runs/scoreboard"
+    default_out = options.bugs.parent / "runs" / options.bugs.stem if options.bugs else ROOT / "runs/scoreboard"
+    outs = list(dict.fromkeys(options.outs or [default_out]))
+    if len(outs) > 1 and options.command != "table":
+        raise ValueError(f"give one --out; only `table` takes several, not `{options.command}`")
+    options.out = outs[0]
     if options.page is None:
         options.page = "-" if options.bugs else str(ROOT / "docs/known-bugs.md")
     wanted = select(catalogue, options.only, controls=not options.no_controls)
@@ -359,15 +416,11 @@ def carry_out(options: argparse.Namespace) -> int:
     page = None if options.page == "-" else Path(options.page)
     if page and not (os.access(page, os.W_OK) and table.BEGIN in page.read_text()):
         raise ValueError(f"{page} must be writable and contain {table.BEGIN}; with --page - the table is only printed")
-    if options.command == "table" and not options.out.is_dir():
-        raise ValueError(f"there is no directory {options.out}; give the --out of an earlier run")
     code = Scoreboard(catalogue, options).run(wanted) if options.command == "run" else 0
-    results = read_results(catalogue, options.out)
-    if len(used := binaries(results)) > 1:
-        raise ValueError(f"{options.out} mixes results of {', '.join(sorted(used))}; move each binary's hunts apart")
-    text = table.render(catalogue, results, {it: searched(read_runs(options.out, it)) for it in results})
+    hunts = [hunt for out in outs for hunt in read_hunts(catalogue, out)]
+    text = table.render(catalogue, hunts)
     print(text)
-    print(table.unmatched(catalogue, results))
+    print(table.uncredited(catalogue, hunts))
     if page:
         page.write_text(table.replace(page.read_text(), text))
     return code

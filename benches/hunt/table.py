@@ -2,52 +2,23 @@
 
 import math
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
-from catalogue import Bug, Catalogue, Target, targets
-from matching import FAULT_CLASSES, Conditions, Observation, observations
+from catalogue import Bug, Catalogue, Target
+from credit import Hunt
+from matching import FAULT_CLASSES, Conditions, Observation
 
 BEGIN, END = "<!-- scoreboard begins -->", "<!-- scoreboard ends -->"
-
-
-@dataclass(frozen=True)
-class Result:
-    """One hunt. It has a `summary` or a `failure`, unless it was stopped before it could print either."""
-
-    budget: int  # In seconds.
-    jobs: int | None  # None if the hunt chooses.
-    parallel: int
-    seed: int
-    machine: str
-    summary: dict[str, Any] | None = None
-    failure: str | None = None  # "not installed" or "hunt failed"
-    error: str | None = None
-    rashomon: str = "an unrecorded binary"  # The version and digest of the binary that hunted.
-    has_time_left: bool = False  # Whether the hunt can be resumed.
-    parts: int = 1  # How often it was started.
-
-
-Results = dict[Target, Result]
-Runs = Mapping[Target, Sequence[Conditions]]
-FOUND = ("**finding**", "**weakness**")
+FINDING, WEAKNESS, CANDIDATE = "**finding**", "**weakness**", "unconfirmed"
+FOUND = (FINDING, WEAKNESS)
+# The outcomes of a hunt that tested a bug, the best first.
+OUTCOMES = (*FOUND, "perhaps too late", "too late", CANDIDATE, "not yet", "no")
 
 
 def duration(seconds: float) -> str:
     minutes, rest = divmod(math.ceil(seconds), 60)
     return " ".join([f"{minutes} min"] * (minutes > 0) + [f"{rest} s"] * (rest > 0 or minutes == 0))
-
-
-def _seen(results: Results, target: Target) -> list[Observation] | str:
-    """Returns the observations of a hunt, or why it says nothing."""
-    result = results.get(target)
-    if result is None:
-        return "not run"
-    if result.summary is None:
-        return result.failure or "unfinished"
-    seen = observations(result.summary)
-    return seen if seen or result.summary["coverage"]["tested"]["workloads"] else "nothing tested"
 
 
 def _line(*cells: object) -> str:
@@ -62,35 +33,43 @@ def _time(seen: Observation) -> str:
     return "not recorded" if seen.found_after is None else duration(seen.found_after)
 
 
+def _hunts_of(target: Target | None, hunts: Sequence[Hunt]) -> list[Hunt]:
+    return [hunt for hunt in hunts if hunt.target == target]
+
+
 @dataclass(frozen=True)
 class Score:
-    """The cells of a bug's row."""
+    """The outcome of one hunt for one bug."""
 
     found: str
-    time: str = ""
-    rate: str = ""
+    seen: Observation | None = None
 
 
-def score(bug: Bug, catalogue: Catalogue, results: Results) -> Score:
-    seen = _seen(results, bug.target)
-    if isinstance(seen, str):
-        return Score(seen)
-    rivals = [it for it in catalogue.bugs if it.target == bug.target]
-    credited = [it for it in seen if it.credited_to(rivals) is bug]
-    if not credited:
-        return Score("not yet" if results[bug.target].has_time_left else "no")
+def score(bug: Bug, hunt: Hunt) -> Score:
+    if hunt.problem:
+        return Score(hunt.problem)
 
-    def after(it: Observation) -> float:
-        return results[bug.target].budget if it.found_after is None else it.found_after
+    def after(seen: Observation) -> float:
+        return hunt.result.budget if seen.found_after is None else seen.found_after
 
-    first = min(credited, key=lambda it: (after(it) > bug.limit, not it.is_finding, after(it)))
-    found = "too late" if after(first) > bug.limit else "**finding**" if first.is_finding else "**weakness**"
-    if found == "too late" and first.found_after is None:
-        found = "perhaps too late"
-    return Score(found, _time(first), _rate(first))
+    if credited := hunt.credited(bug):
+        first = min(credited, key=lambda seen: (after(seen) > bug.limit, not seen.is_finding, after(seen)))
+        if after(first) > bug.limit:
+            return Score("perhaps too late" if first.found_after is None else "too late", first)
+        return Score(FINDING if first.is_finding else WEAKNESS, first)
+    if candidates := hunt.candidates(bug):
+        return Score(CANDIDATE, min(candidates, key=after))
+    return Score("not yet" if hunt.result.has_time_left else "no")
 
 
-def had_ingredients(bug: Bug, runs: Sequence[Conditions]) -> str:
+def _best(scores: Sequence[Score]) -> Score:
+    """Returns the first score with the best outcome."""
+    tested = [score for score in scores if score.found in OUTCOMES]
+    untested = scores[0] if scores else Score("not run")
+    return min(tested, key=lambda score: OUTCOMES.index(score.found), default=untested)
+
+
+def runs_with_faults(bug: Bug, runs: Sequence[Conditions]) -> str:
     """Counts the runs that had everything that one of the bug's rules needs, and names what no run had."""
     count = sum(any(not run.lacks(rule) for rule in bug.rules) for run in runs)
     text = f"{count} of {len(runs)} runs"
@@ -101,76 +80,115 @@ def had_ingredients(bug: Bug, runs: Sequence[Conditions]) -> str:
     return f"{text}; never: {', '.join(never)}" if never else f"{text}; never together"
 
 
-def control(bug: Bug, results: Results) -> str:
+def attempts(bug: Bug, hunts: Sequence[Hunt]) -> str:
+    """Says whether the bug's activity ran and how often it was interrupted, or else counts the suitable runs."""
+    coverages = [hunt.result.summary["coverage"] for hunt in hunts if hunt.result.summary]
+    if not bug.activity or not any("activities" in coverage for coverage in coverages):
+        runs = [run for hunt in hunts for run in hunt.runs]
+        return runs_with_faults(bug, runs) if runs else ""
+    listed = [activity for coverage in coverages for activity in coverage.get("activities", [])]
+    parts = []
+    for name in bug.activity.split("|"):
+        cycles = sum(activity["cycles"] for activity in listed if activity["name"] == name)
+        interrupted = sum(activity["interrupted"] for activity in listed if activity["name"] == name)
+        parts.append(f"{name}: {interrupted} of {cycles} cycles interrupted" if cycles else f"{name}: never ran")
+    return "; ".join(parts)
+
+
+def control(bug: Bug, hunts: Sequence[Hunt]) -> str:
+    """Describes the repeats of the bug's candidates on its control, and the hunts of the control."""
     if bug.control is None:
         return "no fix known"
-    seen = _seen(results, bug.control)
-    if not isinstance(seen, str):
-        absent = "not seen yet" if results[bug.control].has_time_left else "not seen"
-        seen = "**also seen**" if any(it.matches(bug) for it in seen) else absent
-    return f"{bug.control.name}: {seen}"
+    parts = []
+    codes: list[int] = []
+    for hunt in _hunts_of(bug.target, hunts):
+        codes += [code for seen in hunt.seen if seen.matches(bug) for code in hunt.exit_codes(seen, bug)]
+    if codes:
+        parts.append(f"passed {codes.count(0)} of {len(codes)} repeats")
+    controls = _hunts_of(bug.control, hunts)
+    tested = [hunt for hunt in controls if not hunt.problem]
+    if any(hunt.candidates(bug) for hunt in tested):
+        parts.append("**also seen**")
+    elif tested:
+        parts.append("not seen yet" if all(hunt.result.has_time_left for hunt in tested) else "not seen")
+    elif controls:
+        parts.append(str(controls[0].problem))
+    return f"{bug.control.name}: {', '.join(parts) or 'not run'}"
 
 
-def _caption(results: Results) -> list[str]:
+def _method(catalogue: Catalogue, hunts: Sequence[Hunt]) -> list[str]:
     """Describes how the hunts were really run, with one line for each combination of options."""
+    hunts = [hunt for hunt in hunts if hunt.result.summary is not None]
     groups = defaultdict(list)
-    for target, it in results.items():
-        if it.summary is not None:
-            jobs = f"`--jobs {it.jobs}`, " if it.jobs else ""
-            options = f"{jobs}`--seed {it.seed}`, up to {it.parallel} at once, on {it.machine}"
-            name = target.name + f" (in {it.parts} parts)" * (it.parts > 1)
-            groups[f"Hunts of {duration(it.budget)} with {it.rashomon}, {options}"].append(name)
-    return [f"- {options}: {', '.join(names)}." for options, names in groups.items()]
+    for hunt in hunts:
+        result = hunt.result
+        jobs = f"`--jobs {result.jobs}`, " if result.jobs else ""
+        options = f"{jobs}`--seed {result.seed}`, up to {result.parallel} at once, on {result.machine}"
+        name = hunt.target.name + f" (in {result.parts} parts)" * (result.parts > 1)
+        groups[f"Hunts of {duration(result.budget)} with {result.rashomon}, {options}"].append(name)
+    lines = [f"- {options}: {', '.join(names)}." for options, names in groups.items()]
+    hunted = [bug for bug in catalogue.bugs if _hunts_of(bug.target, hunts)]
+    shortened = [bug for bug in hunted if all(hunt.result.budget < bug.limit for hunt in _hunts_of(bug.target, hunts))]
+    if shortened:
+        lines.append(f"- For {len(shortened)} of the {len(hunted)} tested bugs, the hunts were shorter than the limit.")
+    if any(len(_hunts_of(bug.target, hunts)) > 1 for bug in hunted):
+        lines.append("- A bug with several hunts counts if one of them found it. Its row shows the first such hunt.")
+    skipped = dict.fromkeys(bug.control.name for bug in hunted if bug.control and not _hunts_of(bug.control, hunts))
+    if skipped:
+        lines.append(f"- Controls that were not hunted: {', '.join(skipped)}.")
+    return lines
 
 
-def unmatched(catalogue: Catalogue, results: Results) -> str:
-    """Lists the findings that match no bug. Each needs a look before it is published, so the page leaves them out."""
+def uncredited(catalogue: Catalogue, hunts: Sequence[Hunt]) -> str:
+    """Lists the findings without a bug. Each needs a look before it is published, so the page leaves them out."""
     rows = []
-    for target in results:
-        seen = _seen(results, target)
-        bugs = [bug for bug in catalogue.bugs if target in (bug.target, bug.control)]
-        for it in [] if isinstance(seen, str) else seen:
-            if it.is_finding and not it.credited_to(bugs):
-                symptom = ", ".join(dict.fromkeys([it.cause, it.guarantee]))
-                setup = f"{it.workload}, {it.nodes} node{'s' * (it.nodes != 1)} {it.settings}".strip()
-                faults = ", ".join(sorted(it.ingredients - {"fault", *FAULT_CLASSES})) or "none"
-                rows.append(_line(target.name, symptom, setup, faults, _time(it), _rate(it)))
-    header = [_line("hunt", "symptom", "setup", "schedule", "time", "reproduced"), "|---|---|---|---|---:|---:|"]
-    return "\n".join(["", "Findings that match none of their hunt's bugs:", "", *header, *rows] if rows else [])
+    for hunt in hunts:
+        bugs = [bug for bug in catalogue.bugs if hunt.target in (bug.target, bug.control)]
+        for seen in hunt.seen:
+            if seen.is_finding and not hunt.credited_to(seen):
+                symptom = ", ".join(dict.fromkeys([seen.cause, seen.guarantee]))
+                setup = f"{seen.workload}, {seen.nodes} node{'s' * (seen.nodes != 1)} {seen.settings}".strip()
+                faults = ", ".join(sorted(seen.ingredients - {"fault", *FAULT_CLASSES})) or "none"
+                matched = ", ".join(bug.id for bug in bugs if seen.matches(bug))
+                run = hunt.directory / seen.run if seen.run else ""
+                rows.append(_line(hunt.target.name, symptom, setup, faults, _time(seen), _rate(seen), matched, run))
+    header = _line("hunt", "symptom", "setup", "schedule", "time", "reproduced", "candidate for", "run")
+    lines = ["", "Findings that are credited to no bug:", "", header, "|---|---|---|---|---:|---:|---|---|", *rows]
+    return "\n".join(lines if rows else [])
 
 
-def _headline(bugs: Sequence[Bug], catalogue: Catalogue, results: Results) -> tuple[str, str]:
-    """Returns how many of `bugs` were found, and the details of that count."""
-    outcomes = [score(bug, catalogue, results).found for bug in bugs]
+def _headline(outcomes: Sequence[str], also_seen: int) -> str:
     findings, weaknesses = map(outcomes.count, FOUND)
     counts = {
-        "Found, but also seen in the control": sum(
-            it in FOUND and control(bug, results).endswith("**also seen**")
-            for bug, it in zip(bugs, outcomes, strict=True)
-        ),
+        "Found, but the symptom was also seen in the control": also_seen,
+        "Unconfirmed, and not counted": outcomes.count(CANDIDATE),
         "Missed so far by an unfinished hunt": outcomes.count("not yet"),
-        "Not tested": sum(isinstance(_seen(results, bug.target), str) for bug in bugs),
+        "Not tested": sum(outcome not in OUTCOMES for outcome in outcomes),
     }
     details = "".join(f" {name}: {count}." for name, count in counts.items() if count)
-    return f"{findings + weaknesses} of {len(bugs)}", f"(findings: {findings}; weaknesses: {weaknesses}).{details}"
+    total = f"**Found: {findings + weaknesses} of {len(outcomes)}**"
+    return f"{total} (findings: {findings}; weaknesses: {weaknesses}).{details}"
 
 
-def render(catalogue: Catalogue, results: Results, runs: Runs) -> str:
-    results = {target: results[target] for target in targets(catalogue.bugs) if target in results}
-    rows = []
+def render(catalogue: Catalogue, hunts: Sequence[Hunt]) -> str:
+    rows, outcomes, also_seen = [], [], 0
     for bug in catalogue.bugs:
-        it = score(bug, catalogue, results)
-        name = f"[{bug.id}]({bug.source})" + " †" * bug.crash_point + " ‡" * bug.added_later
-        had = had_ingredients(bug, runs[bug.target]) if it.found not in FOUND and runs.get(bug.target) else ""
-        rows.append(_line(name, bug.summary, bug.target.name, it.found, it.time, it.rate, control(bug, results), had))
-    count, details = _headline([bug for bug in catalogue.bugs if not bug.added_later], catalogue, results)
-    lines = [f"**Found: {count}** {details}", ""]
-    if later := [bug for bug in catalogue.bugs if bug.added_later]:
-        count, details = _headline(later, catalogue, results)
-        lines += [f"Added later (‡) and counted apart: {count} {details}", ""]
-    header = _line("bug", "description", "hunt", "found", "time", "reproduced", "control", "had the ingredients")
-    caption = _caption(results)
-    return "\n".join([*lines, header, "|---|---|---|---|---:|---:|---|---|", *rows, *[""] * bool(caption), *caption])
+        affected = _hunts_of(bug.target, hunts)
+        scores = [score(bug, hunt) for hunt in affected]
+        best, controlled = _best(scores), control(bug, hunts)
+        is_found = best.found in FOUND
+        tested = [score.found in FOUND for score in scores if score.found in OUTCOMES]
+        found = best.found + f" in {sum(tested)} of {len(tested)} hunts" * (is_found and len(tested) > 1)
+        time, rate = (_time(best.seen), _rate(best.seen)) if best.seen else ("", "")
+        name = f"[{bug.id}]({bug.source})" + " †" * bug.crash_point
+        tried = "" if is_found else attempts(bug, affected)
+        rows.append(_line(name, bug.summary, bug.target.name, found, time, rate, controlled, tried))
+        outcomes.append(best.found)
+        also_seen += is_found and controlled.endswith("**also seen**")
+    header = _line("bug", "description", "hunt", "found", "time", "reproduced", "control", "attempts")
+    lines = [_headline(outcomes, also_seen), "", header, "|---|---|---|---|---:|---:|---|---|", *rows]
+    method = _method(catalogue, hunts)
+    return "\n".join([*lines, "", *method] if method else lines)
 
 
 def replace(page: str, table: str) -> str:
