@@ -6,6 +6,7 @@
 //! at 1s until 3s when n1 logs "sending snapshot" cut n1 | rest
 //! at 2s when n3 calls write on wal/* then fail ENOSPC
 //! at 2s when n3 calls rename on * hold 1s then continue
+//! at 2s when n1 runs parallel_driver_transfer + 3 calls then kill n1
 //! at start when n1 calls rename on * then kill n1
 //! at 3s admin compact on leader
 //! at 3s inject slow-disk on leader for 2s
@@ -157,13 +158,13 @@ impl Directive {
                 cursor.advance();
                 (Then::Continue, no_op_fault())
             }
-            "fail" if matches!(point, CrashPoint::Call { .. }) => {
+            "fail" if point.is_disk_call() => {
                 cursor.advance();
                 (Then::Fail(CallError::parse(cursor)?), no_op_fault())
             }
             "fail" => {
                 return Err(cursor
-                    .error("a fault or `continue` (`fail` needs a crash point at a disk call, written with `calls`)"));
+                    .error("a fault or `continue` (`fail` needs a crash point at a disk call, written with `calls` or `+ 1 call`)"));
             }
             _ => (Then::Fault, Fault::parse(cursor)?),
         };
@@ -220,7 +221,12 @@ mod tests {
         let lines = [
             "list crash-points",
             "space crash-points by 300ms",
-            "at start when n1 calls mkdir on * then kill n1",
+            "track first-start",
+            "allow async-io",
+            "at start when n1 calls any on * + 7 calls then kill n1",
+            "at 0s when n1 runs parallel_driver_a.py + 1 call then fail EIO",
+            r#"at 0s when n1 runs "my test" then kill n1"#,
+            "at 0s when n1 calls rename on db in f + 2 calls hold 20ms then kill n1",
             "at 0s when leader enters backend.defrag hold 100ms then kill leader",
             r#"at 1s until 3s when n1 logs "a #1; it's \"b\" \\" then cut n1 | rest for 1.5s"#,
             "at 1s pause n1 for 5s",
@@ -247,6 +253,7 @@ mod tests {
         for (short, long) in [
             ("when n1 enters f unplug n1", "at 0s when n1 enters f then power-loss n1"),
             ("when n1 enters f hold n1 | n2", "at 0s when n1 enters f hold 0s then hold n1 | n2"),
+            ("when n1 enters f + 0 calls continue", "when n1 enters f continue"),
             ("at 1s unplug n1", "at 1s power-loss n1"),
             ("every 1s until 2s admin a on n1", "at 1s admin a on n1; at 2s admin a on n1"),
             (
@@ -273,7 +280,15 @@ mod tests {
             ("when n1 calls fsync on * fail EIO for 1s", "`for` is for faults"),
             ("when n1 logs \"open kill n1", "text in double quotes"),
             ("when n1 logs \"\" kill n1", "text in double quotes"),
-            ("when n1 sleeps kill n1", "`calls`, `enters` or `logs`"),
+            ("when n1 sleeps kill n1", "`calls`, `enters`, `logs` or `runs`"),
+            ("when n1 runs a then fail EIO", "`fail` needs a crash point at a disk call"),
+            ("when n1 runs", "the file name of a template's command"),
+            ("when n1 enters f +2 calls kill n1", "as in `+ 2 calls`, found `+2`"),
+            ("when n1 enters f + 5ms kill n1", "as in `+ 2 calls`, found `5ms`"),
+            ("when n1 enters f + 4294967296 calls kill n1", "a number of disk calls"),
+            ("when n1 enters f + 2 kill n1", "expected `calls`"),
+            ("track start", "`first-start`"),
+            ("allow io_uring", "`async-io`"),
             ("when n1 enters f hold 1s", "or `continue`, found the end"),
             (
                 "at 2s until 1s when n1 enters f kill n1",
@@ -299,11 +314,12 @@ mod tests {
 
     #[test]
     fn editing_a_schedule_keeps_its_directives() {
+        let settings = "list crash-points; track first-start; allow async-io";
         let parsed =
-            schedule("list crash-points; at 0s heal; at 1s until 2s when n1 enters f continue");
+            schedule(&format!("{settings}; at 0s heal; at 1s until 2s when n1 enters f continue"));
         let delay =
             |step: &Step| (!step.at.is_zero()).then(|| Step { at: step.at * 5, ..step.clone() });
-        let expected = "list crash-points; at 5s until 6s when n1 enters f continue";
+        let expected = &format!("{settings}; at 5s until 6s when n1 enters f continue");
         assert_eq!(parsed.filter_map(delay).without_unknown_nodes(3), schedule(expected));
     }
 

@@ -333,6 +333,15 @@ pub(crate) fn count_with_noun(number: u64, noun: &str) -> String {
     format!("{number} {noun}{plural}")
 }
 
+/// Parses a word such as `5s±2s` into a duration and its jitter.
+pub(crate) fn parse_jittered_duration(word: &str) -> Option<(Duration, Duration)> {
+    let (time, jitter) = word.split_once('±')?;
+    // `500±100ms` is ambiguous: the duration could be in seconds or in milliseconds.
+    let has_unit = |text: &str| text.ends_with(char::is_alphabetic);
+    let times = parse_duration(time).ok().zip(parse_duration(jitter).ok());
+    times.filter(|_| has_unit(time) == has_unit(jitter))
+}
+
 /// Formats a duration in seconds at full precision, in a form that [`Cursor::parse_time`] parses.
 pub(crate) fn display_time(time: Duration) -> String {
     let text = format!("{}.{:09}", time.as_secs(), time.subsec_nanos());

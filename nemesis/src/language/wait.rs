@@ -2,18 +2,23 @@
 //!
 //! ```text
 //! then wait 40ms
+//! then wait 500ms±400ms
 //! then wait for election within 3s
 //! then wait for 5 writes within 1s
 //! then wait for answer from victim within 2s
 //! then wait for crash-point within 2s
 //! then wait for admin within 10s
+//! then wait for membership within 5s
 //! ```
 
 use std::fmt;
 use std::time::Duration;
 
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
 use crate::language::nodes::NodeSet;
-use crate::language::syntax::{Cursor, ParseError, display_short_time};
+use crate::language::syntax::{Cursor, ParseError, display_short_time, parse_jittered_duration};
 
 /// A step that delays the rest of the sequence.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -22,8 +27,10 @@ use crate::language::syntax::{Cursor, ParseError, display_short_time};
 pub struct Wait {
     /// The event that ends the wait early.
     pub event: Option<Event>,
-    /// The longest time to wait.
+    /// The longest time to wait, on average.
     pub time: Duration,
+    /// The most by which a random amount shortens or lengthens `time`.
+    pub jitter: Duration,
 }
 
 /// An event that a sequence can wait for.
@@ -42,21 +49,45 @@ pub enum Event {
     CrashPoint,
     /// The admin action that the sequence started last has succeeded or failed on all its nodes.
     Admin,
+    /// The last `add`, `remove`, `retire` or `transfer` of the sequence has succeeded or been given
+    /// up.
+    Membership,
 }
 
 impl Wait {
     /// Creates a wait for `time`, which `event` ends early.
     pub fn new(event: Option<Event>, time: Duration) -> Self {
-        Wait { event, time }
+        Wait { event, time, jitter: Duration::ZERO }
+    }
+
+    /// Returns the wait with a random time that differs from `time` by at most `jitter`, which is
+    /// limited to `time`.
+    #[must_use]
+    pub fn with_jitter(self, jitter: Duration) -> Wait {
+        Wait { jitter: jitter.min(self.time), ..self }
+    }
+
+    /// Returns the longest time to wait. Uses `rng` only if the wait has jitter.
+    pub fn choose_time(&self, rng: &mut ChaCha8Rng) -> Duration {
+        let jitter = self.jitter.min(self.time);
+        if jitter.is_zero() {
+            return self.time;
+        }
+        let range = u64::try_from(2 * jitter.as_nanos()).unwrap_or(u64::MAX);
+        let extra = Duration::from_nanos(rng.random_range(0..=range));
+        self.time.saturating_sub(jitter).saturating_add(extra)
     }
 
     /// Parses the rest of a step after `wait`.
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         if !cursor.consume_if("for") {
+            if cursor.peek().contains('±') {
+                return Wait::parse_time(cursor, None);
+            }
             let error = cursor.error(
                 "a duration such as `40ms`, or an event as in `wait for election within 3s`",
             );
-            return Ok(Wait::new(None, cursor.parse_time().map_err(|_| error)?));
+            return Wait::parse_time(cursor, None).map_err(|_| error);
         }
         let expect = |cursor: &mut Cursor<'_>, words: &[&str], expected: &str| {
             cursor.parse_token(expected, |word| words.contains(&word).then_some(()))
@@ -67,25 +98,43 @@ impl Wait {
             Event::CrashPoint
         } else if cursor.consume_if("admin") {
             Event::Admin
+        } else if cursor.consume_if("membership") {
+            Event::Membership
         } else if cursor.consume_if("answer") {
             expect(cursor, &["from"], "`from` and nodes, as in `from n1`")?;
             Event::Answer(NodeSet::parse(cursor)?)
         } else {
             let count = cursor.parse_number(
-                "`election`, `5 writes`, `answer from n1`, `crash-point` or `admin` (to wait for a \
-                 time, write `wait 2s`)",
+                "`election`, `5 writes`, `answer from n1`, `crash-point`, `admin` or `membership` \
+                 (to wait for a time, write `wait 2s`)",
             )?;
             expect(cursor, &["writes", "write"], "`writes`")?;
             Event::Writes(count)
         };
         expect(cursor, &["within"], "`within` and the longest time to wait, as in `within 3s`")?;
-        Ok(Wait::new(Some(event), cursor.parse_time()?))
+        Wait::parse_time(cursor, Some(event))
+    }
+
+    /// Parses the time of a wait for `event`, with its jitter.
+    fn parse_time(cursor: &mut Cursor<'_>, event: Option<Event>) -> Result<Self, ParseError> {
+        const EXPECTED: &str =
+            "a duration such as `500ms±400ms`, with jitter no larger than the duration";
+        if !cursor.peek().contains('±') {
+            return Ok(Wait::new(event, cursor.parse_time()?));
+        }
+        let (time, jitter) = cursor.parse_token(EXPECTED, |word| {
+            parse_jittered_duration(word).filter(|(time, jitter)| jitter <= time)
+        })?;
+        Ok(Wait::new(event, time).with_jitter(jitter))
     }
 }
 
 impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = display_short_time(self.time);
+        let time = match self.jitter.min(self.time) {
+            Duration::ZERO => display_short_time(self.time),
+            jitter => [self.time, jitter].map(display_short_time).join("±"),
+        };
         match &self.event {
             None => write!(f, "wait {time}"),
             Some(event) => write!(f, "wait for {event} within {time}"),
@@ -102,6 +151,7 @@ impl fmt::Display for Event {
             Event::Answer(nodes) => write!(f, "answer from {nodes}"),
             Event::CrashPoint => f.write_str("crash-point"),
             Event::Admin => f.write_str("admin"),
+            Event::Membership => f.write_str("membership"),
         }
     }
 }

@@ -167,6 +167,18 @@ impl FaultPlan {
         self.explicit_schedule().is_some_and(Schedule::lists_crash_points)
     }
 
+    /// Returns `true` if the schedule has the line `track first-start`.
+    #[doc(hidden)]
+    pub fn tracks_first_start(&self) -> bool {
+        self.explicit_schedule().is_some_and(Schedule::tracks_first_start)
+    }
+
+    /// Returns `true` if the schedule has the line `allow async-io`.
+    #[doc(hidden)]
+    pub fn allows_async_io(&self) -> bool {
+        self.explicit_schedule().is_some_and(Schedule::allows_async_io)
+    }
+
     /// Returns the minimum interval between crash points, if the schedule sets one with `space
     /// crash-points by`.
     pub fn spacing(&self) -> Option<Duration> {

@@ -1,12 +1,12 @@
-//! Crash points: places in a program's execution (a disk call, a function entry or a log line) at
-//! which a thread is suspended so that a fault can be injected.
+//! Crash points: places in a program's execution (a disk call, a function entry, a log line or the
+//! start of a command) at which a thread is suspended so that a fault can be injected.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::language::nodes::Node;
-use crate::language::syntax::{Cursor, ParseError, quote_token, unquote_token};
+use crate::language::syntax::{Cursor, ParseError, count_with_noun, quote_token, unquote_token};
 
 /// A place in a program's execution at which a thread can be suspended so that a fault can be
 /// injected. In file patterns, `*` matches any text.
@@ -17,7 +17,7 @@ use crate::language::syntax::{Cursor, ParseError, quote_token, unquote_token};
 pub enum CrashPoint {
     /// The start of a file system call: `calls fdatasync on wal/* in wal.Save`.
     Call {
-        /// One of [`CrashPoint::CALLS`], or [`CrashPoint::FIRST_WRITE`].
+        /// One of [`CrashPoint::CALLS`], [`CrashPoint::FIRST_WRITE`] or [`CrashPoint::ANY_CALL`].
         call: String,
         /// A pattern for the file's path, relative to the node's data directory.
         files: String,
@@ -28,6 +28,18 @@ pub enum CrashPoint {
     Function(String),
     /// The write of a log line that contains this text: `logs "sending snapshot"`.
     Log(String),
+    /// The start of one of the user's commands inside the node: `runs parallel_driver_transfer`.
+    /// The name is a template command's file name, or `command` for `-- COMMAND`.
+    Command(String),
+    /// A later disk call, on any file: `calls rename on db + 2 calls`. Build it with
+    /// [`CrashPoint::after`].
+    After {
+        /// The anchor, at which counting begins. After a [`CrashPoint::Command`], only the calls of
+        /// that execution count.
+        point: Box<CrashPoint>,
+        /// The position of the call among those that begin after the anchor, from 1.
+        calls: u32,
+    },
 }
 
 impl CrashPoint {
@@ -50,7 +62,58 @@ impl CrashPoint {
     /// created or truncated. A crash before that write leaves an empty file.
     pub const FIRST_WRITE: &'static str = "first-write";
 
+    /// Name of the pseudo-call that matches every disk call.
+    pub const ANY_CALL: &'static str = "any";
+
+    /// Returns the point that is `calls` disk calls later than this one.
+    #[must_use]
+    pub fn after(self, calls: u32) -> CrashPoint {
+        match self {
+            point if calls == 0 => point,
+            CrashPoint::After { point, calls: earlier } => {
+                CrashPoint::After { point, calls: earlier.saturating_add(calls) }
+            }
+            point => CrashPoint::After { point: Box::new(point), calls },
+        }
+    }
+
+    /// Returns the point without its `+ N calls`.
+    pub fn anchor(&self) -> &CrashPoint {
+        match self {
+            CrashPoint::After { point, .. } => point.anchor(),
+            point => point,
+        }
+    }
+
+    /// Returns the number of disk calls from the [anchor](Self::anchor) to this point.
+    pub fn offset(&self) -> u32 {
+        match self {
+            CrashPoint::After { point, calls } => point.offset().saturating_add(*calls),
+            _ => 0,
+        }
+    }
+
+    /// Returns whether a thread at this point is about to make a disk call, which can be made to
+    /// fail.
+    pub fn is_disk_call(&self) -> bool {
+        matches!(self, CrashPoint::Call { .. } | CrashPoint::After { .. })
+    }
+
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
+        const EXPECTED_OFFSET: &str = "a number of disk calls, as in `+ 2 calls`";
+        let anchor = Self::parse_anchor(cursor)?;
+        if !cursor.peek().starts_with('+') {
+            return Ok(anchor);
+        }
+        cursor.parse_token(EXPECTED_OFFSET, |word| (word == "+").then_some(()))?;
+        let calls = cursor.parse_number(EXPECTED_OFFSET)?;
+        cursor.parse_token("`calls`, as in `+ 2 calls`", |word| {
+            matches!(word, "calls" | "call").then_some(())
+        })?;
+        Ok(anchor.after(calls))
+    }
+
+    fn parse_anchor(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let name = |cursor: &mut Cursor<'_>, what: &str| {
             let expected = format!("{what}, made of letters, digits and `{NAME_PUNCTUATION}`");
             cursor.parse_token(&expected, |word| is_valid_name(word).then(|| word.to_owned()))
@@ -64,10 +127,19 @@ impl CrashPoint {
                 .parse_token(expected, |word| unquote_token(word).filter(|it| !it.is_empty()));
             return text.map(CrashPoint::Log);
         }
-        cursor
-            .parse_token("`calls`, `enters` or `logs`", |word| (word == "calls").then_some(()))?;
+        if cursor.consume_if("runs") {
+            let expected = "the file name of a template's command, or `command`";
+            let name = cursor.parse_token(expected, |word| match unquote_token(word) {
+                Some(name) => (!name.is_empty()).then_some(name),
+                None => is_valid_name(word).then(|| word.to_owned()),
+            });
+            return name.map(CrashPoint::Command);
+        }
+        cursor.parse_token("`calls`, `enters`, `logs` or `runs`", |word| {
+            (word == "calls").then_some(())
+        })?;
         let call = cursor.peek();
-        let calls = [&Self::CALLS[..], &[Self::FIRST_WRITE]].concat();
+        let calls = [&Self::CALLS[..], &[Self::FIRST_WRITE, Self::ANY_CALL]].concat();
         if !calls.contains(&call) {
             return Err(cursor.unknown_name_error("disk call", &calls));
         }
@@ -109,6 +181,11 @@ impl fmt::Display for CrashPoint {
             }
             CrashPoint::Function(function) => write!(f, "enters {function}"),
             CrashPoint::Log(text) => write!(f, "logs {}", quote_token(text)),
+            CrashPoint::Command(name) if is_valid_name(name) => write!(f, "runs {name}"),
+            CrashPoint::Command(name) => write!(f, "runs {}", quote_token(name)),
+            CrashPoint::After { .. } => {
+                write!(f, "{} + {}", self.anchor(), count_with_noun(self.offset().into(), "call"))
+            }
         }
     }
 }

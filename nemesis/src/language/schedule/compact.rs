@@ -1,4 +1,5 @@
-//! Writes a schedule's periodic steps as `every` lines again, to keep printed commands short.
+//! Writes a schedule's periodic steps as `every` and `repeat` lines again, to keep printed
+//! commands short.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,6 +9,8 @@ use crate::parse_duration;
 
 /// Minimum number of steps that are written as one `every` line.
 const MIN_REPEATS: usize = 4;
+/// Minimum number of cycles of a sequence that are written with `repeat`.
+const MIN_CYCLES: usize = 3;
 /// Number of periods that are tried for a series, because two series of one step may interleave.
 const PERIODS_TRIED: usize = 4;
 
@@ -34,7 +37,8 @@ impl<'a> Timed<'a> {
 }
 
 impl Schedule {
-    /// Returns lines that parse to exactly this schedule, with `every` for periodic steps.
+    /// Returns lines that parse to exactly this schedule, with `every` and `repeat` for periodic
+    /// steps.
     pub(crate) fn compact_lines(&self) -> Vec<String> {
         let lines = self.lines();
         let is_same = |compact: &Vec<String>| {
@@ -42,8 +46,28 @@ impl Schedule {
             text.parse::<Schedule>()
                 .is_ok_and(|parsed| Schedule { names: self.names.clone(), ..parsed } == *self)
         };
-        compact(&lines).filter(is_same).unwrap_or(lines)
+        fold_sequence(compact(&lines).filter(is_same).unwrap_or(lines))
     }
+}
+
+/// Writes the sequence among `lines` as one cycle and `repeat`, if it consists of whole cycles.
+pub(super) fn fold_sequence(mut lines: Vec<String>) -> Vec<String> {
+    let is_in_sequence = |line: &String| line.starts_with("then ");
+    let Some(start) = lines.iter().position(is_in_sequence) else { return lines };
+    let length = lines.iter().filter(|line| is_in_sequence(line)).count();
+    let sequence = &lines[start..start + length];
+    // A timed step in between would get another index, and so other random targets.
+    if !sequence.iter().all(is_in_sequence) {
+        return lines;
+    }
+    let is_period = |period: &usize| {
+        length.is_multiple_of(*period) && sequence[*period..] == sequence[..length - period]
+    };
+    if let Some(period) = (1..=length / MIN_CYCLES).find(is_period) {
+        lines[start + period] = format!("then repeat {} times", length / period);
+        lines.drain(start + period + 1..start + length);
+    }
+    lines
 }
 
 /// Returns `None` if nothing repeats, or if simultaneous steps cannot keep their order.
@@ -150,6 +174,23 @@ mod tests {
                 assert!(lines.len() <= 3, "{first}; {second}: {lines:?}");
                 assert_eq!(format!("seed 3; {}", lines.join("; ")).parse(), Ok(schedule));
             }
+        }
+    }
+
+    #[test]
+    fn only_a_sequence_of_whole_cycles_is_written_with_repeat() {
+        let cycle = "then kill n1; then wait 5ms±2ms; then restart";
+        for (text, is_folded) in [
+            (format!("at 0s heal; {cycle}; then repeat 3 times; at 1s heal"), true),
+            ("then kill n1 for 1s; then repeat 100 times".to_owned(), true),
+            (format!("{cycle}; {cycle}"), false),
+            (format!("{cycle}; {cycle}; {cycle}; then kill n1"), false),
+            (format!("{cycle}; at 0s heal; {cycle}; {cycle}"), false),
+        ] {
+            let schedule: Schedule = text.parse().unwrap();
+            assert_eq!(schedule.compact_lines().join("; "), text);
+            assert_eq!(schedule.to_string().contains("repeat"), is_folded, "{text}");
+            assert_eq!(schedule.to_string().parse(), Ok(schedule));
         }
     }
 

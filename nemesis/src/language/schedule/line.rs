@@ -1,6 +1,7 @@
 //! One line of a schedule, before its `every` and `for` clauses are expanded into steps.
 
 use std::fmt;
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -8,12 +9,12 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{MAX_STEPS, Step, Trigger};
 use crate::language::directive::{Directive, Then, When, no_op_fault};
-use crate::language::duration::parse_duration;
 use crate::language::fault::Fault;
 use crate::language::fault::shutdown::Shutdown;
 use crate::language::nodes::{NodeSet, Pick};
 use crate::language::syntax::{
     Cursor, ParseError, display_short_time, display_time, impl_from_str_and_serde,
+    parse_jittered_duration,
 };
 use crate::language::wait::Wait;
 
@@ -175,6 +176,9 @@ impl ScheduleLine {
         if cursor.peek() == "wait" {
             return Err(cursor.error("a fault (only a sequence can wait: write `then wait`)"));
         }
+        if cursor.peek() == "repeat" {
+            return Err(cursor.error("a fault (only a sequence can repeat: write `then repeat`)"));
+        }
         let Some((mut directive, fault)) = Directive::parse(cursor)? else {
             let fault = Fault::parse(cursor)?;
             return ScheduleLine::parse_ending(cursor, Step::at(at, fault));
@@ -278,14 +282,10 @@ pub(super) fn parse_repeating_step(
 ) -> Result<Vec<ScheduleLine>, ParseError> {
     const EXPECTED_PERIOD: &str =
         "a period such as `5s` or `5s±2s`, with jitter no larger than the period";
-    let (period, jitter) = match cursor.peek().split_once('±') {
-        None => (cursor.parse_time().map_err(|_| cursor.error(EXPECTED_PERIOD))?, Duration::ZERO),
-        Some((period, jitter)) => cursor.parse_token(EXPECTED_PERIOD, |_| {
-            // `500±100ms` is ambiguous: the period could be in seconds or in milliseconds.
-            let has_unit = |text: &str| text.ends_with(char::is_alphabetic);
-            let times = parse_duration(period).ok().zip(parse_duration(jitter).ok());
-            times.filter(|_| has_unit(period) == has_unit(jitter))
-        })?,
+    let (period, jitter) = if cursor.peek().contains('±') {
+        cursor.parse_token(EXPECTED_PERIOD, parse_jittered_duration)?
+    } else {
+        (cursor.parse_time().map_err(|_| cursor.error(EXPECTED_PERIOD))?, Duration::ZERO)
     };
     let error = cursor.error(EXPECTED_PERIOD);
     if period.is_zero() || jitter > period {
@@ -300,6 +300,34 @@ pub(super) fn parse_repeating_step(
     let line = ScheduleLine::parse_fault_or_directive(cursor, Duration::ZERO)?;
     let interval = || period.saturating_sub(jitter) + jitter.mul_f64(2.0 * rng.random::<f64>());
     repetitions(&line, (from, period, until), interval, max_lines).ok_or(too_many)
+}
+
+/// Parses `then repeat N times`, and returns the further repetitions of the sequence's steps among
+/// `lines`, which may be at most `max_lines`.
+pub(super) fn parse_repeated_sequence(
+    cursor: &mut Cursor<'_>,
+    lines: &[ScheduleLine],
+    max_lines: usize,
+) -> Result<Vec<ScheduleLine>, ParseError> {
+    const EXPECTED_COUNT: &str = "a number from 1, as in `repeat 100 times`";
+    let cycle: Vec<&ScheduleLine> = lines.iter().filter(|line| line.follows).collect();
+    cursor.advance();
+    if cycle.is_empty() {
+        return Err(cursor.error("a step to repeat (`repeat` follows the steps that it repeats)"));
+    }
+    cursor.advance();
+    let too_many = cursor.error(&format!(
+        "fewer repetitions (`repeat` may expand a schedule to at most {MAX_STEPS} steps)"
+    ));
+    let count: NonZeroUsize = cursor.parse_number(EXPECTED_COUNT)?;
+    cursor.parse_token("`times`, as in `repeat 100 times`", |word| {
+        matches!(word, "times" | "time").then_some(())
+    })?;
+    let added = cycle.len().saturating_mul(count.get() - 1);
+    if added > max_lines {
+        return Err(too_many);
+    }
+    Ok(cycle.into_iter().cycle().take(added).cloned().collect())
 }
 
 /// Returns the repetitions of `line`, or `None` if there are more than `max_lines`. `interval`

@@ -22,12 +22,13 @@
 //! then kill leader                # a sequence: each `then` follows the previous one
 //! then wait for election within 3s
 //! then restart victim
+//! then repeat 10 times            # the sequence so far, or since the previous `repeat`
 //! ```
 //!
 //! Once its time has come, a step may also wait for a trigger: the next leader change plus a delay,
 //! or a number of completed operations. If the trigger never fires, the step is skipped. A step
-//! with `every` is expanded to its repetitions. A step with `for` is parsed as two steps, the
-//! second of which has a [`Scope`].
+//! with `every` or `repeat` is expanded to its repetitions. A step with `for` is parsed as two
+//! steps, the second of which has a [`Scope`].
 //!
 //! A `;` ends a step like a newline, and `#` starts a comment. Steps with a time may appear in any
 //! order. The steps of the sequence have the time zero, and keep their order.
@@ -38,6 +39,7 @@ mod line;
 mod names;
 #[cfg(test)]
 mod sequence_tests;
+mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -50,15 +52,14 @@ use rand_chacha::ChaCha8Rng;
 use crate::language::directive::{Directive, Then, When};
 use crate::language::fault::{Fault, UnknownNode};
 use crate::language::nodes::{Node, NodeSet, Pick};
-use crate::language::syntax::{
-    Cursor, ParseError, display_short_time, display_time, impl_from_str_and_serde,
-};
+use crate::language::syntax::{Cursor, ParseError, display_time, impl_from_str_and_serde};
 use crate::language::wait::Wait;
 pub(crate) use interval::RandomFaults;
 pub use line::ScheduleLine;
-use line::{parse_repeating_step, repetitions};
+use line::{parse_repeated_sequence, parse_repeating_step, repetitions};
+use settings::Settings;
 
-/// Maximum number of steps in a schedule after its `every` lines are expanded.
+/// Maximum number of steps in a schedule after its `every` and `repeat` lines are expanded.
 const MAX_STEPS: usize = 1_000_000;
 
 /// A fault and the time at which it is injected.
@@ -153,10 +154,7 @@ pub struct Schedule {
     directives: BTreeMap<usize, Directive>,
     /// The indices of the steps that start with `then`, each with the duration of its fault.
     sequence: BTreeMap<usize, Option<Duration>>,
-    /// Whether the schedule has the line `list crash-points`.
-    lists_crash_points: bool,
-    /// The minimum interval between crash points, set by `space crash-points by`.
-    spacing: Option<Duration>,
+    settings: Settings,
     /// The parameters from which the steps were generated, for random faults at an interval.
     random: Option<Box<RandomFaults>>,
     /// The names that n1, n2 and so on stand for, set by `nodes`. Empty if they have none.
@@ -190,7 +188,8 @@ impl Schedule {
             };
             repeated.into_iter().for_each(|line| _ = line.append_to(&mut expanded));
         }
-        Some(Schedule { lists_crash_points, spacing, ..Schedule::from_lines(seed, expanded) })
+        let settings = Settings { lists_crash_points, spacing, ..Settings::default() };
+        Some(Schedule { settings, ..Schedule::from_lines(seed, expanded) })
     }
 
     /// Returns the steps as typed lines, the inverse of [`Schedule::of_lines`].
@@ -274,9 +273,8 @@ impl Schedule {
 
     /// Returns a schedule of `lines` with the same seed and settings as this one.
     fn with_lines(&self, lines: Vec<ScheduleLine>) -> Self {
-        let &Schedule { lists_crash_points, spacing, .. } = self;
         let names = self.names.clone();
-        Schedule { lists_crash_points, spacing, names, ..Schedule::from_lines(self.seed, lines) }
+        Schedule { settings: self.settings, names, ..Schedule::from_lines(self.seed, lines) }
     }
 
     /// Returns the schedule with each step changed or removed by `edit`. Unlike rebuilding it with
@@ -310,14 +308,11 @@ impl Schedule {
     }
 
     /// Returns the schedule's lines as text, without the seed. A fault with a `for` clause and its
-    /// healing step form one line. `list crash-points` and `space crash-points` come first, if the
-    /// schedule has them.
+    /// healing step form one line. Settings such as `list crash-points` come first.
     pub fn lines(&self) -> Vec<String> {
-        let list = self.lists_crash_points.then(|| "list crash-points".to_owned());
-        let space =
-            self.spacing.map(|it| format!("space crash-points by {}", display_short_time(it)));
-        let lines = self.typed_lines();
-        list.into_iter().chain(space).chain(lines.iter().map(ScheduleLine::to_string)).collect()
+        let mut lines = self.settings.lines();
+        lines.extend(self.typed_lines().iter().map(ScheduleLine::to_string));
+        lines
     }
 
     /// Returns the text of the step with this index, including any crash point or administrative
@@ -346,25 +341,21 @@ impl Schedule {
     /// Returns `true` if nodes must run under the ptrace supervisor: a step has a crash point, or
     /// the schedule has `list crash-points`.
     pub fn needs_supervisor(&self) -> bool {
-        self.lists_crash_points || self.directives().any(|it| matches!(it, Directive::When(_)))
-    }
-
-    /// Returns the minimum interval between crash points, if the schedule sets one with `space
-    /// crash-points by`.
-    pub fn spacing(&self) -> Option<Duration> {
-        self.spacing
-    }
-
-    pub(crate) fn lists_crash_points(&self) -> bool {
-        self.lists_crash_points
+        self.lists_crash_points() || self.directives().any(|it| matches!(it, Directive::When(_)))
     }
 
     /// Checks that the schedule can be simulated.
     ///
     /// # Errors
-    /// Returns a message if the schedule has crash points or administrative actions.
+    /// Returns a message if the schedule has crash points, administrative actions, or settings for
+    /// traced nodes.
     pub fn check_simulated(&self) -> Result<(), &'static str> {
-        if self.directives().next().is_none() && !self.lists_crash_points {
+        if self.tracks_first_start() || self.allows_async_io() {
+            return Err(
+                "`track first-start` and `allow async-io` are only for real processes; use `rashomon test` with a database",
+            );
+        }
+        if self.directives().next().is_none() && !self.lists_crash_points() {
             return Ok(());
         }
         Err(
@@ -494,13 +485,15 @@ impl Schedule {
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let (mut seed, mut names) = (None, None);
         let (mut lines, mut steps) = (Vec::new(), 0);
-        let (mut lists_crash_points, mut spacing, mut has_first_start) = (false, None, false);
+        let (mut settings, mut has_first_start) = (Settings::default(), false);
+        // The index of the first line after the latest `repeat`.
+        let mut cycle_start = 0;
         loop {
             match cursor.peek() {
                 "" => {
                     let schedule = Schedule::from_lines(seed.unwrap_or(0), lines);
                     let names = names.unwrap_or_default();
-                    return Ok(Schedule { lists_crash_points, spacing, names, ..schedule });
+                    return Ok(Schedule { settings, names, ..schedule });
                 }
                 "\n" | ";" => {
                     cursor.advance();
@@ -518,7 +511,7 @@ impl Schedule {
                     }
                     names = Some(cursor.node_names.clone());
                 }
-                "random" if lines.is_empty() && !lists_crash_points && spacing.is_none() => {
+                "random" if lines.is_empty() && settings == Settings::default() => {
                     cursor.advance();
                     let faults = RandomFaults::parse(cursor)?;
                     while cursor.consume_if("\n") || cursor.consume_if(";") {}
@@ -526,6 +519,13 @@ impl Schedule {
                         it.is_empty().then_some(())
                     })?;
                     return Ok(faults.schedule(seed.unwrap_or(0)));
+                }
+                "then" if cursor.peek_at(1) == "repeat" => {
+                    let room = MAX_STEPS.saturating_sub(steps);
+                    for line in parse_repeated_sequence(cursor, &lines[cycle_start..], room)? {
+                        steps += line.append_to(&mut lines);
+                    }
+                    cycle_start = lines.len();
                 }
                 "at" | "when" | "then" => {
                     let is_first_start = cursor.peek() == "at" && cursor.peek_at(1) == "start";
@@ -537,22 +537,7 @@ impl Schedule {
                     }
                     steps += ScheduleLine::parse(cursor)?.append_to(&mut lines);
                 }
-                "list" => {
-                    cursor.advance();
-                    cursor.parse_token("`crash-points`", |word| {
-                        (word == "crash-points").then_some(())
-                    })?;
-                    lists_crash_points = true;
-                }
-                "space" => {
-                    cursor.advance();
-                    for expected in ["crash-points", "by"] {
-                        cursor.parse_token("`crash-points by`", |word| {
-                            (word == expected).then_some(())
-                        })?;
-                    }
-                    spacing = Some(cursor.parse_time()?);
-                }
+                word if Settings::KEYWORDS.contains(&word) => settings.parse_line(cursor)?,
                 "every" => {
                     cursor.advance();
                     let rng = ChaCha8Rng::seed_from_u64(seed.unwrap_or(0) ^ steps as u64);
@@ -618,7 +603,8 @@ impl fmt::Display for Step {
 }
 
 impl fmt::Display for Schedule {
-    /// Writes the seed, followed by one step per line, or by the parameters of random faults.
+    /// Writes the seed, followed by one step per line, or by the parameters of random faults. A
+    /// periodic sequence is written once, with `repeat`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "seed {}", self.seed)?;
         if let Some(faults) = &self.random {
@@ -627,7 +613,8 @@ impl fmt::Display for Schedule {
         if !self.names.is_empty() {
             writeln!(f, "nodes {}", self.names.join(", "))?;
         }
-        let steps: String = self.lines().into_iter().map(|line| line + "\n").collect();
+        let lines = compact::fold_sequence(self.lines());
+        let steps: String = lines.into_iter().map(|line| line + "\n").collect();
         f.write_str(&Schedule::name_nodes(&steps, &self.names))
     }
 }

@@ -10,7 +10,12 @@ use proptest::test_runner::RngSeed;
 use crate::{Fault, FaultPlan, Node, Role, Schedule, Step};
 
 /// Every form of a step in a sequence, as it is printed. `NODES` stands for a selector.
-const STEPS: [&str; 23] = [
+const STEPS: [&str; 28] = [
+    "wait 500ms±400ms",
+    "wait for 2 writes within 1.5s±1ms",
+    "wait for membership within 5s",
+    "when NODES calls any on * + 3 calls then kill victim",
+    "when NODES runs command + 1 call then fail ENOSPC",
     "wait 40ms",
     "wait for election within 1.5s",
     "wait for 1 write within 3s",
@@ -83,6 +88,15 @@ proptest! {
 }
 
 #[test]
+fn repeat_expands_the_steps_since_the_previous_repeat() {
+    let short = "then add; then repeat 1 time; then kill n1 for 1s; at 1s heal; then wait 1s
+        then repeat 2 times; then restart; then repeat 3 times";
+    let long = "then add; then kill n1 for 1s; then wait 1s; then kill n1 for 1s; then wait 1s
+        then restart; then restart; then restart; at 1s heal";
+    assert_eq!(short.parse::<Schedule>().unwrap(), long.parse().unwrap());
+}
+
+#[test]
 fn a_step_asks_the_same_of_a_store_with_a_time_and_in_a_sequence() {
     for step in STEPS.map(|it| it.replace("NODES", "victim")) {
         let needs = |text: String| {
@@ -144,6 +158,16 @@ fn an_error_names_the_line_and_the_expected_syntax() {
         ("at 1s wait 2s", "`then wait`"),
         ("every 1s until 5s wait 2s", "`then wait`"),
         ("wait 2s", "`then`"),
+        ("then wait 1s±2s", "jitter no larger than the duration"),
+        ("then wait 500±100ms", "`500ms±400ms`"),
+        ("then wait for admin within 1s±", "`500ms±400ms`"),
+        ("then repeat", "`repeat 100 times`"),
+        ("then repeat 0 times", "a number from 1"),
+        ("then repeat 3", "`times`"),
+        ("then repeat 2 times; then repeat 2 times", "a step to repeat"),
+        ("then repeat 1000001 times", "at most 1000000 steps"),
+        ("then heal; then repeat 18446744073709551615 times", "fewer repetitions"),
+        ("at 1s repeat 2 times", "`then repeat`"),
     ] {
         let error = format!("then heal\n{text}\n").parse::<Schedule>().expect_err(text).to_string();
         assert!(error.starts_with("line 2") && error.contains(expected), "{text}: {error}");
