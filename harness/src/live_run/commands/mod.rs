@@ -257,9 +257,14 @@ impl<'a> CommandWorkload<'a> {
         // The driver outlives this future, so sending cannot fail.
         let report = |report| _ = link.reports.send(report);
         let mut had_active_faults = false;
+        let mut statuses = link.status.clone();
         loop {
-            self.pool.wait().await;
-            let status = *link.status.borrow();
+            // Commands start as soon as their node has restarted.
+            tokio::select! {
+                () = self.pool.wait() => {}
+                Ok(()) = statuses.changed() => {}
+            }
+            let status = *statuses.borrow_and_update();
             if had_active_faults != status.has_active_faults {
                 had_active_faults = status.has_active_faults;
                 self.contact.sample(&self.pool.environment);

@@ -269,11 +269,11 @@ pub(super) fn kill_all(namespace: &str) -> Result<(), HostsError> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         opened => opened.map_err(|error| failed(error.to_string()))?,
     };
-    for _ in 0..200 {
-        if !processes.kill() {
+    for _ in 0..2_000 {
+        if processes.kill().is_empty() {
             return Ok(());
         }
-        std::thread::sleep(Duration::from_millis(10));
+        std::thread::sleep(Duration::from_millis(1));
     }
     Err(failed("some processes are still running after SIGKILL".to_owned()))
 }

@@ -23,6 +23,8 @@ use super::{
 const DETOUR_OPERATIONS: u32 = 10;
 /// The limit up to which a final reader doubles its timeout.
 const FINAL_READ_TIMEOUT_MAX: Duration = Duration::from_secs(8);
+/// The shortest delay before a retry.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 
 /// The way in which a run's verdict depends on which operations share a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,7 +127,8 @@ impl RetryingClient {
 
     async fn perform_with_retries(&mut self, operation: &Operation) -> Answer {
         let endpoints = self.handle.members.client_endpoints();
-        let deadline = Instant::now() + self.handle.timeout;
+        let began = Instant::now();
+        let deadline = began + self.handle.timeout;
         let remaining = || deadline.saturating_duration_since(Instant::now());
         let nodes = highest_node_number(&endpoints);
         self.home = endpoint_or_next(&endpoints, self.home).node;
@@ -176,7 +179,10 @@ impl RetryingClient {
             }
             // A redirect that the client cannot follow must not make it flood its node.
             if next == Next::AskLater || stays {
-                tokio::time::sleep(RETRY_DELAY).await;
+                // A restarted node is often back within milliseconds, but an election is not over.
+                let may_await_election = is_redirect(&attempt) && nodes > 1;
+                let shortest = if may_await_election { RETRY_DELAY } else { RETRY_DELAY_MIN };
+                tokio::time::sleep((began.elapsed() / 4).clamp(shortest, RETRY_DELAY)).await;
             }
         };
         // Reading all of a key's data can take a healthy store longer than any operation of the

@@ -311,6 +311,8 @@ impl RedisConnection {
         operation: &Operation,
     ) -> Result<Attempt, RedisError> {
         self.is_writing = false;
+        // Connect first, so that a refused connection does not leave a write indeterminate.
+        self.connection(server).await?;
         let key = operation.key_name();
         if let Some(txn) = OptimisticTransaction::of(operation) {
             return self.transact(server, txn).await;
