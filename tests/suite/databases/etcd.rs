@@ -25,6 +25,19 @@ fn etcd_is_linearizable_under_partitions_kills_pauses_and_clock_drift() {
     assert!(dir.latest_run().join("report.html").is_file());
 }
 
+#[test]
+#[ignore = "slow tier"]
+fn compacting_the_log_makes_a_member_that_was_cut_off_need_a_snapshot() {
+    let dir = TestDir::new();
+    let schedule = "then transfer to n1; then wait for membership within 3s; then cut n3 | rest; \
+                    then admin compact-log on n1; then wait 7s; then heal";
+    let arguments = ["--time-limit", "11s", "--rate", "10", "--schedule", schedule];
+    let Some(run) = dir.test_database("etcd:snapshots=frequent", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let log = std::fs::read_to_string(dir.latest_run().join("nodes/n3/log")).expect("a log");
+    assert!(log.contains("applying snapshot"), "{}", run.full_output());
+}
+
 /// etcd rejects membership changes during its first five seconds.
 #[test]
 #[ignore = "slow tier"]

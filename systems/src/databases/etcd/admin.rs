@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
 use serde_json::{Value as Json, json};
 use tokio::time::timeout;
 
-use super::watch::ALL_KEYS;
+use super::log_filler::append_entries;
 use super::{EtcdGateway, PEER_PORT, number, url};
 use crate::client::api::race::{RACE, race};
 use crate::client::api::{Endpoint, Endpoints, unknown_action};
@@ -21,8 +20,10 @@ pub(super) fn actions(has_frequent_snapshots: bool) -> Vec<&'static str> {
         .collect()
 }
 
-/// Number of concurrent writers that the admin action `compact-log` uses to fill the Raft log.
-const LOG_FILL_WRITERS: usize = 32;
+/// Number of log entries that may still reach a member that was cut off. The leader sends it up to
+/// 512 messages without a response (`maxInflightMsgs`), which TCP delivers after the partition. The
+/// rest allows for a leader that applies entries in batches, and so takes its snapshots late.
+const ENTRIES_IN_FLIGHT: usize = 800;
 
 /// Number of log entries that a member retains after a snapshot, unless that is configured.
 const DEFAULT_CATCH_UP_ENTRIES: usize = 5_000;
@@ -77,28 +78,15 @@ impl EtcdGateway {
                     .try_lock()
                     .map_err(|_| "another compact-log action is still running")?;
                 // To force log truncation, write more entries than members retain for slow
-                // followers, plus the number of entries between two snapshots.
+                // followers, plus those between two snapshots, plus those in flight.
                 let entries = |suffix| {
                     let setting = self.extra_settings.iter().find(|it| it.0.ends_with(suffix));
                     setting.and_then(|(_, value)| value.parse::<usize>().ok())
                 };
                 let retained = entries("catchup-entries").unwrap_or(DEFAULT_CATCH_UP_ENTRIES);
-                let rounds =
-                    (retained + entries("snapshot-count").unwrap_or(0)) / LOG_FILL_WRITERS + 1;
-                let write = |_| async move {
-                    for _ in 0..rounds {
-                        // No client uses this key, so the deletion adds a log entry without
-                        // changing the revision.
-                        self.admin_request(at, "kv/deleterange", json!({ "key": ALL_KEYS }))
-                            .await?;
-                    }
-                    Ok::<(), String>(())
-                };
-                try_join_all((0..LOG_FILL_WRITERS).map(write)).await?;
-                Ok(format!(
-                    "appended {} log entries that change nothing",
-                    rounds * LOG_FILL_WRITERS
-                ))
+                let count = retained + entries("snapshot-count").unwrap_or(0) + ENTRIES_IN_FLIGHT;
+                append_entries(at.address, count).await.map_err(|error| error.to_string())?;
+                Ok(format!("appended {count} log entries that change nothing"))
             }
             "defragment" => {
                 self.admin_request(at, "maintenance/defragment", json!({})).await?;

@@ -9,6 +9,7 @@ mod admin;
 mod config;
 mod lease;
 mod lock;
+mod log_filler;
 mod long_lived_watch;
 mod members;
 mod race;
