@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, Process, Value};
 use rashomon_checker::verdict::{Finding, SELF_CHECKED};
-use rashomon_nemesis::{Action, Directive, Fault, Node, Resolved, Schedule, verbs};
+use rashomon_nemesis::{Action, Directive, Fault, Node, Resolved, Schedule, Shutdown, verbs};
 use serde::{Deserialize, Serialize};
 
 use super::crash_points::{ADMIN, CRASH_POINT, CUSTOM, DISK_ERROR};
@@ -86,6 +86,13 @@ pub enum Impact {
 
 /// The [observed](FaultSpan::observed) effect of a shutdown that ended without a restart.
 pub(crate) const NODES_LEFT: &str = "its nodes are no members any more";
+/// Part of the [observed](FaultSpan::observed) effect of a power loss that discarded no data.
+#[doc(hidden)]
+pub const DISCARDED_NOTHING: &str = "the power loss discarded no data";
+/// Part of the [observed](FaultSpan::observed) effect of a power loss that discarded data only
+/// because the schedule tracks the first start.
+#[doc(hidden)]
+pub const DISCARDED_EARLY_DATA: &str = "some of it had been unsynced since before the workload";
 /// The kind of the note that records the steps of a sequence that the workload had no time for.
 #[doc(hidden)]
 pub const SEQUENCE: &str = "sequence";
@@ -188,6 +195,12 @@ impl FaultSpan {
     #[doc(hidden)]
     pub fn is_fault(&self) -> bool {
         self.kind != SEQUENCE
+    }
+
+    /// Returns whether this is a power loss that is known to have discarded no data.
+    pub(crate) fn discarded_nothing(&self) -> bool {
+        let is_power_loss = matches!(self.action(), Some(Action::Shutdown(Shutdown::Unplug, _)));
+        is_power_loss && self.observed.contains(DISCARDED_NOTHING)
     }
 
     /// Returns the node of a crash point or a disk error.
@@ -316,6 +329,12 @@ pub fn healed(id: u64, took_effect: bool, observed: &str) -> Entry {
         ("observed", Value::text(observed)),
     ]);
     non_client_entry("nemesis", "heal", value)
+}
+
+/// Returns whether `entry` records that a fault took effect.
+pub(super) fn shows_effect(entry: &Entry) -> bool {
+    let is_of_nemesis = matches!(&entry.process, Process::Named(name) if &**name == "nemesis");
+    is_of_nemesis && (&*entry.f == "bite" || field(&entry.value, "bit") == Some(&Value::Bool(true)))
 }
 
 /// Returns the history entry that marks the start of the final reads, when all faults are healed

@@ -23,6 +23,8 @@ const MAX_VALUE_CHARS: usize = 80;
 /// The reads of the current round, and their results.
 #[derive(Debug)]
 pub(super) struct FinalReads {
+    /// The reads of the first round.
+    all: Vec<Operation>,
     pending: Vec<Operation>,
     /// The nodes' results for each read in `pending`.
     answers: Vec<Vec<(Node, Value)>>,
@@ -34,7 +36,18 @@ impl FinalReads {
     /// Creates the first round of final reads. If `linearizable`, there are no further rounds.
     pub(super) fn new(reads: Vec<Operation>, linearizable: bool) -> Self {
         let answers = vec![Vec::new(); reads.len()];
-        FinalReads { pending: reads, answers, rereads: !linearizable }
+        FinalReads { all: reads.clone(), pending: reads, answers, rereads: !linearizable }
+    }
+
+    /// Returns whether there are reads, and they can be made again. Draining a queue cannot.
+    pub(super) fn can_repeat(&self) -> bool {
+        !self.all.is_empty() && self.all.iter().all(Operation::is_read)
+    }
+
+    /// Begins another round with all reads.
+    pub(super) fn repeat(&mut self) {
+        self.pending.clone_from(&self.all);
+        self.answers = vec![Vec::new(); self.all.len()];
     }
 
     /// Returns the read at `index` in this round, if there is one.

@@ -356,6 +356,8 @@ struct EffectQueue {
     requests: VecDeque<DirectiveRequest>,
     /// The reason why the test cannot continue, such as a workload program that has exited.
     failure: Option<String>,
+    /// Whether the history records that a fault took effect.
+    has_effective_fault: bool,
 }
 
 impl EffectQueue {
@@ -364,6 +366,7 @@ impl EffectQueue {
     }
 
     fn record(&mut self, entry: Entry) {
+        self.has_effective_fault |= fault_log::shows_effect(&entry);
         self.push(Effect::Record(entry));
     }
 

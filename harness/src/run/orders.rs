@@ -23,6 +23,12 @@ const RETRY_DELAY: u64 = 15 * MILLISECOND;
 const UNSURE_RETRY_DELAY: u64 = 250 * MILLISECOND;
 /// Time after which a request is abandoned.
 const REQUEST_TIMEOUT: u64 = 6_000 * MILLISECOND;
+/// Time after which an optional transfer is abandoned.
+const OPTIONAL_TIMEOUT: u64 = 3_000 * MILLISECOND;
+/// Number of failed attempts after which an optional transfer is abandoned.
+const OPTIONAL_FAILURES_MAX: u8 = 2;
+/// Interval at which the members are asked whether an accepted optional transfer is complete.
+const CONFIRM_INTERVAL: u64 = 50 * MILLISECOND;
 
 /// A membership change or leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,6 +138,15 @@ struct PendingRequest {
     of_leader: bool,
     /// Generation counter, used to ignore stale timers.
     age: u64,
+    optional: Option<OptionalTransfer>,
+}
+
+/// The progress of a transfer that is abandoned early, because nothing requires it to succeed.
+#[derive(Clone, Copy, Debug, Default)]
+struct OptionalTransfer {
+    failures: u8,
+    /// Whether a node has accepted the request. The target may take over only later.
+    is_accepted: bool,
 }
 
 /// Sends and retries membership and leadership requests, and tracks their outcomes.
@@ -161,8 +176,19 @@ impl RequestTracker {
             unrejected: Vec::new(),
             of_leader,
             age,
+            optional: None,
         });
         out.set_timer(out.now, Alarm::Order { number, age });
+    }
+
+    /// Submits a transfer to `node` that is abandoned early. If the system reports its leader, the
+    /// transfer succeeds only once `node` leads.
+    pub(super) fn submit_optional_transfer(&mut self, node: Node, out: &mut EffectQueue) {
+        self.submit_request(Task::Transfer(node), None, out);
+        if let Some(order) = self.orders.last_mut() {
+            order.deadline = out.now + OPTIONAL_TIMEOUT;
+            order.optional = Some(OptionalTransfer::default());
+        }
     }
 
     /// Returns whether all requests that belong to `fault` have ended. If `fault` is `None`,
@@ -210,6 +236,13 @@ impl RequestTracker {
         if knows_leaders && asked.is_some_and(|asked| order.task == Task::Transfer(asked)) {
             return Some(self.orders.remove(index).into_finished(true));
         }
+        if order.optional.is_some_and(|optional| optional.is_accepted) {
+            if !knows_leaders && !members.is_empty() {
+                return Some(self.orders.remove(index).into_finished(true));
+            }
+            order.set_timer(CONFIRM_INTERVAL, out);
+            return None;
+        }
         let Some(node) = asked.filter(|node| order.is_safe_to_send(*node, members)) else {
             order.set_timer(RETRY_DELAY, out);
             return None;
@@ -241,6 +274,17 @@ impl RequestTracker {
             return None;
         }
         order.asked = None;
+        if let Some(optional) = &mut order.optional {
+            if reply == Reply::Done {
+                optional.is_accepted = true;
+                order.set_timer(0, out);
+                return None;
+            }
+            optional.failures += 1;
+            if optional.failures >= OPTIONAL_FAILURES_MAX {
+                return Some(self.orders.remove(index).into_finished(false));
+            }
+        }
         let done = match reply {
             Reply::Done => true,
             Reply::Impossible => false,

@@ -79,10 +79,15 @@ impl FaultScheduler {
         out.record(fault_log::finding(&finding.named("membership-unknown")));
     }
 
-    /// Starts transferring leadership to `node`.
+    /// Starts transferring leadership to `node`. A system that rejects repeated requests may reject
+    /// every attempt, so its transfer is abandoned early.
     pub(in crate::run) fn transfer_leadership(&mut self, node: Node, out: &mut EffectQueue) {
         self.is_rotating = true;
-        self.orders.submit_request(Task::Transfer(node), None, out);
+        if self.orders.rejects_repeats {
+            self.orders.submit_optional_transfer(node, out);
+        } else {
+            self.orders.submit_request(Task::Transfer(node), None, out);
+        }
     }
 
     /// Returns whether the fault plan can change the membership.
@@ -173,6 +178,9 @@ impl FaultScheduler {
         };
         if let Some(change) = change {
             out.push(Effect::Membership(change));
+        }
+        if let Some(fault) = fault.filter(|_| self.orders.has_finished_requests_of(fault)) {
+            self.sequence.on_membership_change_finished(fault);
         }
         let Some(index) = self.open.iter().position(|open| Some(open.id) == fault) else { return };
         let open = &mut self.open[index];

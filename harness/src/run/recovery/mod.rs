@@ -7,6 +7,7 @@
 //! key is read for the first time. Reading the same results again is not progress.
 
 mod overlapped_reads;
+mod rotation;
 mod survivors;
 
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use super::final_reads::FinalReads;
 use super::{Effect, Query, Recovery, Run, fault_log, nanoseconds};
 use crate::operation::Outcome;
 use crate::system::{Ending, Unsettled};
+use rotation::LateRotation;
 use survivors::PartialRecovery;
 
 /// Default time that a healed system may go without progress. It is generous, so that a slow
@@ -102,6 +104,7 @@ pub(super) struct RecoveryState {
     overlapped_reads: Vec<usize>,
     stage: RecoveryStage,
     partial: PartialRecovery,
+    rotation: Option<LateRotation>,
 }
 
 /// The current stage of the recovery.
@@ -259,6 +262,7 @@ impl Run {
             reads: FinalReads::new(self.clients.final_reads(), reads_once),
             stage: RecoveryStage::AwaitingLateRequests,
             partial: PartialRecovery::default(),
+            rotation: None,
         }));
         if restores {
             self.pause_for(LATE_REQUEST_GRACE);
@@ -290,7 +294,10 @@ impl Run {
         let (now, done) = (self.out.now, self.faults.successful_requests());
         let recovering = self.recovery_state();
         let is_new = state.is_some_and(|state| recovering.states.insert(state));
-        let progress = is_new || done > recovering.successful_requests;
+        // The transfers of a late rotation are repeated in every round.
+        let has_new_success =
+            done > recovering.successful_requests && recovering.rotation.is_none();
+        let progress = is_new || has_new_success;
         recovering.successful_requests = done;
         if progress && recovering.progress_extends_deadline {
             recovering.extend_deadline(now);
@@ -467,32 +474,17 @@ impl Run {
         }
     }
 
-    fn transfers_before_reads(&self) -> bool {
-        self.profile.hands_over && !self.faults.rejects_repeated_requests()
-    }
-
     /// Starts the final reads of the reader at index `reader`, or ends the round after the last
-    /// reader. If possible, first transfers leadership to the reader's node, because diverged
-    /// replicas look identical while one leader serves all reads. A system that rejects repeated
-    /// requests is not asked, because its failures would use up the time for recovery.
+    /// reader. During a [`rotation`], first transfers leadership to the reader's node.
     fn start_final_reader(&mut self, reader: usize) {
         if self.recovery_state().partial.given_up.is_some() {
             return self.start_surviving_reader(reader);
         }
-        let Some((_, node)) = self.recovery_state().readers.get(reader).copied() else {
-            return self.finish_final_read_round();
-        };
-        if self.transfers_before_reads() {
-            self.enter_stage(RecoveryStage::Leading(reader));
-            self.pause = self.recovery_state().limit;
-            self.faults.transfer_leadership(node, &mut self.out);
+        if reader >= self.recovery_state().readers.len() {
+            self.finish_final_read_round();
+        } else if self.transfers_before_reads() || self.recovery_state().rotation.is_some() {
+            self.start_leader_transfer(reader);
         } else {
-            self.start_read(reader, 0);
-        }
-    }
-
-    fn on_leader_transfer(&mut self, reader: usize) {
-        if self.faults.has_no_pending_requests() || self.out.now >= self.recovery_state().limit {
             self.start_read(reader, 0);
         }
     }
@@ -559,7 +551,8 @@ impl Run {
                 return self.pause_for(POLL_INTERVAL);
             }
         }
-        if self.should_check_convergence() {
+        // A late rotation follows the checks for convergence.
+        if self.should_check_convergence() && self.recovery_state().rotation.is_none() {
             self.query_convergence(true);
         } else {
             self.finish_recovery(None);
@@ -585,14 +578,16 @@ impl Run {
         let now = self.out.now;
         let recovering = self.recovery_state();
         recovering.missing = recovering.missing.take().or(missing);
-        if self.query_reason_for_failed_read() {
+        if self.query_reason_for_failed_read() || self.begin_late_rotation() {
             return;
         }
         self.record_partial_recovery();
         let recovering = self.recovery_state();
         let missing = recovering.missing.take();
         let has_recovered = missing.is_none() && recovering.partial.given_up.is_none();
-        let took_ms = has_recovered.then(|| (now - recovering.healed) / 1_000_000);
+        let took =
+            recovering.rotation.as_ref().map_or(now - recovering.healed, |late| late.recovery_ns);
+        let took_ms = has_recovered.then_some(took / 1_000_000);
         self.phase = RunPhase::Over;
         self.pause = u64::MAX;
         self.out.push(Effect::Done(Recovery { took_ms, missing }));

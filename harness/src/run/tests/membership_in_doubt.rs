@@ -71,7 +71,8 @@ fn run_with(schedule: &str, treatment: Treatment) -> RecordedTestRun {
 impl RecordedTestRun {
     fn recovery_requests(&self) -> BTreeSet<String> {
         let late = self.orders.iter().filter(|(at, ..)| *at > WORKLOAD_END + 100 * MS);
-        late.map(|(.., task)| task.to_string()).collect()
+        let changes = late.filter(|(.., task)| !matches!(task, Task::Transfer(_)));
+        changes.map(|(.., task)| task.to_string()).collect()
     }
 
     fn final_read_nodes(&self) -> BTreeSet<String> {

@@ -24,7 +24,11 @@ lead = [{ run = "echo lead {node} >>steps; false" }]
     let run = test_template(&dir, members, "at 0.2s add");
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let steps = std::fs::read_to_string(dir.path().join("steps")).expect("a step ran");
-    assert!(steps.lines().all(|step| step == "add n4"), "{steps}");
+    let (transfers, changes): (Vec<&str>, Vec<&str>) =
+        steps.lines().partition(|step| step.starts_with("lead"));
+    assert!(changes.iter().all(|step| *step == "add n4"), "{steps}");
+    // The rotation for the final reads ends after two nodes have failed to take over.
+    assert!(transfers.iter().all(|step| ["lead n1", "lead n2"].contains(step)), "{steps}");
 }
 
 #[test]
