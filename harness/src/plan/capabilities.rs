@@ -238,6 +238,19 @@ impl Capabilities {
                 ),
             }));
         }
+        let simulates_power_loss = self.can_trace()
+            && !self.machine.has_volumes
+            && schedule
+                .steps()
+                .iter()
+                .any(|step| matches!(step.fault, Fault::Shutdown(Shutdown::Unplug, _)));
+        if schedule.allows_async_io() && simulates_power_loss {
+            return Err(Unsuitable(
+                "--schedule: `allow async-io` hides writes from a simulated `power-loss`; remove \
+                 one of them, or run as root, which gives each node a real disk"
+                    .into(),
+            ));
+        }
         for directive in schedule.directives() {
             let (kind, action, actions) = match directive {
                 Directive::Admin { action, .. } => ("admin action", action, &self.admin_actions),

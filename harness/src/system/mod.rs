@@ -562,6 +562,13 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
+    /// Returns a handle that kills nodes while [`Cluster::apply`] is stopping them. A cluster that
+    /// has one must also be able to cut the power of a node that is down.
+    #[doc(hidden)]
+    fn stop_interrupter(&self) -> Option<rashomon_nemesis::StopInterrupter> {
+        None
+    }
+
     /// Arms a crash point: waits until one of `nodes` reaches `point`, and suspends that thread.
     /// Dropping the future disarms the point. A node that is down is armed for its next start.
     ///
@@ -635,7 +642,8 @@ pub trait Cluster: Send + Sync {
         Err(std::io::Error::other("commands cannot run inside the nodes of this store"))
     }
 
-    /// Makes everything that the nodes have written so far survive a power loss.
+    /// Makes everything that the nodes have written so far survive a power loss, except what the
+    /// schedule line `track first-start` leaves at risk.
     #[doc(hidden)]
     fn sync_data(&self) -> Result<(), SystemError> {
         Ok(())

@@ -200,7 +200,7 @@ pub(crate) fn parse_schedule(text: &str) -> Result<Schedule, String> {
 
 /// Returns `text` if it starts like a schedule, or else the contents of the file that it names.
 fn read_schedule_text(text: &str) -> Result<String, String> {
-    let words = ["at ", "every ", "list ", "seed ", "space ", "then ", "when "];
+    let words = ["allow ", "at ", "every ", "list ", "seed ", "space ", "then ", "track ", "when "];
     if words.iter().any(|word| text.trim_start().starts_with(word)) {
         return Ok(text.to_owned());
     }

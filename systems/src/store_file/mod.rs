@@ -259,6 +259,10 @@ impl System for StoreFileDefinition {
         self.file.command_setup.claims_durability
     }
 
+    fn resumes_first_start(&self) -> bool {
+        nodes::first_start::is_like_a_restart(&self.file, &self.directory)
+    }
+
     fn may_keep_data_anywhere(&self) -> bool {
         true
     }

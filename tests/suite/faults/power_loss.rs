@@ -19,14 +19,19 @@ body = "{value}"
 const TWO_POWER_LOSSES: &str = "at 600ms power-loss n1 for 50ms; at 1.5s power-loss n1 for 50ms";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Disk {
+pub(super) enum Disk {
     Simulated,
     Real,
 }
 
 /// Tests `files.py` with `arguments`, and with `settings` in its store file. Returns `None` if a
 /// prerequisite is missing.
-fn run(disk: Disk, arguments: &str, settings: &str, schedule: &str) -> Option<CommandOutput> {
+pub(super) fn run(
+    disk: Disk,
+    arguments: &str,
+    settings: &str,
+    schedule: &str,
+) -> Option<CommandOutput> {
     let (dir, python) = (TestDir::new(), python()?);
     dir.write("files.py", include_str!("../nodes/files.py"));
     let start = format!("{python} -I -S files.py {{address}} {{data}} {arguments}");
@@ -59,7 +64,12 @@ fn run(disk: Disk, arguments: &str, settings: &str, schedule: &str) -> Option<Co
 
 /// Asserts the exit code of `run`, and that its output has each of `expected` and none of `absent`.
 #[track_caller]
-fn assert_outcome(run: Option<CommandOutput>, code: i32, expected: &[&str], absent: &[&str]) {
+pub(super) fn assert_outcome(
+    run: Option<CommandOutput>,
+    code: i32,
+    expected: &[&str],
+    absent: &[&str],
+) {
     let Some(run) = run else { return };
     let output = run.full_output();
     assert_eq!(run.code(), Some(code), "{output}");
@@ -88,6 +98,13 @@ fn a_simulated_power_loss_that_misses_the_data_has_no_effect() {
 fn a_power_loss_of_a_store_without_files_is_a_kill_with_a_warning() {
     let run = run(Disk::Simulated, "./state no-files", "", TWO_POWER_LOSSES);
     assert_outcome(run, 0, &["VALID", "warning the power loss of n1 was only a kill"], &[]);
+}
+
+#[test]
+fn a_power_loss_discards_what_a_stopped_node_left_unsynced() {
+    let schedule = "then wait for 5 writes within 1.5s; then stop n1; then power-loss n1";
+    let unsynced = run(Disk::Simulated, "{data}/state", "", schedule);
+    assert_outcome(unsynced, 1, &["unsynced data that was discarded"], &["crashed"]);
 }
 
 #[test]
@@ -128,6 +145,16 @@ fn a_power_loss_after_an_untraced_write_has_no_effect_and_names_the_remedy() {
     let schedule = "at 100ms admin append on n1; at 1.5s power-loss n1 for 50ms";
     let run = run(Disk::Simulated, "{data}/state", settings, schedule);
     assert_outcome(run, 3, &["store.conf", "run as root"], &["all took effect"]);
+}
+
+#[test]
+fn allowed_asynchronous_io_works_with_crash_points_but_not_with_a_simulated_power_loss() {
+    let arguments = "{data}/state io-at-once";
+    let crash = "allow async-io; at 0s when n1 calls write on *.element then kill n1 for 50ms";
+    assert_outcome(run(Disk::Simulated, arguments, "", crash), 0, &["took effect"], &["io_setup"]);
+    let power_loss = format!("allow async-io; {TWO_POWER_LOSSES}");
+    let refused = run(Disk::Simulated, arguments, "", &power_loss);
+    assert_outcome(refused, 2, &["`allow async-io` hides writes", "run as root"], &[]);
 }
 
 #[test]

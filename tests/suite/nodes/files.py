@@ -9,6 +9,7 @@ OPTION       behaviour
 sync         syncs each element before it acknowledges
 no-files     keeps each element as a directory, and so writes no file
 log          logs each request to a file in DATA
+identity     creates a file at its first start without syncing it, and later exits if that is empty
 io-at-start  exits at start unless io_uring works
 io-at-once   exits at its first write unless Linux AIO works
 io-later     exits at its 30th write unless Linux AIO works
@@ -28,6 +29,12 @@ if "io-at-start" in options or "io-fallback" in options:
     works = syscall(425, 8, ctypes.create_string_buffer(120)) >= 0
     if not works and "io-at-start" in options:
         sys.exit("cannot start the disk thread")
+if "identity" in options and not os.path.exists(f"{data}/identity"):
+    with open(f"{data}/identity", "w") as file:
+        print(address, file=file)
+for name in os.listdir(data):
+    if name.startswith("identity") and not os.path.getsize(f"{data}/{name}"):
+        sys.exit(f"the file {name} is empty")
 for name, text in [("store.pid", os.getpid()), ("started", os.getpid()), ("store.conf", address)]:
     with open(f"{data}/{name}", "w") as file:
         print(text, file=file)

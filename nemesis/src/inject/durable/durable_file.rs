@@ -31,6 +31,14 @@ static ZERO_PAGE: Page = [0; PAGE_SIZE as usize];
 /// Page contents by page number.
 type Pages = BTreeMap<u64, Box<Page>>;
 
+/// The unsynced data that a power loss has dropped from one file.
+#[derive(Debug)]
+pub(super) struct LostData {
+    pub(super) description: String,
+    /// Whether some of it had been unsynced since before the workload.
+    pub(super) is_early: bool,
+}
+
 /// The durable contents of one file, and its changes since the last sync.
 pub(super) struct DurableFile {
     /// The real file, open for reading.
@@ -45,6 +53,10 @@ pub(super) struct DurableFile {
     /// Numbers of the pages that were dirty when a sync failed. Linux marks such pages clean, so
     /// later syncs skip them until they are written again.
     abandoned: BTreeSet<u64>,
+    /// Numbers of the pages that have been unsynced since before the workload.
+    early: BTreeSet<u64>,
+    /// Whether a set-up tool has written the file, which then is durable when the workload begins.
+    pub(super) is_from_setup: bool,
     /// The highest file offset that a write has reached since the last sync.
     written_end: u64,
     /// If set, the real file's size, and any page from this page number on, may differ from the
@@ -85,6 +97,8 @@ impl DurableFile {
             budget,
             dirty: BTreeSet::new(),
             abandoned: BTreeSet::new(),
+            early: BTreeSet::new(),
+            is_from_setup: false,
             written_end: 0,
             dirty_from: None,
             has_unknown_changes: false,
@@ -201,6 +215,14 @@ impl DurableFile {
         self.sync();
     }
 
+    /// Records that the pages that are unsynced now were written before the workload.
+    pub(super) fn mark_unsynced_as_early(&mut self) {
+        self.run_and_record_error(|this| {
+            this.early = this.unsynced_pages(this.size_on_disk()?)?.into_keys().collect();
+            Ok(())
+        });
+    }
+
     /// Makes the pages of `range` durable. If they extend the file, the pages between the old end
     /// and `range` become durable too.
     pub(super) fn sync_range(&mut self, range: Range<u64>) {
@@ -214,6 +236,7 @@ impl DurableFile {
             let changes = this.changed_pages(pages.clone(), size)?;
             this.store_pages(changes);
             this.len = this.len.max(size.min(pages.end * PAGE_SIZE));
+            this.early.retain(|page| !pages.contains(page));
             for page in this.dirty.range(pages).copied().collect::<Vec<_>>() {
                 this.dirty.remove(&page);
             }
@@ -261,12 +284,12 @@ impl DurableFile {
     }
 
     /// Drops the unsynced data from the real file: a random part if `torn`, otherwise all of it.
-    /// Returns a description of the loss, if there is any.
+    /// Returns the loss, if there is any.
     pub(super) fn drop_unsynced_data(
         &mut self,
         torn: bool,
         rng: &mut ChaCha8Rng,
-    ) -> io::Result<Option<String>> {
+    ) -> io::Result<Option<LostData>> {
         let (old_len, size) = (self.len, self.size_on_disk()?);
         let torn = torn && size >= old_len;
         let len = if torn { size_after_torn_append(old_len, size, rng) } else { old_len };
@@ -293,6 +316,7 @@ impl DurableFile {
                 rewrite.push(*number);
             }
         }
+        let is_early = rewrite.iter().any(|page| self.early.contains(page));
         self.store_pages(survivors);
         self.resize(len);
         self.clear_dirty_state();
@@ -301,11 +325,12 @@ impl DurableFile {
         }
         self.write_to(&self.open_for_writing()?, rewrite)?;
         let sectors = format!("{lost} of {} lost", count_with_noun(unsynced, "unsynced sector"));
-        Ok(Some(match (lost, len == size) {
+        let description = match (lost, len == size) {
             (_, true) => sectors,
             (0, false) => format!("{len} bytes instead of {size}"),
             (_, false) => format!("{sectors}, {len} bytes instead of {size}"),
-        }))
+        };
+        Ok(Some(LostData { description, is_early }))
     }
 
     /// Creates a file at `path` that contains this file's durable bytes.
@@ -359,6 +384,7 @@ impl DurableFile {
 
     fn clear_dirty_state(&mut self) {
         self.dirty.clear();
+        self.early.clear();
         (self.dirty_from, self.has_unknown_changes) = (self.mapped.then_some(0), self.mapped);
         (self.written_end, self.shrunk_to, self.grown_to) = (0, None, None);
     }

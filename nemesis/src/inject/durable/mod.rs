@@ -29,6 +29,7 @@
 
 mod directory_tree;
 mod durable_file;
+mod first_start;
 mod memory_budget;
 mod overlay_files;
 #[cfg(test)]
@@ -56,6 +57,8 @@ pub(crate) struct PowerLossEffect {
     /// One line for each file that was unreadable, too large, or changed without an observed write.
     /// If there is such a file, no data was dropped at all.
     pub unmodelled: Vec<String>,
+    /// Whether a file lost data that had been unsynced since before the workload.
+    pub has_dropped_early_data: bool,
 }
 
 /// The kinds of unsynced change that survive a simulated power loss.
@@ -240,7 +243,7 @@ impl DurableCopy {
         if !unmodelled.is_empty() {
             self.on_sync_all();
             self.forget_deleted_entries();
-            return Ok(PowerLossEffect { dropped: Vec::new(), unmodelled });
+            return Ok(PowerLossEffect { unmodelled, ..PowerLossEffect::default() });
         }
 
         let target = if outcome == SurvivingChanges::Nothing && !self.is_listing_unreliable {
@@ -251,6 +254,7 @@ impl DurableCopy {
         };
         let mut dropped = Vec::new();
         let mut seen = HashSet::new();
+        let mut has_dropped_early_data = false;
         for (path, entry) in target {
             if let Entry::File(id) = entry
                 && current.get(path) == Some(entry)
@@ -260,7 +264,8 @@ impl DurableCopy {
                     .drop_unsynced_data(outcome == SurvivingChanges::Torn, rng)
                     .map_err(error_with_path(path))?
             {
-                dropped.push(format!("{}: {lost}", path.display()));
+                dropped.push(format!("{}: {}", path.display(), lost.description));
+                has_dropped_early_data |= lost.is_early;
             }
         }
         dropped.extend(self.tree.revert(&current, target, &self.files)?);
@@ -271,7 +276,7 @@ impl DurableCopy {
         self.commit_journal();
         self.forget_deleted_entries();
         self.files.iter_mut().for_each(DurableFile::sync);
-        Ok(PowerLossEffect { dropped, unmodelled })
+        Ok(PowerLossEffect { dropped, unmodelled, has_dropped_early_data })
     }
 
     /// Makes the data of a container's disposable files durable. No program syncs them, and one

@@ -209,6 +209,11 @@ fn mapped_ranges(
 }
 
 impl InFlightFileChange {
+    /// Returns a path that opens the changed file.
+    pub(super) fn path(&self) -> PathBuf {
+        proc_fd_path(&self.file)
+    }
+
     /// Records the completed call in the power-loss model. `result` is its return value or error
     /// number.
     pub(super) fn on_return(self, copy: &mut DurableCopy, thread: Tid, result: Result<u64, i32>) {

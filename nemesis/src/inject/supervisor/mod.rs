@@ -5,6 +5,7 @@
 //! breakpoints, which are removed when they are first reached, so each costs one stop. Functions in
 //! shared libraries and in code compiled at run time cannot be crash points. Needs Linux on x86-64.
 
+mod armed_points;
 mod demangle;
 mod file_changes;
 mod own_signals;
@@ -13,6 +14,7 @@ mod ptrace;
 mod refused_calls;
 mod sanitizers;
 mod seen_points;
+mod setup_writes;
 mod symbols;
 mod syscalls;
 #[cfg(all(test, target_arch = "x86_64"))]
@@ -37,9 +39,11 @@ use crate::inject::hosts::ContainerFiles;
 use crate::language::fault::crash_point::{CrashPoint, Hit, SeenPoint};
 use crate::language::nodes::Node;
 use crate::os::process::Launch;
+use armed_points::ArmedPoints;
 use process_image::ProcessImage;
 use refused_calls::RefusedCalls;
 use seen_points::SeenCrashPoints;
+use setup_writes::SetupWrites;
 use symbols::SymbolTable;
 use syscalls::{FileEffect, FileSyscall};
 use tracer::Tracer;
@@ -75,25 +79,26 @@ struct SupervisorState {
     has_crash_points: bool,
     lists_functions: bool,
     has_cluster_started: bool,
-    armed: Vec<ArmedCrashPoint>,
+    armed: ArmedPoints,
     /// The node's processes whose functions are known. The tracer owns them.
     processes: Vec<Weak<ProcessImage>>,
     /// The symbol tables of the executables that the node has run.
     programs: Vec<Arc<SymbolTable>>,
     seen_points: SeenCrashPoints,
     copy: Option<DurableCopy>,
+    /// Whether a power loss may discard what the node wrote before the workload.
+    tracks_first_start: bool,
+    /// Set while the writes of set-up tools must be told from the node's own.
+    setup: Option<SetupWrites>,
+    allows_async_io: bool,
     losses: Vec<PowerLoss>,
     /// The paths outside the data directory that the node has written to.
     written_paths: BTreeSet<PathBuf>,
     refused_calls: RefusedCalls,
+    /// The signal of which a process of the node last died, and the functions on its stack.
+    last_crash: Option<(i32, Vec<String>)>,
     seed: u64,
     tracers: Vec<JoinHandle<()>>,
-}
-
-#[derive(Debug)]
-struct ArmedCrashPoint {
-    point: CrashPoint,
-    hits: UnboundedSender<Hit>,
 }
 
 /// The effect of a modelled power loss on a node's files.
@@ -106,6 +111,8 @@ pub struct PowerLoss {
     /// The files that were changed in a way that the supervisor did not see, or that exceed its
     /// memory limit. If there are any, nothing was dropped.
     pub unmodelled: Vec<String>,
+    /// Whether a file lost data that had been unsynced since before the workload.
+    pub has_dropped_early_data: bool,
 }
 
 impl SupervisorState {
@@ -114,7 +121,7 @@ impl SupervisorState {
         if !self.programs.iter().any(|known| Arc::ptr_eq(known, &image.symbols)) {
             self.programs.push(image.symbols.clone());
         }
-        self.armed.iter().for_each(|armed| image.break_at(&armed.point));
+        self.armed.anchors().for_each(|anchor| image.break_at(anchor));
         let image = Arc::new(image);
         self.processes.retain(|process| process.strong_count() > 0);
         self.processes.push(Arc::downgrade(&image));
@@ -172,15 +179,19 @@ impl Supervisor {
             has_crash_points: false,
             lists_functions: false,
             has_cluster_started: false,
-            armed: Vec::new(),
+            armed: ArmedPoints::default(),
             processes: Vec::new(),
             programs: Vec::new(),
             seen_points: SeenCrashPoints::default(),
             copy: None,
+            tracks_first_start: false,
+            setup: None,
+            allows_async_io: false,
             losses: Vec::new(),
             written_paths: BTreeSet::new(),
             refused_calls: RefusedCalls::default(),
             seed: 0,
+            last_crash: None,
             tracers: Vec::new(),
         }))))
     }
@@ -211,14 +222,37 @@ impl Supervisor {
         Ok(())
     }
 
+    /// Lets a power loss discard what the node itself has not synced before the workload. Call
+    /// [`Self::begin_setup`] too, so that what is set up for the node stays durable.
+    pub fn track_first_start(&self) {
+        self.state().tracks_first_start = true;
+    }
+
+    /// Makes the writes of set-up tools durable, from now until [`Self::begin_work`].
+    pub fn begin_setup(&self) {
+        self.state().setup = Some(SetupWrites::default());
+    }
+
+    /// Lets the node use `io_uring` and Linux AIO. Their writes are not traced, so do not combine
+    /// this with [`Self::enable_power_loss`].
+    pub fn allow_async_io(&self) {
+        self.state().allows_async_io = true;
+    }
+
     /// Records that the cluster's first start is complete. Everything written up to now becomes
-    /// durable.
+    /// durable, unless the [first start is tracked](Self::track_first_start).
     pub fn begin_work(&self) {
         let mut state = self.state();
         state.has_cluster_started = true;
         state.refused_calls.on_first_start_finished();
         state.list_functions_again();
-        state.copy.iter_mut().for_each(DurableCopy::on_sync_all);
+        state.setup = None;
+        let sync = if state.tracks_first_start {
+            DurableCopy::sync_setup
+        } else {
+            DurableCopy::on_sync_all
+        };
+        state.copy.iter_mut().for_each(sync);
     }
 
     /// Tolerates as many refused calls in each start as `other` did in its first start. Call this
@@ -249,7 +283,8 @@ impl Supervisor {
     /// Fails if the point names a function that none of the node's binaries has.
     pub fn arm(&self, point: &CrashPoint, hits: UnboundedSender<Hit>) -> Result<(), String> {
         let mut state = self.state();
-        if let CrashPoint::Function(name) | CrashPoint::Call { within: Some(name), .. } = point {
+        let anchor = point.anchor();
+        if let CrashPoint::Function(name) | CrashPoint::Call { within: Some(name), .. } = anchor {
             let lacks_function = |program: &Arc<SymbolTable>| program.named(name).next().is_none();
             // An unknown function can be reported only after the cluster has started, because until
             // then the node may still execute other binaries.
@@ -262,8 +297,8 @@ impl Supervisor {
             }
         }
         // Do not leave this to the tracer, which sleeps for as long as the node makes no traced call.
-        state.processes().for_each(|process| process.break_at(point));
-        state.armed.push(ArmedCrashPoint { point: point.clone(), hits });
+        state.processes().for_each(|process| process.break_at(anchor));
+        state.armed.arm(point.clone(), hits);
         Ok(())
     }
 
@@ -275,6 +310,16 @@ impl Supervisor {
     /// Returns the effects of the simulated power losses since the last call.
     pub fn take_losses(&self) -> Vec<PowerLoss> {
         std::mem::take(&mut self.state().losses)
+    }
+
+    /// Returns the known functions, innermost first, in which the node received the signal that has
+    /// ended it with `status`. A shell may have reported that signal as its exit code.
+    #[doc(hidden)]
+    pub fn crash_stack(&self, status: std::process::ExitStatus) -> Option<Vec<String>> {
+        use std::os::unix::process::ExitStatusExt;
+        let (signal, stack) = self.state().last_crash.take()?;
+        let is_cause = status.signal() == Some(signal) || status.code() == Some(128 + signal);
+        (is_cause && !stack.is_empty()).then_some(stack)
     }
 
     /// Returns the asynchronous I/O call that was last refused since the node started, if any.
@@ -306,7 +351,11 @@ impl Supervisor {
         if let Some(copy) = &mut state.copy {
             state.seed = state.seed.wrapping_add(1 << 32);
             let loss = copy.lose_power(state.seed)?;
-            state.losses.push(PowerLoss { dropped: loss.dropped, unmodelled: loss.unmodelled });
+            state.losses.push(PowerLoss {
+                dropped: loss.dropped,
+                unmodelled: loss.unmodelled,
+                has_dropped_early_data: loss.has_dropped_early_data,
+            });
         }
         Ok(())
     }
@@ -330,14 +379,15 @@ impl Supervisor {
 
     /// Attaches a tracer to a child spawned from [`Supervisor::command`], then lets the child
     /// execute the node's binary. Returns a channel for the child's exit status. Only the tracer
-    /// may wait for the child, because any other wait would consume its ptrace stops. A guest is
-    /// a command that runs beside the node's own processes.
+    /// may wait for the child, because any other wait would consume its ptrace stops. `command` is
+    /// the name of a guest: a command that runs beside the node's own processes.
     pub(crate) fn attach(
         &self,
         child: u32,
         input: &mut ChildStdin,
-        is_guest: bool,
+        command: Option<&str>,
     ) -> io::Result<watch::Receiver<Option<ExitStatus>>> {
+        let (is_guest, command) = (command.is_some(), command.map(str::to_owned));
         let ((exit, status), (attached, result)) = (watch::channel(None), mpsc::channel());
         let (supervisor, child) = (self.clone(), child.cast_signed());
         let tracer = std::thread::Builder::new().name("tracer".into()).spawn(move || {
@@ -345,7 +395,7 @@ impl Supervisor {
             let is_seized = seized.is_ok();
             let _ = attached.send(seized);
             if is_seized {
-                Tracer::new(supervisor, child, is_guest).run(&exit);
+                Tracer::new(supervisor, child, command).run(&exit);
             }
         })?;
         result.recv().map_err(io::Error::other)?.map_err(|error| {
@@ -356,6 +406,7 @@ impl Supervisor {
         state.tracers.retain(|tracer| !tracer.is_finished());
         state.tracers.push(tracer);
         if !is_guest {
+            state.armed.on_node_start();
             state.refused_calls.on_start();
             state.output = std::fs::read_link(format!("/proc/{child}/fd/1")).unwrap_or_default();
         }

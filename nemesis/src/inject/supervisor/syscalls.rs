@@ -102,7 +102,8 @@ const SYSCALLS: [TracedSyscall; 33] = {
 };
 
 /// The system calls that set up asynchronous I/O. Asynchronous writes would bypass the tracer, so
-/// it makes these calls fail with `ENOSYS`, and most programs fall back to ordinary calls.
+/// it makes these calls fail with `ENOSYS` unless they are allowed. Most programs then fall back to
+/// ordinary calls.
 const ASYNC_IO_SYSCALLS: [(u32, &str); 2] = [(206, "io_setup"), (425, "io_uring_setup")];
 
 /// Returns the name of the call that a stopped thread is about to make, if it must be refused.

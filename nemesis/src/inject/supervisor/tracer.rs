@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
+use super::armed_points::Occurrence;
 use super::file_changes::{self, InFlightFileChange};
 use super::process_image::ProcessImage;
 use super::ptrace::{self, Registers, ResumeMode, Tid};
@@ -44,8 +45,8 @@ pub(super) struct Tracer {
     supervisor: Supervisor,
     began: Instant,
     is_restart: bool,
-    /// Whether the processes belong to a command that runs beside the node's own processes.
-    is_guest: bool,
+    /// The name of the command that the processes belong to, unless they are the node's own.
+    command: Option<String>,
     first: Tid,
     crash: CrashSignal,
     /// Whether the first process has executed a program.
@@ -66,13 +67,13 @@ pub(super) struct Tracer {
 }
 
 impl Tracer {
-    pub(super) fn new(supervisor: Supervisor, first: Tid, is_guest: bool) -> Self {
-        let is_restart = !is_guest && supervisor.state().has_cluster_started;
+    pub(super) fn new(supervisor: Supervisor, first: Tid, command: Option<String>) -> Self {
+        let is_restart = command.is_none() && supervisor.state().has_cluster_started;
         Tracer {
             supervisor,
             began: Instant::now(),
             is_restart,
-            is_guest,
+            command,
             first,
             crash: CrashSignal::default(),
             has_executed: false,
@@ -103,19 +104,22 @@ impl Tracer {
                 self.on_stop(state, thread, libc::WSTOPSIG(status), status >> 16);
             } else {
                 self.forget_thread(state, thread);
+                if self.command.is_none() && libc::WIFEXITED(status) {
+                    state.record_setup_exit(thread);
+                }
                 if thread == self.first {
                     // A child that waits for its tracer cannot report a failed exec, and aborts.
-                    let is_missing = self.is_guest && !self.has_executed;
+                    let is_missing = self.command.is_some() && !self.has_executed;
                     let status = if is_missing { COMMAND_NOT_FOUND } else { status };
                     let status = self.crash.reported_status(ExitStatus::from_raw(status));
                     exit.send_replace(Some(status));
                 }
             }
         }
-        if self.is_guest {
-            return;
-        }
         let state = &mut *supervisor.state();
+        if self.command.is_some() {
+            return state.armed.on_execution_ended(self.first);
+        }
         state.refused_calls.on_exit(Instant::now());
         if let Some(copy) = &mut state.copy {
             self.pending.drain().for_each(|(_, pending)| pending.on_thread_killed(copy));
@@ -159,10 +163,17 @@ impl Tracer {
             // A new thread or process. Register it, so that it gets breakpoints that are set later.
             (libc::PTRACE_EVENT_STOP, _) => drop(self.image_of_thread(state, thread)),
             (libc::PTRACE_EVENT_EXEC, _) => {
-                self.has_executed = true;
+                let is_first_program = !std::mem::replace(&mut self.has_executed, true);
+                if self.command.is_none() {
+                    state.record_setup_exec();
+                }
                 self.forget_thread(state, thread);
                 let image = self.image_of_thread(state, thread);
                 image.iter().filter(|_| state.lists_functions).for_each(|it| it.break_everywhere());
+                if is_first_program && self.should_suspend_at_command_start(state, thread) {
+                    self.held.insert(thread, None);
+                    return;
+                }
             }
             (0, SYSCALL_EXIT_STOP) => {
                 let result = Registers::of(thread).map(|registers| registers.syscall_result());
@@ -170,6 +181,13 @@ impl Tracer {
             }
             (0, libc::SIGTRAP) if self.on_breakpoint(state, thread) => return,
             (0, signal) => {
+                if self.command.is_none()
+                    && crate::os::crash_signal::is_unhandled_crash(thread, signal)
+                    && let Some(image) = self.image_of_thread(state, thread)
+                    && let Some(registers) = Registers::of(thread)
+                {
+                    state.last_crash = Some((signal, function_names(&image.stack(&registers))));
+                }
                 self.crash.enforce(self.first, thread, signal);
                 return ptrace::resume(thread, ResumeMode::Run(signal));
             }
@@ -219,6 +237,26 @@ impl Tracer {
         }
     }
 
+    /// Records the start of a command as a crash point that was reached. Returns `true` if the
+    /// thread must be suspended there.
+    fn should_suspend_at_command_start(&self, state: &mut SupervisorState, thread: Tid) -> bool {
+        let Some(name) = self.command.as_ref().filter(|_| state.has_crash_points) else {
+            return false;
+        };
+        let phase = self.phase(state);
+        state.seen_points.record_point(CrashPoint::Command(name.clone()), phase);
+        let is_reached = |point: &CrashPoint| match point {
+            CrashPoint::Command(pattern) => matches_pattern(pattern, name),
+            _ => false,
+        };
+        self.trigger_crash_point(state, thread, self.uncounted(), is_reached, Vec::new)
+    }
+
+    /// Returns an occurrence that does not count as a disk call.
+    fn uncounted(&self) -> Occurrence {
+        Occurrence { first: self.first, is_counted: false }
+    }
+
     /// Handles a breakpoint. Returns `false` if the thread has stopped for another reason.
     fn on_breakpoint(&mut self, state: &mut SupervisorState, thread: Tid) -> bool {
         let (Some(image), Some(mut registers)) =
@@ -232,7 +270,7 @@ impl Tracer {
         let phase = self.phase(state);
         state.seen_points.record_point(CrashPoint::Function(function.name.clone()), phase);
         let is_reached = |point: &CrashPoint| matches!(point, CrashPoint::Function(name) if function.is_named(name));
-        if self.trigger_crash_point(state, thread, is_reached, || {
+        if self.trigger_crash_point(state, thread, self.uncounted(), is_reached, || {
             function_names(&image.stack(&registers))
         }) {
             self.held.insert(thread, None);
@@ -241,7 +279,7 @@ impl Tracer {
         }
         // Remove the breakpoint from the other processes too. Otherwise each process that a server
         // forks would stop at every function again.
-        let is_armed = state.armed.iter().any(|armed| is_reached(&armed.point));
+        let is_armed = state.armed.anchors().any(is_reached);
         let others = state.processes().filter(|it| !Arc::ptr_eq(it, &image));
         for other in others.filter(|it| !is_armed && Arc::ptr_eq(&it.symbols, &image.symbols)) {
             other.remove_breakpoint(function);
@@ -252,7 +290,7 @@ impl Tracer {
     /// Handles the start of a system call.
     fn on_syscall(&mut self, state: &mut SupervisorState, thread: Tid) {
         let Some(registers) = Registers::of(thread) else { return };
-        if let Some(name) = syscalls::async_io_call(&registers) {
+        if let Some(name) = syscalls::async_io_call(&registers).filter(|_| !state.allows_async_io) {
             state.refused_calls.on_refusal(name, Instant::now());
             registers.fail_syscall(thread, libc::ENOSYS);
             return ptrace::resume(thread, ResumeMode::Run(0));
@@ -288,7 +326,8 @@ impl Tracer {
         let image = self.image_of_thread(state, thread);
         let stack = || image.as_ref().map_or(Vec::new(), |image| image.stack(registers));
         if call.path == state.log {
-            let has_triggers = state.armed.iter().any(|it| matches!(it.point, CrashPoint::Log(_)));
+            let has_triggers =
+                state.armed.anchors().any(|point| matches!(point, CrashPoint::Log(_)));
             if !(has_triggers || state.lists_functions) || call.effect != FileEffect::Write {
                 return false;
             }
@@ -299,21 +338,17 @@ impl Tracer {
             }
             let is_reached =
                 |point: &CrashPoint| matches!(point, CrashPoint::Log(it) if text.contains(it));
-            return self.trigger_crash_point(
-                state,
-                thread,
-                is_reached,
-                || function_names(&stack()),
-            );
+            return self.trigger_crash_point(state, thread, self.uncounted(), is_reached, || {
+                function_names(&stack())
+            });
         }
         // A wildcard does not select a tool's files, but a schedule may name them.
         let names_tool_file = |point: &CrashPoint| match point {
             CrashPoint::Call { files, .. } => state.files.is_of_project_tool(Path::new(files)),
             _ => false,
         };
-        if state.files.is_of_project_tool(&call.path)
-            && !state.armed.iter().any(|armed| names_tool_file(&armed.point))
-        {
+        let is_tool_file = state.files.is_of_project_tool(&call.path);
+        if is_tool_file && !state.armed.anchors().any(names_tool_file) {
             return false;
         }
         // Skip `mkdir` of an existing path and `unlink` of a missing one: they fail and change
@@ -344,28 +379,29 @@ impl Tracer {
             let is_file =
                 matches_pattern(files, path) || matches_pattern(&format!("*/{files}"), path);
             let is_on_stack = |name: &String| stack.iter().any(|function| function.is_named(name));
-            (call == name || call == exact_name) && is_file && within.iter().all(is_on_stack)
+            let is_call = [name, exact_name, CrashPoint::ANY_CALL].contains(&call.as_str());
+            is_call && is_file && within.iter().all(is_on_stack)
         };
-        self.trigger_crash_point(state, thread, is_reached, || function_names(&stack))
+        let occurrence = Occurrence { first: self.first, is_counted: !is_tool_file };
+        self.trigger_crash_point(state, thread, occurrence, is_reached, || function_names(&stack))
     }
 
-    /// Finds the first armed crash point for which `is_reached` is true, and notifies its schedule
-    /// step. Returns `true` if one was found, in which case the thread must stay suspended.
+    /// Finds the first armed crash point that `occurrence` reaches, and notifies its schedule step.
+    /// `is_reached` selects the anchors that it matches. Returns `true` if a point was found, in
+    /// which case the thread must stay suspended.
     fn trigger_crash_point(
         &self,
         state: &mut SupervisorState,
         thread: Tid,
+        occurrence: Occurrence,
         is_reached: impl Fn(&CrashPoint) -> bool,
         stack: impl FnOnce() -> Vec<String>,
     ) -> bool {
-        state.armed.retain(|armed| !armed.hits.is_closed());
-        let Some(index) = state.armed.iter().position(|armed| is_reached(&armed.point)) else {
-            return false;
-        };
+        let Some(hits) = state.armed.advance(occurrence, is_reached) else { return false };
         let releases = self.releases.0.clone();
         // If the receiver is gone, the `Hit` is dropped, which resumes the thread.
         let hit = Hit::new(state.node, stack(), move |error| _ = releases.send((thread, error)));
-        let _ = state.armed.remove(index).hits.send(hit);
+        let _ = hits.send(hit);
         true
     }
 
@@ -414,6 +450,9 @@ impl Tracer {
         let copy = state.copy.as_mut().filter(|_| call.path != state.log);
         let pending =
             copy.and_then(|copy| file_changes::on_syscall_entry(copy, state.device, thread, call));
+        if let Some(pending) = pending.as_ref().filter(|_| state.setup.is_some()) {
+            state.record_setup_write(thread, call, &pending.path());
+        }
         pending.map(|pending| self.pending.insert(thread, pending)).is_some()
     }
 }
@@ -422,7 +461,7 @@ fn function_names(stack: &[&Function]) -> Vec<String> {
     stack.iter().map(|function| function.name.clone()).collect()
 }
 
-fn process_of(thread: Tid) -> Option<Tid> {
+pub(super) fn process_of(thread: Tid) -> Option<Tid> {
     let status = fs::read_to_string(format!("/proc/{thread}/status")).ok()?;
     status.lines().find_map(|line| line.strip_prefix("Tgid:"))?.trim().parse().ok()
 }

@@ -38,7 +38,7 @@ use rashomon_nemesis::hosts::{CommandHost, Confinement, Hosts, HostsError};
 use rashomon_nemesis::{
     Action, CleanupJournal, CrashPoint, DiskError, Exchange, FaultKind, FaultKinds, Guest,
     GuestCommand, Hit, InjectError, Injector, KeptFaults, Launch, Node, NodeProcess, Shutdown,
-    Supervisor, Volume,
+    StopInterrupter, Supervisor, Volume,
 };
 
 use crate::client::api::{ClusterHandle, Endpoint, Endpoints};
@@ -295,7 +295,7 @@ impl ManagedCluster {
         server_version::note_versions(&plan.store, directory).await;
         // Sync all disks, so that a power loss can only lose writes made after startup.
         hosts.sync_disks().map_err(InjectError::from)?;
-        Node::first(plan.nodes).for_each(|node| cluster.supervision.begin_work(hosts, node));
+        cluster.supervision.end_first_start(hosts, plan.nodes);
         Ok(cluster)
     }
 
@@ -397,7 +397,8 @@ impl Cluster for ManagedCluster {
         Box::pin(async {
             let sent_at = Instant::now();
             let leader = self.handle.leader(&self.unresponsive()).await?;
-            self.faults.monitor.check_leader_term(leader, sent_at);
+            let excused = self.database.faults_that_may_lose_data();
+            self.faults.monitor.check_leader_term(leader, sent_at, excused);
             Some(leader)
         })
     }
@@ -418,7 +419,8 @@ impl Cluster for ManagedCluster {
             }
             let Action::Add(nodes) = action else {
                 let before = self.faults.injector.pids();
-                self.supervision.before_action(self.faults.injector.hosts(), action, &before);
+                let powered = self.faults.injector.nodes_with_power();
+                self.supervision.before_action(self.faults.injector.hosts(), action, powered);
                 let mut applied = self.faults.apply_or_skip(action, (fault, ends)).await?;
                 self.start_after_restart_steps(&before);
                 self.supervision.after_action(
@@ -462,6 +464,10 @@ impl Cluster for ManagedCluster {
             self.start_after_restart_steps(&before);
             Ok(())
         })
+    }
+
+    fn stop_interrupter(&self) -> Option<StopInterrupter> {
+        Some(self.faults.injector.stop_interrupter())
     }
 
     fn arm(
@@ -717,10 +723,13 @@ impl Cluster for ManagedCluster {
                     _ = node_data::preserve(data, &preserved_data_path(data));
                 }
             }
-            // Nodes that did not shut down cleanly were killed, so errors need no handling.
             let waits = self.preserves_data || self.database.needs_clean_exit();
             let grace = if waits { SHUTDOWN_TIMEOUT } else { Duration::ZERO };
-            let _ = self.faults.injector.stop(grace).await;
+            let names = self.database.node_names();
+            let warnings = self.faults.stop(grace, &names).await;
+            if !warnings.is_empty() {
+                let _ = Remarks::of_warnings(warnings).add_to(&self.directory);
+            }
             drop(self.jobs);
             let _ = std::fs::remove_dir_all(shared_directory(&self.directory));
             for (_, data) in self.data {

@@ -8,7 +8,8 @@ use rashomon_nemesis::{Node, RefusedCall};
 pub(crate) fn describe_refusal(node: Node, call: RefusedCall) -> String {
     format!(
         "Rashomon made `{}` fail on {node}, because it cannot trace asynchronous I/O; configure the \
-         store to use ordinary reads and writes, or run as root and without crash points",
+         store to use ordinary reads and writes, or add the line `allow async-io` to the schedule \
+         and run power losses as root",
         call.name
     )
 }

@@ -28,6 +28,10 @@ pub(crate) struct NodeSupervisors {
     lists_functions: bool,
     has_power_loss: bool,
     models_power_loss: bool,
+    tracks_first_start: bool,
+    allows_async_io: bool,
+    /// Whether the user's commands run between the first start and the workload.
+    has_commands: bool,
     seed: u64,
     /// The names of n1, n2 and so on, if the nodes have their own.
     node_names: Vec<String>,
@@ -48,6 +52,9 @@ impl NodeSupervisors {
             models_power_loss: plan.faults.has_power_loss()
                 && !has_disks
                 && cfg!(target_arch = "x86_64"),
+            tracks_first_start: plan.faults.tracks_first_start(),
+            allows_async_io: plan.faults.allows_async_io(),
+            has_commands: plan.workload.commands().is_some(),
             seed: plan.seed,
             node_names,
             first_start: FirstStartCrash::of(plan),
@@ -75,6 +82,14 @@ impl NodeSupervisors {
         if self.models_power_loss {
             let seed = power_loss::seed_of(node, &self.node_names, self.seed);
             supervisor.enable_power_loss(seed).map_err(failed)?;
+            if self.tracks_first_start {
+                supervisor.track_first_start();
+            }
+            if self.tracks_first_start || self.first_start.is_some() {
+                supervisor.begin_setup();
+            }
+        } else if self.allows_async_io {
+            supervisor.allow_async_io();
         }
         self.first_start.iter().for_each(|step| step.arm(node, &supervisor));
         hosts.supervise(node, supervisor);
@@ -112,9 +127,18 @@ impl NodeSupervisors {
     }
 
     /// Records that the first start of `node` is complete.
-    pub(crate) fn begin_work(&self, hosts: &Hosts, node: Node) {
+    fn begin_work(&self, hosts: &Hosts, node: Node) {
         self.power_losses().begin_work(hosts, node);
         hosts.supervisors().get(&node).into_iter().for_each(Supervisor::begin_work);
+    }
+
+    /// Records that the first start of the initial `nodes` is complete. The user's commands may go
+    /// on setting them up, until [`Cluster::sync_data`](rashomon_harness::system::Cluster) is called.
+    pub(crate) fn end_first_start(&self, hosts: &Hosts, nodes: u16) {
+        Node::first(nodes).for_each(|node| self.begin_work(hosts, node));
+        if self.tracks_first_start && self.has_commands {
+            hosts.supervisors().values().for_each(Supervisor::begin_setup);
+        }
     }
 
     /// Like `begin_work`, for a node that has just been launched to join the cluster.
@@ -134,9 +158,10 @@ impl NodeSupervisors {
         }
     }
 
-    /// Makes the observations that `action` would destroy. `running` lists the nodes' processes.
-    pub(crate) fn before_action(&self, hosts: &Hosts, action: &Action, running: &[(Node, u32)]) {
-        self.power_losses().before_action(hosts, action, running.iter().map(|it| it.0).collect());
+    /// Makes the observations that `action` would destroy. A power loss can affect the nodes in
+    /// `powered`.
+    pub(crate) fn before_action(&self, hosts: &Hosts, action: &Action, powered: BTreeSet<Node>) {
+        self.power_losses().before_action(hosts, action, powered);
         if matches!(action, Action::Shutdown(_, nodes) if !nodes.is_empty()) {
             self.release_files();
         }
@@ -202,11 +227,21 @@ impl NodeSupervisors {
         std::mem::take(&mut self.findings.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Writes the warning about the power losses, if there is one, to the run's directory.
+    /// Writes the warning and the note about the power losses, if any, to the run's directory.
     pub(crate) fn save_warning(&self, directory: &RunDir) {
-        let Some(warning) = self.power_losses().warning.take() else { return };
-        // An error is ignored, as in `save_reached_crash_points`.
-        let _ = Remarks::of_warnings([warning]).add_to(directory);
+        let mut remarks = Remarks::of_warnings(self.power_losses().warning.take());
+        if self.tracks_first_start && !self.models_power_loss {
+            let reason = if self.has_power_loss {
+                "root's real disks are synced before the workload; run as an ordinary user"
+            } else {
+                "the schedule has no power loss"
+            };
+            remarks.figures.push(format!("`track first-start` had no effect, because {reason}"));
+        }
+        if !remarks.figures.is_empty() {
+            // An error is ignored, as in `save_reached_crash_points`.
+            let _ = remarks.add_to(directory);
+        }
     }
 
     /// Writes the crash points that any node has reached to the run's directory.

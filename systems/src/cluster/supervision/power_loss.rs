@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_harness::run::fault_log::{DISCARDED_EARLY_DATA, DISCARDED_NOTHING};
 use rashomon_harness::system::Applied;
 use rashomon_nemesis::hosts::{Hosts, WrittenFiles};
 use rashomon_nemesis::{Action, Node, Shutdown};
@@ -27,6 +28,8 @@ pub(crate) struct PowerLossEvidence {
     active: BTreeMap<u64, (bool, String)>,
     /// Whether a finding has reported that all data is outside the data directory.
     has_missed_data: bool,
+    /// Whether a power loss has discarded data from before the workload.
+    has_discarded_early_data: bool,
     /// A warning about files that a power loss did not cover, or about a lack of files.
     pub(crate) warning: Option<String>,
 }
@@ -85,6 +88,7 @@ impl PowerLossEvidence {
         let Action::Shutdown(Shutdown::Unplug, nodes) = action else { return Vec::new() };
         let (mut findings, mut dropped, mut observed) = (Vec::new(), Vec::new(), String::new());
         let (mut took_effect, mut is_simulated) = (false, false);
+        let mut discards_early_data = false;
         let nodes = nodes & &self.running;
         let has_files = |files: &WrittenFiles| {
             files.has_written_covered_file() || !files.uncovered().is_empty()
@@ -96,6 +100,8 @@ impl PowerLossEvidence {
             if let Some(reason) = loss.as_ref().and_then(|loss| loss.unmodelled.first()) {
                 findings.push(unmodelled_finding(*node, reason));
                 observed += &format!("; the power loss of {node} could not be simulated");
+            } else if loss.as_ref().is_some_and(|loss| loss.has_dropped_early_data) {
+                (took_effect, discards_early_data) = (true, true);
             } else if is_in_memory {
                 took_effect = true;
                 observed += &format!("; {node} was only killed, because it had written no files");
@@ -111,7 +117,11 @@ impl PowerLossEvidence {
             let files = list(dropped, MAX_DROPPED_FILES_LISTED, "; ");
             observed += &format!("; unsynced data that was discarded: {files}");
         } else if is_simulated {
-            observed += "; the power loss discarded no data";
+            observed += &format!("; {DISCARDED_NOTHING}");
+        }
+        if discards_early_data {
+            self.has_discarded_early_data = true;
+            observed += &format!("; {DISCARDED_EARLY_DATA}");
         }
         if !took_effect {
             applied.took_effect = false;
@@ -126,7 +136,8 @@ impl PowerLossEvidence {
     /// wrote any that it does. Returns a finding if both are true: then the store keeps its data
     /// elsewhere, and its durability cannot be tested.
     fn report_missed_files(&mut self, nodes: &BTreeSet<Node>) -> Option<Finding> {
-        let is_any_covered = self.nodes.values().any(WrittenFiles::has_written_covered_file);
+        let is_any_covered = self.has_discarded_early_data
+            || self.nodes.values().any(WrittenFiles::has_written_covered_file);
         let affected = self.nodes.iter().filter(|(node, _)| nodes.contains(node));
         let uncovered: BTreeSet<_> = affected.flat_map(|(_, files)| files.uncovered()).collect();
         let is_all_covered = uncovered.is_empty();

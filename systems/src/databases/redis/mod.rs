@@ -133,6 +133,11 @@ impl System for Redis {
         self.name_with_settings("redis")
     }
 
+    /// The start script copies the user's configuration, and does not complete a partial copy.
+    fn resumes_first_start(&self) -> bool {
+        self.common.config.is_none()
+    }
+
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
         (1..=7, 3)
     }
@@ -219,7 +224,7 @@ impl System for Redis {
 /// the new one exits. Sentinels start a second after the servers, because they discover replicas at
 /// startup and then only every ten seconds.
 const SENTINEL_SCRIPT: &str = r#"
-[ -f "$0/sentinel.conf" ] || cat > "$0/sentinel.conf" <<END
+[ -s "$0/sentinel.conf" ] || cat > "$0/sentinel.conf" <<END
 port 26379
 bind $own
 protected-mode no

@@ -6,6 +6,7 @@ pub(crate) mod crash_detection;
 pub(crate) mod custom_faults;
 pub(crate) mod external;
 pub(crate) mod faults;
+pub(crate) mod first_start;
 pub(crate) mod host_names;
 #[cfg(target_os = "linux")]
 pub(crate) mod launch;
