@@ -39,6 +39,8 @@ pub use deprecated::*;
 pub use inject::clock::{ClockError, ProcessClock};
 #[cfg(target_os = "linux")]
 pub use inject::disk::{DiskError, FsyncFault, FsyncInjector, Volume};
+#[doc(hidden)]
+pub use inject::injector::StopInterrupter;
 pub use inject::injector::{InjectError, Injector, Outcome};
 pub use inject::link::{Counters, LinkError, LinkImpact, Links};
 pub use inject::network::Network;

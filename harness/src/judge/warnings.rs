@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use rashomon_checker::history::{History, Outcome};
-use rashomon_nemesis::{FaultPlan, FileFault, Schedule, verbs};
+use rashomon_nemesis::{Directive, FaultPlan, FileFault, Schedule, verbs};
 
 use crate::results::Results;
 use crate::text::figures::{count, span};
@@ -125,7 +125,15 @@ pub(super) fn ineffective_faults(results: &Results) -> Option<String> {
     let injected = faults.iter().filter_map(|it| Some((it.requested_fault()?.verb(), it)));
     let mut verbs: BTreeSet<&str> = injected.clone().map(|(verb, _)| verb).collect();
     if let FaultPlan::Given(schedule) = &results.plan.faults {
-        let scheduled = schedule.steps().iter().map(|step| &step.fault);
+        // The crash of an `at start` step is recorded only as its crash point.
+        let crash_at_start =
+            faults.iter().find(|fault| fault.took_effect && fault.asked.starts_with("at start "));
+        let is_done = |index: usize| match schedule.directive(index) {
+            Some(Directive::When(when)) => when.is_first_start && crash_at_start.is_some(),
+            _ => false,
+        };
+        let steps = schedule.steps().iter().enumerate();
+        let scheduled = steps.filter(|(index, _)| !is_done(*index)).map(|(_, step)| &step.fault);
         verbs.extend(scheduled.filter(|fault| fault.is_injection()).map(|fault| fault.verb()));
     }
     injected.filter(|(_, fault)| fault.took_effect).for_each(|(verb, _)| _ = verbs.remove(verb));

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_nemesis::Hit;
+use rashomon_nemesis::{Hit, StopInterrupter};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
@@ -22,6 +22,8 @@ pub(super) struct DirectiveTasks {
     /// The tasks that wait for a node to reach a crash point, by schedule step index.
     waiting: BTreeMap<usize, AbortHandle>,
     held: BTreeMap<usize, Hit>,
+    /// Reaches stopping nodes without the cluster's lock, which their stop holds.
+    pub(super) stop_interrupter: Option<StopInterrupter>,
     sender: mpsc::UnboundedSender<(DirectiveReport, Option<Hit>)>,
     reports: mpsc::UnboundedReceiver<(DirectiveReport, Option<Hit>)>,
 }
@@ -34,6 +36,7 @@ impl DirectiveTasks {
             limit,
             waiting: BTreeMap::new(),
             held: BTreeMap::new(),
+            stop_interrupter: None,
             sender,
             reports,
         }
@@ -65,6 +68,11 @@ impl DirectiveTasks {
                 }
                 if let (Some(hit), Some(error)) = (self.held.remove(&step), error) {
                     hit.fail(error);
+                }
+            }
+            DirectiveRequest::InterruptStop { nodes } => {
+                if let Some(interrupter) = &self.stop_interrupter {
+                    interrupter.interrupt(&nodes);
                 }
             }
             DirectiveRequest::Admin { fault, action, node } => {

@@ -256,6 +256,7 @@ impl LiveDriver {
         watcher: &dyn Watcher,
         control: &mut RunControl,
     ) -> Result<Recovery, RunError> {
+        self.armed.stop_interrupter = self.cluster.read().await.stop_interrupter();
         let count = run.clients();
         for number in 0..count {
             self.spawn_client(number, Worker::new(number, count, plan.workload), run.names())

@@ -36,6 +36,9 @@ impl Run {
         run.clients.missing_operations = capabilities.missing_operations(plan);
         run.faults.records_leader_substitutes = true;
         run.faults.is_live = true;
+        if cluster.stop_interrupter().is_some() {
+            run.faults.allow_faults_on_stopped_nodes();
+        }
         run.ending = cluster.ending();
         run.internal = cluster.internal_nodes();
         let (names, spared) = (system.node_names(), system.spared_nodes());

@@ -1,7 +1,6 @@
 //! Spawns and waits for child processes, optionally with restricted file access or under a ptrace
 //! supervisor.
 
-use std::ffi::OsString;
 use std::fs::File;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -20,6 +19,7 @@ use crate::inject::hosts::{ConfinedHost, Watcher};
 use crate::inject::supervisor::Supervisor;
 use crate::os::crash_signal::CrashSignal;
 use crate::os::exchange::Exchange;
+use crate::os::guest::GuestCommand;
 use crate::os::process::Launch;
 
 /// The isolation (network namespace and read-only file system) and the ptrace supervisor with which
@@ -115,11 +115,11 @@ impl SpawnEnvironment {
                 on_thread(|| host.enter().and_then(|watcher| Ok((watcher, self.fork(command)?))))?;
             let watch = |watcher: Watcher| watcher.start(spawned.id().unwrap_or_default(), log);
             let crash = watcher.map(watch).transpose()?.unwrap_or_default();
-            let (mut child, input) = spawned.adopt(false)?;
+            let (mut child, input) = spawned.adopt(None)?;
             child.crash = crash;
             return Ok((child, input.filter(|_| !host.has_empty_input())));
         }
-        self.fork(command)?.adopt(false)
+        self.fork(command)?.adopt(None)
     }
 
     /// Spawns a command in the namespaces of the process `beside`, if any, which this environment has
@@ -128,7 +128,7 @@ impl SpawnEnvironment {
     pub(crate) fn spawn_beside(
         &self,
         beside: Option<u32>,
-        (program, args): (&Path, &[OsString]),
+        GuestCommand { name, program, args, .. }: &GuestCommand,
         configure: impl FnOnce(&mut Command) + Send,
     ) -> io::Result<Child> {
         let mut command = Command::new(program);
@@ -153,10 +153,10 @@ impl SpawnEnvironment {
                 Some(host) => host.confinement.spawn_beside(pid, command, spawn),
                 None => on_thread(|| enter_network_of(pid).and_then(|()| spawn(command))),
             };
-            return Ok(spawned?.adopt(true)?.0);
+            return Ok(spawned?.adopt(Some(name))?.0);
         }
         configure(&mut command);
-        Ok(self.fork(command)?.adopt(true)?.0)
+        Ok(self.fork(command)?.adopt(Some(name))?.0)
     }
 
     /// Starts the process. If there is a supervisor, the process then waits for [`Spawned::adopt`].
@@ -193,9 +193,10 @@ impl Spawned {
         }
     }
 
-    /// Attaches the supervisor, if any, and returns the child with its standard input.
+    /// Attaches the supervisor, if any, and returns the child with its standard input. `command`
+    /// is the name of the process, if it is one of the user's commands.
     #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
-    fn adopt(self, is_guest: bool) -> io::Result<(Child, Option<ChildStdin>)> {
+    fn adopt(self, command: Option<&str>) -> io::Result<(Child, Option<ChildStdin>)> {
         match self {
             Spawned::Running(mut child) => {
                 // Take the standard input now, because `wait` would close it.
@@ -205,7 +206,7 @@ impl Spawned {
             #[cfg(target_os = "linux")]
             Spawned::Waiting(mut child, supervisor) => {
                 let mut input = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
-                match supervisor.attach(child.id(), &mut input, is_guest) {
+                match supervisor.attach(child.id(), &mut input, command) {
                     Ok(exit) => {
                         let child = Child::from(Handle::Awaited(child.id(), exit));
                         Ok((child, Some(ChildStdin::from_std(input)?)))

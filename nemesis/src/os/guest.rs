@@ -21,6 +21,8 @@ use crate::os::process_group::ProcessGroup;
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct GuestCommand {
+    /// The name by which the crash point `runs NAME` refers to the command.
+    pub name: String,
     pub program: PathBuf,
     pub args: Vec<OsString>,
     /// Variables in addition to those of the harness, or of the node's container.
@@ -87,8 +89,7 @@ impl Guest {
             process.stdin(Stdio::piped()).stdout(writer).stderr(errors);
             command.directory.iter().for_each(|directory| _ = process.current_dir(directory));
         };
-        let child =
-            environment.spawn_beside(beside, (&command.program, &command.args), configure)?;
+        let child = environment.spawn_beside(beside, command, configure)?;
         let group = ProcessGroup::led_by(child.pid());
         let container = beside.filter(|_| environment.is_container());
         let process = GuestProcess { group, child, is_interrupted: false, container };

@@ -39,6 +39,8 @@ const MAX_READ_BYTES: u64 = 2 << 20;
 const MAX_LOG_BYTES: u64 = 64 << 20;
 /// The directory in a run's directory that the commands on the clients' side write to.
 const EXCHANGE_DIRECTORY: &str = "commands.tmp";
+/// The name by which a crash point refers to the command of `-- COMMAND`.
+const REPEATED_COMMAND_NAME: &str = "command";
 
 /// One execution of a command.
 struct Execution {
@@ -264,6 +266,7 @@ impl<'a> CommandPool<'a> {
             .chain(command.args.iter().map(OsString::from));
         let mut args = Vec::from_iter(words);
         GuestCommand {
+            name: if is_repeated { REPEATED_COMMAND_NAME.to_owned() } else { command.name.clone() },
             program: args.remove(0).into(),
             args,
             variables: variables.collect(),

@@ -26,6 +26,8 @@ pub(crate) enum DirectiveRequest {
     Arm { step: usize, nodes: BTreeSet<Node>, point: CrashPoint },
     /// Disarm the step's crash point, and resume the thread that is suspended there, if any.
     Release { step: usize, error: Option<CallError> },
+    /// Kill `nodes`, which the current action is stopping gracefully.
+    InterruptStop { nodes: BTreeSet<Node> },
     /// Start an admin action. The driver responds with [`DirectiveReport::Administered`].
     Admin { fault: u64, action: String, node: Node },
     /// Inject or heal a custom fault. The driver responds with [`DirectiveReport::Custom`].
@@ -378,8 +380,9 @@ impl FaultScheduler {
         }
         match (held, point.when.then) {
             (Some(node), Then::Fault) => {
-                let fault = point.when.aim(&point.step.fault, node);
-                self.pending_steps.insert(number, Step::at(point.step.at, fault));
+                let (at, fault) = (point.step.at, point.when.aim(&point.step.fault, node));
+                let fault = self.interrupt_stop(number, node, fault, out);
+                self.pending_steps.insert(number, Step::at(at, fault));
                 // If another step is waiting for a leader query, postpone that step. The node with
                 // the suspended thread may never respond to the query.
                 if let Some(RunningFaultCommand::QueryingLeader(waiting)) = self.current {

@@ -10,6 +10,7 @@ mod quiet;
 mod roles;
 mod sequence;
 mod spacing;
+mod stopped_nodes;
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -33,6 +34,7 @@ use quiet::QuietPeriod;
 use roles::RoleTracker;
 use sequence::Sequence;
 use spacing::CrashPointTurnState;
+use stopped_nodes::StoppedNodes;
 
 /// How far ahead the steps of the fault schedule are generated.
 const GENERATION_HORIZON: Duration = Duration::from_secs(3_600);
@@ -86,6 +88,7 @@ pub(super) struct FaultScheduler {
     custom: BTreeMap<u64, custom::CustomFault>,
     spacing_state: CrashPointTurnState,
     sequence: Sequence,
+    stopped: StoppedNodes,
     quiet: QuietPeriod,
     tracker: RoleTracker,
     /// Number of responses to leader queries ([`Query::Strike`]) to ignore, because the steps that
@@ -206,6 +209,7 @@ impl FaultScheduler {
             custom: BTreeMap::new(),
             spacing_state: CrashPointTurnState::Open,
             sequence: Sequence::of(&plan.faults),
+            stopped: StoppedNodes::default(),
             quiet: QuietPeriod::default(),
             tracker: RoleTracker::default(),
         }
@@ -618,6 +622,9 @@ impl FaultScheduler {
                 {
                     nodes.retain(|node| self.active.was_stopped_by(step, *node));
                 }
+                if let Action::Shutdown(_, nodes) = &mut resolved.action {
+                    nodes.extend(self.stopped_targets(fault));
+                }
                 Some(resolved).filter(|resolved| !resolved.action.is_empty())
             }
             // The step names a node that was never added because the cluster was full.
@@ -638,6 +645,12 @@ impl FaultScheduler {
         self.fault_count += 1;
         let action = resolved.action.clone();
         self.active.record_injection(step, self.fault_count, &action);
+        if let Action::Shutdown(_, nodes) = &action {
+            self.on_shutdown_started(nodes);
+        }
+        if self.is_in_sequence(step) && !Task::of(&action).is_empty() {
+            self.sequence.membership_change = Some(self.fault_count);
+        }
         if self.is_recorded_before_injection(&action) {
             out.record(fault_log::injected(self.fault_count, &resolved));
         }

@@ -32,6 +32,8 @@ pub(super) struct Sequence {
     is_arming: bool,
     /// The fault IDs of the last admin action, on the nodes where it has not finished.
     pub(super) admin_actions: BTreeSet<u64>,
+    /// The fault ID of the last membership change or leadership transfer, until it has finished.
+    pub(super) membership_change: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -51,6 +53,7 @@ enum Until {
     Answer(BTreeSet<Node>),
     CrashPoint,
     Admin,
+    Membership,
 }
 
 impl Sequence {
@@ -93,6 +96,12 @@ impl Sequence {
     pub(super) fn on_admin_action_finished(&mut self, fault: u64) {
         if self.admin_actions.remove(&fault) && self.admin_actions.is_empty() {
             self.waiting.take_if(|it| it.until == Until::Admin);
+        }
+    }
+
+    pub(super) fn on_membership_change_finished(&mut self, fault: u64) {
+        if self.membership_change.take_if(|last| *last == fault).is_some() {
+            self.waiting.take_if(|waiting| waiting.until == Until::Membership);
         }
     }
 
@@ -163,13 +172,15 @@ impl FaultScheduler {
     }
 
     fn begin_wait(&mut self, step: usize, wait: &Wait, out: &mut EffectQueue) {
-        let Sequence { has_elected, groups, admin_actions, .. } = &self.sequence;
+        let Sequence { has_elected, groups, admin_actions, membership_change, .. } = &self.sequence;
         let until = match &wait.event {
             Some(Event::Election) if *has_elected => return,
             Some(Event::CrashPoint) if groups.last().is_none_or(BTreeSet::is_empty) => return,
             Some(Event::Writes(0)) => return,
             Some(Event::Admin) if admin_actions.is_empty() => return,
             Some(Event::Admin) => Until::Admin,
+            Some(Event::Membership) if membership_change.is_none() => return,
+            Some(Event::Membership) => Until::Membership,
             Some(Event::Election) => Until::Election,
             Some(Event::CrashPoint) => Until::CrashPoint,
             Some(Event::Writes(count)) => Until::Writes(*count),
@@ -179,7 +190,8 @@ impl FaultScheduler {
             _ => Until::Deadline,
         };
         self.sequence.waiting = Some(Waiting { step, since: out.now, until });
-        out.set_timer(out.now.saturating_add(nanoseconds(wait.time)), Alarm::Triggered(step));
+        let time = wait.choose_time(&mut self.plan.rng(step));
+        out.set_timer(out.now.saturating_add(nanoseconds(time)), Alarm::Triggered(step));
     }
 
     /// Ends the wait of step `number`, if it is still waiting. A wait for a crash point disarms the

@@ -303,7 +303,7 @@ impl TestDriver<'_> {
                     self.enqueue_event(at, QueuedEvent::Report(report));
                 }
             }
-            DirectiveRequest::Custom { .. } => {}
+            DirectiveRequest::Custom { .. } | DirectiveRequest::InterruptStop { .. } => {}
         }
     }
 

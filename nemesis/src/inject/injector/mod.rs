@@ -5,17 +5,17 @@
 
 mod active_faults;
 mod outcome;
+mod shutdown;
+mod stop_interrupter;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
-use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rustix::process::Signal;
 
 #[cfg(target_os = "linux")]
 use crate::inject::clock::ClockError;
@@ -32,11 +32,10 @@ use crate::os::guest::{Guest, GuestCommand};
 use crate::os::namespace::Namespace;
 use crate::os::process::{NodeProcess, ProcessError};
 use active_faults::{ActiveFaults, HealResult, inject_node_fault};
+use shutdown::stop_process;
 
 pub use outcome::Outcome;
-
-/// Time that a node gets to shut down gracefully before it is killed.
-const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
+pub use stop_interrupter::StopInterrupter;
 
 /// An error from executing an action.
 #[derive(Debug, thiserror::Error)]
@@ -90,7 +89,10 @@ impl InjectError {
             InjectError::Deaf(_) | InjectError::Unheard(_) => true,
             #[cfg(target_os = "linux")]
             InjectError::Clock(
-                ClockError::Processor { .. } | ClockError::Vdso { .. } | ClockError::Denied { .. },
+                ClockError::Processor { .. }
+                | ClockError::Vdso { .. }
+                | ClockError::Denied { .. }
+                | ClockError::Restless { .. },
             ) => true,
             InjectError::Process(ProcessError::End { source, .. }) => {
                 source.kind() == io::ErrorKind::Unsupported
@@ -109,6 +111,11 @@ pub struct Injector<W = Links> {
     processes: BTreeMap<Node, NodeProcess>,
     /// Nodes that an action has stopped and that have not been restarted.
     down: BTreeSet<Node>,
+    /// The nodes among `down` whose unsynced data a power loss can still discard.
+    down_with_power: BTreeSet<Node>,
+    interrupter: StopInterrupter,
+    /// The nodes whose stop was interrupted, until the kill that did so is applied.
+    killed_while_stopping: BTreeSet<Node>,
     /// The active faults of each node.
     active_faults: BTreeMap<Node, ActiveFaults>,
     /// Nodes that were removed from the cluster. Some may still be running.
@@ -161,6 +168,9 @@ impl<W: Network> Injector<W> {
             network,
             processes: BTreeMap::new(),
             down: BTreeSet::new(),
+            down_with_power: BTreeSet::new(),
+            interrupter: StopInterrupter::default(),
+            killed_while_stopping: BTreeSet::new(),
             active_faults: BTreeMap::new(),
             gone: BTreeSet::new(),
             corrupted: BTreeSet::new(),
@@ -198,6 +208,18 @@ impl<W: Network> Injector<W> {
         }
     }
 
+    /// Returns a handle that can interrupt the stops that this injector applies.
+    pub fn stop_interrupter(&self) -> StopInterrupter {
+        self.interrupter.clone()
+    }
+
+    /// Returns the nodes that a power loss would affect: the running ones, and those that were
+    /// killed or stopped.
+    pub fn nodes_with_power(&self) -> BTreeSet<Node> {
+        let running = self.pids().into_iter().map(|(node, _)| node);
+        running.chain(self.down_with_power.iter().copied()).collect()
+    }
+
     /// Returns the paused nodes.
     pub fn paused(&self) -> impl Iterator<Item = Node> {
         let paused = self.active_faults.iter().filter(|(_, active)| active.paused.is_some());
@@ -228,6 +250,7 @@ impl<W: Network> Injector<W> {
             self.processes.remove(&node);
             self.active_faults.remove(&node);
             self.down.remove(&node);
+            self.down_with_power.remove(&node);
         }
     }
 
@@ -382,69 +405,23 @@ impl<W: Network> Injector<W> {
     /// Shuts down every process, killing those still running after `grace`, and closes every port.
     /// Returns once all have exited, with the errors that occurred while stopping them.
     pub async fn stop(self, grace: Duration) -> Vec<InjectError> {
-        let stops = self.processes.into_values().map(|mut process| {
-            tokio::spawn(async move { stop_process::<W>(&mut process, grace).await.err() })
-        });
-        let mut errors = Vec::new();
-        for stop in stops.collect::<Vec<_>>() {
-            errors.extend(stop.await.ok().flatten().map(InjectError::Process));
-        }
-        self.network.shut().await;
-        errors
+        self.stop_each(grace).await.into_iter().filter_map(|(_, ended)| ended.err()).collect()
     }
 
-    /// Shuts down the running nodes among `nodes` concurrently, and returns them.
-    async fn shut_down(
-        &mut self,
-        shutdown: Shutdown,
-        nodes: &BTreeSet<Node>,
-    ) -> Result<Vec<Node>, InjectError> {
+    /// Like [`Injector::stop`], but returns how each node's process has ended.
+    #[doc(hidden)]
+    pub async fn stop_each(self, grace: Duration) -> Vec<(Node, Result<ExitStatus, InjectError>)> {
+        let stops = self.processes.into_iter().map(|(node, mut process)| {
+            tokio::spawn(async move {
+                (node, stop_process::<W>(&mut process, grace).await.map_err(InjectError::Process))
+            })
+        });
         let mut ended = Vec::new();
-        for node in nodes {
-            let process = self.processes.get_mut(node).ok_or(InjectError::Unknown(*node))?;
-            if process.exited()?.is_none() {
-                process.guests.interrupt();
-                match shutdown {
-                    Shutdown::Kill => process.start_kill()?,
-                    Shutdown::Stop => request_shutdown::<W>(process).await?,
-                    Shutdown::Unplug if !W::HEARD => {
-                        self.network.cut_power(*node)?;
-                        process.start_kill()?;
-                    }
-                    Shutdown::Unplug => {
-                        // Send the power-loss command before resuming the node, so that a paused
-                        // node finds the command as soon as it runs again.
-                        process.send_line(&format!("unplug {}", self.rng.random::<u64>())).await?;
-                        process.lift_limits().await?;
-                    }
-                }
-                process.set_exit_requested(true);
-                self.active_faults.entry(*node).or_default().paused = None;
-                self.down.insert(*node);
-                ended.push(*node);
-            }
+        for stop in stops.collect::<Vec<_>>() {
+            ended.extend(stop.await.ok());
         }
-        let grace_of = |node: &Node| {
-            let own = self.processes.get(node).and_then(|process| process.stop_grace_period());
-            own.filter(|_| shutdown == Shutdown::Stop).unwrap_or(SHUTDOWN_GRACE)
-        };
-        // All grace periods have begun, so wait for the shortest first.
-        let graces = BTreeSet::from_iter(ended.iter().map(|node| (grace_of(node), *node)));
-        let began = std::time::Instant::now();
-        for (grace, node) in graces {
-            if let Some(process) = self.processes.get_mut(&node) {
-                let status = process.wait_or_kill(grace.saturating_sub(began.elapsed())).await?;
-                process.guests.end();
-                if shutdown == Shutdown::Kill || process.is_container() {
-                    process.wait_for_namespace_processes().await;
-                }
-                if shutdown == Shutdown::Kill && status.signal() != Some(Signal::KILL.as_raw()) {
-                    // The process was already exiting when the signal arrived.
-                    process.set_exit_requested(false);
-                }
-            }
-        }
-        Ok(ended)
+        self.network.shut().await;
+        ended
     }
 
     async fn restart_node(&mut self, node: Node) -> Result<(), InjectError> {
@@ -452,6 +429,9 @@ impl<W: Network> Injector<W> {
         self.network.restore_power(node)?;
         process.restart().await?;
         self.down.remove(&node);
+        self.down_with_power.remove(&node);
+        self.killed_while_stopping.remove(&node);
+        self.interrupter.withdraw(node);
         let active = self.active_faults.entry(node).or_default();
         // The pause and the memory limit ended with the old process.
         (active.paused, active.memory_limited) = (None, false);
@@ -525,6 +505,8 @@ impl<W: Network> Injector<W> {
                 }
                 FileFault::Save => {}
             }
+            // A power loss must not undo part of the file fault.
+            self.down_with_power.remove(node);
             damaged.push((*node, description));
         }
         Ok(damaged)
@@ -555,22 +537,4 @@ impl<W: Network> Injector<W> {
         }
         Ok(())
     }
-}
-
-/// Requests a graceful shutdown without waiting: closes standard input, and also sends an external
-/// process its stop signal.
-async fn request_shutdown<W: Network>(process: &mut NodeProcess) -> Result<(), ProcessError> {
-    process.start_stop().await?;
-    if !W::HEARD {
-        process.terminate()?;
-    }
-    Ok(())
-}
-
-async fn stop_process<W: Network>(
-    process: &mut NodeProcess,
-    grace: Duration,
-) -> Result<(), ProcessError> {
-    request_shutdown::<W>(process).await?;
-    process.wait_or_kill(grace).await.map(drop)
 }

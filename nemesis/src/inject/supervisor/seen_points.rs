@@ -1,5 +1,5 @@
-//! Records the crash points (disk calls, function entries and log lines) that a traced node has
-//! reached.
+//! Records the crash points (disk calls, function entries, log lines and starts of commands) that a
+//! traced node has reached.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
