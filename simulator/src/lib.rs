@@ -162,7 +162,7 @@ impl Settings {
         let seconds = self.time_limit.as_secs_f64();
         let mut command = format!("rashomon sim {options} --time-limit {seconds}s --seed {seed}");
         if let Some(schedule) = schedule {
-            let steps = schedule.lines();
+            let steps = schedule.folded_lines();
             let seed = match schedule.seed() {
                 0 => String::new(),
                 seed => format!("seed {seed}; "),

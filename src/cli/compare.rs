@@ -410,7 +410,7 @@ fn reproduce_command(arguments: &CompareArguments, shared: &SharedPlan) -> Strin
         command += &format!(" --nemesis-interval {}s", interval.as_secs_f64());
     }
     if let Some(schedule) = &arguments.schedule {
-        let steps = schedule.lines();
+        let steps = schedule.folded_lines();
         command += &format!(
             " --schedule {}",
             quote(format!("seed {}; {}", schedule.seed(), steps.join("; ")))

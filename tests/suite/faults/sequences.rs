@@ -40,6 +40,28 @@ fn a_simulated_step_follows_its_election_at_once() {
 }
 
 #[test]
+fn a_simulated_cycle_repeats_with_random_waits_and_awaits_its_membership_change() {
+    let dir = TestDir::new();
+    let cycle = "then wait 200ms±150ms; then transfer to follower; \
+        then wait for membership within 60s; then pause follower; then resume; then repeat 4 times";
+    let sim = "sim --workload register --rate 20 --time-limit 4s --seed 1 --nemesis none";
+    let results = json(&dir, &format!("{sim} --schedule '{cycle}'"), 0);
+    let faults = results["coverage"]["faults"].as_array().unwrap();
+    let time = |index: usize, field: &str| faults[index][field].as_u64().expect(field);
+    assert_eq!(faults.len(), 8, "{faults:?}");
+    for transfer in [0, 2, 4, 6] {
+        assert!(time(transfer, "from_ns") < time(transfer, "to_ns"), "{faults:?}");
+        assert_eq!(time(transfer + 1, "from_ns"), time(transfer, "to_ns"), "{faults:?}");
+    }
+    let waits = [2, 4, 6].map(|transfer| time(transfer, "from_ns") - time(transfer - 1, "to_ns"));
+    assert!(waits.iter().all(|wait| (50_000_000..=350_000_000).contains(wait)), "{waits:?}");
+    assert!(waits[0] != waits[1] && waits[1] != waits[2], "{waits:?}");
+    let command = results["reproduce"].as_str().expect("a command");
+    assert!(command.contains(cycle), "{command}");
+    assert_eq!(json(&dir, command, 0)["coverage"], results["coverage"]);
+}
+
+#[test]
 fn an_unfinished_sequence_is_a_warning_and_not_a_fault() {
     let dir = TestDir::new();
     let test = "test --store single --rate 50 --time-limit 1s";
@@ -88,6 +110,7 @@ fn a_bad_step_is_refused_with_its_file_and_line() {
     }
     for (arguments, expected) in [
         ("sim --schedule 'then admin compact on victim'", "the simulator has no"),
+        ("sim --schedule 'track first-start; then heal'", "only for real processes"),
         ("test --schedule 'then wait for answer from n9 within 1s'", "n9"),
         ("test --store single --schedule 'then retire victim'", "`then retire victim`"),
     ] {

@@ -37,6 +37,13 @@ impl<'a> Timed<'a> {
 }
 
 impl Schedule {
+    /// Like [`Schedule::lines`], but a sequence that consists of whole cycles is written once, with
+    /// `repeat`.
+    #[doc(hidden)]
+    pub fn folded_lines(&self) -> Vec<String> {
+        fold_sequence(self.lines())
+    }
+
     /// Returns lines that parse to exactly this schedule, with `every` and `repeat` for periodic
     /// steps.
     pub(crate) fn compact_lines(&self) -> Vec<String> {
@@ -51,7 +58,7 @@ impl Schedule {
 }
 
 /// Writes the sequence among `lines` as one cycle and `repeat`, if it consists of whole cycles.
-pub(super) fn fold_sequence(mut lines: Vec<String>) -> Vec<String> {
+fn fold_sequence(mut lines: Vec<String>) -> Vec<String> {
     let is_in_sequence = |line: &String| line.starts_with("then ");
     let Some(start) = lines.iter().position(is_in_sequence) else { return lines };
     let length = lines.iter().filter(|line| is_in_sequence(line)).count();

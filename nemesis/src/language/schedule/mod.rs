@@ -613,8 +613,7 @@ impl fmt::Display for Schedule {
         if !self.names.is_empty() {
             writeln!(f, "nodes {}", self.names.join(", "))?;
         }
-        let lines = compact::fold_sequence(self.lines());
-        let steps: String = lines.into_iter().map(|line| line + "\n").collect();
+        let steps: String = self.folded_lines().into_iter().map(|line| line + "\n").collect();
         f.write_str(&Schedule::name_nodes(&steps, &self.names))
     }
 }
