@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::minimiser::Minimiser;
 use super::trial_runner::TrialRunner;
-use super::{GRACE, Hunter, Progress, SchedulerState};
+use super::{Hunter, Progress, SchedulerState};
 use crate::search::hunt::{Entry, Hunt, Reproduction};
 
 /// Maximum fraction of the hunt's total job time spent on minimising violations. Violations whose
@@ -67,10 +67,13 @@ impl Hunter {
         scheduler: &SchedulerState,
     ) -> Option<(Task, &'a Entry, Duration)> {
         let pending = hunt.unminimised();
+        // More jobs than CPUs run if the runs mostly wait.
+        let jobs = scheduler.active.max(self.limits.base_jobs);
+        let working_time = self.limits.budget.saturating_mul(jobs as u32);
         let is_free = |task, Entry { record, .. }: &Entry| {
             !scheduler.claimed.contains(&(task, record.seed, record.round))
         };
-        let overtime = self.limits.budget.saturating_add(GRACE).saturating_sub(self.clock.now());
+        let overtime = self.end().saturating_sub(self.clock.now());
         let is_unmeasured =
             |it: &&Entry| it.note.reproduction.is_none() && is_free(Task::Measure, it);
         let unmeasured = pending.iter().map(|(entry, _)| *entry).find(is_unmeasured);
@@ -79,11 +82,11 @@ impl Hunter {
         {
             let seconds = MEASURING_SECONDS.max(MIN_RUNS_PER_MEASUREMENT * entry.record.seconds);
             let waiting = pending.iter().map(|(entry, _)| *entry).filter(is_unmeasured).count();
-            let share = overtime / waiting.div_ceil(self.limits.base_jobs) as u32;
+            let share = overtime / waiting.div_ceil(jobs) as u32;
             let allowance = Duration::from_secs_f64(seconds).min(share);
             let is_late = self.time_left() <= self.limits.budget.mul_f64(TOTAL_MINIMISING_FRACTION);
             let is_cheap = scheduler.measuring_time + allowance
-                <= self.working_time().mul_f64(EARLY_MEASURING_FRACTION);
+                <= working_time.mul_f64(EARLY_MEASURING_FRACTION);
             let is_resumed = entry.note.ended_after <= self.age;
             return (is_late || is_cheap || is_resumed).then_some((
                 Task::Measure,
@@ -109,21 +112,20 @@ impl Hunter {
                 true => (TOTAL_MINIMISING_FRACTION, PER_FINDING_MINIMISING_FRACTION),
                 false => (TOTAL_MINIMISING_FRACTION / 2.0, PER_FINDING_MINIMISING_FRACTION),
             };
-            let left =
-                self.working_time().mul_f64(total_share).saturating_sub(scheduler.minimising);
-            // Searching for bugs has priority over minimising them. Start minimising only near the
-            // end of the hunt, once the remaining job time is within the budget for minimising.
-            if total_share < RESUMED_MINIMISING_FRACTION
-                && self.time_left().saturating_mul(self.limits.base_jobs as u32) > left
-            {
-                return Duration::ZERO;
-            }
+            let left = working_time.mul_f64(total_share).saturating_sub(scheduler.minimising);
             let enough = Duration::from_secs_f64(
                 MAX_RUNS_PER_MINIMISATION * entry.record.seconds.max(MIN_RUN_SECONDS),
             );
+            // Reruns follow one another, so minimising must start early. Half of its time is kept
+            // until near the end of the hunt, for more severe findings that may still come.
+            let is_early = self.time_left().saturating_mul(jobs as u32) > left;
+            let is_half_used = 2 * left <= working_time.mul_f64(total_share);
+            if total_share < RESUMED_MINIMISING_FRACTION && is_early && is_half_used {
+                return Duration::ZERO;
+            }
             let left =
                 if finding_share < RESUMED_MINIMISING_FRACTION { left.min(enough) } else { left };
-            left.min(self.working_time().mul_f64(finding_share)).min(self.time_left())
+            left.min(working_time.mul_f64(finding_share)).min(self.time_left())
         };
         pending.iter().find_map(|(entry, is_new)| {
             let allowance = allowance(entry, *is_new);

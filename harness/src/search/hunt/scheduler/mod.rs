@@ -6,10 +6,12 @@ mod executor;
 mod finding_tasks;
 mod minimiser;
 mod stores;
+#[cfg(test)]
+mod tests;
 mod trial_runner;
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -34,6 +36,8 @@ const RESERVED_FRACTION: f64 = 0.1;
 const SHORTEST_RUN: u64 = 3_000;
 /// Number of failed runs after which the hunt gives up, if no run has had a verdict.
 const MAX_FAILED_RUNS: usize = 4;
+/// The same number if all these runs were traced. A store that rejects tracing may work without it.
+const MAX_FAILED_TRACED_RUNS: usize = 16;
 /// Interval at which a job that is waiting to start checks for an idle CPU.
 const CAPACITY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time for starting and checking a cluster below which two jobs share each CPU, in
@@ -63,8 +67,8 @@ pub struct Hunter {
     choices: Choices,
     limits: Limits,
     clock: Clock,
-    /// Whether a run was discarded because the store lacks its workload.
-    has_discarded_run: AtomicBool,
+    /// The time that is added to the budget in place of discarded runs, in milliseconds.
+    extension_ms: AtomicU64,
     /// Time that the hunt had already run before it was resumed, in seconds.
     age: f64,
     hunt: Mutex<Hunt>,
@@ -90,11 +94,29 @@ struct SchedulerState {
     idle: CpuIdleMeter,
     runs: usize,
     verdicts: usize,
+    /// Whether a run that was not traced has ended without a verdict.
+    has_untraced_failure: bool,
+    /// Whether the hunt has ended. This never becomes false again.
+    is_finished: bool,
     last_progress: Instant,
     /// The dropped parts of the search space for which a note has been printed.
     noted: BTreeSet<String>,
     /// The capabilities of the systems whose runs have failed, with what their smoke tests found.
     capabilities: Vec<Capabilities>,
+}
+
+impl SchedulerState {
+    /// Returns `true` if so many runs have failed that the store probably cannot be tested.
+    fn is_untestable(&self) -> bool {
+        let limit =
+            if self.has_untraced_failure { MAX_FAILED_RUNS } else { MAX_FAILED_TRACED_RUNS };
+        self.verdicts == 0 && self.runs >= limit
+    }
+}
+
+/// Returns whether the nodes may be traced in a run of `plan`.
+fn is_traced(plan: &Plan) -> bool {
+    plan.faults.needs_supervisor() || plan.faults.has_power_loss()
 }
 
 /// Guard that decrements the number of running jobs when dropped.
@@ -119,6 +141,8 @@ impl Hunter {
             idle: CpuIdleMeter::start_measuring(),
             runs: 0,
             verdicts: 0,
+            has_untraced_failure: false,
+            is_finished: false,
             last_progress: Instant::now(),
             noted: BTreeSet::new(),
             capabilities: Vec::new(),
@@ -129,7 +153,7 @@ impl Hunter {
             space,
             limits,
             clock: Clock::start(limits.is_simulated),
-            has_discarded_run: AtomicBool::new(false),
+            extension_ms: AtomicU64::new(0),
             age: hunt.age(),
             hunt: Mutex::new(hunt),
             scheduler: Mutex::new(scheduler),
@@ -145,11 +169,21 @@ impl Hunter {
         self.scheduler.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns `true` if no further job should start.
+    /// Returns `true` if no further job will ever start. A running job can bring more work, such as
+    /// a finding or a first verdict, so the others wait for it.
     pub fn is_finished(&self) -> bool {
-        let (hunt, scheduler) = (self.state(), self.scheduler());
-        let is_untestable = scheduler.verdicts == 0 && scheduler.runs >= MAX_FAILED_RUNS;
-        is_untestable || self.is_search_over(&hunt) && self.next_task(&hunt, &scheduler).is_none()
+        let (hunt, mut scheduler) = (self.state(), self.scheduler());
+        if scheduler.active == 0 && !self.has_work(&hunt, &scheduler) {
+            scheduler.is_finished = true;
+        }
+        scheduler.is_finished
+    }
+
+    /// Returns `true` if a job that starts now has something to do.
+    fn has_work(&self, hunt: &Hunt, scheduler: &SchedulerState) -> bool {
+        !scheduler.is_finished
+            && !scheduler.is_untestable()
+            && (!self.is_search_over(hunt) || self.next_task(hunt, scheduler).is_some())
     }
 
     /// Returns `true` if the hunt has found enough, or if there would be no time to measure the rate
@@ -157,18 +191,8 @@ impl Hunter {
     fn is_search_over(&self, hunt: &Hunt) -> bool {
         let most = self.limits.budget.as_secs_f64() * RESERVED_FRACTION;
         let reserve = hunt.tally().mean_seconds() - GRACE.as_secs_f64();
-        self.time_left().as_secs_f64() <= reserve.clamp(0.0, most) && !self.is_owed_a_run(hunt)
+        self.time_left().as_secs_f64() <= reserve.clamp(0.0, most)
             || self.limits.until_violation && hunt.findings() > 0
-    }
-
-    /// Returns `true` if discarded runs have used the time for the first run with faults, and that run
-    /// still fits into the grace period.
-    fn is_owed_a_run(&self, hunt: &Hunt) -> bool {
-        let end = self.limits.budget.saturating_add(GRACE).saturating_sub(self.clock.now());
-        self.has_discarded_run.load(Ordering::Relaxed)
-            && !hunt.tally().has_tried_faults()
-            && hunt.entries().count() == 1
-            && hunt.tally().mean_seconds() < end.as_secs_f64()
     }
 
     /// Executes the run for `seed`, then minimises the fault schedules of pending violations if
@@ -188,7 +212,7 @@ impl Hunter {
             thread::sleep(CAPACITY_POLL_INTERVAL);
         }
         let _active = RunningJobGuard(self);
-        let runner = TrialRunner {
+        let mut runner = TrialRunner {
             executor,
             cell,
             hunt: &self.hunt,
@@ -198,14 +222,14 @@ impl Hunter {
             has_excuses: true,
             age: self.age,
             clock: &self.clock,
-            end: self.limits.budget.saturating_add(GRACE),
+            end: self.end(),
         };
         // A resumed hunt may have findings that are still to be minimised.
         self.work_on_findings(&runner);
         if executor.is_stopped() || self.is_search_over(&self.state()) {
             return;
         }
-        let Some((entry, rerun)) = self.run_supported_workload(&runner, seed) else { return };
+        let Some((entry, rerun)) = self.run_supported_workload(&mut runner, seed) else { return };
         self.record_run(&runner, entry);
         if let Some(rerun) = rerun {
             runner.add_rerun(rerun, |_, _| true);
@@ -213,17 +237,17 @@ impl Hunter {
         self.work_on_findings(&runner);
     }
 
-    /// Marks the job for `seed` as running, and returns `true`, if there is spare CPU capacity.
-    /// Waiting jobs start in order of their seeds.
+    /// Marks the job for `seed` as running, and returns `true`, if there is work and spare CPU
+    /// capacity. Waiting jobs start in order of their seeds.
     fn try_start_job(&self, seed: u64) -> bool {
         let (hunt, mut scheduler) = (self.state(), self.scheduler());
         let is_light = hunt.tally().overhead().is_some_and(|it| it < SHARING_OVERHEAD_MAX);
         let run_time = Duration::from_secs_f64(hunt.tally().mean_seconds());
-        drop(hunt);
         scheduler.waiting.insert(seed);
-        if scheduler.waiting.first() != Some(&seed) {
+        if scheduler.waiting.first() != Some(&seed) || !self.has_work(&hunt, &scheduler) {
             return false;
         }
+        drop(hunt);
         let has_capacity = scheduler.active < self.limits.base_jobs
             || scheduler.active < 2 * self.limits.base_jobs && is_light && !is_near_overload()
             || scheduler.idle.has_idle_cpu(run_time);
@@ -269,10 +293,11 @@ impl Hunter {
     }
 
     /// Executes the run for `seed`, as [`TrialRunner::run_and_check_excuses`] does. If its smoke
-    /// test finds that the store lacks the workload, discards the run and chooses another.
+    /// test finds that the store lacks the workload, discards the run and chooses another. The
+    /// discarded run does not count against the budget.
     fn run_supported_workload(
         &self,
-        runner: &TrialRunner<'_>,
+        runner: &mut TrialRunner<'_>,
         seed: u64,
     ) -> Option<(Entry, Option<Entry>)> {
         let (mut space, failed_seeds) = self.narrowed_space(runner.executor);
@@ -298,7 +323,10 @@ impl Hunter {
                 return Some((entry, rerun));
             }
             runner.delete_directory(&mut entry.record);
-            self.has_discarded_run.store(true, Ordering::Relaxed);
+            // The other jobs have lost no time.
+            let jobs = self.scheduler().active.max(1);
+            self.extend_budget(Duration::from_secs_f64(entry.record.seconds / jobs as f64));
+            runner.end = self.end();
             // Even a hunt that has no time left must test something.
             let has_runs = self.state().entries().next().is_some();
             if runner.executor.is_stopped() || has_runs && self.time_left().is_zero() {
@@ -310,6 +338,8 @@ impl Hunter {
     /// Logs a finished run, and prints progress.
     fn record_run(&self, runner: &TrialRunner<'_>, entry: Entry) {
         (runner.log)(&entry);
+        let is_untraced_failure = !entry.record.ending.is_verdict()
+            && !(runner.plan)(&entry.note.trial).is_ok_and(|(_, plan)| is_traced(&plan));
         let (mut hunt, seed) = (self.state(), entry.record.seed);
         let known = hunt.findings();
         hunt.add(entry);
@@ -322,6 +352,7 @@ impl Hunter {
         }
         let mut scheduler = self.scheduler();
         scheduler.runs += 1;
+        scheduler.has_untraced_failure |= is_untraced_failure;
         scheduler.verdicts += usize::from(record.ending.is_verdict());
         if scheduler.last_progress.elapsed() >= PROGRESS_INTERVAL {
             scheduler.last_progress = Instant::now();
@@ -334,12 +365,23 @@ impl Hunter {
         }
     }
 
-    fn time_left(&self) -> Duration {
-        self.limits.budget.saturating_sub(self.clock.now())
+    fn extend_budget(&self, time: Duration) {
+        let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        self.extension_ms.fetch_add(millis, Ordering::Relaxed);
     }
 
-    /// Returns the total job time: the time budget multiplied by the number of jobs.
-    fn working_time(&self) -> Duration {
-        self.limits.budget.saturating_mul(self.limits.base_jobs as u32)
+    /// Returns the time budget with its extensions.
+    fn budget(&self) -> Duration {
+        let extension = Duration::from_millis(self.extension_ms.load(Ordering::Relaxed));
+        self.limits.budget.saturating_add(extension)
+    }
+
+    /// Returns the time at which runs in progress are stopped.
+    fn end(&self) -> Duration {
+        self.budget().saturating_add(GRACE)
+    }
+
+    fn time_left(&self) -> Duration {
+        self.budget().saturating_sub(self.clock.now())
     }
 }
