@@ -2,10 +2,15 @@
 //! their clocks are patched from outside.
 
 #[cfg(target_os = "linux")]
-use crate::inject::clock::{ClockError, ProcessClock};
+use crate::inject::clock::{ClockError, ProcessClock, is_exiting};
 use crate::inject::injector::InjectError;
 use crate::language::fault::node_fault::NodeFault;
 use crate::os::process::NodeProcess;
+
+/// Number of attempts to change a clock. An `exec` replaces the memory that is being patched, and a
+/// throttled process may be stopped in the code to be patched.
+#[cfg(target_os = "linux")]
+const MAX_ATTEMPTS: u32 = 5;
 
 /// Injects a clock jump or drift. Returns whether the process is running. Any other fault is
 /// reported as unsupported.
@@ -25,25 +30,36 @@ pub(crate) async fn inject(
 #[cfg(target_os = "linux")]
 pub(crate) async fn change_clock(
     process: &mut NodeProcess,
-    change: impl FnOnce(&mut ProcessClock) -> Result<(), ClockError>,
+    change: impl Fn(&mut ProcessClock) -> Result<(), ClockError>,
 ) -> Result<bool, InjectError> {
-    if process.exited()?.is_some() {
-        return Ok(false);
-    }
-    let Some(pid) = process.pid() else { return Ok(false) };
-    wait_for_exec(pid).await;
-    if process.exited()?.is_some() || is_shell(pid) {
-        return Ok(false);
-    }
-    let changed = ProcessClock::of(pid).and_then(|mut clock| {
-        clock.set_paused(process.is_paused());
-        change(&mut clock)
-    });
-    match changed {
-        Ok(()) => Ok(true),
+    let mut attempts = 0;
+    loop {
+        if process.exited()?.is_some() {
+            return Ok(false);
+        }
+        let Some(pid) = process.pid() else { return Ok(false) };
+        wait_for_exec(pid).await;
+        if process.exited()?.is_some() || is_shell(pid) {
+            return Ok(false);
+        }
+        let began = std::time::Instant::now();
+        let changed = ProcessClock::of(pid).and_then(|mut clock| {
+            clock.set_paused(process.is_paused());
+            change(&mut clock)
+        });
+        let Err(error) = changed else { return Ok(true) };
+        let has_timed_out = began.elapsed().as_secs() > 1;
         // A process that is exiting can cause any error.
-        Err(_) if process.exits_soon().await? => Ok(false),
-        Err(error) => Err(error.into()),
+        if is_exiting(pid) || process.exits_soon().await? || is_exiting(pid) {
+            return Ok(false);
+        }
+        attempts += 1;
+        if attempts == MAX_ATTEMPTS || has_timed_out {
+            return match error {
+                ClockError::Gone { .. } => Ok(false),
+                error => Err(error.into()),
+            };
+        }
     }
 }
 
@@ -62,6 +78,9 @@ async fn wait_for_exec(pid: u32) {
     let mut shell_polls = 0..250;
     for _ in 0..1_000 {
         let Ok(command) = std::fs::read(format!("/proc/{pid}/cmdline")) else { return };
+        if is_exiting(pid) {
+            return;
+        }
         let mut words = command.split(|byte| *byte == 0);
         let program = words.next().and_then(|path| path.rsplit(|byte| *byte == b'/').next());
         match (program.unwrap_or_default(), words.next()) {
@@ -110,6 +129,27 @@ mod tests {
             }
             let clock = crate::inject::clock::ProcessClock::of(process.pid().unwrap()).unwrap();
             assert_eq!(clock.ahead_ns().ok(), jump.jump_ns());
+        }
+    }
+
+    #[tokio::test]
+    async fn no_fault_fails_because_its_process_executes_a_program_or_exits() {
+        for round in 0..20 {
+            let directory = tempfile::tempdir().unwrap();
+            let (data, log) = (directory.path().join("data"), directory.path().join("log"));
+            let args = ["env", "env", "env", "sleep", "0.01"].map(Into::into).to_vec();
+            let launch = Launch { program: "env".into(), args, data, log };
+            let is_traced = round % 2 == 0;
+            let supervisor = is_traced.then(|| Supervisor::new(Node(1), &launch).unwrap());
+            let environment = SpawnEnvironment { supervisor, ..Default::default() };
+            let mut process = NodeProcess::start_in(Node(1), launch, environment).unwrap();
+            while process.exited().unwrap().is_none() {
+                if round % 4 < 2 {
+                    inject(&mut process, NodeFault::Leap(Duration::from_secs(1))).await.unwrap();
+                }
+                process.resume().unwrap();
+                tokio::task::yield_now().await;
+            }
         }
     }
 

@@ -24,6 +24,18 @@ pub(crate) const FATAL_SIGNALS: [i32; 8] = [
     libc::SIGTRAP,
 ];
 
+/// Returns whether the process of `thread` neither handles nor ignores the crash signal `signal`.
+#[cfg(target_os = "linux")]
+pub(crate) fn is_unhandled_crash(thread: i32, signal: i32) -> bool {
+    let status = || procfs::process::Process::new(thread).and_then(|thread| thread.status());
+    FATAL_SIGNALS.contains(&signal) && status().is_ok_and(|own| has_default_action(&own, signal))
+}
+
+#[cfg(target_os = "linux")]
+fn has_default_action(status: &procfs::process::Status, signal: i32) -> bool {
+    ((status.sigcgt | status.sigign) >> (signal - 1)) & 1 == 0
+}
+
 /// The signal, if any, in place of which a process 1 was killed. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CrashSignal(Arc<OnceLock<i32>>);
@@ -39,9 +51,8 @@ impl CrashSignal {
         // An error means that the thread was killed.
         let status = procfs::process::Process::new(thread).and_then(|thread| thread.status());
         let Ok(status) = status else { return };
-        let is_process_1 = status.nstgid.is_some_and(|ids| ids.last() == Some(&1));
-        let has_default_action = ((status.sigcgt | status.sigign) >> (signal - 1)) & 1 == 0;
-        if status.tgid == process && is_process_1 && has_default_action {
+        let is_process_1 = status.nstgid.as_ref().is_some_and(|ids| ids.last() == Some(&1));
+        if status.tgid == process && is_process_1 && has_default_action(&status, signal) {
             self.0.get_or_init(|| signal);
             let pid = rustix::process::Pid::from_raw(process);
             let _ = pid.map(|pid| rustix::process::kill_process(pid, Signal::KILL));

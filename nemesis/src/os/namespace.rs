@@ -72,11 +72,11 @@ impl Namespace {
     }
 
     /// Kills every process in the namespace, without waiting. All are stopped first, so that none
-    /// reacts to the death of another. Returns whether there were any.
-    pub(crate) fn kill(&self) -> bool {
+    /// reacts to the death of another. Returns their ids.
+    pub(crate) fn kill(&self) -> BTreeSet<i32> {
         let stopped = self.stop();
         signal_all(&stopped, Signal::KILL);
-        !stopped.is_empty()
+        stopped
     }
 
     /// Returns `true` if any process is neither stopped nor blocked in the kernel.
@@ -86,6 +86,14 @@ impl Namespace {
             stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'S']))
         })
     }
+}
+
+/// Returns whether the process `pid` has closed its files and ports. A process leaves its namespace
+/// before that, and its main thread may be a zombie while the others are still exiting.
+pub(crate) fn has_released_files(pid: i32) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let is_dead = stat.rsplit_once(") ").is_none_or(|(_, state)| state.starts_with(['Z', 'X']));
+    is_dead && fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().count() <= 1
 }
 
 fn signal_all(processes: &BTreeSet<i32>, signal: Signal) {

@@ -4,6 +4,7 @@
 //! closes it however the harness exits, which no signal handler or destructor can guarantee.
 //! Dropping a [`NodeProcess`] kills the process immediately.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::io;
@@ -13,6 +14,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use rustix::io::Errno;
 use rustix::process::{Pid, Rlimit, Signal, kill_process};
 use tokio::io::AsyncWriteExt;
 use tokio::process::ChildStdin;
@@ -23,7 +25,7 @@ use crate::language::nodes::Node;
 use crate::os::child::{Child, LogCopier, SpawnEnvironment};
 use crate::os::guest::{Guest, GuestCommand, Guests};
 use crate::os::journal::{CleanupJournal, Identity, JournalEntry, JournalError, Resource};
-use crate::os::namespace::Namespace;
+use crate::os::namespace::{Namespace, has_released_files};
 
 /// Length of one run-and-pause cycle of a throttled process.
 const THROTTLE_PERIOD: Duration = Duration::from_millis(100);
@@ -107,6 +109,8 @@ pub struct NodeProcess {
     original_memory_limit: Option<Rlimit>,
     /// The network namespace that contains the node's other processes.
     namespace: Option<Namespace>,
+    /// The node's processes that were killed with the current one, if that was killed.
+    killed: Option<BTreeSet<i32>>,
     /// The exit status, once the process has been reaped.
     status: Option<ExitStatus>,
     /// Whether the process's exit needs no report, because the harness caused it or has already
@@ -169,6 +173,7 @@ impl NodeProcess {
             is_paused: false,
             original_memory_limit: None,
             namespace: None,
+            killed: None,
             status: None,
             is_exit_known: AtomicBool::new(false),
             guests: Guests::default(),
@@ -186,13 +191,21 @@ impl NodeProcess {
         self.environment.is_container()
     }
 
+    /// Whether the current process was sent SIGKILL, together with the node's other processes.
+    pub(crate) fn was_killed(&self) -> bool {
+        self.killed.is_some()
+    }
+
     /// Kills the node's remaining processes, and waits until they have released their ports and
     /// files.
-    pub(crate) async fn wait_for_namespace_processes(&self) {
-        let began = Instant::now();
-        while self.namespace.as_ref().is_some_and(Namespace::kill)
-            && began.elapsed() < SIGNAL_TIMEOUT
-        {
+    pub(crate) async fn wait_for_namespace_processes(&mut self) {
+        let (began, mut exiting) = (Instant::now(), self.killed.take().unwrap_or_default());
+        loop {
+            exiting.extend(self.namespace.iter().flat_map(Namespace::kill));
+            exiting.retain(|pid| !has_released_files(*pid));
+            if exiting.is_empty() || began.elapsed() >= SIGNAL_TIMEOUT {
+                return;
+            }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
@@ -286,7 +299,9 @@ impl NodeProcess {
         self.throttle.shutdown().await;
         let Some(pid) = self.running_pid()? else { return Ok(false) };
         let others = self.namespace.clone();
-        send_sigstop_to_all(pid, others.as_ref()).map_err(|error| self.control_error(error))?;
+        if self.unless_gone(send_sigstop_to_all(pid, others.as_ref()))?.is_none() {
+            return Ok(false);
+        }
         self.is_paused = true;
         let began = Instant::now();
         let is_running = |child: &Child| {
@@ -350,7 +365,7 @@ impl NodeProcess {
     /// Fails if the limit cannot be set.
     pub fn limit_memory(&mut self) -> Result<bool, ProcessError> {
         let Some(pid) = self.running_pid()? else { return Ok(false) };
-        let before = limit_memory(pid, None).map_err(|source| self.control_error(source))?;
+        let Some(before) = self.unless_gone(limit_memory(pid, None))? else { return Ok(false) };
         self.original_memory_limit.get_or_insert(before);
         Ok(true)
     }
@@ -375,7 +390,7 @@ impl NodeProcess {
     pub(crate) fn lift_memory_limit(&mut self) -> Result<(), ProcessError> {
         let before = self.original_memory_limit.take();
         if let (Some(pid), Some(before)) = (self.running_pid()?, before) {
-            limit_memory(pid, Some(before)).map_err(|source| self.control_error(source))?;
+            self.unless_gone(limit_memory(pid, Some(before)))?;
         }
         Ok(())
     }
@@ -396,8 +411,18 @@ impl NodeProcess {
 
     fn send_signal(&mut self, signal: Signal) -> Result<bool, ProcessError> {
         let Some(pid) = self.running_pid()? else { return Ok(false) };
-        kill_process(pid, signal).map_err(|error| self.control_error(error.into()))?;
-        Ok(true)
+        let sent = kill_process(pid, signal).map_err(io::Error::from);
+        Ok(self.unless_gone(sent)?.is_some())
+    }
+
+    /// Returns the result of a system call on the process, or `None` if the process is gone. A
+    /// tracer reaps a process a moment before it publishes the exit status.
+    fn unless_gone<T>(&self, result: io::Result<T>) -> Result<Option<T>, ProcessError> {
+        match result {
+            Ok(value) => Ok(Some(value)),
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::SRCH) => Ok(None),
+            Err(error) => Err(self.control_error(error)),
+        }
     }
 
     /// Returns the process id if the process is running. The id cannot be reused until the child is
@@ -448,9 +473,7 @@ impl NodeProcess {
             return Ok(());
         }
         self.set_exit_requested(true);
-        if let Some(namespace) = &self.namespace {
-            namespace.kill();
-        }
+        self.killed.get_or_insert_default().extend(self.namespace.iter().flat_map(Namespace::kill));
         self.child.start_kill().map_err(|source| self.control_error(source))
     }
 
@@ -503,7 +526,7 @@ impl NodeProcess {
     pub async fn restart(&mut self) -> Result<(), ProcessError> {
         self.guests.end();
         self.kill().await?;
-        if self.is_container() {
+        if self.was_killed() || self.is_container() {
             self.wait_for_namespace_processes().await;
         }
         (self.is_paused, self.original_memory_limit) = (false, None);

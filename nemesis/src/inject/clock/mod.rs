@@ -25,7 +25,7 @@ use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use procfs::ProcError;
-use procfs::process::Process;
+use procfs::process::{Process, StatFlags};
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::language::fault::node_fault::Percent;
@@ -333,10 +333,19 @@ fn now_ns() -> i64 {
     i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
 }
 
+/// Returns whether the process `pid` has begun to exit, or no longer exists. A large or traced
+/// process has no memory long before it has an exit status.
+pub(crate) fn is_exiting(pid: u32) -> bool {
+    let process = i32::try_from(pid).ok().and_then(|pid| Process::new(pid).ok());
+    let stat = process.and_then(|process| process.stat().ok());
+    stat.is_none_or(|stat| stat.flags & StatFlags::PF_EXITING.bits() != 0)
+}
+
 fn io_error(pid: u32, source: io::Error) -> ClockError {
-    use io::ErrorKind::{NotFound, PermissionDenied};
+    use io::ErrorKind::{NotFound, PermissionDenied, UnexpectedEof, WriteZero};
     match (source.kind(), source.raw_os_error()) {
-        (NotFound, _) | (_, Some(ESRCH)) => ClockError::Gone { pid },
+        // The file of a process's memory transfers no bytes after an exit or an `exec`.
+        (NotFound | UnexpectedEof | WriteZero, _) | (_, Some(ESRCH)) => ClockError::Gone { pid },
         // Some kernels allow only an attached debugger to write to read-only pages.
         (PermissionDenied, _) | (_, Some(EIO)) => ClockError::Denied { pid, source },
         _ => ClockError::Io { pid, source },

@@ -104,7 +104,11 @@ fn program_counters(pid: u32, process: &Process) -> Result<Vec<u64>, ClockError>
         let Ok(task) = task else { continue };
         let file = process.open_relative(format!("task/{}/syscall", task.tid));
         let Ok(text) = file.map(io::read_to_string) else { continue };
-        let text = text.map_err(|error| io_error(pid, error))?;
+        let text = match text.map_err(|error| io_error(pid, error)) {
+            // Only this thread has exited.
+            Err(ClockError::Gone { .. }) => continue,
+            text => text?,
+        };
         let word = text.split_whitespace().next_back().and_then(|word| word.strip_prefix("0x"));
         counters.extend(word.and_then(|word| u64::from_str_radix(word, 16).ok()));
     }

@@ -17,7 +17,7 @@ use procfs::ProcError;
 use procfs::process::{MMapPath, Process};
 use rustix::fs::OFlags;
 
-use super::{ClockError, ClockSkews, clock_code, io_error, proc_error};
+use super::{ClockError, ClockSkews, clock_code, io_error, is_exiting, proc_error};
 
 /// An error from parsing or accessing a vDSO. [`VdsoError::with_pid`] converts it to a
 /// [`ClockError`].
@@ -170,6 +170,9 @@ fn find_vdso_range(process: &Process) -> Result<Range<u64>, VdsoError> {
         let maps = process.maps().map_err(VdsoError::Proc)?;
         if let Some(map) = maps.into_iter().find(|map| map.pathname == MMapPath::Vdso) {
             return Ok(map.address.0..map.address.1);
+        }
+        if is_exiting(process.pid().unsigned_abs()) {
+            return Err(VdsoError::Proc(ProcError::NotFound(None)));
         }
         if began.elapsed() > EXEC_TIMEOUT {
             return Err(VdsoError::Invalid("the process has no vDSO".into()));
