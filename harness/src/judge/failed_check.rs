@@ -3,8 +3,11 @@
 use rashomon_checker::verdict::Finding;
 use serde::{Deserialize, Serialize};
 
-use super::violation::Violation;
+use super::violation::{Violation, crash_key};
+use crate::logs::fatal::Fatal;
+use crate::logs::{errors, templates};
 use crate::workload::commands::test_output::{FAILED_TEST, names_test};
+use crate::workload::commands::test_results::message_template;
 use crate::workload::commands::{Executions, FAILED_COMMAND, names_property};
 
 /// Number of lines at the end of the output that the log of a campaign or hunt keeps.
@@ -22,9 +25,17 @@ pub(crate) struct FailedCheck {
     /// The details of the finding, and the end of the output about this failure.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) lines: Vec<String>,
+    /// The panic, exception or failed assertion that ended a command, and its top frame.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    fatal: Vec<String>,
 }
 
 impl FailedCheck {
+    /// Returns every line that is kept of the failure's output.
+    pub(crate) fn all_lines(&self) -> impl Iterator<Item = &String> {
+        self.lines.iter().chain(&self.fatal)
+    }
+
     /// Returns what `finding` itself says, if it is about a check.
     pub(super) fn of_finding(finding: &Finding) -> Option<Self> {
         let is_check = finding.name.as_deref().is_some_and(names_property);
@@ -36,13 +47,52 @@ impl Violation {
     /// Adds the command, the test and the output that the run's `executions` have of this violation.
     pub(crate) fn add_execution(&mut self, executions: &Executions) {
         let Some((execution, own)) = executions.violation(&self.signature.cause) else { return };
+        self.add_output(&execution.command, own.test.as_deref(), &own.output);
+    }
+
+    /// Adds the `command` and the `test` that failed, and their `output` about this violation.
+    pub(crate) fn add_output(&mut self, command: &str, test: Option<&str>, output: &[String]) {
+        let cause = &self.signature.cause;
+        let is_own = |fatal: &Fatal| {
+            let has_message = cause.ends_with(&message_template(&fatal.line));
+            !fatal.frames.is_empty() && (has_message || fatal.is_failed_assertion)
+        };
         let check = self.check.get_or_insert_default();
-        check.command = Some(execution.command.clone());
-        check.test.clone_from(&own.test);
-        let output = &own.output[own.output.len().saturating_sub(KEPT_LINES)..];
+        check.command = Some(command.to_owned());
+        check.test = test.map(str::to_owned);
+        if cause.starts_with(FAILED_COMMAND)
+            && let Some(fatal) = Fatal::find(&output.join("\n")).filter(is_own)
+        {
+            check.fatal = [fatal.line].into_iter().chain(fatal.frames).take(2).collect();
+        }
+        let output = &output[output.len().saturating_sub(KEPT_LINES)..];
         let is_new = |line: &&String| check.lines.iter().all(|known| known.trim() != line.trim());
         let further = Vec::from_iter(output.iter().filter(is_new).cloned());
         check.lines.extend(further);
+    }
+
+    /// Returns the [key](crash_key) of the error with which a command failed, if that error is
+    /// distinctive or its place is known.
+    pub(super) fn command_key(&self) -> Option<String> {
+        let text = self.signature.cause.strip_prefix(FAILED_COMMAND)?;
+        let check = self.check.as_ref()?;
+        let command = check.command.as_deref()?;
+        let mut message = text;
+        // The failure's name starts with the command's, and a program may print its own name too.
+        while let Some((prefix, rest)) = message.split_once(": ")
+            && (prefix == command || !command.contains(' ') && command.contains(prefix))
+        {
+            message = rest;
+        }
+        // Only the name of a test keeps its digits, and these tell tests apart.
+        if templates::template(message) != message {
+            return None;
+        }
+        errors::core(message).or_else(|| {
+            let (line, frames) = check.fatal.split_first()?;
+            // The name of a failure has no quoted values, so they must not tell failures apart.
+            errors::core(line).is_none().then(|| crash_key(line, frames))
+        })
     }
 
     /// Returns the name that stands for every failure of this violation's command. Stored

@@ -17,9 +17,10 @@ use super::failed_check::FailedCheck;
 use super::fault_kinds::{self, Kinds};
 use super::signature::Signature;
 use crate::guarantees::{LINEARIZABLE, Row, Status};
-use crate::logs::fatal::Fatal;
-use crate::logs::templates;
+use crate::logs::fatal::{Fatal, is_generic};
+use crate::logs::{errors, templates};
 use crate::results::{Results, VerdictKind};
+use crate::workload::commands::test_results::message_template;
 
 /// The names of symptoms that several guarantees share.
 pub(crate) mod symptoms {
@@ -29,6 +30,11 @@ pub(crate) mod symptoms {
     pub(crate) const CRASH: &str = "crash";
     pub(crate) const NOT_RECOVERED: &str = "not-recovered";
 }
+
+/// The words in the description of a crash which say that a graceful stop was in progress.
+pub const DURING_STOP: &str = " while it was being stopped";
+/// The name of the finding that a leader's term is lower than an earlier one.
+pub const TERM_WENT_BACK: &str = "term-went-back";
 
 /// The guarantees, other than linearizability, that any stale read violates.
 const RECENCY_GUARANTEES: [&str; 3] = ["no-stale-reads", "regular", "safe"];
@@ -84,6 +90,9 @@ pub(crate) struct Waiver {
     /// Whether the known issue stands for every failure of the user's command.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) covers_suite: bool,
+    /// Whether nothing excuses the violation, but it falls short of a proof.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_evidence: bool,
 }
 
 impl Waiver {
@@ -94,6 +103,17 @@ impl Waiver {
     /// Returns the waiver of a finding that the run itself waived, such as a deliberate stop.
     pub(crate) fn expected() -> Self {
         Waiver::because("expected after the injected faults")
+    }
+
+    /// Returns the waiver of `finding`, if the run itself waived it.
+    fn of_finding(finding: &Finding) -> Option<Self> {
+        let evidence = || {
+            let reason = "no injected fault explains this, so it may be a bug; it is no proof, \
+                          because the reported term may lag or may not be stored";
+            Waiver { is_evidence: true, ..Waiver::because(reason) }
+        };
+        let is_about_term = finding.name.as_deref() == Some(TERM_WENT_BACK);
+        finding.waived.then(|| if is_about_term { evidence() } else { Waiver::expected() })
     }
 }
 
@@ -108,6 +128,9 @@ pub(crate) struct Violation {
     /// The fatal log line of a crash, followed by its top frames.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) fatal: Vec<String>,
+    /// The error that a node logged just before it exited without a fatal line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_error: Option<String>,
     /// The kinds of fault that took effect before the violation.
     #[serde(default, skip_serializing_if = "Kinds::is_empty")]
     pub(crate) faults: Kinds,
@@ -201,6 +224,7 @@ impl Violation {
             severity: if is_loss { Severity::DataLoss } else { Severity::WrongResult },
             why: guarantees::sentence(row),
             fatal: Vec::new(),
+            last_error: None,
             faults: fault_kinds::of_run(&results.coverage.faults, end.unwrap_or(u64::MAX)),
             at_ns,
             is_root_cause: false,
@@ -226,18 +250,23 @@ impl Violation {
             }
             None => Vec::new(),
         };
+        // A signal may strike long after the last error that was logged.
+        let is_own_exit = severity <= Severity::Crash
+            && ["with status ", "exit status"].iter().any(|words| finding.message.contains(words));
+        let log = if is_own_exit && fatal.is_empty() { &finding.details[..] } else { &[] };
         Violation {
             signature: Signature::of_finding(finding),
             kind: finding.kind,
             severity,
             why: finding.message.clone(),
             fatal,
+            last_error: errors::last_error(log).map(str::to_owned),
             faults: Kinds::new(),
             at_ns: None,
             is_root_cause: false,
             follows_loss: false,
             check: FailedCheck::of_finding(finding),
-            waiver: finding.waived.then(Waiver::expected),
+            waiver: Waiver::of_finding(finding),
         }
     }
 
@@ -246,14 +275,24 @@ impl Violation {
         Violation { signature: signature.clone(), ..Self::of_finding(&signature.to_finding(why)) }
     }
 
-    /// Returns the text that identifies the violation whatever its symptoms and faults: a crash's
-    /// message and top frame, or the name of an internal invariant or of the user's failed check.
+    /// Returns the text that identifies the violation whatever its symptoms, faults and commands:
+    /// an [error's key](crash_key), or the name of an internal invariant or of a failed check.
     pub(crate) fn key(&self) -> Option<String> {
-        match &self.fatal[..] {
+        match self.log_lines() {
             [line, frames @ ..] => Some(crash_key(line, frames)),
             [] => (self.is_root_cause || self.is_about_property())
-                .then(|| self.signature.cause.clone()),
+                .then(|| self.command_key().unwrap_or_else(|| self.signature.cause.clone())),
         }
+    }
+
+    /// Returns the line in which a node says why it failed, followed by its top frames.
+    pub(crate) fn log_lines(&self) -> &[String] {
+        if self.fatal.is_empty() { self.last_error.as_slice() } else { &self.fatal }
+    }
+
+    /// Returns whether a node crashed while it was being stopped gracefully.
+    pub(crate) fn is_during_stop(&self) -> bool {
+        self.kind == FindingKind::Crash && self.why.contains(DURING_STOP)
     }
 
     /// Returns whether one of the user's tests, commands or assertions has failed.
@@ -361,11 +400,16 @@ impl Violation {
     }
 }
 
-/// Returns the template of a fatal `line`, and the top frame. One bug can be reached from several
-/// callers, so the other frames are left out.
+/// Returns the [core](errors::core) of the error in `line`. A generic error has none, and is
+/// identified by its template and its top frame. One bug can be reached from several callers, so the
+/// other frames are left out.
 pub(crate) fn crash_key(line: &str, frames: &[String]) -> String {
-    Vec::from_iter([templates::template(line)].into_iter().chain(frames.first().cloned()))
-        .join("\n")
+    errors::core(line).unwrap_or_else(|| {
+        // A runtime quotes only values, but a program may quote the name of its invariant.
+        let template =
+            if is_generic(line) { message_template(line) } else { templates::template(line) };
+        Vec::from_iter([template].into_iter().chain(frames.first().cloned())).join("\n")
+    })
 }
 
 /// Returns whether `key` is `whole`, or lacks only its frame. A node can be stopped while it is
@@ -396,6 +440,10 @@ pub(crate) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
     let mut kept: Vec<Violation> = Vec::new();
     for mut violation in all {
         let explains = |cause: &Violation| match (cause.key(), violation.key()) {
+            // Each failed check is reported, and can be a known issue, under its own name.
+            _ if cause.is_about_property() || violation.is_about_property() => {
+                cause.signature == violation.signature
+            }
             // A log pattern can match before the frames of the crash have been written.
             (Some(_), Some(_)) if violation.kind == FindingKind::LogPattern => {
                 line(cause) == line(&violation)

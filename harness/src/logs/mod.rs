@@ -5,8 +5,10 @@
 //! | [`severity`] | the level of a line, and the words that name levels |
 //! | [`templates`] | lines without their variable parts |
 //! | [`fatal`] | the report of why a process died |
+//! | `errors` | the part of an error message that is the same whichever program prints it |
 //! | [`ranking`] | the messages that are unusual for a run |
 
+pub(crate) mod errors;
 pub mod fatal;
 pub mod ranking;
 pub mod severity;

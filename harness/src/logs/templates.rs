@@ -47,6 +47,11 @@ fn constant_part(word: &str) -> Option<&str> {
     (!DATE_WORDS.contains(&bare)).then_some(word)
 }
 
+/// Returns whether `word`, from a template, is a file's name with a line number.
+pub(super) fn is_source_location(word: &str) -> bool {
+    word.ends_with(|character: char| character.is_ascii_digit()) && SOURCE_LOCATION.is_match(word)
+}
+
 /// Returns the template of a log line.
 pub(crate) fn template(line: &str) -> String {
     let message = message(line);

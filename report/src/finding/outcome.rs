@@ -80,6 +80,12 @@ pub(super) fn write(
             write_details(page, &other.details);
         }
     }
+    let is_evidence = |other: &verdict::Finding| {
+        other.waived && other.name.as_deref() == Some(rashomon_harness::judge::TERM_WENT_BACK)
+    };
+    for evidence in example.iter().flat_map(|run| run.results.findings()).filter(is_evidence) {
+        page.paragraph(format!("A possible cause: {}.", page.escape(&evidence.message)));
+    }
     if finding.symptoms.len() > 1 {
         let symptom = |(it, runs): &(Signature, usize)| format!("{it} in {}", many(*runs, "run"));
         let symptoms: Vec<String> = finding.symptoms.iter().map(symptom).collect();

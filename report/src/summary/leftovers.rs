@@ -22,8 +22,13 @@ pub(crate) fn notes(
 }
 
 fn waived_note(waived: &WaivedFinding, report_path: &dyn Fn(&str) -> String) -> Note {
+    let label = match waived {
+        WaivedFinding { is_known_issue: true, .. } => "Known issue",
+        WaivedFinding { is_evidence: true, .. } => "Suspicious",
+        _ => "Waived",
+    };
     let entry = Entry {
-        label: if waived.is_known_issue { "Known issue" } else { "Waived" }.into(),
+        label: label.into(),
         facts: vec![
             Fact::example(&waived.why),
             Fact::text("reason", &waived.reason),

@@ -19,6 +19,7 @@ use super::severity;
 #[doc(hidden)]
 pub use reason::{exit_report, stated_reason};
 use shapes::Shape;
+pub(super) use shapes::is_assertion;
 
 /// Maximum number of frames that identify a failure.
 const MAX_FRAMES: usize = 3;
@@ -78,6 +79,11 @@ pub(crate) fn is_fatal_line(line: &str) -> bool {
         Some(Shape::Exception | Shape::Suspect) => shapes::is_runtime_error(line),
         Some(_) => true,
     }
+}
+
+/// Returns whether `line` is a runtime's own error or a notice of death, which any bug can cause.
+pub(crate) fn is_generic(line: &str) -> bool {
+    shapes::is_runtime_error(line) || Shape::of(line).is_some_and(Shape::is_notice)
 }
 
 /// Returns the lines of `log` in which reports are searched.
@@ -196,6 +202,14 @@ impl Report {
 
     /// Parses the report of the given `shape` whose marker is the line at `index`.
     fn parse(lines: &[&str], index: usize, shape: Shape) -> Option<Report> {
+        // The message of a Rust panic may look like a report itself, as `assertion failed` does.
+        if shape == Shape::Message
+            && let Some(previous) = index.checked_sub(1)
+            && lines[previous].ends_with(':')
+            && Shape::of(lines[previous]) == Some(Shape::RustPanic)
+        {
+            return Report::parse(lines, previous, Shape::RustPanic);
+        }
         let next = Some(index + 1).filter(|next| *next < lines.len());
         let unindented = |at: &usize| !is_indented(lines[*at]);
         let (mut line, mut markers, mut frames) = (index, vec![index], Vec::new());

@@ -219,7 +219,7 @@ pub(super) fn is_panic(line: &str) -> bool {
     }
 }
 
-pub(super) fn is_assertion(line: &str) -> bool {
+pub(crate) fn is_assertion(line: &str) -> bool {
     static FAILED: LazyLock<Regex> = LazyLock::new(|| any_of(&[ASSERTION, REDIS_ASSERTION]));
     FAILED.is_match(line.as_bytes())
 }

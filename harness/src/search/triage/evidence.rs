@@ -3,7 +3,7 @@
 use std::borrow::Borrow;
 use std::time::Duration;
 
-use rashomon_checker::history::{History, read_file};
+use rashomon_checker::history::{Event, History, read_file};
 use rashomon_checker::linearizability::Options;
 use rashomon_checker::verdict::{Counterexample, Finding, FindingKind, Findings};
 use serde::{Deserialize, Serialize};
@@ -119,9 +119,12 @@ impl Evidence {
         let recording = is_needed.then(|| read_file(&run.history()).ok()).flatten();
         let Some(mut events) = recording.map(|it| it.events) else {
             let measures = Some(Measures::of_run(results, run));
-            return Evidence { measures, ..Self::of(results, None) };
+            let mut evidence = Evidence { measures, ..Self::of(results, None) };
+            evidence.add_times(&[]);
+            return evidence;
         };
         let mut evidence = Self::of(results, History::from_events(&events).ok().as_ref());
+        evidence.add_times(&events);
         let is_stale = |it: &Violation| {
             it.signature.guarantee == LINEARIZABLE && it.symptom() == symptoms::STALE_READ
         };
@@ -144,6 +147,18 @@ impl Evidence {
             evidence.violations = without_consequences(evidence.violations);
         }
         evidence
+    }
+
+    /// Dates each violation that no operations prove, by the one of `events` that records it, or
+    /// else by its description. Simulated runs never get here, so their minimising is unaffected.
+    fn add_times(&mut self, events: &[Event]) {
+        let recorded = Vec::from_iter(
+            events.iter().filter_map(|event| Finding::of_event(event).zip(event.time)),
+        );
+        for violation in self.violations.iter_mut().filter(|violation| violation.at_ns.is_none()) {
+            let own = recorded.iter().find(|(finding, _)| finding.message == violation.why);
+            violation.at_ns = own.map(|(_, time)| *time).or_else(|| stated_time(&violation.why));
+        }
     }
 
     /// Returns the evidence of a run of which only `record` is known.
@@ -199,6 +214,11 @@ impl Evidence {
     pub(crate) fn is_baseline(&self, record: &Record) -> bool {
         (record.ending == Ending::Valid || record.untested)
             && self.waivers().all(|it| *it == Waiver::expected())
+    }
+
+    /// Returns whether a run without a violation logged a line that no earlier one did.
+    pub(crate) fn has_unusual_lines(&self) -> bool {
+        self.violations.is_empty() && !self.templates.is_empty()
     }
 
     /// Returns the violations that are not waived.
@@ -296,6 +316,14 @@ impl Evidence {
     pub(super) fn fixed_settings(&self) -> Kinds {
         &self.settings() - &self.varied
     }
+}
+
+/// Returns the latest time, in nanoseconds, for which a description starts as `why` does with
+/// `at 2.5 s`.
+fn stated_time(why: &str) -> Option<u64> {
+    const ROUNDING_SECONDS: f64 = 0.05;
+    let seconds: f64 = why.strip_prefix("at ")?.split_once(" s")?.0.parse().ok()?;
+    Duration::try_from_secs_f64(seconds + ROUNDING_SECONDS).ok().map(crate::run::nanoseconds)
 }
 
 pub(super) fn store_name(store: &str) -> &str {

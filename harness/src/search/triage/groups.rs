@@ -1,8 +1,8 @@
 //! Groups the violations of one store's runs into findings, by the strongest evidence that each
 //! run has:
 //!
-//! 1. the message and top frame of a crash, or the name of an internal invariant or of the user's
-//!    failed test, command or assertion;
+//! 1. the error with which a node or command failed, with its top frame if the error is generic, or
+//!    the name of an internal invariant or of the user's failed test or assertion;
 //! 2. a log template that occurs in failing runs and in no valid run;
 //! 3. the violated guarantee, together with the kinds of fault that the violation needs.
 //!
@@ -21,6 +21,7 @@ use super::{checks, node_logs, related};
 use crate::guarantees::LINEARIZABLE;
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::violation::{Severity, Violation, is_part_of};
+use crate::logs::errors;
 use crate::logs::templates::{self, Hash};
 
 /// Number of valid runs without which the absence of a log line means nothing.
@@ -106,6 +107,7 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
         bases.into_iter().for_each(|basis| keyed.entry(basis).or_default().push(failure));
     }
     join_crashes_without_frames(&mut keyed);
+    join_outages_with_known_errors(&mut keyed, &mut rest);
     let baseline = Baseline::of(runs);
     let mut clusters = Vec::new();
     while let Some((line, members)) = baseline.best_template(&rest) {
@@ -133,13 +135,16 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
     }
     let clusters = clusters.into_iter().map(|it| (it.basis, it.members));
     let group = |(basis, mut members): (Basis, Vec<&Failure<'_>>)| {
-        rashomon_checker::sort::by(&mut members, |member| member.index);
-        members.dedup_by_key(|it| it.index);
-        let runs = members.iter().map(|it| it.index).collect();
+        // Several commands of one run can fail with one error, and each is a member.
+        let position = |member: &Failure<'_>| (member.index, std::ptr::from_ref(member).addr());
+        rashomon_checker::sort::by(&mut members, |member| position(member));
+        members.dedup_by_key(|member| position(member));
+        let runs = Vec::from_iter(BTreeSet::from_iter(members.iter().map(|member| member.index)));
         let identity = Identity::of(basis, &members);
         let is_worst = |it: &Violation| it.signature == identity.worst().signature;
         let worst = members.iter().filter(|it| it.evidence.counted().any(is_worst));
-        Group { worst_runs: worst.map(|it| it.index).collect(), identity, runs }
+        let worst_runs = Vec::from_iter(BTreeSet::from_iter(worst.map(|member| member.index)));
+        Group { identity, runs, worst_runs }
     };
     let mut findings = Vec::from_iter(keyed.into_iter().chain(clusters));
     if failures.iter().any(|failure| failure.evidence.simulation.is_some()) {
@@ -155,7 +160,7 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
 /// Splits each failure with a crash and an anomaly in two, if the anomaly also occurs without a
 /// crash. Otherwise a frequent crash would take the name of any other bug that it coincides with.
 fn separate_anomalies_from_crashes(failures: Vec<Failure<'_>>) -> Vec<Failure<'_>> {
-    let has_crash = |it: &Failure<'_>| it.evidence.counted().any(|it| !it.fatal.is_empty());
+    let has_crash = |it: &Failure<'_>| it.evidence.counted().any(|it| !it.log_lines().is_empty());
     let is_anomaly = |it: &Violation| it.severity > Severity::Crash;
     let alone = failures.iter().filter(|it| !has_crash(it)).flat_map(Failure::guarantees);
     let alone = BTreeSet::from_iter(alone);
@@ -187,6 +192,23 @@ fn join_crashes_without_frames(keyed: &mut BTreeMap<Basis, Vec<&Failure<'_>>>) {
             keyed.entry(whole).or_default().extend(runs);
         }
     }
+}
+
+/// Moves each failure to recover from `rest` to the group whose error a node has logged in that run.
+fn join_outages_with_known_errors<'f, 'e>(
+    keyed: &mut BTreeMap<Basis, Vec<&'f Failure<'e>>>,
+    rest: &mut Vec<&'f Failure<'e>>,
+) {
+    rest.retain(|failure| {
+        if keyed.is_empty() || failure.worst().severity != Severity::Outage {
+            return true;
+        }
+        let lines = failure.evidence.lines.iter().filter(|(_, line)| node_logs::is_warning(line));
+        let mut bases = lines.filter_map(|(_, line)| errors::core(line)).map(Basis::Key);
+        let Some(basis) = bases.find(|basis| keyed.contains_key(basis)) else { return true };
+        keyed.entry(basis).or_default().push(*failure);
+        false
+    });
 }
 
 /// What the valid runs logged, and under which conditions.

@@ -14,7 +14,7 @@ use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::signature::Signature;
 use crate::judge::violation::{Severity, Violation, crash_key, is_part_of, symptoms};
 use crate::logs::fatal::Fatal;
-use crate::logs::templates;
+use crate::logs::{errors, templates};
 use crate::workload::commands::names_property;
 
 /// Number of characters of a log line in a title.
@@ -54,8 +54,12 @@ pub struct Identity {
     /// Whether `lines` may have nothing to do with the bug. One run and its reruns have many lines
     /// in common.
     has_doubtful_line: bool,
-    /// Whether a run logged the crash's message without its frames.
+    /// Whether a run logged the crash's message without its frames, or with another top frame.
     lacks_frames: bool,
+    /// Whether the runs have the error of `lines` in different forms, as a node and a command do.
+    has_several_forms: bool,
+    /// Whether a node crashed during a graceful stop in every run.
+    is_during_stop: bool,
     store: String,
     settings: Kinds,
 }
@@ -67,7 +71,7 @@ impl Identity {
             Basis::Line(line) => vec![line.clone()],
             _ => Vec::new(),
         };
-        let mut lacks_frames = false;
+        let (mut forms, mut top_frames) = (BTreeSet::new(), BTreeSet::new());
         let causes =
             Vec::from_iter(members.iter().filter_map(|member| member.evidence.root_cause()));
         let invariants = causes.iter().map(|cause| cause.signature.cause.clone()).collect();
@@ -79,12 +83,15 @@ impl Identity {
             match (&basis, violation.key()) {
                 _ if violation.is_root_cause => {}
                 (Basis::Key(own), Some(key)) if !is_part_of(&key, own) => continue,
-                (_, Some(_)) if lines.len() < violation.fatal.len() => {
-                    lines.clone_from(&violation.fatal);
+                (_, Some(_)) if lines.len() < violation.log_lines().len() => {
+                    lines = violation.log_lines().to_vec();
                 }
                 _ => {}
             }
-            lacks_frames |= violation.fatal.len() == 1;
+            if let [line, frames @ ..] = violation.log_lines() {
+                forms.insert(templates::template(line));
+                top_frames.insert(frames.first());
+            }
             occurrences.add(member, violation, has_invariant);
             symptoms.entry(&violation.signature).or_insert_with(|| (violation.clone(), 0)).1 += 1;
         }
@@ -100,6 +107,9 @@ impl Identity {
             is_one_run && symptoms[0].0.kind == FindingKind::Guarantee
                 || members.iter().any(|it| !it.evidence.templates.contains(&hash))
         });
+        let has_own_line = |member: &&Failure<'_>| {
+            member.evidence.counted().any(|violation| !violation.log_lines().is_empty())
+        };
         Identity {
             basis,
             symptoms,
@@ -112,7 +122,9 @@ impl Identity {
             preceding: members.iter().map(|member| member.worst().faults.clone()).collect(),
             needs: members.iter().filter_map(|it| it.needs).min_by_key(|it| it.len()).cloned(),
             has_doubtful_line,
-            lacks_frames,
+            lacks_frames: top_frames.len() > 1 || top_frames.contains(&None),
+            has_several_forms: forms.len() > 1 || !members.iter().all(has_own_line),
+            is_during_stop: members.iter().all(|member| member.worst().is_during_stop()),
             store: members[0].evidence.store_name().to_owned(),
             settings: &settings.reduce(|one, other| &one & &other).unwrap_or_default()
                 & &members.iter().flat_map(|it| it.evidence.fixed_settings()).collect(),
@@ -167,8 +179,9 @@ impl Identity {
     /// Quotes the finding's lines as the run with `evidence` logged it. Numbers differ between runs.
     pub(crate) fn quote_from(&mut self, evidence: &Evidence) {
         let is_own = |it: &&Violation| it.key().is_some_and(|key| self.basis == Basis::Key(key));
-        if let Some(violation) = evidence.counted().find(is_own) {
-            self.lines.clone_from(&violation.fatal);
+        let has_lines = |violation: &&Violation| !violation.log_lines().is_empty();
+        if let Some(violation) = evidence.counted().filter(has_lines).find(is_own) {
+            self.lines = violation.log_lines().to_vec();
         } else if let Basis::Line(line) = &self.basis
             && let Some((_, own)) = evidence.lines.iter().find(|it| it.0 == templates::hash(line))
         {
@@ -213,6 +226,7 @@ impl Identity {
         };
         match &self.needs {
             _ if matches!(self.basis, Basis::Signature(_)) => {}
+            _ if self.is_during_stop => title += " during a stop",
             _ if self.sufficient.contains(&Kinds::new()) => title += " without faults",
             Some(needs) => {
                 // One simulated run is minimised, and the others may have had other faults.
@@ -224,7 +238,8 @@ impl Identity {
             None => {}
         }
         title.extend(point.map(|point| format!(" when a node {point}")));
-        if self.has_doubtful_line {
+        // The name of a failed command has its error.
+        if self.has_doubtful_line || worst.is_about_property() {
             return title;
         }
         title.extend(self.lines.first().map(|line| format!(": {}", headline(line))));
@@ -238,6 +253,7 @@ impl Identity {
         let stable = |key: &str| key.replace(|c: char| c.is_ascii_digit(), "");
         let overlap = |one: &Kinds, other: &Kinds| one == other || !one.is_disjoint(other);
         match (&self.basis, &other.basis) {
+            (Basis::Key(one), Basis::Key(other)) if one == other => true,
             _ if self.worst().is_about_property() || other.worst().is_about_property() => {
                 self.worst().is_same_check(other.worst())
             }
@@ -283,13 +299,25 @@ impl Identity {
         }
     }
 
+    /// Returns regular expressions for the lines that every run of the finding has.
+    fn log_patterns(&self) -> Vec<String> {
+        if let Basis::Key(key) = &self.basis
+            && self.has_several_forms
+            && !self.lines.is_empty()
+        {
+            // A key is the words of an error, and perhaps a frame.
+            let parts = key.lines().take(if self.lacks_frames { 1 } else { 2 });
+            return parts.map(errors::pattern).collect();
+        }
+        let lines = self.lines.iter().take(if self.lacks_frames { 1 } else { 2 });
+        let patterns = lines.map(|line| templates::pattern(line));
+        patterns.filter(|text| !text.is_empty() && !self.has_doubtful_line).collect()
+    }
+
     /// Returns one entry for a file of known issues that matches every run of the finding, and
     /// little else.
     pub fn known_issue(&self) -> String {
-        let lines = self.lines.iter().take(if self.lacks_frames { 1 } else { 2 });
-        let patterns = lines.map(|line| templates::pattern(line));
-        let log =
-            Vec::from_iter(patterns.filter(|text| !text.is_empty() && !self.has_doubtful_line));
+        let log = self.log_patterns();
         let has_log = !log.is_empty();
         let is_path = |it: &&String| it.starts_with("program=") || it.starts_with("config=");
         let entry = EntryText {

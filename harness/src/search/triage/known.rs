@@ -140,9 +140,9 @@ impl RunFiles {
     /// Returns the lines that are about `violation` and no other.
     fn own_lines<'a>(&'a self, violation: &'a Violation) -> impl Iterator<Item = &'a String> {
         let cause = &violation.signature.cause;
-        let check = violation.check.iter().flat_map(move |check| check.lines.iter().chain([cause]));
+        let check = violation.check.iter().flat_map(move |check| check.all_lines().chain([cause]));
         let output = self.executions.violation(cause).into_iter().flat_map(|(_, own)| &own.output);
-        violation.fatal.iter().chain([&violation.why]).chain(check).chain(output)
+        violation.log_lines().iter().chain([&violation.why]).chain(check).chain(output)
     }
 }
 

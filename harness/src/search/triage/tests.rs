@@ -1,5 +1,7 @@
 //! Tests of findings and known issues, using fake runs.
 
+mod messages;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
@@ -116,7 +118,7 @@ pub(super) fn waived(known: &str, mut line: Line) -> Line {
 }
 
 #[test]
-fn a_crash_is_identified_by_its_message_and_frames() {
+fn a_crash_is_identified_by_its_message() {
     let go = |message: &str, function: &str| {
         format!(
             "panic: {message}\n\ngoroutine 12 [running]:\nmain.{function}(0xc0001)\n\t/src/a.go:7 +0x1d"
@@ -125,8 +127,8 @@ fn a_crash_is_identified_by_its_message_and_frames() {
     let crashes = [
         [go("slot 7 overflow in /data/n1", "append"), go("slot 912 overflow in /tmp/n3", "append")],
         [
-            go("slot 7 overflow in /data/n1", "compact"),
-            go("slot 8 overflow in /data/n2", "compact"),
+            go("slot 7 underflow in /data/n1", "append"),
+            go("slot 8 underflow in /data/n2", "compact"),
         ],
         [go("key \"x1\" is missing", "append"), go("key \"x22\" is missing", "append")],
         ["panic: invariant \"lease\" broken".into(), "panic: invariant \"lease\" broken".into()],

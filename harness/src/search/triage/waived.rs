@@ -26,6 +26,9 @@ pub struct WaivedFinding {
     /// Whether the violations match an entry in the file of known issues.
     #[serde(default)]
     pub is_known_issue: bool,
+    /// Whether the violations are signs of a bug that nothing excuses, but that prove nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_evidence: bool,
     /// One sentence that describes the first violation.
     pub why: String,
     /// Number of runs with such a violation.
@@ -100,6 +103,7 @@ impl Leftovers {
                     name: waiver.issue.clone().unwrap_or_else(|| violation.signature.to_string()),
                     reason: waiver.reason.clone(),
                     is_known_issue: waiver.issue.is_some(),
+                    is_evidence: waiver.is_evidence,
                     why: violation.why.clone(),
                     seen: 0,
                     command: record.command.clone(),

@@ -1,0 +1,83 @@
+//! Recognises one error message in the forms in which different programs print it.
+//!
+//! A server logs `FATAL cannot open database: bad magic`, and a command that uses the same library
+//! prints `Error: bad magic`. Both have the *core* `bad magic`. A generic message, such as `index
+//! out of range`, has no core, because only its place in the code says which bug it is.
+
+use super::fatal::{is_assertion, is_generic};
+use super::{severity, templates};
+
+/// The words with which runtimes, loggers and callers introduce an error.
+const INTRODUCTORY_WORDS: &str = "an called can cannot could couldn crit critical data database db \
+    engine err error exception failed failure fatal ftl level msg not on open opening panic \
+    panicked result start starting storage store t terminate the to unable uncaught unwrap value \
+    what while";
+/// The further words of messages that any code can print: those of the operating system, of
+/// standard libraries and of test frameworks.
+const COMMON_WORDS: &str = "a aborted active actual address allocation already argument assert \
+    assertion at bad_alloc broken but by bytes called canceled channel closed code connection \
+    context custom deadline denied device directory end eof exceeded exists exit exited expected \
+    explicit false file for found got implemented in input instance internal invalid io is kind \
+    left lock memory message nil no none notfound null of or os other out output peer permission \
+    pipe poisoned poisonerror recverror refused reset resource right runtime senderror signal \
+    space status std storagefull such temporarily throwing timed timeout true unavailable \
+    uncategorized unexpected unexpectedeof unknown unreachable use want was with without yet";
+/// Number of other words that a message needs in order to identify a bug.
+const DISTINCTIVE_WORDS_MIN: usize = 2;
+/// Number of lines at the end of a log that may give the reason for an exit.
+const LAST_LINES: usize = 3;
+
+fn is_listed(list: &str, word: &str) -> bool {
+    list.split(' ').any(|listed| listed == word)
+}
+
+/// Splits `word` at its punctuation, unless it is a source location.
+fn parts(word: &str) -> Vec<&str> {
+    if templates::is_source_location(word) {
+        return vec![word];
+    }
+    let is_separator = |character: char| !character.is_alphanumeric() && character != '_';
+    word.split(is_separator).filter(|part| !part.is_empty()).collect()
+}
+
+/// Returns whether `word`, in lower case, introduces an error or names its class.
+fn is_introduction(word: &str) -> bool {
+    ["error:", "exception:"].iter().any(|ending| word.ends_with(ending))
+        || parts(word).iter().all(|part| is_listed(INTRODUCTORY_WORDS, part))
+}
+
+/// Returns the words that identify the error in `line`, in lower case, or `None` if the message is
+/// generic.
+pub(crate) fn core(line: &str) -> Option<String> {
+    let template = templates::template(line).to_lowercase();
+    let message = template.split(' ').skip_while(|word| is_introduction(word)).flat_map(parts);
+    let mut words = Vec::from_iter(message.skip_while(|word| is_listed(INTRODUCTORY_WORDS, word)));
+    // The C library prints the program's name before the location of a failed assertion.
+    if words.get(1).is_some_and(|word| templates::is_source_location(word)) {
+        words.remove(0);
+    }
+    let has_own_location =
+        words.iter().any(|word| templates::is_source_location(word)) && !line.contains("/include/");
+    let is_distinctive =
+        |word: &&&str| !is_listed(INTRODUCTORY_WORDS, word) && !is_listed(COMMON_WORDS, word);
+    let has_own_words =
+        words.iter().filter(is_distinctive).count() >= DISTINCTIVE_WORDS_MIN && !is_assertion(line);
+    ((has_own_location || has_own_words) && !is_generic(line)).then(|| words.join(" "))
+}
+
+/// Returns a regular expression that matches the lines with these `words`, such as a [`core`].
+pub(crate) fn pattern(words: &str) -> String {
+    // Line numbers change with every build.
+    let stable = |word: &str| regex::escape(word.trim_end_matches(|c: char| c.is_ascii_digit()));
+    format!("(?i){}", Vec::from_iter(words.split(' ').map(stable)).join(".*"))
+}
+
+/// Returns the error with which `log` ends, if it has a [`core`].
+pub(crate) fn last_error(log: &[String]) -> Option<&str> {
+    let mut last_lines = log.iter().rev().take(LAST_LINES).map(|line| line.trim());
+    let is_error = |line: &&str| {
+        let first_word = line.split([' ', ':']).next().unwrap_or_default();
+        severity::has_error_level(line) || first_word.eq_ignore_ascii_case("error")
+    };
+    last_lines.find(is_error).filter(|line| core(line).is_some())
+}
