@@ -25,10 +25,8 @@ const KNOWN_ISSUES: &str = "the entries that findings print make all violations 
 /// The findings that a short run on a busy machine can have by chance.
 const CHANCE_FINDINGS: [&str; 5] =
     ["no-effective-fault", "not-exercised", "undecided", "no-reads", "no-writes"];
-/// The faults during which a node may exit, or an external node's crash cannot be told apart. A
-/// crash that coincides with a graceful stop looks like that stop.
-const EXCUSES_FOR_A_CRASH: [&str; 3] = [
-    "fault=@restart",
+/// The faults during which a node may exit, or an external node's crash cannot be told apart.
+const EXCUSES_FOR_A_CRASH: [&str; 2] = [
     "fault=@membership|@file|full-disk|squeeze",
     "access=external|external-program fault=!none|admin|inject",
 ];

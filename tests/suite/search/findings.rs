@@ -118,6 +118,23 @@ fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
     }
 }
 
+#[test]
+fn an_abort_during_a_stop_is_a_dated_violation_and_after_the_test_a_warning() {
+    let Some(dir) = project() else { return };
+    let options = "--store kv.toml:defect=abort-at-stop --nodes 1 --rate 30 --time-limit 1s";
+    let Some(test) = run(&dir, &format!("test {options} --nemesis none")) else { return };
+    assert_exits(&test, 0, "after the test, n1 crashed with signal 6");
+
+    let campaign = format!("campaign {options} --seeds 1..1 --out out --json --schedule");
+    let schedule = "at 300ms stop n1 for 10ms";
+    let summary = json(&dir.rashomon(&Vec::from_iter(campaign.split(' ').chain([schedule]))));
+    assert_eq!(summary["findings"][0]["title"], "crash during a stop", "{summary}");
+    let line: Value = serde_json::from_str(&read(&dir, "out/runs.jsonl")).unwrap();
+    let violation = &line["evidence"]["violations"][0];
+    assert_eq!(violation["faults"], serde_json::json!(["stop"]));
+    assert!(violation["at_ns"].as_u64().is_some_and(|at_ns| at_ns >= 300_000_000), "{violation}");
+}
+
 /// Hunts the store with one crash for at most `budget`, and returns the finding.
 fn hunt(dir: &TestDir, budget: &str) -> Option<Value> {
     let hunt =

@@ -239,6 +239,48 @@ fn an_exception_that_a_node_survived_does_not_make_its_exit_a_crash() {
 }
 
 #[test]
+fn a_stop_excuses_any_orderly_exit_and_no_crash() {
+    let rust_panic = "thread 'main' panicked at src/a.rs:1:2:\nchannel closed";
+    let go_panic = format!("panic: closed twice{GO_STACK}");
+    let assertion =
+        "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nAssertionError";
+    // The log, the wait status, and whether the finding is waived for a store file and a database.
+    for (log, status, expected) in [
+        ("", 0, [None, None]),
+        ("", 15, [None, None]),
+        ("", 9, [None, None]),
+        ("FATAL: server closed", 1 << 8, [None, None]),
+        (rust_panic, 0, [None, None]),
+        ("", 6, [Some(false), Some(true)]),
+        ("", 134 << 8, [Some(false), Some(true)]),
+        (rust_panic, 101 << 8, [Some(false), Some(true)]),
+        (&*go_panic, 2 << 8, [Some(false), Some(true)]),
+        (assertion, 1 << 8, [Some(false), Some(true)]),
+        ("", 11, [Some(false), Some(false)]),
+    ] {
+        let waivers = [store_file_rules(), Rules::default()].map(|rules| {
+            let mut node = Watched::new(rules);
+            // The report may be in the log before the stop begins.
+            assert_eq!(node.findings(log, None), []);
+            let crash = node.monitor.crash_during_stop(N1, ExitStatus::from_raw(status))?;
+            assert!(crash.message.contains(" while it was being stopped"), "{crash:?}");
+            Some(crash.waived)
+        });
+        assert_eq!(waivers, expected, "{log} {status}");
+    }
+    let declared =
+        store_file_rules().with_expected_exit(toml::from_str("signal = 'ABRT'").unwrap());
+    assert_eq!(Watched::new(declared).monitor.crash_during_stop(N1, ExitStatus::from_raw(6)), None);
+}
+
+#[test]
+fn a_stop_does_not_excuse_a_node_that_had_already_exited() {
+    let mut node = Watched::new(Rules::default());
+    node.monitor.after_action(&Outcome::of(&"stop n1".parse().unwrap()));
+    assert!(node.findings("", Some(1 << 8))[0].is_certain_violation());
+}
+
+#[test]
 fn during_a_fault_only_a_runtime_error_matches_a_log_pattern() {
     for (fault, _) in FAULTS {
         let mut node = Watched::new(Rules::with_patterns(&["PANIC:  |by signal"])).under(fault);

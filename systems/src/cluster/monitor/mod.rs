@@ -78,6 +78,9 @@ struct MonitorState {
     may_complete: BTreeSet<Node>,
     /// Whether the cluster is starting for the first time.
     is_starting: bool,
+    /// Whether a crash during a `stop` fault was reported.
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+    has_crashed_during_stop: bool,
     terms: terms::TermChecker,
     #[cfg(target_os = "linux")]
     replicas: replicas::ReplicaComparer,
@@ -91,7 +94,8 @@ struct MonitorState {
 
 impl Monitor {
     pub(crate) fn new(rules: Rules) -> Self {
-        Monitor(Arc::new(Mutex::new(MonitorState { rules, ..MonitorState::default() })))
+        let terms = terms::TermChecker::new(rules.has_raft_terms);
+        Monitor(Arc::new(Mutex::new(MonitorState { rules, terms, ..MonitorState::default() })))
     }
 
     fn state(&self) -> MutexGuard<'_, MonitorState> {
@@ -187,7 +191,15 @@ impl Monitor {
             Some(action) => action.clone(),
             None => return,
         };
-        state.fault_conditions.on_action(&applied);
+        match applied {
+            // A stop is no excuse for a node that had exited just before it.
+            Action::Shutdown(Shutdown::Stop, _) => {
+                for node in &outcome.ended {
+                    state.fault_conditions.mark_active(*node, FaultCondition::Stopping);
+                }
+            }
+            _ => state.fault_conditions.on_action(&applied),
+        }
         if let Action::Shutdown(_, nodes) = &applied {
             let named = state.nodes.iter_mut().filter(|(node, _)| nodes.contains(node));
             for restarts in named.filter_map(|(_, watched)| watched.restarts.as_mut()) {
@@ -263,10 +275,18 @@ impl Monitor {
         Ok(())
     }
 
-    /// Checks that the term of `leader` is not lower than an earlier leader's. `sent_at` is the
-    /// time at which the leader query was sent.
-    pub(crate) fn check_leader_term(&self, leader: Leader, sent_at: Instant) {
-        let MonitorState { fault_conditions, terms, findings, .. } = &mut *self.state();
+    /// Compares the term of `leader` with those of earlier leaders. `sent_at` is the time at which
+    /// the leader query was sent. `excused` lists the faults that the store does not claim to survive.
+    pub(crate) fn check_leader_term(
+        &self,
+        leader: Leader,
+        sent_at: Instant,
+        excused: &[DataLossFault],
+    ) {
+        let MonitorState { fault_conditions, terms, findings, losses, .. } = &mut *self.state();
+        if excused.iter().any(|loss| losses.contains(loss)) {
+            terms.disable();
+        }
         let is_partitioned = fault_conditions.is_active(leader.node, FaultCondition::Partition);
         findings.extend(terms.observe(leader, is_partitioned, (sent_at, Instant::now())));
     }
@@ -332,12 +352,24 @@ impl Monitor {
 
     /// Checks whether `node`, which was asked to stop and ended with `status`, crashed instead.
     pub(crate) fn check_stop(&self, node: Node, status: ExitStatus) {
-        let MonitorState { rules, fault_conditions, nodes, findings, .. } = &mut *self.state();
-        let Some(watched) = nodes.get_mut(&node) else { return };
+        let crash = self.crash_during_stop(node, status);
+        let mut state = self.state();
+        state.has_crashed_during_stop |= crash.as_ref().is_some_and(Finding::is_certain_violation);
+        state.findings.extend(crash);
+    }
+
+    /// Like [`check_stop`](Self::check_stop), but for the stop after the test. Returns the crash,
+    /// unless it is waived or a `stop` fault has already shown one.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn check_final_stop(&self, node: Node, status: ExitStatus) -> Option<Finding> {
+        let crash = self.crash_during_stop(node, status).filter(Finding::is_certain_violation);
+        crash.filter(|_| !self.state().has_crashed_during_stop)
+    }
+
+    fn crash_during_stop(&self, node: Node, status: ExitStatus) -> Option<Finding> {
+        let MonitorState { rules, fault_conditions, nodes, .. } = &mut *self.state();
         let conditions = fault_conditions.of(node, Instant::now());
-        let finding = watched.check_exit(node, status, rules, &conditions, Outages::default());
-        findings.extend(finding.filter(|it| !it.waived));
-        watched.exit = None;
+        nodes.get_mut(&node)?.check_stop(node, status, rules, conditions)
     }
 
     /// Replaces the reason in `unsettled` if one of `nodes` has exited, which is more specific. The

@@ -36,6 +36,11 @@ const CRASH_SIGNALS: [Signal; 7] =
 /// The signals that a program does not raise to stop deliberately.
 const RUNTIME_ERROR_SIGNALS: [Signal; 4] = [Signal::BUS, Signal::FPE, Signal::ILL, Signal::SEGV];
 
+/// The exit codes of Rust, Go and Python after a panic or a failed assertion, each with the pattern
+/// of its report.
+const PANICS: [(i32, &str); 3] =
+    [(101, " panicked at "), (2, "^(panic|fatal error): "), (1, "^AssertionError")];
+
 /// Matches a report of SIGBUS by a runtime that handles the signal, or by a parent process.
 const BUS_ERROR_PATTERN: &str = r"(?-u)\bSIGBUS\b|Bus error|\b(got|Got|by) signal:? 7\b";
 
@@ -82,6 +87,8 @@ pub(crate) struct Rules {
     pub(crate) may_detach: bool,
     /// Whether the rules come from a store file, in which the user can declare more exits.
     pub(crate) has_store_file: bool,
+    /// Whether leaders report their current Raft term.
+    pub(crate) has_raft_terms: bool,
 }
 
 impl Rules {
@@ -270,6 +277,17 @@ fn reports_bus_error(excerpt: &[String]) -> bool {
 pub(super) fn ends_by(status: ExitStatus, signals: &[Signal]) -> bool {
     let signal = status.signal().or(status.code().map(|code| code - 128));
     signals.iter().any(|it| signal == Some(it.as_raw()))
+}
+
+/// Whether a process has ended with `status` in a way that is no orderly shutdown: by a crash signal,
+/// a panic or a failed assertion. `log` is the end of its log.
+pub(super) fn is_abrupt_end(status: ExitStatus, log: &[u8]) -> bool {
+    let is_reported = |(_, pattern): &(i32, &str)| {
+        let excerpt = fatal_report(log).map(|fatal| fatal.excerpt.join("\n")).unwrap_or_default();
+        Pattern::built_in(pattern).find_line(excerpt.as_bytes()).is_some()
+    };
+    ends_by(status, &CRASH_SIGNALS)
+        || PANICS.iter().find(|(code, _)| status.code() == Some(*code)).is_some_and(is_reported)
 }
 
 /// Whether a process was killed by a signal, or is a shell that reports such a crash of its child.

@@ -8,13 +8,14 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_harness::judge::DURING_STOP;
 use rashomon_nemesis::Node;
 use rustix::process::Signal;
 
 use super::evidence::{MatchedLine, describe_exit, exit_finding, finding_with_log};
 use super::injected_errors::{declaration, unrecognised_exit};
 use super::restarts::{ExitCause, Outages, Restarts};
-use super::rules::{EXIT_CAUSING_CONDITIONS, Judgement, ends_by};
+use super::rules::{EXIT_CAUSING_CONDITIONS, Judgement, ends_by, is_abrupt_end};
 use super::{FaultCondition, Rules, fatal_report, log};
 
 /// Time for which a kill for lack of memory explains a SIGKILL. A large process exits slowly.
@@ -172,9 +173,43 @@ impl WatchedNode {
         is_open
     }
 
+    /// Returns the finding for a process that was asked to stop and has crashed instead.
+    pub(super) fn check_stop(
+        &mut self,
+        node: Node,
+        status: ExitStatus,
+        rules: &Rules,
+        mut conditions: Vec<FaultCondition>,
+    ) -> Option<Finding> {
+        let log = log::read_end(&self.log, self.start_offset);
+        let is_abrupt = is_abrupt_end(status, &log);
+        conditions.retain(|condition| *condition != FaultCondition::Stopping);
+        // The user can declare the exits of a store file, but not those of a built-in database.
+        if !is_abrupt || !rules.has_store_file {
+            conditions.push(FaultCondition::Stopping);
+        }
+        let finding = self.check_exit(node, status, rules, &conditions, Outages::default());
+        (self.exit, self.needs_restart) = (None, false);
+        let exit = describe_exit(status);
+        match finding.filter(|finding| !finding.waived) {
+            Some(mut finding) => {
+                // The quoted log line comes last.
+                let end = finding.message.find(": ").unwrap_or(finding.message.len());
+                finding.message.insert_str(end, DURING_STOP);
+                Some(finding)
+            }
+            None if is_abrupt && !rules.has_store_file => {
+                let message = format!("{node} {exit}{DURING_STOP}");
+                let finding = finding_with_log(FindingKind::Crash, &message, &log);
+                Some(apply_waiver(finding, Judgement::Waived("the store may stop in this way")))
+            }
+            None => None,
+        }
+    }
+
     /// Returns the finding for an exit. It is waived if a fault excuses the exit. An exit that
     /// the restart policy covers, and that `outages` explain, is only counted.
-    pub(super) fn check_exit(
+    fn check_exit(
         &mut self,
         node: Node,
         status: ExitStatus,
@@ -228,6 +263,12 @@ impl WatchedNode {
         let finding = match judgement {
             Judgement::Bug => {
                 let mut finding = exit_finding(&node.to_string(), status, recent);
+                #[cfg(target_os = "linux")]
+                if let Some(supervisor) = self.supervisor.as_ref().filter(|_| fatal_line.is_empty())
+                    && let Some(stack) = supervisor.crash_stack(status)
+                {
+                    finding.details.push(format!("stack, innermost first: {}", stack.join(", ")));
+                }
                 if self.restarts.as_ref().is_some_and(Restarts::has_reached_limit) {
                     finding.message += "; its restart policy allows no more restarts";
                 }

@@ -352,6 +352,7 @@ impl File {
                 "with `sql`, clients run the built-in workloads in SQL: remove the HTTP requests and `[workloads]`, or name a `client` program"
             }
             _ if leader.is_some_and(|it| !it.has_one_query_method()) => "`[leader]` needs one of `request`, `run`, `sql` and `operation`",
+            _ if leader.is_some_and(|leader| leader.raft && !leader.has_term()) => "`raft` in `[leader]` needs `term`, the location of the term in the response",
             _ if leader.is_some_and(|it| it.operation.is_some()) && self.client.is_none() => "`operation` in `[leader]` needs a `client` program",
             _ if self.operation_timeout_ms.is_some_and(|it| !(100..=600_000).contains(&it)) => "`operation_timeout_ms` must be from 100 to 600000",
             #[cfg(target_os = "linux")]

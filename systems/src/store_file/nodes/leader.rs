@@ -55,11 +55,19 @@ pub(crate) struct Leader {
     is: Condition,
     /// The location of the term in the response. Without it, reports show no terms.
     term: Option<Pointer>,
+    /// Whether `term` is the node's current Raft term. If so, two leaders in one term, or a node
+    /// that leads in a lower term than before, are violations.
+    #[serde(default)]
+    pub(crate) raft: bool,
     /// The location of the node's log position in the response. Default: the position is 0.
     index: Option<Pointer>,
 }
 
 impl Leader {
+    pub(crate) fn has_term(&self) -> bool {
+        self.term.is_some()
+    }
+
     /// Whether exactly one of `request`, `run`, `sql` and `operation` is set.
     pub(crate) fn has_one_query_method(&self) -> bool {
         let methods = [

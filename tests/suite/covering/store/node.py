@@ -281,7 +281,7 @@ def fork_server():
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
     if child:
         status = os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT).si_status
-        os._exit(0 if status == signal.SIGTERM else 1)
+        os._exit({signal.SIGTERM: 0, signal.SIGABRT: 128 + signal.SIGABRT}.get(status, 1))
 
 
 def main():

@@ -515,6 +515,7 @@ impl File {
             expected_exits: self.expected_exits.clone(),
             may_detach: true,
             has_store_file: true,
+            has_raft_terms: self.leader.as_ref().is_some_and(|leader| leader.raft),
         }
     }
 
