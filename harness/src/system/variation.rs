@@ -7,6 +7,8 @@ use rand::{Rng, RngExt};
 
 /// Share of the runs that change a setting, if it only speeds up the store's timers.
 const FAST_TIMER_SHARE: f64 = 0.85;
+/// A value is near the minimum of its range if it is at most this many times as large.
+const NEAR_MINIMUM_FACTOR: u64 = 3;
 
 /// A setting that can change without weakening the store's guarantees, and its possible values.
 /// It is written `name=value` after the store's name.
@@ -15,6 +17,8 @@ pub struct Variation {
     name: String,
     values: Values,
     speeds_up: bool,
+    /// Whether small values make the store do something more often.
+    is_threshold: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,13 +32,14 @@ impl Variation {
     /// Creates a setting that takes one of `values`.
     pub fn choice(name: impl Into<String>, values: impl IntoIterator<Item: Into<String>>) -> Self {
         let values = Values::Choice(values.into_iter().map(Into::into).collect());
-        Variation { name: name.into(), values, speeds_up: false }
+        Variation { name: name.into(), values, speeds_up: false, is_threshold: true }
     }
 
     /// Creates a setting that takes a whole number in `range`, followed by `unit`, which may be
     /// empty. Each order of magnitude is equally likely.
     pub fn range(name: impl Into<String>, range: RangeInclusive<u64>, unit: &str) -> Self {
-        Variation { name: name.into(), values: Values::Range(range, unit.into()), speeds_up: false }
+        let values = Values::Range(range, unit.into());
+        Variation { name: name.into(), values, speeds_up: false, is_threshold: true }
     }
 
     /// Marks a timer whose values shorten failover or start-up. Most runs use it, because it lets
@@ -44,8 +49,11 @@ impl Variation {
         Variation { speeds_up: true, ..self }
     }
 
-    pub(crate) fn speeds_up(&self) -> bool {
-        self.speeds_up
+    /// Marks a setting of the clients, which has no reason to be small when the store's thresholds are.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_clients(self) -> Self {
+        Variation { is_threshold: false, ..self }
     }
 
     /// Returns the setting's name.
@@ -78,6 +86,26 @@ impl Variation {
             Values::Range(range, unit) => format!("{}{unit}", log_uniform(range.clone(), rng)),
         };
         Some(format!("{}={value}", self.name))
+    }
+
+    /// Returns the setting with only its values near the minimum, if it is a threshold. Choices are
+    /// thresholds if they are numbers with the same unit.
+    pub(crate) fn near_minimum(&self) -> Option<Self> {
+        let values = match &self.values {
+            _ if !self.is_threshold || self.speeds_up => return None,
+            Values::Range(range, unit) => {
+                let highest = (*range.start()).max(1).saturating_mul(NEAR_MINIMUM_FACTOR);
+                Values::Range(*range.start()..=highest.min(*range.end()), unit.clone())
+            }
+            Values::Choice(values) => {
+                let unit = values.first()?.trim_start_matches(|first: char| first.is_ascii_digit());
+                let number = |value: &String| value.strip_suffix(unit)?.parse::<u64>().ok();
+                let numbers: Vec<u64> = values.iter().map(number).collect::<Option<_>>()?;
+                let (smallest, _) = values.iter().zip(numbers).min_by_key(|(_, number)| *number)?;
+                Values::Choice(vec![smallest.clone()])
+            }
+        };
+        Some(Variation { values, ..self.clone() })
     }
 }
 
@@ -138,6 +166,22 @@ mod tests {
         let seen: BTreeSet<_> = (0..200).filter_map(|_| variation.generate(&mut rng)).collect();
         assert_eq!(Vec::from_iter(seen), ["wait=0ms", "wait=1ms", "wait=2ms", "wait=3ms"]);
         assert_eq!(variation.extremes(), ["wait=0ms", "wait=3ms"]);
+    }
+
+    #[test]
+    fn only_numbers_of_the_store_have_values_near_a_minimum() {
+        for (variation, expected) in [
+            (Variation::range("a", 10..=1_000, "kB"), "a=10kB a=30kB"),
+            (Variation::range("a", 0..=2, ""), "a=0 a=2"),
+            (Variation::choice("a", ["64k", "8k", "1024k"]), "a=8k"),
+            (Variation::choice("a", ["1M", "8k"]), ""),
+            (Variation::choice("a", ["lz4", "zstd"]), ""),
+            (Variation::range("a", 10..=1_000, "").for_clients(), ""),
+            (Variation::range("a", 10..=1_000, "ms").speeding_up(), ""),
+        ] {
+            let small = variation.near_minimum().map(|small| small.extremes().join(" "));
+            assert_eq!(small.unwrap_or_default(), expected);
+        }
     }
 
     #[test]

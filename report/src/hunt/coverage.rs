@@ -3,11 +3,16 @@
 use std::collections::BTreeSet;
 
 use rashomon_harness::figures::{count, many};
-use rashomon_harness::hunt::{Covered, Omission};
+use rashomon_harness::hunt::{ActivityCounts, Covered, Omission};
 use rashomon_harness::plan::as_given;
 use rashomon_nemesis::verbs;
 
-use crate::document::{Block, Row};
+use crate::document::{Block, Column, Row, Table, Text};
+
+/// The start of the name of an activity that tracing has found by its files.
+const RARE_CALLS: &str = "rare calls on ";
+/// Maximum number of such activities that get a row each.
+const RARE_ROWS_MAX: usize = 5;
 
 /// Returns the rows of the section on coverage.
 pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {
@@ -30,6 +35,7 @@ pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {
         let line = format!("{}: {}", count(effective), Vec::from_iter(each).join(", "));
         rows.push(Row::text("took effect", line));
     }
+    rows.extend(drills_row(&covered.activities));
     if !covered.untested_faults.is_empty() {
         let lines = covered.untested_faults.iter().map(|group| {
             let Omission { reason, remedy, .. } = &group.omission;
@@ -38,7 +44,8 @@ pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {
         rows.push(Row::new("not tested", [Block::list(lines)]));
     }
     for (title, points) in [("disk calls", covered.disk_calls), ("functions", covered.functions)] {
-        if points.seen > 0 {
+        // The table of drills says more.
+        if points.seen > 0 && covered.activities.is_empty() {
             let [seen, start, tried, hit] =
                 [points.seen, points.first_start_only, points.tried, points.hit].map(count);
             let line = format!(
@@ -57,6 +64,40 @@ pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {
         ),
     };
     rows.push(Row::text("crash points", injected));
+    rows
+}
+
+/// Returns a table of the activities that have had drills, and a list of the others.
+fn drills_row(activities: &[ActivityCounts]) -> Option<Row> {
+    let (tested, untested): (Vec<_>, Vec<_>) = activities.iter().partition(|row| row.runs > 0);
+    let columns = ["runs", "cycles", "interrupted", "steps", "crash points"].map(Column::numeric);
+    let mut table = Table::new([Column::new("activity")].into_iter().chain(columns));
+    for (name, figures) in folded(&tested) {
+        table.push([name].into_iter().chain(figures.map(count)).map(Text::from));
+    }
+    let names = Vec::from_iter(folded(&untested).into_iter().map(|(name, _)| name)).join(", ");
+    let table = (!tested.is_empty()).then_some(Block::Table(table));
+    let list = (!untested.is_empty()).then(|| Block::line(format!("not tested: {names}")));
+    (!activities.is_empty()).then(|| Row::new("drills", table.into_iter().chain(list)))
+}
+
+/// Returns the name and the figures of each activity. Those on rarely used files may be added up.
+fn folded(activities: &[&ActivityCounts]) -> Vec<(String, [usize; 5])> {
+    let row_of = |row: &&ActivityCounts| {
+        (
+            row.name.clone(),
+            [row.runs, row.cycles, row.interrupted, row.steps_interrupted, row.crash_points],
+        )
+    };
+    let (mut rare, mut rows): (Vec<_>, Vec<_>) =
+        activities.iter().map(row_of).partition(|(name, _)| name.starts_with(RARE_CALLS));
+    if rare.len() > RARE_ROWS_MAX {
+        let others = rare.split_off(RARE_ROWS_MAX - 1);
+        let sum =
+            std::array::from_fn(|column| others.iter().map(|(_, figures)| figures[column]).sum());
+        rare.push((format!("{RARE_CALLS}{}", many(others.len(), "other file")), sum));
+    }
+    rows.extend(rare);
     rows
 }
 

@@ -1,32 +1,32 @@
-//! Chooses the settings of a hunt's next run (a [`Trial`]), and the kinds of fault that its
-//! [walk](super::walk) may use.
+//! Chooses whether a hunt's next run (a [`Trial`]) is a [drill](super::drill) or a
+//! [walk](super::walk), its settings, and the kinds of fault that a walk may use.
 //!
 //! Each run enables only some settings and faults, because one can mask the effect of another
 //! (Groce et al., "Swarm Testing", ISSTA 2012). Numbers come from wide logarithmic ranges.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{CrashPoint, Directive, Fault, NodeSet, Shutdown, Then, When};
+use rashomon_nemesis::{CrashPoint, Directive, Fault};
 
-use super::coverage::point_coverage::{Needs, PointQueues};
+use super::coverage::properties::Pioneer;
 use super::search_space::{Space, StoreConfig, UPGRADE, workload_weight};
 use super::state::Hunt;
+use super::timeline::Timeline;
 use super::timeline::step::{Step, StepExt};
-use super::timeline::{Timeline, WARM_UP};
 use super::trial::{Setup, Trial};
 use super::walk::{self, Walk};
 use crate::judge::fault_kinds::{KILL, POWER_LOSS};
 use crate::plan::Plan;
-use crate::system::log_uniform;
+use crate::system::{Variation, log_uniform};
 use crate::workload::WorkloadName;
 use crate::workload::commands::Commands;
 
 pub(super) const NO_FAULTS: &str = "no faults";
 pub(super) const RANDOM_WALK: &str = "random walk";
+pub(super) const DRILL: &str = "drill";
 
 /// ID of the random number stream used to generate runs. It differs from every
 /// [`Stream`](crate::streams::Stream).
@@ -37,25 +37,20 @@ const GENERATION_ATTEMPTS_MAX: usize = 24;
 const REPEATING_SHARE: f64 = 0.1;
 /// Number of latest runs from which the rate of a violation is estimated.
 const RATE_WINDOW: usize = 200;
-/// Share of the runs that have crash points, if the store allows them.
-const CRASH_POINT_SHARE: f64 = 0.5;
-/// Share of the other runs of a single node that get crash points too. Without peers, few bugs
-/// depend on anything but the moment of a crash.
-const SINGLE_NODE_CRASH_POINT_SHARE: f64 = 0.7;
-/// Share of the runs with crash points that recreate the conditions of a rarely reached one.
-const FOCUSED_SHARE: f64 = 0.5;
+/// Share of the time that goes to drills: with clusters, and with only single nodes. Without peers,
+/// few bugs depend on anything but the moment of a crash.
+const DRILL_SHARE: f64 = 0.55;
+const SINGLE_NODE_DRILL_SHARE: f64 = 0.75;
+/// Share of the runs that set all thresholds near their minimum together.
+const SMALL_THRESHOLDS_SHARE: f64 = 1.0 / 3.0;
+/// Share of the other runs that have the settings of a run which logged something rare.
+const RARE_SETUP_SHARE: f64 = 0.2;
 /// Share of the runs that imitate one that has just satisfied a `sometimes` assertion first.
 const IMITATING_SHARE: f64 = 0.6;
 /// The range of the number of commands that start per second.
 const COMMAND_RATES: (u64, u64) = (20, 200);
 /// Maximum number of a template's drivers that run at a time.
 const COMMAND_CONCURRENCY_MAX: u64 = 8;
-/// Share of the runs that crash a node during its first start, if the store can survive that.
-const FIRST_START_SHARE: f64 = 0.04;
-/// Share of the runs that record which crash points the nodes reach, which slows every restart.
-const LISTING_SHARE: f64 = 0.2;
-/// Number of runs at the start of a hunt that record crash points.
-const LISTING_RUNS: u64 = 4;
 /// The shortest client timeout that a run accepts, in milliseconds.
 const TIMEOUT_MIN: u64 = 100;
 /// Lower and upper limit on a run's length, in milliseconds.
@@ -69,9 +64,6 @@ const LENGTH_PER_COMMAND: u64 = 6;
 /// The length above which a workload need only last as long as the rest of the run, in milliseconds.
 /// Otherwise a hunt of a slow store would make too few runs to try its workloads and settings.
 const LONG_ENOUGH: u64 = 5_000;
-/// Minimum length of a run in which a node may miss a slow admin action, in milliseconds. Clients
-/// should also see the node catch up afterwards.
-const SLOW_ACTION_LENGTH_MIN: u64 = 12_000;
 /// The highest rate, in operations per second.
 const RATE_MAX: u64 = 10_000;
 /// Share of the runs with faults whose clients saturate the store. Only then do their requests
@@ -95,7 +87,7 @@ impl Hunt {
         let sample: f64 = rng.random();
         let avoids = sample >= REPEATING_SHARE;
         let mut known = self.known_triggers();
-        let excluded = known.iter().filter_map(|it| it.point.clone()).collect();
+        let excluded = known.iter().flat_map(|trigger| trigger.points.clone()).collect();
         let latest = || self.entries().skip(self.entries().count().saturating_sub(RATE_WINDOW));
         known.retain(|it| sample >= 1.0 - it.rate(latest()));
         let mut generator = Generator { space, hunt: self, excluded, seed, rng };
@@ -112,47 +104,50 @@ impl Hunt {
     }
 }
 
-struct Generator<'a> {
-    space: &'a Space,
-    hunt: &'a Hunt,
-    /// The crash points at which violations have been found.
-    excluded: BTreeSet<CrashPoint>,
-    seed: u64,
-    rng: ChaCha8Rng,
+/// The source of a run's variable settings.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Settings<'a> {
+    Random,
+    /// Every threshold is near its minimum, which makes rare activities common.
+    Small,
+    /// Those of an earlier run, if the store still has them.
+    Like(&'a Setup),
 }
 
-impl<'a> Generator<'a> {
+pub(super) struct Generator<'a> {
+    pub(super) space: &'a Space,
+    pub(super) hunt: &'a Hunt,
+    /// The crash points after which violations have occurred.
+    pub(super) excluded: BTreeSet<CrashPoint>,
+    pub(super) seed: u64,
+    pub(super) rng: ChaCha8Rng,
+}
+
+impl Generator<'_> {
+    /// Returns the position of the run in its hunt.
+    pub(super) fn number(&self) -> u64 {
+        self.seed % super::SEEDS_PER_HUNT
+    }
+
     fn trial(&mut self) -> Trial {
-        let (points, number) =
-            (self.hunt.crash_point_coverage(), self.seed % super::SEEDS_PER_HUNT);
-        let can_trace = self.space.targets.iter().any(|it| it.can_trace);
-        if can_trace
-            && self.rng.random_bool(FIRST_START_SHARE)
-            && let Some(trial) = self.first_start_trial()
-        {
-            return trial;
-        }
-        let has_points = can_trace && self.rng.random_bool(CRASH_POINT_SHARE);
-        let is_focused = has_points && self.rng.random_bool(FOCUSED_SHARE);
-        let variations = &self.space.targets[0].variations;
-        let focus = is_focused
-            .then(|| points.needs_of_rare_point(variations, &self.excluded, &mut self.rng))
-            .flatten();
+        let has_clusters = self.space.targets.iter().any(|target| target.nodes > 1);
+        let share = if has_clusters { DRILL_SHARE } else { SINGLE_NODE_DRILL_SHARE };
+        // The noise lets a run that must avoid a known violation be of the other kind.
+        let is_drill = self.space.has_drills
+            && (self.number() < 2
+                || self.hunt.tally().drills.share() < share + self.rng.random_range(-0.1..0.1));
+        is_drill.then(|| self.drill()).flatten().unwrap_or_else(|| self.walk())
+    }
+
+    fn walk(&mut self) -> Trial {
         let promising = self.hunt.tally().properties.promising();
-        let promising =
+        let focus =
             promising.choose(&mut self.rng).filter(|_| self.rng.random_bool(IMITATING_SHARE));
-        let focus = promising.copied().or(focus);
         let workload = self.choose_workload(focus);
         let (target, mut setup) = self.choose_setup(workload, focus);
         let target = target.for_workload(workload);
-        let has_points = has_points
-            || can_trace
-                && target.nodes == 1
-                && self.rng.random_bool(SINGLE_NODE_CRASH_POINT_SHARE);
-        let is_listing =
-            can_trace && (number < LISTING_RUNS || self.hunt.entries().next().is_none());
-        // The first run shows what is normal: the throughput, and crash points that need no fault.
-        let is_first = number == 0;
+        // The first run shows the throughput.
+        let is_first = self.number() == 0;
         let fault_free_share = if target.nodes == 1 { 0.25 } else { 0.05 };
         let is_chosen = !is_first && focus.is_none() && self.rng.random_bool(fault_free_share);
         // A hunt may have time for very few runs, and has no verdict without a fault.
@@ -162,37 +157,23 @@ impl<'a> Generator<'a> {
             self.choose_command_load(commands, &mut setup);
         }
         let command_time = self.hunt.tally().command_time(workload.name);
-        let shortest = (LENGTH_PER_COMMAND * command_time).min(SLOW_STORE_LENGTH_MAX);
-        let mut length = self.choose_length(&target, is_listing).max(round(shortest));
+        let length = self.choose_length(&target).max(length_for_commands(command_time));
         let (mut kinds, due) = self.choose_kinds(&target, focus, length);
         kinds.retain(|it| !is_fault_free || it.admin_action().is_some() && !is_first);
-        let is_missed = |it: &Step| kinds.contains(it) && target.is_slow(it) && target.can_miss(it);
-        if kinds.iter().any(walk::takes_out_of_service) && due.iter().any(is_missed) {
-            length = length.max(SLOW_ACTION_LENGTH_MIN);
-        }
-        let queues = match has_points && target.can_trace && !is_fault_free {
-            true => points.queues(&setup, variations, &kinds, &self.excluded, &mut self.rng),
-            false => PointQueues::default(),
-        };
         let has_faults = kinds.iter().any(|it| it.admin_action().is_none());
         let start_time = if target.can_trace { self.overhead(&target).min(length / 2) } else { 0 };
-        // For a walk's waits, a command that passes is one write.
-        let completions = (1_000 * u64::from(setup.concurrency)).checked_div(command_time);
-        let rate = completions.map_or(setup.rate, |most| setup.rate.min(most.max(1) as u32));
-        let walk = Walk::new(&target, rate, &kinds, queues, &mut self.rng);
+        let walk = Walk::new(&target, write_rate(&setup, command_time), &kinds, &mut self.rng);
         let steps =
             walk.with_start_time(start_time).with_command_time(command_time).steps(length, due);
-        let mut timeline = Timeline::new(self.seed, steps).with_length(length);
-        timeline.lists_points =
-            target.can_trace && (is_listing || self.rng.random_bool(LISTING_SHARE));
-        Trial { setup, pattern: if has_faults { RANDOM_WALK } else { NO_FAULTS }.into(), timeline }
+        let timeline = Timeline::new(self.seed, steps).with_length(length);
+        let pattern = if has_faults { RANDOM_WALK } else { NO_FAULTS };
+        Trial { setup, pattern: pattern.into(), timeline, drill: None }
     }
 
     /// Chooses the workload that has had the fewest runs for its weight, give or take.
-    fn choose_workload(&mut self, focus: Option<&Needs>) -> WorkloadName {
+    fn choose_workload(&mut self, focus: Option<&Pioneer>) -> WorkloadName {
         let (workloads, rng) = (&self.space.workloads, &mut self.rng);
-        // All runs that reached a crash point may have had the same workload by chance.
-        let needed = focus.map(|it| it.example.workload_name()).filter(|_| rng.random_bool(0.5));
+        let needed = focus.map(|it| it.setup.workload_name()).filter(|_| rng.random_bool(0.5));
         let scored = workloads.iter().map(|it| {
             let runs = self.hunt.tally().runs_of(it.name) + rng.random_range(0.3..0.6);
             (runs / f64::from(workload_weight(*it)), *it)
@@ -202,10 +183,10 @@ impl<'a> Generator<'a> {
         workloads.iter().copied().find(|it| Some(it.name) == needed).unwrap_or(least.1)
     }
 
-    fn choose_rate(&mut self, is_fault_free: bool) -> u64 {
+    pub(super) fn choose_rate(&mut self, must_saturate: bool) -> u64 {
         let best = self.hunt.tally().throughput();
         let saturating = best.map_or(RATE_MAX, |it| RATE_PER_THROUGHPUT * it).clamp(500, RATE_MAX);
-        let range = match is_fault_free || self.rng.random_bool(SATURATED_SHARE) {
+        let range = match must_saturate || self.rng.random_bool(SATURATED_SHARE) {
             true => saturating..=RATE_MAX,
             false => saturating / RATE_SPREAD..=saturating,
         };
@@ -213,7 +194,7 @@ impl<'a> Generator<'a> {
     }
 
     /// Replaces the settings of clients in `setup` by those of `commands`.
-    fn choose_command_load(&mut self, commands: &Commands, setup: &mut Setup) {
+    pub(super) fn choose_command_load(&mut self, commands: &Commands, setup: &mut Setup) {
         let most = if commands.default_concurrency() > 1 { COMMAND_CONCURRENCY_MAX } else { 1 };
         setup.concurrency = log_uniform(1..=most, &mut self.rng) as u16;
         setup.rate = round(log_uniform(COMMAND_RATES.0..=COMMAND_RATES.1, &mut self.rng)) as u32;
@@ -224,27 +205,59 @@ impl<'a> Generator<'a> {
     fn choose_setup(
         &mut self,
         workload: WorkloadName,
-        focus: Option<&Needs>,
+        focus: Option<&Pioneer>,
     ) -> (StoreConfig, Setup) {
         let rng = &mut self.rng;
-        let example = focus.map(|it| &it.example).filter(|_| rng.random_bool(0.6));
+        let example = focus.map(|it| &it.setup).filter(|_| rng.random_bool(0.6));
         let targets = Vec::from_iter(self.space.targets.iter().filter(|it| it.supports(workload)));
         let weight = |it: &&StoreConfig| {
             let fits = example.is_none_or(|setup| setup.fixed_store() == it.store)
-                && (it.nodes > 1 || !focus.is_some_and(|needs| needs.has_peers));
+                && (it.nodes > 1 || !focus.is_some_and(|pioneer| pioneer.setup.nodes > 1));
             it.weight * u32::from(fits)
         };
         let base = *targets.choose_weighted(rng, weight).unwrap_or(&targets[0]);
+        self.setup_of(base, workload, example.map_or(Settings::Random, Settings::Like))
+    }
+
+    /// Chooses values for some of `variations`.
+    fn choose_settings(&mut self, variations: &[Variation], settings: Settings<'_>) -> Vec<String> {
+        let rng = &mut self.rng;
         let share = *[0.0, 0.15, 0.3, 0.3, 0.6].choose(rng).expect("there are shares");
-        let offered = |name: &str| base.variations.iter().any(|it| it.name() == name);
-        let settings = match example.filter(|it| it.varied_names().all(offered)) {
-            Some(example) => example.varied_settings().to_vec(),
-            None => (base.variations.iter())
-                .filter_map(|it| {
-                    rng.random_bool(it.probability(share)).then(|| it.generate(rng))?
-                })
-                .collect(),
+        let settings = match settings {
+            Settings::Random if !self.space.has_drills => Settings::Random,
+            Settings::Random if rng.random_bool(SMALL_THRESHOLDS_SHARE) => Settings::Small,
+            Settings::Random if rng.random_bool(RARE_SETUP_SHARE) => {
+                self.hunt.tally().rare_setups.choose(rng).map_or(Settings::Random, Settings::Like)
+            }
+            given => given,
         };
+        let is_offered = |name: &str| variations.iter().any(|variation| variation.name() == name);
+        if let Settings::Like(example) = settings
+            && example.varied_names().all(is_offered)
+        {
+            return example.varied_settings().to_vec();
+        }
+        let choose = |variation: &Variation| match variation
+            .near_minimum()
+            .filter(|_| matches!(settings, Settings::Small))
+        {
+            Some(small) => small.generate(rng),
+            None => {
+                rng.random_bool(variation.probability(share)).then(|| variation.generate(rng))?
+            }
+        };
+        variations.iter().filter_map(choose).collect()
+    }
+
+    /// Chooses the variable settings of `base`, and the clients except for their rate.
+    pub(super) fn setup_of(
+        &mut self,
+        base: &StoreConfig,
+        workload: WorkloadName,
+        settings: Settings<'_>,
+    ) -> (StoreConfig, Setup) {
+        let settings = self.choose_settings(&base.variations, settings);
+        let rng = &mut self.rng;
         let clients_max = if base.has_client_processes { 10 } else { 40 };
         let fixed = Setup {
             store: base.store.clone(),
@@ -279,22 +292,24 @@ impl<'a> Generator<'a> {
         (target, setup)
     }
 
-    /// Chooses the kinds of step that a run may have: a random subset, those that the crash point in
-    /// `focus` needs, and those that have taken effect least often, which are also returned apart.
+    /// Chooses the kinds of step that a run may have: a random subset, those of the run in
+    /// `focus`, and those that have taken effect least often, which are also returned apart.
     fn choose_kinds(
         &mut self,
         target: &StoreConfig,
-        focus: Option<&Needs>,
+        focus: Option<&Pioneer>,
         length: u64,
     ) -> (Vec<Step>, Vec<Step>) {
         let (rng, tally) = (&mut self.rng, self.hunt.tally());
+        // Disk errors need crash points, which only drills have.
         let mut offered = target.steps.clone();
+        offered.retain(|step| step.crash_point().is_none());
         offered.shuffle(rng);
         let mut least_tested = offered.clone();
         least_tested.sort_by_cached_key(|it| it.kind().map_or(0, |kind| tally.faults_of(&kind)));
         least_tested.truncate(1 + (length / LENGTH_PER_KIND).min(3) as usize);
         let is_needed = |it: &&Step| {
-            focus.zip(it.kind()).is_some_and(|(needs, kind)| needs.kinds.contains(&kind))
+            focus.zip(it.kind()).is_some_and(|(pioneer, kind)| pioneer.kinds.contains(&kind))
         };
         // Of two incompatible kinds, the earlier one stays.
         let mut kinds = Vec::from_iter(offered.iter().filter(is_needed).cloned());
@@ -328,45 +343,44 @@ impl<'a> Generator<'a> {
     }
 
     /// Returns the time that a run is expected to spend outside its workload, in milliseconds.
-    fn overhead(&self, target: &StoreConfig) -> u64 {
+    pub(super) fn overhead(&self, target: &StoreConfig) -> u64 {
         self.hunt.tally().overhead().unwrap_or(if target.can_trace { TRACED_OVERHEAD } else { 0 })
     }
 
-    /// Chooses a length that is worth the time for starting, recovering and checking.
-    fn choose_length(&mut self, target: &StoreConfig, is_listing: bool) -> u64 {
+    /// Returns the least length that is worth the time for starting, recovering and checking.
+    pub(super) fn worthwhile_length(&self, target: &StoreConfig) -> u64 {
         let overhead = self.overhead(target);
         let worthwhile = (LENGTH_PER_OVERHEAD * overhead).min(LONG_ENOUGH).max(overhead);
-        let shortest = worthwhile.max(target.election_time);
-        let factor = *[2, 2, 2, 2, 2, 2, 8].choose(&mut self.rng).expect("there are factors");
-        let longest = if is_listing { shortest } else { factor * shortest };
-        let limit = LENGTH_RANGE.1.max((2 * overhead).min(SLOW_STORE_LENGTH_MAX));
-        round(log_uniform(shortest..=longest, &mut self.rng).clamp(LENGTH_RANGE.0, limit))
+        worthwhile.max(target.election_time)
     }
 
-    /// Generates a run that crashes a node while it starts for the first time.
-    fn first_start_trial(&mut self) -> Option<Trial> {
-        let (rng, points) = (&mut self.rng, self.hunt.crash_point_coverage());
-        let (point, known) = points.least_tried_disk_call_at_first_start(&self.excluded, rng)?;
-        let fits = |it: &&StoreConfig| it.store == known.fixed_store() && it.nodes == known.nodes;
-        let target = self.space.targets.iter().find(fits).filter(|it| it.resumes_first_start)?;
-        let is_crash = |it: &&Step| {
-            matches!(it.step.fault, Fault::Shutdown(Shutdown::Kill | Shutdown::Unplug, _))
-        };
-        let mut step = (*Vec::from_iter(target.steps.iter().filter(is_crash)).choose(rng)?).clone();
-        let node = NodeSet::nodes([target.random_node(rng)]);
-        step.step.fault.sets_mut().into_iter().for_each(|set| set.clone_from(&node));
-        let mut when = When::new(node, point.clone(), Then::Fault);
-        (when.is_first_start, when.hold) = (true, Duration::from_millis(walk::hold_time(rng)));
-        (step.follows, step.directive) = (false, Some(Directive::When(when)));
-        let timeline = Timeline::new(self.seed, vec![step]).with_length(WARM_UP);
-        let trial = Trial { setup: known.clone(), pattern: RANDOM_WALK.into(), timeline };
-        self.space.has_workload(&known.workload).then_some(trial)
+    fn choose_length(&mut self, target: &StoreConfig) -> u64 {
+        let shortest = self.worthwhile_length(target);
+        let factor = *[2, 2, 2, 2, 2, 2, 8].choose(&mut self.rng).expect("there are factors");
+        let length = log_uniform(shortest..=factor * shortest, &mut self.rng);
+        self.limit_length(target, length)
+    }
+
+    /// Returns the nearest length to `length` that a run may have.
+    pub(super) fn limit_length(&self, target: &StoreConfig, length: u64) -> u64 {
+        let limit = LENGTH_RANGE.1.max((2 * self.overhead(target)).min(SLOW_STORE_LENGTH_MAX));
+        round(length.clamp(LENGTH_RANGE.0, limit))
     }
 }
 
-/// Returns whether `step` damages files, or makes a disk call fail.
+/// Returns the least length of a run whose commands take `command_time`.
+pub(super) fn length_for_commands(command_time: u64) -> u64 {
+    round((LENGTH_PER_COMMAND * command_time).min(SLOW_STORE_LENGTH_MAX))
+}
+
+/// Returns the operations per second that a schedule's waits can expect. A command that passes is one.
+pub(super) fn write_rate(setup: &Setup, command_time: u64) -> u32 {
+    let completions = (1_000 * u64::from(setup.concurrency)).checked_div(command_time);
+    completions.map_or(setup.rate, |most| setup.rate.min(most.max(1) as u32))
+}
+
 fn harms_disk(step: &Step) -> bool {
-    matches!(step.step.fault, Fault::File(..)) || step.crash_point().is_some()
+    matches!(step.step.fault, Fault::File(..))
 }
 
 /// Returns whether one run must not have both kinds of step, because one would excuse the damage

@@ -10,7 +10,8 @@
 //! | `search_space` | the settings, workloads and faults that a store supports |
 //! | `trial`, `timeline` | the settings and fault schedule of one run |
 //! | `generate`, `walk` | random settings, and faults as a random walk over the cluster's state |
-//! | `coverage` | how often each fault and crash point was tested, and which to try next |
+//! | `drill` | runs that provoke one activity again and again, and interrupt it at each step |
+//! | `coverage` | how often each fault, activity and crash point was tested, and which to try next |
 //! | `outcome` | classifies a run's result as a finding or a documented weakness |
 //! | `state`, `violation_group` | the log entries, grouped into findings |
 //! | `minimise`, `shrinker` | simplifies the run of a finding, and measures how often it reproduces |
@@ -18,6 +19,7 @@
 //! | `summary` | the result |
 
 pub(crate) mod coverage;
+mod drill;
 mod generate;
 mod minimise;
 mod outcome;
@@ -34,6 +36,8 @@ mod trial;
 mod violation_group;
 mod walk;
 
+#[doc(hidden)]
+pub use coverage::drills::ActivityCounts;
 #[doc(hidden)]
 pub use coverage::properties::PropertyRuns;
 #[doc(hidden)]

@@ -127,6 +127,15 @@ impl Entry {
         steps.filter_map(|step| Some(&step.crash_point()?.point))
     }
 
+    /// Returns the last crash point at which the run injected a fault before its violation. It steers
+    /// the search, but may have nothing to do with the bug.
+    pub(super) fn suspected_crash_point(&self) -> Option<&CrashPoint> {
+        let Note { trial, outcome, .. } = &self.note;
+        let steps =
+            outcome.effective_before_violation().filter_map(|at| trial.timeline.steps.get(at));
+        steps.filter_map(|step| Some(&step.crash_point()?.point)).last()
+    }
+
     /// Returns the shortest fault schedule known to reproduce the run's violation.
     pub(super) fn timeline(&self) -> Timeline {
         let Note { trial, outcome, reproduction, .. } = &self.note;
@@ -143,8 +152,8 @@ impl Entry {
     /// continues from the schedule that it had reached.
     pub(crate) fn starting_point(&self) -> (Trial, Outcome) {
         let Note { trial, outcome, reproduction, .. } = self.note.clone();
-        let steps = outcome.trimmed(&trial.timeline).steps.len();
-        let is_simpler = |it: &Minimised| it.needs.is_some() || it.timeline.steps.len() < steps;
+        let steps = outcome.trimmed(&trial.timeline).written_steps();
+        let is_simpler = |it: &Minimised| it.needs.is_some() || it.timeline.written_steps() < steps;
         match reproduction.filter(|it| is_simpler(&it.minimised) && it.minimised.reproduced > 0) {
             Some(Reproduction { minimised: Minimised { timeline, .. }, setup, .. }) => {
                 let effective = (0..timeline.steps.len()).collect();
@@ -400,7 +409,7 @@ impl Hunt {
     /// Generates the run for `seed`, and counts it as in progress.
     pub(super) fn start_trial(&mut self, space: &Space, seed: u64) -> Trial {
         let trial = self.trial(space, seed);
-        self.tally.add_start(seed, trial.setup.workload_name());
+        self.tally.add_start(seed, &trial);
         trial
     }
 

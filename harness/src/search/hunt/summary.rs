@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_checker::verdict::Finding;
 use serde::{Deserialize, Serialize};
 
+use super::coverage::drills::ActivityCounts;
 use super::coverage::properties::PropertyRuns;
 use super::coverage::untested::{UntestedFaults, missing_faults, untested_faults};
 use super::outcome::Weakness;
@@ -144,13 +145,17 @@ pub struct Covered {
     /// The supported settings, workloads and faults that were not tested.
     pub untested: Choices,
     /// Number of faults of each kind that took effect. An admin action that repeats throughout a
-    /// run counts once.
+    /// run counts once, and a power loss that discarded nothing counts as a kill.
     #[serde(default)]
     pub effective_faults: BTreeMap<String, usize>,
     /// All other kinds of fault, grouped by the reason for which they were not tested.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untested_faults: Vec<UntestedFaults>,
+    /// The activities of the store that drills provoke, with what they have tested.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub activities: Vec<ActivityCounts>,
     /// Number of faults that were set to trigger at a crash point.
     pub crashes_tried: usize,
     /// Number of faults whose crash point was reached.
@@ -325,7 +330,7 @@ impl Hunt {
             tested.workloads.insert(trial.setup.workload_name().to_owned());
             tested.sizes.insert(trial.setup.nodes.to_string());
             tested.patterns.insert(trial.pattern.clone());
-            for step in entry.note.outcome.effective_steps(&trial.timeline) {
+            for step in entry.note.outcome.tested_steps(&trial.timeline) {
                 if let Some(kind) = step.kind() {
                     *effective_faults.entry(kind).or_default() += 1;
                 }
@@ -339,7 +344,14 @@ impl Hunt {
         }
         let untested = self.choices().map(|all| all.without(&tested)).unwrap_or_default();
         let [disk_calls, functions] = self.crash_point_coverage().coverage_counts();
+        let count_drills = |choices: &Choices| {
+            self.tally().drills.counts(&choices.activities, self.crash_point_coverage())
+        };
         Covered {
+            activities: self
+                .choices()
+                .filter(|it| !it.activities.is_empty())
+                .map_or(Vec::new(), count_drills),
             tested,
             untested,
             untested_faults: self

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::drill::Drill;
 use super::timeline::Timeline;
 use crate::plan::{Nemesis, Plan, Request, as_given};
 use crate::system::{System, Unsuitable};
@@ -96,10 +97,13 @@ impl Setup {
 pub struct Trial {
     /// The cluster and client settings.
     pub setup: Setup,
-    /// How the faults were chosen: `random walk` or `no faults`.
+    /// How the faults were chosen: `random walk`, `drill` or `no faults`.
     pub pattern: String,
     /// The fault schedule. Its seed is also the run's seed.
     pub timeline: Timeline,
+    /// What the run's cycles do, if it is a drill.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) drill: Option<Drill>,
 }
 
 impl Trial {
@@ -116,7 +120,7 @@ impl Trial {
             operation_timeout_ms: None,
             varied: None,
         };
-        Trial { setup, pattern: String::new(), timeline: Timeline::of(plan) }
+        Trial { setup, pattern: String::new(), timeline: Timeline::of(plan), drill: None }
     }
 
     /// Returns the plan for this trial. `system` must be the store named in its setup.

@@ -10,6 +10,9 @@ use crate::judge::fault_kinds::{self, Kinds};
 use crate::search::campaign::Ending;
 use crate::search::triage::{Group, Identity};
 
+/// Number of crash points with the same violation from which it is taken to need none in particular.
+const DISTINCT_POINTS_MAX: usize = 4;
+
 /// The runs and reruns of one finding.
 #[derive(Debug)]
 pub(super) struct ViolationGroup<'a> {
@@ -49,19 +52,13 @@ impl<'a> ViolationGroup<'a> {
         self.entries.iter().copied().filter(|it| it.record.round == 0)
     }
 
-    /// Returns the last crash point at which a fault was injected, among those that remain after
-    /// minimisation. It steers the search, but may have nothing to do with the bug.
-    fn suspected_crash_point(&self) -> Option<&'a CrashPoint> {
-        let timeline = self.example.timeline();
-        let is_kept = |hit: &&CrashPoint| timeline.targeted_crash_points().any(|kept| kept == *hit);
-        self.example.fired_crash_points().filter(is_kept).last()
-    }
-
     /// Returns what the runs have in common.
     pub(super) fn trigger(&self) -> Trigger {
-        let (point, faults) =
-            (self.suspected_crash_point().cloned(), self.identity.common_faults());
-        Trigger { point, ..Trigger::of(self.entries.iter().copied(), faults) }
+        let points = self.first_runs().filter_map(Entry::suspected_crash_point).cloned().collect();
+        Trigger {
+            points,
+            ..Trigger::of(self.entries.iter().copied(), self.identity.common_faults())
+        }
     }
 }
 
@@ -71,7 +68,8 @@ pub(super) struct Trigger {
     faults: Kinds,
     /// The workload, the settings, and whether the cluster has one node, as far as all runs agree.
     features: BTreeSet<String>,
-    pub(super) point: Option<CrashPoint>,
+    /// The crash points after which the violation has occurred.
+    pub(super) points: BTreeSet<CrashPoint>,
     /// The seeds of the runs that had the violation.
     seeds: BTreeSet<u64>,
 }
@@ -90,7 +88,7 @@ impl Trigger {
         Trigger {
             faults,
             features: all.reduce(|one, other| &one & &other).unwrap_or_default(),
-            point: None,
+            points: BTreeSet::new(),
             seeds: entries.iter().map(|entry| entry.record.seed).collect(),
         }
     }
@@ -108,10 +106,13 @@ impl Trigger {
 
     pub(super) fn is_met_by(&self, trial: &Trial) -> bool {
         let present = trial.timeline.fault_kinds();
+        // A drill leaves out the steps that have failed, and goes on with the others.
+        let leaves_out_steps = (1..DISTINCT_POINTS_MAX).contains(&self.points.len())
+            && trial.timeline.targeted_crash_points().next().is_some();
         // Avoiding a cluster size alone would leave too little to search.
-        (!self.faults.is_empty() || self.point.is_some() || self.features.len() > 1)
+        (!self.faults.is_empty() || self.features.len() > 1)
             && self.faults.iter().all(|kind| fault_kinds::contains(&present, kind))
             && self.features.is_subset(&features(&trial.setup))
-            && (self.point.is_none() || trial.timeline.targeted_crash_points().next().is_some())
+            && (self.faults.is_empty() || !leaves_out_steps)
     }
 }

@@ -142,6 +142,7 @@ impl Setting {
             Values::Choice(values) => Variation::choice(self.name, values.iter().copied()),
             Values::Range(low, high, unit) => Variation::range(self.name, low..=high, unit),
         };
+        let variation = if self.section == ADAPTER { variation.for_clients() } else { variation };
         if self.speeds_up { variation.speeding_up() } else { variation }
     }
 }

@@ -1,145 +1,150 @@
-//! Crash point coverage: the points a hunt has seen, and how often it has tried each.
+//! The crash points that a hunt has seen, and the activities that lead to each.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
-use rand::RngExt;
-use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{CrashPoint, SeenPoint};
 
-use crate::judge::fault_kinds::Kinds;
+use crate::search::hunt::drill::{Activity, Method};
 use crate::search::hunt::summary::PointCounts;
-use crate::search::hunt::timeline::step::{Step, StepExt};
 use crate::search::hunt::trial::{Setup, Trial};
-use crate::system::Variation;
 
-/// Maximum number of crash points of one class that a run may aim at.
-const QUEUE_LENGTH_MAX: usize = 60;
+/// A point is part of ordinary writes if a node reaches it at least this often, in milliseconds.
+const ORDINARY_INTERVAL_MAX: u64 = 250;
+/// Number of disk calls that are enumerated after a point of ordinary writes, after a point of
+/// another activity, and in a whole activity.
+const CALLS_AFTER_WRITE: u32 = 8;
+const CALLS_AFTER_POINT: u32 = 48;
+const CALLS_IN_ACTIVITY: u32 = 2_000;
+/// The weight of all log lines of an activity together, and of all its functions. A disk call has
+/// about 1.
+const LOG_LINES_WEIGHT: f64 = 1.0;
+const FUNCTIONS_WEIGHT: f64 = 3.0;
 
-/// What all runs that reached a crash point have in common. A new run probably needs it too.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Needs {
-    /// The kinds of fault and the admin actions.
-    pub(crate) kinds: Kinds,
-    pub(crate) has_peers: bool,
-    /// The names of the settings that were chosen at random.
-    settings: BTreeSet<String>,
-    /// The settings of the first of these runs.
-    pub(crate) example: Setup,
-}
-
-impl Needs {
-    pub(crate) fn of(Trial { setup, timeline, .. }: &Trial) -> Self {
-        Needs {
-            kinds: timeline.fault_kinds(),
-            has_peers: setup.nodes > 1,
-            settings: setup.varied_names().map(str::to_owned).collect(),
-            example: setup.clone(),
-        }
-    }
-
-    /// Returns the needed settings, except the timers in `variations`. Most runs shorten those, so
-    /// they have them in common by chance.
-    fn settings<'a>(&'a self, variations: &'a [Variation]) -> impl Iterator<Item = &'a str> {
-        let is_timer = |name: &str| variations.iter().any(|it| it.speeds_up() && it.name() == name);
-        self.settings.iter().map(String::as_str).filter(move |name| !is_timer(name))
-    }
-
-    /// Returns whether `setup` has the peers, and at least one of the settings.
-    fn is_met_by(&self, setup: &Setup, variations: &[Variation]) -> bool {
-        let mut needed = self.settings(variations).peekable();
-        let is_varied = |name: &str| setup.varied_names().any(|it| it == name);
-        (setup.nodes > 1 || !self.has_peers) && (needed.peek().is_none() || needed.any(is_varied))
-    }
-}
-
-/// A crash point that a run may aim at.
+/// A crash point from which the disk calls of an activity are counted. The activity's *steps* are
+/// the point itself, the next call, and so on.
 #[derive(Clone, Debug)]
-pub(crate) struct Aim {
+pub(crate) struct Anchor {
     pub(crate) point: CrashPoint,
-    /// The run's admin actions that may lead to the point.
-    pub(crate) admin_actions: Vec<String>,
+    /// The point's share of the activity's cycles.
+    pub(crate) weight: f64,
+    /// Maximum number of disk calls after the point that are worth interrupting.
+    pub(crate) calls_max: u32,
+    /// The setup of the run that reached the point most often, and the time between two visits in
+    /// milliseconds.
+    pub(crate) example: Option<Arc<Setup>>,
+    pub(crate) interval: u64,
+    /// Whether only clusters have reached the point.
+    needs_peers: bool,
 }
 
-/// The crash points for one run, the least tested first. A frequently reached point would fire
-/// before any other that is armed with it, so the classes are kept apart.
-#[derive(Debug, Default)]
-pub(crate) struct PointQueues {
-    /// Disk calls of normal operation.
-    pub(crate) calls: VecDeque<Aim>,
-    /// Functions and log lines of normal operation.
-    pub(crate) code: VecDeque<Aim>,
-    /// Points that are reached only after a fault or an admin action.
-    pub(crate) rare: VecDeque<Aim>,
-    /// Points that a node reaches while it restarts.
-    pub(crate) recovery: VecDeque<Aim>,
-}
-
-impl PointQueues {
-    pub(crate) fn is_empty(&self) -> bool {
-        [&self.calls, &self.code, &self.rare, &self.recovery].iter().all(|it| it.is_empty())
+impl Anchor {
+    fn new(point: CrashPoint, weight: f64, calls_max: u32) -> Self {
+        Anchor { point, weight, calls_max, example: None, interval: 0, needs_peers: false }
     }
+
+    pub(crate) fn can_be_reached(&self, setup: &Setup) -> bool {
+        setup.nodes > 1 || !self.needs_peers
+    }
+}
+
+/// The run in which an activity led to a point most often.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Sighting {
+    /// The mean time between two visits of one node, in milliseconds.
+    interval: u64,
+    setup: Arc<Setup>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct CrashPointStats {
-    reached_in_normal_operation: bool,
-    reached_in_recovery: bool,
-    /// The conditions shared by all runs that reached the crash point after the initial start-up.
-    needs: Option<Needs>,
-    /// The settings of a run that reached the crash point while a node was starting for the first
-    /// time.
-    first_start: Option<Setup>,
-    tried: u32,
-    /// Number of faults injected at the crash point: in multi-node runs, and in single-node runs.
-    hits: [u32; 2],
+    /// Number of times that a node reaches the point during its first start.
+    first_start_visits: u64,
+    is_reached_later: bool,
+    is_reached_alone: bool,
+    sightings: BTreeMap<Activity, Sighting>,
+    is_tried: bool,
+    is_hit: bool,
 }
 
 impl CrashPointStats {
-    fn record_reached(&mut self, seen: &SeenPoint, run: &Needs) {
-        if seen.first_start > 0 {
-            self.first_start.get_or_insert_with(|| run.example.clone());
+    /// Records that the run `trial` with `setup` has reached the point.
+    fn record_reached(&mut self, seen: &SeenPoint, trial: &Trial, setup: &Arc<Setup>) {
+        let nodes = u64::from(setup.nodes.max(1));
+        if self.first_start_visits == 0 {
+            self.first_start_visits = seen.first_start.div_ceil(nodes);
         }
-        if seen.work == 0 && seen.recovery == 0 {
+        self.is_reached_later |= seen.work + seen.recovery > 0;
+        self.is_reached_alone |= nodes == 1;
+        // With two activities, either may have led to the point.
+        let Some(drill) = trial.drill.as_ref().filter(|drill| drill.beside.is_none()) else {
             return;
+        };
+        let is_start_up =
+            self.first_start_visits > 0 || self.sightings.contains_key(&Activity::Recovery);
+        let visits = match &drill.activity {
+            activity if !activity.is_provoked() || *activity == Activity::Recovery => {
+                [(Activity::Writes, seen.work), (Activity::Recovery, seen.recovery)].to_vec()
+            }
+            // A start may repeat an activity's disk calls, but has its own functions and log lines.
+            _ if is_start_up && !seen.point.is_disk_call() => Vec::new(),
+            activity if is_start_up => vec![(activity.clone(), seen.work)],
+            activity => vec![(activity.clone(), seen.work + seen.recovery)],
+        };
+        for (activity, count) in visits.into_iter().filter(|(_, count)| *count > 0) {
+            let interval = trial.timeline.length * nodes / count;
+            let is_more_frequent = |known: &Sighting| {
+                2 * interval < known.interval && !matches!(seen.point, CrashPoint::Function(_))
+            };
+            // Only a large change is recorded, because each one adds the point to the log.
+            if !self.is_ordinary(&seen.point)
+                && self.sightings.get(&activity).is_none_or(is_more_frequent)
+            {
+                self.sightings.insert(activity, Sighting { interval, setup: setup.clone() });
+            }
         }
-        // `seen.work` counts visits to the crash point during the workload, but some of them belong
-        // to a node's start-up: a slow recovery can overlap the workload, and a function is counted
-        // once per start. Estimate the number of such visits.
-        let startup_hits = seen.first_start
-            + if is_disk_call(&seen.point) && seen.first_start > 0 { seen.recovery + 1 } else { 0 };
-        self.reached_in_normal_operation |= seen.work >= startup_hits.max(1);
-        self.reached_in_recovery |= seen.recovery > 0 || seen.first_start > 0;
-        let needs = self.needs.get_or_insert_with(|| run.clone());
-        needs.kinds.retain(|kind| run.kinds.contains(kind));
-        needs.has_peers &= run.has_peers;
-        needs.settings.retain(|name| run.settings.contains(name));
     }
 
-    /// Returns whether only a fault or an admin action leads to the point, other than a restart.
-    fn is_rare(&self) -> bool {
-        self.needs.as_ref().is_some_and(|it| !it.kinds.is_empty())
-            && (self.first_start.is_none() || self.reached_in_normal_operation)
+    /// Returns whether ordinary writes keep reaching `point`. Visits to functions are not counted.
+    fn is_ordinary(&self, point: &CrashPoint) -> bool {
+        self.sightings.get(&Activity::Writes).is_some_and(|sighting| {
+            sighting.interval <= ORDINARY_INTERVAL_MAX || matches!(point, CrashPoint::Function(_))
+        })
     }
 
-    /// Scores how thoroughly the crash point has been tested. Faults injected there count most if
-    /// their run had the same kind of cluster (`is_single` node or not). Runs that targeted the
-    /// point but never reached it count least.
-    fn coverage_score(&self, is_single: bool) -> u32 {
-        let (here, all) = (self.hits[usize::from(is_single)], self.hits[0] + self.hits[1]);
-        2 * here + 2 * all + self.tried.saturating_sub(all)
+    /// Returns the activity that `point` reveals, if the store reaches it without being provoked.
+    fn discovered_activity(&self, point: &CrashPoint) -> Option<Activity> {
+        let is_rare = self.sightings.contains_key(&Activity::Writes) && !self.is_ordinary(point);
+        match point {
+            CrashPoint::Command(name) if self.is_reached_later => {
+                Some(Activity::Command(name.clone()))
+            }
+            CrashPoint::Call { files, .. } if is_rare => Some(Activity::RareCalls(files.clone())),
+            CrashPoint::Log(_) if is_rare => Some(Activity::RareLogLines),
+            _ => None,
+        }
+    }
+
+    /// Returns whether `point` is one of the steps of `activity`.
+    fn belongs_to(&self, point: &CrashPoint, activity: &Activity) -> bool {
+        match activity {
+            _ if activity.is_discovered() => {
+                self.discovered_activity(point).as_ref() == Some(activity)
+            }
+            _ if matches!(point, CrashPoint::Command(_)) => false,
+            Activity::Writes => point.is_disk_call() && self.is_ordinary(point),
+            Activity::FirstStart => point.is_disk_call() && self.first_start_visits > 0,
+            _ => self.sightings.contains_key(activity) && !self.is_ordinary(point),
+        }
     }
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CrashPointCoverage(BTreeMap<CrashPoint, CrashPointStats>);
 
-fn is_disk_call(point: &CrashPoint) -> bool {
-    matches!(point, CrashPoint::Call { .. })
-}
-
-pub(crate) fn write_to_any_file() -> CrashPoint {
-    CrashPoint::Call { call: "write".into(), files: "*".into(), within: None }
+pub(crate) fn any_disk_call() -> CrashPoint {
+    CrashPoint::Call { call: CrashPoint::ANY_CALL.into(), files: "*".into(), within: None }
 }
 
 /// Returns whether `point` is a disk call on a file that cannot hold the store's data, in the run
@@ -156,19 +161,25 @@ pub(crate) fn is_outside_store(point: &CrashPoint, run: &Path, has_data_elsewher
     files.starts_with('/') && (is_incidental || !has_data_elsewhere)
 }
 
-/// Returns a penalty for `point`; crash points with lower penalties are tested first.
+/// Returns how much a crash at `point` matters, compared with others.
 ///
-/// Renames and syncs get no penalty, because they complete the steps of an atomic update. The first
-/// write to a file gets none either, because a crash there leaves an empty file. A disk call that
-/// is restricted to one calling function gets a higher penalty than the unrestricted call.
-fn priority_penalty(point: &CrashPoint) -> u32 {
-    let CrashPoint::Call { call, within, .. } = point else { return 6 };
+/// Renames and syncs matter most, because they complete the steps of an atomic update, and data is
+/// unsynced until then. So does the first write to a file, because a crash there leaves it empty.
+fn importance(point: &CrashPoint) -> f64 {
+    let CrashPoint::Call { call, within, .. } = point else { return 1.0 };
     let of_call = match &**call {
-        "rename" | "fsync" | "fdatasync" | "msync" | "truncate" | CrashPoint::FIRST_WRITE => 0,
-        "unlink" | "mkdir" => 3,
-        _ => 2,
+        "rename" | "fsync" | "fdatasync" | "msync" | "truncate" | CrashPoint::FIRST_WRITE => 1.5,
+        "mkdir" => 0.5,
+        _ => 1.0,
     };
-    of_call + u32::from(within.is_some())
+    if within.is_some() { 0.7 * of_call } else { of_call }
+}
+
+/// Divides the weight `total` among the `anchors` that `is_member` selects.
+fn share_weight(anchors: &mut [Anchor], total: f64, is_member: impl Fn(&CrashPoint) -> bool) {
+    let mut members = Vec::from_iter(anchors.iter_mut().filter(|anchor| is_member(&anchor.point)));
+    let sum: f64 = members.iter().map(|anchor| anchor.weight).sum();
+    members.iter_mut().for_each(|anchor| anchor.weight *= total / sum.max(total));
 }
 
 impl CrashPointCoverage {
@@ -178,7 +189,7 @@ impl CrashPointCoverage {
         trial: &Trial,
         seen: &mut Vec<SeenPoint>,
     ) {
-        let run = Needs::of(trial);
+        let setup = Arc::new(trial.setup.clone());
         // Keep only crash points that can be expressed in the schedule syntax.
         seen.retain(|it| {
             it.point.to_string().parse().is_ok_and(|read: CrashPoint| read == it.point)
@@ -186,7 +197,7 @@ impl CrashPointCoverage {
         seen.retain(|seen| {
             self.0.get(&seen.point).is_none_or(|known| {
                 let mut stats = known.clone();
-                stats.record_reached(seen, &run);
+                stats.record_reached(seen, trial, &setup);
                 stats != *known
             })
         });
@@ -200,122 +211,145 @@ impl CrashPointCoverage {
         seen: &[SeenPoint],
         hit: impl Iterator<Item = &'a CrashPoint>,
     ) {
-        let run = Needs::of(trial);
+        let setup = Arc::new(trial.setup.clone());
         for seen in seen {
-            self.0.entry(seen.point.clone()).or_default().record_reached(seen, &run);
+            self.0.entry(seen.point.clone()).or_default().record_reached(seen, trial, &setup);
         }
-        trial
-            .timeline
-            .targeted_crash_points()
-            .for_each(|it| self.0.entry(it.clone()).or_default().tried += 1);
-        let size = usize::from(trial.setup.nodes == 1);
-        hit.for_each(|it| self.0.entry(it.clone()).or_default().hits[size] += 1);
-        self.0.remove(&write_to_any_file());
+        for point in trial.timeline.targeted_crash_points() {
+            self.0.get_mut(point.anchor()).into_iter().for_each(|stats| stats.is_tried = true);
+        }
+        for point in hit {
+            self.0.get_mut(point.anchor()).into_iter().for_each(|stats| stats.is_hit = true);
+        }
     }
 
-    /// Returns the points that were reached after the first start, except the `excluded` ones.
-    fn candidates<'a>(
+    /// Returns the activities that only tracing reveals.
+    pub(crate) fn discovered_activities(&self) -> BTreeSet<Activity> {
+        let found = self.0.iter().filter_map(|(point, stats)| stats.discovered_activity(point));
+        found.chain(self.is_embedded().then_some(Activity::FirstStart)).collect()
+    }
+
+    /// Returns whether the user's commands run inside a node that does nothing by itself.
+    pub(crate) fn is_embedded(&self) -> bool {
+        self.first_start_calls() == 0
+            && self.0.keys().any(|point| matches!(point, CrashPoint::Command(_)))
+    }
+
+    /// Returns the number of disk calls that a node makes during its first start.
+    fn first_start_calls(&self) -> u32 {
+        let calls = self.0.iter().filter(|(point, _)| point.is_disk_call());
+        let count: u64 = calls.map(|(_, stats)| stats.first_start_visits).sum();
+        count.min(CALLS_IN_ACTIVITY.into()) as u32
+    }
+
+    fn points_of<'a>(
         &'a self,
-        excluded: &BTreeSet<CrashPoint>,
-    ) -> impl Iterator<Item = (&'a CrashPoint, &'a CrashPointStats, &'a Needs)> {
-        let allowed = self.0.iter().filter(|(point, _)| !excluded.contains(point));
-        allowed.filter_map(|(point, stats)| Some((point, stats, stats.needs.as_ref()?)))
+        activity: &'a Activity,
+    ) -> impl Iterator<Item = (&'a CrashPoint, &'a CrashPointStats)> {
+        self.0.iter().filter(|(point, stats)| stats.belongs_to(point, activity))
     }
 
-    /// Returns the conditions for reaching the least-tested point that needs a fault, an admin
-    /// action or a setting.
-    pub(crate) fn needs_of_rare_point(
-        &self,
-        variations: &[Variation],
-        excluded: &BTreeSet<CrashPoint>,
-        rng: &mut ChaCha8Rng,
-    ) -> Option<&Needs> {
-        let rare = (self.candidates(excluded)).filter(|(_, stats, needs)| {
-            stats.is_rare() || needs.settings(variations).next().is_some()
-        });
-        let least = rare.min_by_key(|(point, stats, _)| {
-            let tested = stats.coverage_score(false) + stats.coverage_score(true);
-            (tested + 2 * priority_penalty(point), rng.random::<u32>())
-        });
-        Some(least?.2)
+    /// Returns the number of disk calls and log lines that `activity` is known to reach, apart from
+    /// those of other work.
+    pub(crate) fn count_of(&self, activity: &Activity) -> usize {
+        self.points_of(activity)
+            .filter(|(point, _)| !matches!(point, CrashPoint::Function(_)))
+            .count()
     }
 
-    /// Returns the least-tested points that a run with this `setup` and these `kinds` of step is
-    /// likely to reach.
-    pub(crate) fn queues(
-        &self,
-        setup: &Setup,
-        variations: &[Variation],
-        kinds: &[Step],
-        excluded: &BTreeSet<CrashPoint>,
-        rng: &mut ChaCha8Rng,
-    ) -> PointQueues {
-        let present = Kinds::from_iter(kinds.iter().filter_map(Step::kind));
-        let mut ranked = Vec::new();
-        for (point, stats, needs) in self.candidates(excluded) {
-            let lacking = needs.kinds.difference(&present).count();
-            if needs.is_met_by(setup, variations) && (lacking < needs.kinds.len() || lacking == 0) {
-                let penalty =
-                    (8 * lacking / needs.kinds.len().max(1)) as u32 + priority_penalty(point);
-                let score = stats.coverage_score(setup.nodes == 1) + penalty;
-                ranked.push(((score, rng.random::<u32>()), point, stats, needs));
-            }
-        }
-        rashomon_checker::sort::by(&mut ranked, |(rank, ..)| *rank);
-        let mut queues = PointQueues::default();
-        for (_, point, stats, needs) in ranked {
-            let PointQueues { calls, code, rare, recovery } = &mut queues;
-            let working = match (stats.is_rare(), is_disk_call(point)) {
-                (true, _) => Some(rare),
-                _ if !stats.reached_in_normal_operation => None,
-                (false, true) => Some(calls),
-                (false, false) => Some(code),
+    /// Returns the number of disk calls that only `activity` makes. A call that several make is
+    /// divided among them, and a catch-up gets no share in those of its admin action.
+    pub(crate) fn own_disk_calls(&self, activity: &Activity) -> f64 {
+        let action = match activity {
+            Activity::CatchUp(Some(action)) => Some(Activity::Admin(action.clone())),
+            _ => None,
+        };
+        let is_own = |stats: &CrashPointStats| {
+            let others = [Some(&Activity::Writes), action.as_ref()];
+            !others.into_iter().flatten().any(|other| stats.sightings.contains_key(other))
+        };
+        let share = |stats: &CrashPointStats| {
+            let is_missed_action = |other: &&Activity| match (activity, other) {
+                (Activity::Admin(own), Activity::CatchUp(Some(action))) => own == action,
+                _ => false,
             };
-            // The first occurrence of any disk call after a restart often works on a new file.
-            let restarting = Some(recovery)
-                .filter(|_| stats.reached_in_recovery || is_disk_call(point) && !stats.is_rare());
-            for queue in
-                working.into_iter().chain(restarting).filter(|it| it.len() < QUEUE_LENGTH_MAX)
-            {
-                let leads_there =
-                    |it: &&Step| it.kind().is_some_and(|kind| needs.kinds.contains(&kind));
-                let actions = kinds.iter().filter(leads_there).filter_map(Step::admin_action);
-                queue.push_back(Aim {
-                    point: point.clone(),
-                    admin_actions: actions.map(str::to_owned).collect(),
-                });
-            }
-        }
-        queues
+            1.0 / stats.sightings.keys().filter(|other| !is_missed_action(other)).count().max(1)
+                as f64
+        };
+        let calls =
+            self.points_of(activity).filter(|(point, stats)| point.is_disk_call() && is_own(stats));
+        calls.map(|(_, stats)| share(stats)).sum()
     }
 
-    /// Returns the least-tried disk call that a node made while starting for the first time, and
-    /// the settings of a run that reached it.
-    pub(crate) fn least_tried_disk_call_at_first_start(
-        &self,
-        excluded: &BTreeSet<CrashPoint>,
-        rng: &mut ChaCha8Rng,
-    ) -> Option<(&CrashPoint, &Setup)> {
-        let candidates =
-            self.0.iter().filter(|(point, _)| is_disk_call(point) && !excluded.contains(point));
-        let candidates = candidates
-            .filter_map(|(point, stats)| Some((point, stats, stats.first_start.as_ref()?)));
-        let (point, _, setup) = candidates.min_by_key(|(_, stats, _)| {
-            (stats.needs.is_some(), stats.tried, rng.random::<u32>())
-        })?;
-        Some((point, setup))
+    /// Returns the points at which `method` can interrupt `activity`.
+    pub(crate) fn anchors(&self, activity: &Activity, method: Method) -> Vec<Anchor> {
+        let mut anchors = Vec::new();
+        let source = if activity.is_provoked() { activity } else { &Activity::Writes };
+        for (point, stats) in self.points_of(activity).filter(|_| method.is_aimed()) {
+            let calls_max = match point {
+                CrashPoint::Command(_) => CALLS_IN_ACTIVITY,
+                CrashPoint::Function(_) => 0,
+                _ if matches!(activity, Activity::Writes | Activity::FirstStart) => {
+                    CALLS_AFTER_WRITE
+                }
+                _ => CALLS_AFTER_POINT,
+            };
+            let weight = importance(point) / stats.sightings.len().clamp(1, 3) as f64;
+            let sighting =
+                stats.sightings.get(source).filter(|_| *activity != Activity::FirstStart);
+            anchors.push(Anchor {
+                example: sighting.map(|sighting| sighting.setup.clone()),
+                interval: sighting.filter(|_| activity.is_discovered()).map_or(0, |it| it.interval),
+                needs_peers: !stats.is_reached_alone,
+                ..Anchor::new(point.clone(), weight, calls_max)
+            });
+        }
+        // What a crash leaves behind changes only at disk calls, if those can be seen.
+        let is_function = |point: &CrashPoint| matches!(point, CrashPoint::Function(_));
+        let has_calls = self.0.keys().any(CrashPoint::is_disk_call);
+        let uses_functions = match method {
+            Method::Holds | Method::Outages => true,
+            Method::DiskErrors => false,
+            _ => !has_calls,
+        };
+        anchors.retain(|anchor| uses_functions || !is_function(&anchor.point));
+        share_weight(&mut anchors, FUNCTIONS_WEIGHT, is_function);
+        share_weight(&mut anchors, LOG_LINES_WEIGHT, |point| matches!(point, CrashPoint::Log(_)));
+        if method.is_aimed() && has_calls && !activity.is_discovered() {
+            anchors.push(self.start_of(activity, anchors.iter().map(|anchor| anchor.weight).sum()));
+        }
+        anchors
+    }
+
+    /// Returns the first disk call after `activity` has begun. Its other anchors have the weight `others`.
+    fn start_of(&self, activity: &Activity, others: f64) -> Anchor {
+        // A node that starts or stops makes no calls for clients, so its calls can be counted exactly.
+        let (share, calls_max) = match activity {
+            Activity::FirstStart | Activity::Recovery if self.is_embedded() => {
+                (1.0, CALLS_IN_ACTIVITY / 10)
+            }
+            Activity::FirstStart => (1.0, self.first_start_calls().saturating_sub(1)),
+            Activity::Recovery => {
+                (1.0, self.first_start_calls().min(CALLS_IN_ACTIVITY / 10) + CALLS_AFTER_WRITE)
+            }
+            Activity::Stop => (1.0, CALLS_IN_ACTIVITY),
+            _ => (0.15, CALLS_AFTER_POINT),
+        };
+        Anchor::new(any_disk_call(), share * others.max(1.0), calls_max)
     }
 
     /// Returns the coverage counts of crash points at disk calls, and of all other crash points.
     pub(crate) fn coverage_counts(&self) -> [PointCounts; 2] {
         let mut counts = [PointCounts::default(); 2];
-        for (point, stats) in &self.0 {
-            let counts = &mut counts[usize::from(!is_disk_call(point))];
+        for (point, stats) in
+            self.0.iter().filter(|(point, _)| !matches!(point, CrashPoint::Command(_)))
+        {
+            let counts = &mut counts[usize::from(!point.is_disk_call())];
             counts.seen += 1;
             counts.first_start_only +=
-                usize::from(stats.needs.is_none() && stats.first_start.is_some());
-            counts.tried += usize::from(stats.tried > 0);
-            counts.hit += usize::from(stats.hits != [0, 0]);
+                usize::from(!stats.is_reached_later && stats.first_start_visits > 0);
+            counts.tried += usize::from(stats.is_tried);
+            counts.hit += usize::from(stats.is_hit);
         }
         counts
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::point_coverage::Needs;
-use crate::search::hunt::trial::Trial;
+use crate::judge::fault_kinds::Kinds;
+use crate::search::hunt::trial::{Setup, Trial};
 use crate::workload::commands::{Properties, PropertyKind, PropertyStatus};
 
 /// Number of runs for which a run that has satisfied a `sometimes` assertion first is imitated.
@@ -37,12 +37,21 @@ pub struct PropertyRuns {
     pub untested: usize,
 }
 
+/// A run that was the first to satisfy a `sometimes` or `reachable` assertion.
+#[derive(Clone, Debug)]
+pub(crate) struct Pioneer {
+    /// The run's position among those with a verdict.
+    number: usize,
+    /// The kinds of fault and the admin actions.
+    pub(crate) kinds: Kinds,
+    pub(crate) setup: Setup,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PropertyTally {
     properties: BTreeMap<(PropertyKind, String), PropertyRuns>,
     runs: usize,
-    /// The conditions of the runs that were first to satisfy an assertion, each with the run's number.
-    pioneers: Vec<(usize, Needs)>,
+    pioneers: Vec<Pioneer>,
 }
 
 impl PropertyTally {
@@ -68,15 +77,16 @@ impl PropertyTally {
                 status.max(property.status)
             };
         }
-        self.pioneers.retain(|(run, _)| self.runs < run + IMITATION_RUNS);
-        let needs = is_pioneer.then(|| Needs::of(trial)).filter(|it| !it.kinds.is_empty());
-        self.pioneers.extend(needs.map(|needs| (self.runs, needs)));
+        self.pioneers.retain(|pioneer| self.runs < pioneer.number + IMITATION_RUNS);
+        let kinds = trial.timeline.fault_kinds();
+        if is_pioneer && !kinds.is_empty() {
+            self.pioneers.push(Pioneer { number: self.runs, kinds, setup: trial.setup.clone() });
+        }
     }
 
-    /// Returns the conditions of the recent runs that were first to satisfy a `sometimes` or
-    /// `reachable` assertion. Similar runs are the most likely to get further.
-    pub(crate) fn promising(&self) -> Vec<&Needs> {
-        self.pioneers.iter().map(|(_, needs)| needs).collect()
+    /// Returns the recent pioneers. Similar runs are the most likely to get further.
+    pub(crate) fn promising(&self) -> &[Pioneer] {
+        &self.pioneers
     }
 
     /// Returns the properties, with the worst status first.

@@ -3,16 +3,24 @@
 
 use std::collections::BTreeMap;
 
+use super::drills::DrillTally;
 use super::properties::PropertyTally;
 use crate::search::campaign::Ending;
 use crate::search::hunt::state::Entry;
 use crate::search::hunt::timeline::step::StepExt;
+use crate::search::hunt::trial::{Setup, Trial};
+use crate::search::triage::Evidence;
+
+/// Number of runs after which a log line that none of them had counts as rare.
+const ORDINARY_RUNS: u32 = 8;
+/// Number of setups that are remembered for their rare log lines.
+const RARE_SETUPS_MAX: usize = 8;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally {
-    /// Number of runs of each workload.
+    /// Number of walks with each workload.
     runs: BTreeMap<String, u32>,
-    /// The workload of each run in progress, by seed.
+    /// The workload of each walk in progress, by seed.
     running: BTreeMap<u64, String>,
     /// Number of steps of each kind that took effect. Each run that had the kind adds one too, so
     /// that a kind which never takes effect does not get every run.
@@ -26,28 +34,43 @@ pub(crate) struct Tally {
     timeouts: BTreeMap<u64, [u32; 2]>,
     /// Number of runs, and their total duration in seconds.
     total: (u32, f64),
+    /// The setups of the latest runs that logged something rare.
+    pub(crate) rare_setups: Vec<Setup>,
     pub(crate) properties: PropertyTally,
+    pub(crate) drills: DrillTally,
 }
 
 impl Tally {
     /// Counts a run that is starting. Otherwise all jobs would choose the same workload.
-    pub(crate) fn add_start(&mut self, seed: u64, workload: &str) {
-        self.running.insert(seed, workload.to_owned());
+    pub(crate) fn add_start(&mut self, seed: u64, trial: &Trial) {
+        self.drills.add_run(seed, trial, true);
+        if trial.drill.is_none() {
+            self.running.insert(seed, trial.setup.workload_name().to_owned());
+        }
     }
 
     /// Counts a new run, even if it failed. Otherwise a failing workload would get every run.
     pub(crate) fn add_end(&mut self, entry: &Entry, is_new: bool) {
         self.running.remove(&entry.record.seed);
-        let workload = entry.note.trial.setup.workload_name().to_owned();
-        *self.runs.entry(workload).or_default() += u32::from(is_new);
+        let trial = &entry.note.trial;
+        self.drills.add_run(entry.record.seed, trial, false);
+        let workload = trial.setup.workload_name().to_owned();
+        *self.runs.entry(workload).or_default() += u32::from(is_new && trial.drill.is_none());
     }
 
     /// Counts what a run with a verdict has tested.
     pub(crate) fn add(&mut self, Entry { record, note }: &Entry) {
         let timeline = &note.trial.timeline;
-        let effective = note.outcome.effective_steps(timeline).filter_map(StepExt::kind);
+        // The hundreds of kills in drills say nothing about what walks have tested.
+        let effective = note.outcome.tested_steps(timeline).filter_map(|step| step.kind());
         for kind in effective.chain(timeline.fault_kinds()) {
-            *self.faults.entry(kind).or_default() += 1;
+            *self.faults.entry(kind).or_default() += usize::from(note.trial.drill.is_none());
+        }
+        self.drills.add_result(&note.trial, &note.outcome);
+        let has_rare_line = note.outcome.evidence.as_ref().is_some_and(Evidence::has_unusual_lines);
+        if has_rare_line && self.total.0 >= ORDINARY_RUNS {
+            self.rare_setups.insert(0, note.trial.setup.clone());
+            self.rare_setups.truncate(RARE_SETUPS_MAX);
         }
         // A waived failure to recover lasts until a timeout, which says nothing about other runs.
         if record.ending == Ending::Valid && !note.outcome.is_excused {

@@ -1,13 +1,13 @@
 //! Classifies a run's result as a new violation, an anomaly that the store documents, or neither.
 //! Also determines which steps of the fault schedule took effect.
 
+mod effects;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 
 use rashomon_checker::verdict::FindingKind;
-use rashomon_nemesis::{Directive, Fault, FaultPlan};
 use serde::{Deserialize, Serialize};
 
 use super::coverage::properties::{self, PropertyResult};
@@ -18,7 +18,6 @@ use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::violation::{Violation, Waiver};
 use crate::judge::{Judged, matching_caveats};
 use crate::results::{Results, VerdictKind};
-use crate::run::crash_points::DISK_ERROR;
 use crate::run::fault_log::FaultSpan;
 use crate::run::run_dir::RunDir;
 use crate::search::campaign::{Ending, Record, Signature};
@@ -26,6 +25,7 @@ use crate::search::triage::{Evidence, Ordinary, Severity};
 use crate::system::System;
 use crate::workload::commands::Properties;
 use crate::workload::commands::executions::{ExecutionOutcome, Executions};
+use effects::Effects;
 
 /// Schedule verbs that damage files.
 const FLIP: &str = "flip";
@@ -63,6 +63,9 @@ pub struct Outcome {
     /// effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) effective_at: Vec<u64>,
+    /// Indices of the effective steps whose power loss discarded nothing, and so was only a kill.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) harmless: BTreeSet<usize>,
     /// Number of steps at the end of the sequence that did not begin. The log omits these steps.
     #[serde(skip)]
     pub(super) steps_left: usize,
@@ -130,10 +133,12 @@ impl Outcome {
         let last = faults.iter().map(|fault| fault.from_ns / 1_000_000).max().unwrap_or(0);
         let steps_left = faults.iter().find_map(FaultSpan::steps_left).unwrap_or(0);
         let begun = &timeline.steps[..timeline.steps.len().saturating_sub(steps_left)];
-        let (effective, times) = effective_steps(begun, &results.plan.faults, faults);
+        let Effects { effective, times, harmless } =
+            Effects::of(begun, &results.plan.faults, faults);
         Outcome {
             steps_left,
             effective,
+            harmless,
             effective_at: if results.verdict == VerdictKind::Violation {
                 times
             } else {
@@ -235,12 +240,14 @@ impl Outcome {
     /// Returns `timeline` without the steps that cannot have mattered: steps after the end of the
     /// run, and crash point steps that never fired.
     pub fn trimmed(&self, timeline: &Timeline) -> Timeline {
-        let may_miss = |step: &Step| step.follows || timeline.spacing.is_some();
+        // The cycles of a drill keep their shape.
+        let may_miss =
+            |step: &Step| step.follows && timeline.cycle.is_none() || timeline.spacing.is_some();
         let matters = |(index, step): &(usize, &Step)| match step.crash_point() {
             Some(_) if may_miss(step) => self.effective.contains(index),
             _ => self.stopped_after.is_none_or(|last| step.at() <= last + 1),
         };
-        let begun = &timeline.steps[..timeline.steps.len().saturating_sub(self.steps_left)];
+        let begun = &timeline.steps[..timeline.steps_before_last(self.steps_left)];
         let steps =
             Vec::from_iter(begun.iter().enumerate().filter(matters).map(|(_, it)| it.clone()));
         // A step's random choices depend on its index, so keep the steps as they are if possible.
@@ -253,7 +260,7 @@ impl Outcome {
     /// Removes from `timeline` the steps of its sequence that the run had no time for.
     pub(super) fn drop_steps_left(&mut self, timeline: &mut Timeline) {
         let left = std::mem::take(&mut self.steps_left);
-        timeline.steps.truncate(timeline.steps.len().saturating_sub(left));
+        timeline.steps.truncate(timeline.steps_before_last(left));
     }
 
     /// Returns the steps of `timeline` that took effect.
@@ -262,6 +269,28 @@ impl Outcome {
         timeline: &'a Timeline,
     ) -> impl Iterator<Item = &'a Step> {
         self.effective.iter().filter_map(|index| timeline.steps.get(*index))
+    }
+
+    /// Like [`effective_steps`](Self::effective_steps), but a power loss that discarded nothing is a kill.
+    pub(super) fn tested_steps<'a>(&'a self, timeline: &'a Timeline) -> impl Iterator<Item = Step> {
+        self.effective.iter().filter_map(|index| {
+            let step = timeline.steps.get(*index)?;
+            Some(if self.harmless.contains(index) { step.as_kill() } else { step.clone() })
+        })
+    }
+
+    /// Returns the indices of the steps that took effect before the run's first violation.
+    pub(super) fn effective_before_violation(&self) -> impl Iterator<Item = usize> {
+        let violations = self.evidence.iter().flat_map(Evidence::counted);
+        let end = violations.filter_map(|violation| violation.at_ns).min().unwrap_or(u64::MAX)
+            / 1_000_000;
+        let is_early =
+            move |position: usize| self.effective_at.get(position).is_none_or(|at| *at <= end);
+        self.effective
+            .iter()
+            .enumerate()
+            .filter(move |(position, _)| is_early(*position))
+            .map(|(_, index)| *index)
     }
 }
 
@@ -274,69 +303,6 @@ fn median_command_time(directory: &RunDir) -> Option<u64> {
     );
     times.sort_unstable();
     times.get(times.len() / 2).copied()
-}
-
-/// Returns the indices of the steps that took effect or reached their crash point, in chronological
-/// order, and their times in milliseconds.
-fn effective_steps(
-    steps: &[Step],
-    plan: &FaultPlan,
-    faults: &[FaultSpan],
-) -> (Vec<usize>, Vec<u64>) {
-    let request = |step: &Step| Some(Request::of(&step.step.fault, step.directive.as_ref()));
-    let mut unused: Vec<Option<Request>> = steps.iter().map(request).collect();
-    let (mut indices, mut times) = (Vec::new(), Vec::new());
-    // A failed disk call is recorded after its crash point, which stands for the step.
-    for fault in faults.iter().filter(|it| it.kind != DISK_ERROR) {
-        let Some(request) = Request::behind(fault, plan) else { continue };
-        let is_fulfilled = match request {
-            Request::Directive(Directive::When(_)) => fault.stack().is_some(),
-            _ => fault.took_effect,
-        };
-        // A step can be delayed by earlier steps, but never runs early. A step of the sequence has
-        // only one try.
-        let matches_fault = |index: &usize| {
-            unused[*index].as_ref() == Some(&request)
-                && fault.from_ns / 1_000_000 + 1 >= steps[*index].at()
-                && (is_fulfilled || steps[*index].follows)
-        };
-        let Some(index) = (0..steps.len()).find(matches_fault) else { continue };
-        unused[index] = None;
-        if is_fulfilled {
-            indices.push(index);
-            times.push(fault.from_ns / 1_000_000);
-        }
-    }
-    (indices, times)
-}
-
-/// What a step asks for, without its times. A timeline that was read from a plan has merged times.
-#[derive(Debug, PartialEq)]
-enum Request {
-    Fault(Fault),
-    Directive(Directive),
-}
-
-impl Request {
-    fn of(fault: &Fault, directive: Option<&Directive>) -> Self {
-        let Some(mut directive) = directive.cloned() else { return Request::Fault(fault.clone()) };
-        match &mut directive {
-            Directive::When(when) => (when.window, when.lasts) = (None, None),
-            Directive::Inject { lasts, .. } => *lasts = None,
-            _ => {}
-        }
-        Request::Directive(directive)
-    }
-
-    /// Returns the request in `plan` that `fault` records.
-    fn behind(fault: &FaultSpan, plan: &FaultPlan) -> Option<Self> {
-        if let Some(requested) = fault.requested_fault() {
-            return Some(Request::Fault(requested));
-        }
-        let schedule = plan.explicit_schedule().filter(|_| fault.steps_left().is_none())?;
-        let index = fault.step_in(schedule)?;
-        Some(Request::of(&schedule.steps()[index].fault, schedule.directive(index)))
-    }
 }
 
 fn is_data_loss(row: &Row) -> bool {

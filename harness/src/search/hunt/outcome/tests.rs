@@ -1,5 +1,5 @@
 use rashomon_checker::verdict::Finding;
-use rashomon_nemesis::Schedule;
+use rashomon_nemesis::{FaultPlan, Schedule};
 
 use super::*;
 use crate::search::triage::tests::run;
@@ -93,11 +93,11 @@ fn each_fault_is_attributed_to_its_own_step() {
         .unwrap()
     };
     let faults: Vec<FaultSpan> = kinds.into_iter().enumerate().map(span).collect();
-    assert_eq!(effective_steps(&steps, &plan, &faults).0, [0, 1, 2, 3, 4, 5, 6]);
+    assert_eq!(Effects::of(&steps, &plan, &faults).effective, [0, 1, 2, 3, 4, 5, 6]);
     for index in [0, 1, 3, 4, 5, 6] {
-        assert_eq!(effective_steps(&steps, &plan, &faults[index..=index]).0, [index]);
+        assert_eq!(Effects::of(&steps, &plan, &faults[index..=index]).effective, [index]);
         let idle =
             FaultSpan { took_effect: false, observed: String::new(), ..faults[index].clone() };
-        assert!(effective_steps(&steps, &plan, &[idle]).0.is_empty());
+        assert!(Effects::of(&steps, &plan, &[idle]).effective.is_empty());
     }
 }

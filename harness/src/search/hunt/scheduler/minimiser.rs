@@ -51,8 +51,8 @@ pub(super) struct Minimiser<'a, 'r> {
     seconds: f64,
     /// Whether a rerun has used some of the time.
     has_run: bool,
-    /// Whether there was no time for a simpler schedule.
-    is_cut_short: bool,
+    /// Whether there was time for every simpler set of faults.
+    has_minimal_faults: bool,
     measured: Vec<Measured>,
     /// One run directory for each other kind of violation that the reruns showed.
     others: Vec<(Signature, String)>,
@@ -76,7 +76,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             deadlines: [now + allowance.mul_f64(SEARCH_TIME_FRACTION), now + allowance],
             seconds: example.record.seconds,
             has_run: false,
-            is_cut_short: false,
+            has_minimal_faults: false,
             measured: Vec::new(),
             others: Vec::new(),
         }
@@ -98,7 +98,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         self.setup = trial.setup;
         let minimised = minimise(&trial.timeline, &outcome, self);
         let mut reproduction = self.describe(Reproduction::new(minimised, String::new()));
-        reproduction.is_provisional = self.is_cut_short;
+        reproduction.is_provisional = !self.has_minimal_faults;
         reproduction
     }
 
@@ -173,7 +173,6 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         let is_late =
             end >= self.deadlines[usize::from(is_measuring)] && !(is_first && self.has_run);
         if is_late || runner.executor.is_stopped() {
-            self.is_cut_short |= !is_measuring;
             return None;
         }
         // Dropping a step can invalidate a later one, such as killing the node that the dropped
@@ -262,6 +261,10 @@ impl Attempts for Minimiser<'_, '_> {
             self.try_removing_settings(timeline)?;
         }
         Some(is_kept)
+    }
+
+    fn on_faults_minimised(&mut self) {
+        self.has_minimal_faults = true;
     }
 }
 

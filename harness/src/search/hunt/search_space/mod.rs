@@ -10,20 +10,19 @@ use std::sync::Arc;
 use rashomon_nemesis::{FaultKind, FaultKinds};
 use serde::{Deserialize, Serialize};
 
-use super::generate::{NO_FAULTS, RANDOM_WALK};
+use super::drill::Activity;
+use super::generate::{DRILL, NO_FAULTS, RANDOM_WALK};
 use super::timeline::step::StepExt;
+use super::trial::Varied;
 use crate::judge::fault_kinds::{self, POWER_LOSS};
 use crate::plan::{as_given, profile};
-use crate::system::{System, Unsuitable};
+use crate::system::{System, Unsuitable, Variation};
 use crate::workload::WorkloadName;
 pub use omission::Omission;
-pub(super) use store_config::{Restriction, StoreConfig, UPGRADE};
+pub(super) use store_config::{Restriction, StoreConfig, TRANSFER_LEADER, UPGRADE};
 
 /// Cluster sizes to try if the store allows them, each with its weight for random selection.
 const CLUSTER_SIZE_WEIGHTS: [(u16, u32); 3] = [(1, 1), (3, 7), (5, 3)];
-/// The same for a store with crash points. They test a single node's recovery at a fraction of a
-/// cluster's cost, and no replica hides what it loses.
-const TRACED_SIZE_WEIGHTS: [(u16, u32); 3] = [(1, 3), (3, 7), (5, 2)];
 /// Selection weight of a store's default cluster size, if that size is not in
 /// [`CLUSTER_SIZE_WEIGHTS`].
 const DEFAULT_SIZE_WEIGHT: u32 = 4;
@@ -49,6 +48,15 @@ pub(super) fn workload_weight(workload: WorkloadName) -> u32 {
     if workload.custom().is_some() { CUSTOM_WEIGHT } else { listed.map_or(1, |it| it.1) }
 }
 
+/// Returns the selection weight of `workload` in a drill. An interruption damages few writes, so the
+/// workloads that read back every change, in order, get most drills.
+pub(super) fn drill_weight(workload: WorkloadName) -> u32 {
+    match workload.name {
+        "long-watch" | "log" => 8 * workload_weight(workload),
+        _ => workload_weight(workload),
+    }
+}
+
 /// Returns the name under which the fault `verb` is stored in [`Choices::faults`]. This is the
 /// verb's name in the first release, except that `power-loss` is stored unchanged.
 pub(super) fn stored_fault_name(verb: &str) -> String {
@@ -67,6 +75,9 @@ pub struct Space {
     pub(super) finder: Option<Finder>,
     /// The timeout of the user's commands in milliseconds, unless it is the default.
     pub(super) command_timeout_ms: Option<u64>,
+    /// Whether some runs are drills. A built-in store has none, because the simulator interrupts it
+    /// more finely.
+    pub(super) has_drills: bool,
 }
 
 impl Space {
@@ -96,11 +107,8 @@ impl Space {
         let mut targets = Vec::new();
         for (index, system) in systems.iter().enumerate() {
             let usual = profile(*system, nodes)?.0;
-            let mut sizes = match StoreConfig::of(*system, usual, 0) {
-                _ if nodes.is_some() => Vec::new(),
-                Ok(config) if config.can_trace => TRACED_SIZE_WEIGHTS.to_vec(),
-                _ => CLUSTER_SIZE_WEIGHTS.to_vec(),
-            };
+            let mut sizes =
+                if nodes.is_some() { Vec::new() } else { CLUSTER_SIZE_WEIGHTS.to_vec() };
             if sizes.iter().all(|(nodes, _)| *nodes != usual) {
                 sizes.push((usual, DEFAULT_SIZE_WEIGHT));
             }
@@ -125,7 +133,9 @@ impl Space {
             profile(systems[0], nodes)?.1.workload(None)?;
             return Err(Unsuitable("the store supports no workload".into()));
         }
-        Space { targets, workloads, finder: None, command_timeout_ms: None }.with_workloads(given)
+        let has_drills = systems[0].needs_hosts() || targets.iter().any(|target| target.can_trace);
+        Space { targets, workloads, finder: None, command_timeout_ms: None, has_drills }
+            .with_workloads(given)
     }
 
     /// Lets runs add [random settings](System::variations) to the store's name, for which `finder`
@@ -205,14 +215,34 @@ impl Space {
         Ok(self)
     }
 
+    /// Returns the activities that drills can provoke. Some admin actions exist only with small
+    /// thresholds.
+    pub(super) fn activities(&self) -> BTreeSet<Activity> {
+        let is_used = |target: &&StoreConfig| {
+            self.has_drills && self.workloads.iter().any(|workload| target.supports(*workload))
+        };
+        let targets = || self.targets.iter().filter(is_used);
+        let with_small_thresholds = |target: &StoreConfig| {
+            let small = target.variations.iter().filter_map(Variation::near_minimum);
+            let settings = Vec::from_iter(small.filter_map(|small| small.extremes().pop()));
+            let varied = Some(Varied { base: target.store.clone(), settings });
+            let store = varied.filter(|varied| !varied.settings.is_empty())?.store();
+            target.with_settings_of(&*self.finder?(&store).ok()?).ok()
+        };
+        let small = targets().max_by_key(|target| target.nodes).and_then(with_small_thresholds);
+        targets().chain(&small).flat_map(Activity::all_of).collect()
+    }
+
     /// Returns the names of all settings, workloads, cluster sizes and faults in this search space.
     pub fn choices(&self) -> Choices {
         let mut choices = Choices {
             workloads: self.workloads.iter().map(|it| it.name.to_owned()).collect(),
             patterns: BTreeSet::from([NO_FAULTS.to_owned()]),
             is_fault_free: self.targets.iter().any(StoreConfig::is_fault_free),
+            activities: self.activities(),
             ..Choices::default()
         };
+        choices.patterns.extend(choices.activities.first().map(|_| DRILL.to_owned()));
         let (mut absent, mut largest) = (fault_kinds::all(), None::<StoreConfig>);
         let pairs = self
             .targets
@@ -260,7 +290,7 @@ pub struct Choices {
     pub workloads: BTreeSet<String>,
     /// Cluster sizes.
     pub sizes: BTreeSet<String>,
-    /// The ways of choosing faults: `random walk` and `no faults`.
+    /// The ways of choosing faults: `random walk`, `drill` and `no faults`.
     pub patterns: BTreeSet<String>,
     /// Fault verbs, such as `kill`.
     pub faults: BTreeSet<String>,
@@ -269,6 +299,9 @@ pub struct Choices {
     /// The kinds of fault that the hunt does not choose from. Early releases stored none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) omitted: BTreeMap<String, Omission>,
+    /// The activities that drills can provoke.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) activities: BTreeSet<Activity>,
     /// Whether the user has asked for no faults at all.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_fault_free: bool,

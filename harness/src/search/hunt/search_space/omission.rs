@@ -7,7 +7,7 @@ use super::store_config::MIN_REPLICAS;
 use crate::plan::Capabilities;
 
 /// The remedy for a fault that the store supports, but that a hunt does not choose.
-const SCHEDULE_IT: &str = "use `rashomon test --schedule`";
+pub(super) const SCHEDULE_IT: &str = "use `rashomon test --schedule`";
 
 /// Why a kind of fault was not tested.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,9 +11,10 @@ use rashomon_nemesis::{
 };
 
 use super::Omission;
-use crate::judge::fault_kinds::POWER_LOSS;
+use super::omission::SCHEDULE_IT;
+use crate::judge::fault_kinds::{KILL, POWER_LOSS};
 use crate::plan::{Capabilities, Plan};
-use crate::search::hunt::coverage::point_coverage::write_to_any_file;
+use crate::search::hunt::coverage::point_coverage::any_disk_call;
 use crate::search::hunt::timeline::step::{Step, StepExt, millis};
 use crate::system::{Profile, System, Unsuitable, Variation};
 use crate::workload::{LOCKS, WorkloadName};
@@ -22,7 +23,7 @@ use crate::workload::{LOCKS, WorkloadName};
 pub(in crate::search::hunt) const UPGRADE: &str = "upgrade";
 /// The admin action that transfers leadership to the node it runs on. A store may call it unsuited
 /// to running in the background, but a walk can use it.
-const TRANSFER_LEADER: &str = "transfer-leader";
+pub(in crate::search::hunt) const TRANSFER_LEADER: &str = "transfer-leader";
 /// The fewest replicas of which a majority keeps the data when the files of one are damaged.
 pub(super) const MIN_REPLICAS: usize = 3;
 
@@ -53,6 +54,8 @@ pub(in crate::search::hunt) struct StoreConfig {
     pub(in crate::search::hunt) operation_timeout: u64,
     /// Whether the nodes can be held at crash points.
     pub(in crate::search::hunt) can_trace: bool,
+    /// Whether traced nodes must be allowed asynchronous I/O, which the model of the disk cannot follow.
+    pub(in crate::search::hunt) needs_async_io: bool,
     pub(in crate::search::hunt) has_client_processes: bool,
     pub(in crate::search::hunt) pads_values: bool,
     claims_durability: bool,
@@ -67,6 +70,8 @@ pub(in crate::search::hunt) enum Restriction {
     Only(FaultKinds),
     /// No step of this [kind](StepExt::kind).
     Without(String),
+    /// No simulated power loss, because the nodes need asynchronous I/O.
+    AsyncIo,
     /// No fault that needs the nodes to be traced.
     Untraced,
 }
@@ -125,7 +130,7 @@ impl StoreConfig {
         let can_trace = capabilities.can_trace() && steps.iter().any(|it| it.verb() == "kill");
         let anyone = || NodeSet::from(Pick::Leader);
         let mut omitted = omitted_faults(&capabilities);
-        let when = When::new(anyone(), write_to_any_file(), Then::Fail(CallError::Io));
+        let when = When::new(anyone(), any_disk_call(), Then::Fail(CallError::Io));
         let disk_error = Step::then_directive(Directive::When(when));
         if can_trace {
             steps.push(disk_error);
@@ -146,7 +151,7 @@ impl StoreConfig {
         steps.extend(admin.chain(custom).map(Step::then_directive));
         // A single node only has to restart.
         let longest_election = if nodes == 1 { 3_000 } else { u64::MAX };
-        Ok(StoreConfig {
+        let mut config = StoreConfig {
             store: system.name(),
             nodes,
             exposed: capabilities.exposed,
@@ -162,11 +167,18 @@ impl StoreConfig {
             election_time: millis(system.election_time()).clamp(100, longest_election),
             operation_timeout: millis(system.operation_timeout()),
             can_trace,
+            needs_async_io: false,
             has_client_processes: system.has_client_processes(),
             pads_values: system.pads_values(),
             claims_durability: system.claims_durability(),
             has_usual_size: true,
-        })
+        };
+        if !system.detects_corruption() {
+            let omission =
+                Omission::new("the store does not claim to detect damaged files", SCHEDULE_IT);
+            config.omit(&omission, &|step| matches!(step.step.fault, Fault::File(..)));
+        }
+        Ok(config)
     }
 
     /// Returns the configuration of a simulated store, which has only faults. It is the same on
@@ -193,11 +205,33 @@ impl StoreConfig {
             election_time: millis(election_time),
             operation_timeout: Plan::OPERATION_TIMEOUT_MS,
             can_trace: false,
+            needs_async_io: false,
             has_client_processes: false,
             pads_values: false,
             claims_durability: true,
             has_usual_size: true,
         }
+    }
+
+    /// Returns the step with this `verb`, if a run may have one.
+    pub(in crate::search::hunt) fn step(&self, verb: &str) -> Option<&Step> {
+        self.steps.iter().find(|step| step.verb() == verb)
+    }
+
+    pub(in crate::search::hunt) fn admin_step(&self, action: &str) -> Option<&Step> {
+        self.steps.iter().find(|step| step.admin_action() == Some(action))
+    }
+
+    /// Returns the simplest step that ends a node's process.
+    pub(in crate::search::hunt) fn shutdown(&self) -> Option<&Step> {
+        [KILL, "stop", POWER_LOSS].into_iter().find_map(|verb| self.step(verb))
+    }
+
+    /// Returns the steps that take a node out of service without crashing it. Only peers notice a pause.
+    pub(in crate::search::hunt) fn gentle_outages(&self) -> Vec<&Step> {
+        let verbs: &[&str] =
+            if self.exposed.len() > 1 { &["stop", "pause", "cut"] } else { &["stop"] };
+        verbs.iter().filter_map(|verb| self.step(verb)).collect()
     }
 
     /// Returns the number of nodes that faults may target.
@@ -235,7 +269,15 @@ impl StoreConfig {
         match restriction {
             Restriction::Only(kinds) => self.keep_fault_kinds(kinds),
             Restriction::Without(kind) => self.steps.retain(|it| it.kind().as_ref() != Some(kind)),
-            Restriction::Untraced => self.forbid_tracing(),
+            Restriction::AsyncIo => {
+                self.needs_async_io = true;
+                self.forbid_simulated_power_loss();
+            }
+            Restriction::Untraced => {
+                self.can_trace = false;
+                self.steps.retain(|step| step.crash_point().is_none());
+                self.forbid_simulated_power_loss();
+            }
         }
         self.restrictions.push(restriction.clone());
     }
@@ -324,12 +366,10 @@ impl StoreConfig {
         self.can_trace &= has(FaultKind::Kill) || has(FaultKind::Disk) || has(FaultKind::Restart);
     }
 
-    fn forbid_tracing(&mut self) {
-        let has_disk_faults = self.has_disk_faults();
-        self.can_trace = false;
-        self.steps.retain(|it| {
-            it.crash_point().is_none() && (has_disk_faults || it.verb() != POWER_LOSS)
-        });
+    fn forbid_simulated_power_loss(&mut self) {
+        if !self.has_disk_faults() {
+            self.steps.retain(|step| step.verb() != POWER_LOSS);
+        }
     }
 }
 

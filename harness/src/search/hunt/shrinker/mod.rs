@@ -3,6 +3,7 @@
 //! Live runs are slow and nondeterministic, so only a few candidates are tried, those that tell an
 //! engineer most first. Steps are removed in *moves*: a fault with the waits that follow it.
 
+mod cycles;
 mod timed;
 
 use rashomon_nemesis::{CrashPoint, Event};
@@ -20,6 +21,8 @@ const CANDIDATES_MAX: usize = 40;
 const CONFIRMATIONS: u32 = 2;
 /// The shortest run that is tried, in milliseconds.
 const LENGTH_MIN: u64 = 2_000;
+/// Number of steps from which on a repeated cycle is worth the runs for removing its moves one by one.
+const LONG_CYCLE: usize = 10;
 /// The numbers of moves before the violation that are tried alone.
 const LAST_MOVES: [usize; 3] = [3, 8, 20];
 
@@ -32,10 +35,17 @@ pub(super) struct ScheduleShrinker<'a> {
     has_needed_kinds: bool,
     /// The crash point of `best`, if it was shown to be needed.
     pub(super) point: Option<CrashPoint>,
-    /// The steps that `best` was built from. Those with a time keep their original one.
+    /// The steps that `best` was built from. Those with a time keep their original one. If `best`
+    /// repeats a cycle, these are the steps of that cycle.
     steps: Vec<Step>,
     /// The steps with a time that took effect in the original run, in order, each with that time.
     fired: Vec<(Step, u64)>,
+    /// The cycles of a drill that may have caused the violation, in order.
+    suspects: Vec<Vec<Step>>,
+    /// The mean time of a step in the original run, in milliseconds.
+    step_time: f64,
+    /// Number of steps of the sequence that began after the violation.
+    late_steps: usize,
     tried: Vec<Timeline>,
     candidates_left: usize,
 }
@@ -59,8 +69,14 @@ impl<'a> ScheduleShrinker<'a> {
             let points = fired.extract_if(.., |(step, _)| step.crash_point().is_some());
             steps.extend(in_sequence(points.map(|(step, _)| step), best.length));
         }
+        let early = outcome.effective_before_violation().count();
+        let first_late =
+            outcome.effective.get(early).filter(|_| steps.len() == original.steps.len());
         ScheduleShrinker {
             attempts,
+            suspects: cycles::suspects(original, outcome),
+            step_time: cycles::step_time(original, outcome),
+            late_steps: first_late.map_or(0, |index| steps.len().saturating_sub(*index)),
             has_needed_kinds: best.steps.is_empty(),
             best,
             point: None,
@@ -81,15 +97,24 @@ impl<'a> ScheduleShrinker<'a> {
             if self.best.crashes_during_first_start() {
                 self.point = self.best.targeted_crash_points().next().cloned();
                 self.has_needed_kinds = true;
+                self.attempts.on_faults_minimised();
                 return Some(());
             }
-            self.try_plain_faults()?;
-            self.try_last_moves()?;
+            if self.best.cycle.is_some() {
+                self.try_single_cycles()?;
+            } else {
+                self.try_plain_faults()?;
+                self.try_last_moves()?;
+            }
             self.try_removing_kinds()?;
             self.has_needed_kinds = true;
-            self.try_removing_moves()?;
+            if self.best.cycle.is_none() || self.steps.len() >= LONG_CYCLE {
+                self.try_removing_moves()?;
+            }
             self.check_crash_point()?;
+            self.check_first_start_tracking()?;
         }
+        self.attempts.on_faults_minimised();
         self.attempts.simplify(Simplification::DefaultSettings, &self.best, CONFIRMATIONS)?;
         while self.try_half_the_length()? {}
         while self.attempts.simplify(Simplification::LowerLoad, &self.best, CONFIRMATIONS)? {}
@@ -127,7 +152,8 @@ impl<'a> ScheduleShrinker<'a> {
         Some(())
     }
 
-    /// Tries only the steps just before the violation.
+    /// Tries only the steps just before the violation. Those of a sequence are repeated, because a
+    /// walk often needs luck with its timing.
     fn try_last_moves(&mut self) -> Option<()> {
         if let Some((last, _)) =
             self.fired.last().filter(|_| !self.steps.iter().any(|it| it.follows))
@@ -138,15 +164,23 @@ impl<'a> ScheduleShrinker<'a> {
             self.try_candidate(steps.cloned().collect())?;
             return Some(());
         }
+        let early = self.steps[..self.steps.len().saturating_sub(self.late_steps)].to_vec();
         for count in LAST_MOVES {
             let (mut kept, sequence): (Vec<_>, Vec<_>) =
-                moves(&self.steps).into_iter().partition(|it| !it[0].follows);
+                moves(&early).into_iter().partition(|it| !it[0].follows);
             // The first move waits for the cluster to serve.
             if let Some((first, rest)) =
                 sequence.split_first().filter(|(_, rest)| rest.len() > count)
             {
                 kept.extend([first].into_iter().chain(&rest[rest.len() - count..]).cloned());
-                if self.try_candidate(kept.concat())? {
+                let mut steps = kept.concat();
+                // Members that are added again and again would make another cluster.
+                let can_repeat =
+                    steps.iter().all(|step| step.follows && !step.step.fault.is_reconfiguration());
+                steps.extend(step::heals_of(&steps).into_iter().filter(|_| can_repeat));
+                let is_enough =
+                    if can_repeat { self.try_cycle(steps) } else { self.try_candidate(steps) };
+                if is_enough? {
                     break;
                 }
             }
@@ -184,16 +218,31 @@ impl<'a> ScheduleShrinker<'a> {
             return Some(());
         };
         let replace = |step: &Step| step.without_crash_point().unwrap_or_else(|| step.clone());
-        let plain = self.best.with_steps(without_waits_for_crash_points(
-            self.best.steps.iter().map(replace).collect(),
-        ));
-        for _ in (0..CONFIRMATIONS).filter(|_| plain.targeted_crash_points().next().is_none()) {
+        let steps = match self.best.repeated_cycle().and_then(cycles::at_random_time) {
+            Some(cycle) => cycle,
+            None => without_waits_for_crash_points(self.steps.iter().map(replace).collect()),
+        };
+        let plain = self.candidate(&steps);
+        let can_replace = plain.targeted_crash_points().next().is_none()
+            && plain.written_steps() <= self.best.written_steps();
+        for _ in (0..CONFIRMATIONS).filter(|_| can_replace) {
             if self.attempts.attempt(&plain, Phase::Search)? {
-                self.best = plain.clone();
+                (self.best, self.steps) = (plain, steps);
                 return Some(());
             }
         }
         self.point = Some(point.clone());
+        Some(())
+    }
+
+    /// Finds out whether a power loss must discard what the first start wrote.
+    fn check_first_start_tracking(&mut self) -> Option<()> {
+        let synced = Timeline { tracks_first_start: false, ..self.best.clone() };
+        for _ in 0..CONFIRMATIONS {
+            if self.best.tracks_first_start && self.attempts.attempt(&synced, Phase::Search)? {
+                self.best = synced.clone();
+            }
+        }
         Some(())
     }
 
@@ -203,8 +252,13 @@ impl<'a> ScheduleShrinker<'a> {
             step.follows
                 || if step.is_background() { step.at() } else { step.end() } + COOL_DOWN <= length
         };
-        let shorter =
-            self.best.with_steps(self.best.steps.iter().filter(fits).cloned()).with_length(length);
+        let shorter = match self.best.repeated_cycle() {
+            Some(cycle) => self.repeating(cycle, length),
+            None => self
+                .best
+                .with_steps(self.best.steps.iter().filter(fits).cloned())
+                .with_length(length),
+        };
         if length < LENGTH_MIN || shorter.fault_kinds() != self.best.fault_kinds() {
             return Some(false);
         }
@@ -249,22 +303,29 @@ impl<'a> ScheduleShrinker<'a> {
         if steps.iter().all(|step| step.kind().is_none()) {
             return Some(false);
         }
-        let candidate = match steps.iter().any(|step| step.follows) {
-            false => timed::compact(&self.best, &steps),
-            true => {
-                let candidate = Timeline { spacing: None, ..self.best.with_steps(steps.clone()) };
-                let enough = Timeline::new(candidate.seed, candidate.steps.clone()).length;
-                candidate.with_length(self.best.length.min(enough.next_multiple_of(100)))
-            }
-        };
-        self.try_schedule(candidate, steps)
+        self.try_schedule(self.candidate(&steps), steps)
     }
 
-    /// Runs `candidate`, which was built from `steps`, unless it was already tried. If the violation
-    /// recurs, it becomes the new best schedule.
+    /// Returns the schedule that is built from `steps`, in the form of the best one.
+    fn candidate(&self, steps: &[Step]) -> Timeline {
+        if self.best.repeated_cycle().is_some() {
+            return self.repeating(steps, self.best.length);
+        } else if !steps.iter().any(|step| step.follows) {
+            return timed::compact(&self.best, steps);
+        }
+        let candidate = Timeline { spacing: None, ..self.best.with_steps(steps.to_vec()) };
+        let enough = Timeline::new(candidate.seed, candidate.steps.clone()).length;
+        candidate.with_length(self.best.length.min(enough.next_multiple_of(100)))
+    }
+
+    /// Runs `candidate`, which was built from `steps`, unless it was already tried or is longer than
+    /// the best. If the violation recurs, it becomes the new best schedule.
     fn try_schedule(&mut self, candidate: Timeline, steps: Vec<Step>) -> Option<bool> {
         if candidate != self.best {
-            if self.tried.contains(&candidate) || self.candidates_left == 0 {
+            // Crash points that are spaced need waits to become a sequence.
+            let is_longer = candidate.written_steps() > self.best.written_steps()
+                && self.best.spacing.is_none();
+            if is_longer || self.tried.contains(&candidate) || self.candidates_left == 0 {
                 return Some(false);
             }
             self.candidates_left -= 1;
@@ -273,7 +334,11 @@ impl<'a> ScheduleShrinker<'a> {
                 return Some(false);
             }
         }
-        self.steps = if candidate.has_sequence() { candidate.steps.clone() } else { steps };
+        self.steps = match candidate.repeated_cycle() {
+            Some(cycle) => cycle.to_vec(),
+            None if candidate.has_sequence() => candidate.steps.clone(),
+            None => steps,
+        };
         self.best = candidate;
         Some(true)
     }

@@ -11,7 +11,7 @@ const REPEAT_SPAN: u64 = 12_000;
 const REPEATS_MAX: u64 = 4;
 
 /// Returns `original` with these `steps`, and without long pauses. If there are only one or two
-/// faults, they are repeated to make a reproduction more likely.
+/// faults, they are repeated to make a reproduction more likely, as far as `original` has room.
 pub(super) fn compact(original: &Timeline, steps: &[Step]) -> Timeline {
     let (background, mut sorted): (Vec<Step>, Vec<Step>) =
         steps.iter().cloned().partition(Step::is_background);
@@ -35,7 +35,8 @@ pub(super) fn compact(original: &Timeline, steps: &[Step]) -> Timeline {
         && steps.iter().all(|it| it.repeats.is_none() && ends_itself(it))
     {
         let (cycle, period) = (steps.clone(), end - steps[0].at() + MAX_GAP);
-        for round in 1..(REPEAT_SPAN / period).min(REPEATS_MAX) {
+        let room = original.steps.len().saturating_sub(background.len()) / cycle.len();
+        for round in 1..(REPEAT_SPAN / period).min(REPEATS_MAX).min(room as u64) {
             steps.extend(cycle.iter().map(|step| step.with_start_time(step.at() + round * period)));
             end += period;
         }
@@ -50,6 +51,5 @@ pub(super) fn compact(original: &Timeline, steps: &[Step]) -> Timeline {
         Some(_) => end + COOL_DOWN,
     };
     steps.extend(background);
-    Timeline { names: original.names.clone(), ..Timeline::new(original.seed, steps) }
-        .with_length(length)
+    Timeline::new(original.seed, steps).with_settings_of(original).with_length(length)
 }

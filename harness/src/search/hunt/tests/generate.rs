@@ -7,7 +7,6 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::Fault;
 
 use super::*;
-use crate::search::hunt::coverage::point_coverage::{CrashPointCoverage, PointQueues};
 use crate::search::hunt::generate::NO_FAULTS;
 use crate::search::hunt::search_space::{Restriction, StoreConfig};
 use crate::search::hunt::walk::Walk;
@@ -47,7 +46,8 @@ fn every_choice_is_tested_early_and_every_kind_of_fault_gets_a_fair_share() {
         let (hunt, log) = hunt(&store, 120, |_| false);
         let Covered { tested, untested, effective_faults, .. } = hunt.coverage();
         assert_eq!(untested, Choices::default());
-        let early = trials(&log).take(6 * tested.workloads.len());
+        let early =
+            trials(&log).filter(|trial| trial.drill.is_none()).take(6 * tested.workloads.len());
         assert_eq!(
             BTreeSet::from_iter(early.map(|it| it.setup.workload_name().to_owned())),
             tested.workloads
@@ -115,7 +115,7 @@ fn the_least_tested_kind_comes_early_and_no_fault_is_healed_at_once() {
     let mut early = 0;
     for seed in 0..100 {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let walk = Walk::new(target, setup.rate, &kinds, PointQueues::default(), rng);
+        let walk = Walk::new(target, setup.rate, &kinds, rng);
         let steps = walk.steps(10_000, ["slow", "lose", "reset"].map(of).into());
         let faults = steps.iter().filter(|it| kinds.iter().any(|kind| kind.verb() == it.verb()));
         early += usize::from(faults.take(3).any(|it| it.verb() == "slow"));
@@ -239,34 +239,10 @@ fn a_narrowed_hunt_has_only_the_given_size_workload_and_faults() {
 }
 
 #[test]
-fn power_is_cut_only_for_stores_that_claim_durability() {
+fn only_a_store_that_claims_to_survive_them_gets_power_losses_and_damaged_files() {
     let (_, log) = hunt(&store_without_checksums(), 100, |_| false);
     assert!(trials(&log).all(|it| !it.timeline.has_power_loss()));
-}
-
-#[test]
-fn every_crash_point_is_tried_under_conditions_that_reach_it() {
-    let (hunt, log) = hunt(&store(true), 240, |_| false);
-    let Covered { disk_calls, functions, .. } = hunt.coverage();
-    assert_eq!((disk_calls.seen, disk_calls.first_start_only, disk_calls.tried), (21, 1, 21));
-    assert_eq!((functions.seen, functions.tried), (2, 2));
-    let aiming_at = |point: CrashPoint| {
-        let timelines = trials(&log).map(|it| &it.timeline);
-        timelines.filter(move |it| it.targeted_crash_points().any(|it| *it == point))
-    };
-    assert!(aiming_at(function_point("defrag")).any(|it| has(it, "admin defrag")));
-    assert!(aiming_at(disk_call_point(99)).all(Timeline::crashes_during_first_start));
-    // A crash point can fire during recovery only if it is armed while its node is down.
-    let is_armed_for_restart = |timeline: &Timeline| {
-        let mut rest = timeline.lines().into_iter().skip_while(|it| !it.contains("enters replay"));
-        rest.find(|it| !it.starts_with("then when")).is_some_and(|it| it.contains("restart"))
-    };
-    assert!(aiming_at(function_point("replay")).any(is_armed_for_restart));
-    // A point is logged again only if it turns out to need less: no peers, or fewer settings.
-    let listings = trials(&log).filter(|it| it.timeline.lists_points).count();
-    let points = log.iter().flat_map(|entry| &entry.note.points);
-    let logged = points.filter(|it| it.point == disk_call_point(0)).count();
-    assert!(listings > 20 && (1..=5).contains(&logged), "{logged} of {listings}");
+    assert!(trials(&log).all(|it| !has(&it.timeline, "flip") && !has(&it.timeline, "truncate")));
 }
 
 #[test]
@@ -314,7 +290,7 @@ fn the_first_wait_for_writes_after_an_outage_allows_for_a_slow_start() {
     let kill = [target.steps.iter().find(|it| it.verb() == "kill").unwrap().clone()];
     for seed in 0..20 {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let walk = Walk::new(target, setup.rate, &kill, PointQueues::default(), rng);
+        let walk = Walk::new(target, setup.rate, &kill, rng);
         let mut is_starting = true;
         for step in walk.with_start_time(77_000).steps(10_000, Vec::new()) {
             is_starting |= step.verb() == "kill";
@@ -323,66 +299,6 @@ fn the_first_wait_for_writes_after_an_outage_allows_for_a_slow_start() {
                 is_starting = false;
             }
         }
-    }
-}
-
-#[test]
-fn one_node_misses_each_admin_action_through_each_kind_of_outage_and_then_returns() {
-    let space = Space::of_size(&[&store(true)], Some(3)).unwrap();
-    let (target, setup) = (&space.targets[0], Hunt::default().trial(&space, 1).setup);
-    let actions = target.steps.iter().filter(|it| it.admin_action().is_some());
-    let outages = [("kill", "restart"), ("stop", "restart"), ("pause", "resume"), ("cut", "heal")];
-    for (action, (outage, heal)) in actions.flat_map(|it| outages.map(|outage| (it, outage))) {
-        let fault = target.steps.iter().find(|it| it.verb() == outage).unwrap();
-        let (kinds, mut absences) = ([fault.clone(), action.clone()], 0);
-        for seed in 0..30 {
-            let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-            let walk = Walk::new(target, setup.rate, &kinds, PointQueues::default(), rng);
-            let mut steps = walk.steps(10_000, Vec::new());
-            steps.retain(|it| it.verb() != "wait" || it.to_string().contains("for admin"));
-            for around in steps.windows(4).filter(|it| it[2].verb() == "wait") {
-                let verbs = Vec::from_iter(around.iter().map(Step::verb));
-                assert_eq!(verbs, [outage, "admin", "wait", heal], "{seed}");
-                let fault = around[0].to_string();
-                assert!(outage != "cut" || fault.ends_with(" | rest"), "{seed}: {fault}");
-                absences += 1;
-            }
-        }
-        assert!(absences >= 10, "{action}, {outage}: {absences}");
-    }
-}
-
-#[test]
-fn a_crash_point_that_needs_a_setting_is_aimed_at_only_with_that_setting() {
-    let (rng, excluded) = (&mut ChaCha8Rng::seed_from_u64(1), BTreeSet::new());
-    let first = Hunt::default().trial(&Space::of(&[&store(true)]).unwrap(), 0);
-    let with = |settings: &str| {
-        let settings = settings.split_whitespace().map(str::to_owned).collect();
-        Trial { setup: first.setup.with_varied_settings(settings), ..first.clone() }
-    };
-    let mut seen = SeenPoint::new(disk_call_point(1));
-    seen.work = 9;
-    // The settings of the runs that reached the point, and of those that may aim at it.
-    let (runs, timers) = (["election=100ms", "a=2", "b=2", "a=2 b=2"], store(true).variations());
-    for (reached, aiming) in [
-        (&["a=1"][..], &["a=2", "a=2 b=2"][..]),
-        (&["election=100ms a=1"], &["a=2", "a=2 b=2"]),
-        (&["election=100ms"], &runs),
-        (&["a=1 b=1"], &runs[1..]),
-        (&["a=1 b=1", "b=3"], &runs[2..]),
-        (&["a=1", "b=1"], &runs),
-        (&["a=1", ""], &runs),
-    ] {
-        let mut points = CrashPointCoverage::default();
-        for settings in reached {
-            points.record_run(&with(settings), std::slice::from_ref(&seen), [].into_iter());
-        }
-        let aims =
-            |it: &&str| !points.queues(&with(it).setup, &timers, &[], &excluded, rng).is_empty();
-        assert_eq!(Vec::from_iter(runs.into_iter().filter(aims)), aiming, "{reached:?}");
-        let example =
-            points.needs_of_rare_point(&timers, &excluded, rng).map(|it| it.example.clone());
-        assert_eq!(example, (aiming != runs).then(|| with(reached[0]).setup), "{reached:?}");
     }
 }
 

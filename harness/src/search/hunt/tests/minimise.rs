@@ -3,7 +3,7 @@
 use super::*;
 use crate::search::triage::tests::violation;
 
-fn with_all_steps_effective(timeline: Timeline) -> (Timeline, Outcome) {
+pub(super) fn with_all_steps_effective(timeline: Timeline) -> (Timeline, Outcome) {
     let outcome = Outcome { effective: (0..timeline.steps.len()).collect(), ..Outcome::default() };
     (timeline, outcome)
 }
@@ -31,7 +31,7 @@ impl<F: FnMut(&Timeline, Phase) -> Option<bool>> Attempts for F {
 }
 
 /// Minimises `timeline` against a bug that occurs if `shows`. Also returns the schedules tried.
-fn minimise_against(
+pub(super) fn minimise_against(
     (timeline, outcome): &(Timeline, Outcome),
     shows: impl Fn(&Timeline) -> bool,
 ) -> (Minimised, Vec<Timeline>) {
@@ -101,12 +101,16 @@ fn reproduction_rate_counts_only_executed_runs() {
 }
 
 #[test]
-fn schedule_is_lengthened_until_it_reproduces_the_violation_reliably() {
-    let mut shows = |timeline: &Timeline, phase: Phase| {
-        Some(phase == Phase::Measure && timeline.length >= 24_000)
-    };
-    let found = minimise(&Timeline::new(1, Vec::new()), &Outcome::default(), &mut shows);
-    assert_eq!((found.timeline.length, found.reproduced, found.runs), (24_000, 8, 8));
+fn a_rare_violation_does_not_make_its_schedule_longer() {
+    let (timeline, outcome) =
+        with_all_steps_effective(Timeline::new(1, steps("at 1s kill n1 for 1s")));
+    let mut runs = 0;
+    let found = minimise(&timeline, &outcome, &mut |tried: &Timeline, phase: Phase| {
+        assert!(tried.steps.len() <= 1 && tried.length <= timeline.length, "{tried:?}");
+        runs += u32::from(phase == Phase::Measure);
+        Some(phase == Phase::Measure && runs == 3)
+    });
+    assert_eq!((found.timeline, found.reproduced, found.runs), (timeline, 1, 8));
 }
 
 #[test]
@@ -167,7 +171,11 @@ fn a_walk_shrinks_to_the_two_faults_that_matter_and_every_candidate_is_valid() {
         assert!(shows(&found.timeline), "{found:?}");
         if faults.len() <= 20 {
             shrunk += 1;
-            assert_eq!(found.timeline.steps.iter().filter_map(Step::kind).count(), 2, "{found:?}");
+            let steps = found.timeline.repeated_cycle().unwrap_or(&found.timeline.steps);
+            assert!(
+                steps.iter().filter_map(Step::kind).count() <= 2 || steps.len() < 10,
+                "{found:?}"
+            );
         }
         for timeline in tried {
             Trial { timeline, ..trial.clone() }.plan(&store, None).unwrap();

@@ -1,5 +1,6 @@
 //! Tests of a hunt's logic, using fake run results instead of real processes.
 
+mod drills;
 mod generate;
 mod minimise;
 mod state;
@@ -143,13 +144,18 @@ fn reached_crash_points(trial: &Trial) -> Vec<SeenPoint> {
         seen
     };
     let mut points: Vec<_> =
-        (0..20).map(|number| seen(disk_call_point(number), [0, 0, 9])).collect();
-    points
-        .extend([seen(disk_call_point(99), [1, 0, 0]), seen(function_point("replay"), [0, 1, 0])]);
+        (0..7).map(|number| seen(disk_call_point(number), [0, 0, 900])).collect();
+    points.extend([
+        seen(disk_call_point(7), [0, 0, 2]),
+        seen(disk_call_point(99), [1, 0, 0]),
+        seen(function_point("apply"), [0, 0, 1]),
+        seen(function_point("replay"), [0, 1, 0]),
+    ]);
     if has(&trial.timeline, "admin defrag") {
-        points.push(seen(function_point("defrag"), [0, 0, 1]));
+        let own = [function_point("defrag"), disk_call_point(20), disk_call_point(21)];
+        points.extend(own.map(|point| seen(point, [0, 0, 1])));
     }
-    if trial.timeline.lists_points { points } else { Vec::new() }
+    if trial.timeline.has_tracing() { points } else { Vec::new() }
 }
 
 /// Runs a hunt with fake results, in which a trial has a violation if `fails`. Returns the state
@@ -164,17 +170,27 @@ fn run_fake_hunt_in(
     fails: impl Fn(&Trial) -> bool,
 ) -> (Hunt, Vec<Entry>) {
     let cell = &plan("store", None, 0, Shard::WHOLE).parts[0].cell;
-    let (mut hunt, mut log) = (Hunt::default(), Vec::new());
+    let (mut hunt, mut log, choices) = (Hunt::default(), Vec::new(), space.choices());
     for seed in 0..runs {
-        let trial = hunt.trial(space, seed);
+        let mut trial = hunt.trial(space, seed);
+        // A real run has time for only some cycles.
+        trial.timeline.steps.truncate(trial.timeline.cycle.map_or(usize::MAX, |cycle| 30 * cycle));
         let mut record = Record::new(cell, seed, Ending::Valid, String::new(), String::new());
         if fails(&trial) {
             (record.ending, record.kind) = (Ending::Violation, Some(Signature::invariant("x")));
         }
-        let effective = (0..trial.timeline.steps.len()).collect();
+        // A run stops at its violation.
+        let steps = &trial.timeline.steps;
+        let fails_with = |count: &usize| {
+            let timeline = Timeline { steps: steps[..*count].to_vec(), ..trial.timeline.clone() };
+            fails(&Trial { timeline, ..trial.clone() })
+        };
+        let is_cut_short = trial.timeline.cycle.is_some() && record.ending == Ending::Violation;
+        let end = (1..steps.len()).filter(|_| is_cut_short).find(fails_with).unwrap_or(steps.len());
+        let effective = (0..end).filter(|index| drills::reaches(&trial, &steps[*index])).collect();
         let (outcome, seen) =
             (Outcome { effective, ..Outcome::default() }, reached_crash_points(&trial));
-        log.push(hunt.entry(record, (trial, outcome), seen, &space.choices()));
+        log.push(hunt.entry(record, (trial, outcome), seen, &choices));
         hunt.add(log[log.len() - 1].clone());
     }
     (hunt, log)

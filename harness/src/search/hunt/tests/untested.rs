@@ -63,7 +63,7 @@ fn runs_and_their_waits_are_longer_than_the_command() {
             entry.note.outcome.command_ms = Some(command_ms);
             hunt.add(entry);
         }
-        let timelines = Vec::from_iter((3..30).map(|seed| hunt.trial(&space, seed).timeline));
+        let timelines = Vec::from_iter((3..80).map(|seed| hunt.start_trial(&space, seed).timeline));
         let mut waits = 0;
         for timeline in timelines.iter().filter(|timeline| !timeline.crashes_during_first_start()) {
             assert!(timeline.length >= 5 * command_ms, "{timeline:?}");

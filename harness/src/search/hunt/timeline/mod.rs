@@ -6,7 +6,7 @@ mod stored;
 
 use std::time::Duration;
 
-use rashomon_nemesis::{CrashPoint, Fault, FaultPlan, Schedule};
+use rashomon_nemesis::{CrashPoint, Event, Fault, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 
 use crate::judge::fault_kinds::{Kinds, POWER_LOSS};
@@ -37,6 +37,19 @@ pub struct Timeline {
     /// Whether the run records which crash points the nodes reach.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) lists_points: bool,
+    /// Whether the schedule has `track first-start`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) tracks_first_start: bool,
+    /// Whether the schedule has `allow async-io`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) allows_async_io: bool,
+    /// The number of steps in each cycle, if `steps` is a sequence of cycles.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "stored::positive"
+    )]
+    pub(super) cycle: Option<usize>,
     /// The time in `space crash-points by`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) spacing: Option<u64>,
@@ -56,8 +69,40 @@ impl Timeline {
             steps.iter().filter(|step| step.follows).map(time).reduce(u64::saturating_add);
         let end = timed.map(Step::end).chain(sequence).max();
         let length = end.map_or(FAULT_FREE_LENGTH, |end| end.saturating_add(COOL_DOWN));
-        Timeline { seed, steps, length, lists_points: false, spacing: None, names: Vec::new() }
-            .with_length(length)
+        let timeline = Timeline {
+            seed,
+            steps,
+            length,
+            lists_points: false,
+            tracks_first_start: false,
+            allows_async_io: false,
+            cycle: None,
+            spacing: None,
+            names: Vec::new(),
+        };
+        timeline.with_length(length)
+    }
+
+    /// Returns a timeline of `length` with these equally long `cycles`, unless there are none.
+    pub(super) fn of_cycles(seed: u64, cycles: &[Vec<Step>], length: u64) -> Option<Self> {
+        let cycle = Some(cycles.first()?.len());
+        Some(Timeline { cycle, ..Timeline::new(seed, cycles.concat()).with_length(length) })
+    }
+
+    /// Returns the timeline with its sequence run this many `times`, if it has nothing else.
+    pub(super) fn repeated(mut self, times: usize) -> Self {
+        if self.steps.first().is_some_and(|step| step.follows) {
+            self.cycle = Some(self.steps.len());
+            self.steps = vec![self.steps; times].concat();
+        }
+        self
+    }
+
+    /// Returns the steps of one cycle, if the timeline repeats it unchanged.
+    pub(super) fn repeated_cycle(&self) -> Option<&[Step]> {
+        let mut cycles = self.steps.chunks(self.cycle?);
+        let first = cycles.next().filter(|first| first.len() < self.steps.len())?;
+        cycles.all(|cycle| cycle == first).then_some(first)
     }
 
     /// Extracts the fault schedule of `plan`. An admin action that occurs three or more times at
@@ -89,21 +134,47 @@ impl Timeline {
         }
         let (spacing, timeline) =
             (schedule.spacing().map(millis), Timeline::new(schedule.seed(), steps));
-        let names = schedule.node_names().to_vec();
-        Timeline { spacing, names, ..timeline }.with_length(millis(plan.time_limit()))
+        let mut timeline = Timeline {
+            spacing,
+            names: schedule.node_names().to_vec(),
+            tracks_first_start: schedule.tracks_first_start(),
+            allows_async_io: schedule.allows_async_io(),
+            ..timeline
+        };
+        let steps = &timeline.steps;
+        let is_period = |period: &usize| {
+            steps.len() % period == 0 && steps[*period..] == steps[..steps.len() - period]
+        };
+        timeline.cycle = (1..=steps.len() / 2).find(is_period).filter(|_| steps[0].follows);
+        timeline.with_length(millis(plan.time_limit()))
     }
 
     /// Returns the lines of the schedule, without its seed.
     pub fn lines(&self) -> Vec<String> {
-        let list = self.lists_points.then(|| "list crash-points".to_owned());
-        let space = self.spacing.map(|it| format!("space crash-points by {it}ms"));
+        let settings = [
+            self.lists_points.then(|| "list crash-points".to_owned()),
+            self.tracks_first_start.then(|| "track first-start".to_owned()),
+            self.allows_async_io.then(|| "allow async-io".to_owned()),
+            self.spacing.map(|it| format!("space crash-points by {it}ms")),
+        ];
+        let cycle = self.repeated_cycle();
         let named = |step: &Step| Schedule::name_nodes(&step.to_string(), &self.names);
-        list.into_iter().chain(space).chain(self.steps.iter().map(named)).collect()
+        let steps = cycle.unwrap_or(&self.steps).iter().map(named);
+        let repeat =
+            cycle.map(|cycle| format!("then repeat {} times", self.steps.len() / cycle.len()));
+        settings.into_iter().flatten().chain(steps).chain(repeat).collect()
+    }
+
+    /// Returns the number of lines that are steps.
+    pub(super) fn written_steps(&self) -> usize {
+        self.repeated_cycle().map_or(self.steps.len(), |cycle| cycle.len() + 1)
     }
 
     pub(super) fn schedule(&self) -> Result<Schedule, Unsuitable> {
         let settings = (self.lists_points, self.spacing.map(Duration::from_millis));
         Schedule::of_lines(self.seed, &self.steps, settings)
+            .map(|schedule| schedule.with_first_start_tracked(self.tracks_first_start))
+            .map(|schedule| schedule.with_async_io(self.allows_async_io))
             .and_then(|schedule| schedule.for_nodes(&self.names).ok())
             .ok_or_else(|| Unsuitable("the schedule has too many steps".into()))
     }
@@ -134,33 +205,65 @@ impl Timeline {
     }
 
     /// Returns the timeline with other steps, and the same length. Steps of the sequence that have
-    /// lost their purpose are dropped: those that heal nothing, and waits for no crash point.
+    /// lost their purpose are dropped: those that heal nothing, and waits for nothing.
     pub(super) fn with_steps(&self, steps: impl IntoIterator<Item = Step>) -> Self {
         let (mut kept, mut heals, mut is_armed) = (Vec::<Step>::new(), Vec::new(), false);
         for mut step in steps {
             if step.waits_for_crash_point() && !std::mem::take(&mut is_armed) {
                 step = step::wait(None, step.wait().map_or(0, |it| millis(it.time)));
             }
-            is_armed =
-                step.wait().is_none() && (is_armed || step.follows && step.crash_point().is_some());
+            is_armed = step.fixed_delay().is_none()
+                && (is_armed || step.follows && step.crash_point().is_some());
             let fault = &step.step.fault;
             heals.extend(fault.healing_step());
             let heal =
                 if matches!(fault, Fault::Restart(_)) { &Fault::Restart(None) } else { fault };
             let is_heal = step.follows && step.directive.is_none() && !fault.is_injection();
-            let delay =
-                |step: &Step| step.wait().filter(|it| it.event.is_none()).map(|it| millis(it.time));
-            if let Some((earlier, later)) = kept.last().and_then(delay).zip(delay(&step)) {
+            let is_awaited = match step.wait().and_then(|wait| wait.event.as_ref()) {
+                Some(Event::Admin) => kept.iter().any(|step| step.admin_action().is_some()),
+                Some(Event::Membership) => {
+                    kept.iter().any(|step| step.step.fault.is_reconfiguration())
+                }
+                _ => true,
+            };
+            if let Some((earlier, later)) =
+                kept.last().and_then(Step::fixed_delay).zip(step.fixed_delay())
+            {
                 kept.pop();
                 kept.push(step::wait(None, earlier + later));
-            } else if !is_heal || heals.contains(heal) {
+            } else if is_awaited && (!is_heal || heals.contains(heal)) {
                 kept.push(step);
             }
         }
         let spacing = self.spacing.filter(|_| kept.iter().any(|step| step.crash_point().is_some()));
+        let cycle = self.cycle.filter(|_| kept.len() == self.steps.len());
         let (lists_points, timeline) = (self.lists_points, Timeline::new(self.seed, kept));
-        Timeline { spacing, lists_points, names: self.names.clone(), ..timeline }
+        Timeline { spacing, cycle, lists_points, ..timeline }
+            .with_settings_of(self)
             .with_length(self.length)
+    }
+
+    /// Returns the timeline with the node names of `other`, and those of its settings that still apply.
+    pub(super) fn with_settings_of(self, other: &Timeline) -> Self {
+        Timeline {
+            names: other.names.clone(),
+            tracks_first_start: other.tracks_first_start && self.has_power_loss(),
+            allows_async_io: other.allows_async_io && self.has_tracing(),
+            ..self
+        }
+    }
+
+    /// Returns the number of steps that remain without the last `left`. A timeline of cycles keeps whole
+    /// ones, and enough of them to be a repetition.
+    pub(super) fn steps_before_last(&self, left: usize) -> usize {
+        let begun = self.steps.len().saturating_sub(left);
+        let whole = self.cycle.map_or(begun, |cycle| begun.next_multiple_of(cycle).max(2 * cycle));
+        whole.min(self.steps.len())
+    }
+
+    /// Returns whether the run traces its nodes for crash points.
+    pub(super) fn has_tracing(&self) -> bool {
+        self.lists_points || self.targeted_crash_points().next().is_some()
     }
 
     pub(super) fn has_sequence(&self) -> bool {
@@ -169,7 +272,12 @@ impl Timeline {
 
     /// Returns the kinds of fault in the timeline, as findings and known issues name them.
     pub(super) fn fault_kinds(&self) -> Kinds {
-        self.steps.iter().filter_map(Step::kind).collect()
+        self.first_cycle().iter().filter_map(Step::kind).collect()
+    }
+
+    /// Returns the steps of the first cycle, which has every kind of step, or else all steps.
+    fn first_cycle(&self) -> &[Step] {
+        &self.steps[..self.cycle.unwrap_or(usize::MAX).min(self.steps.len())]
     }
 
     pub(super) fn targeted_crash_points(&self) -> impl Iterator<Item = &CrashPoint> {
@@ -181,6 +289,6 @@ impl Timeline {
     }
 
     pub(super) fn has_power_loss(&self) -> bool {
-        self.steps.iter().any(|step| step.verb() == POWER_LOSS)
+        self.first_cycle().iter().any(|step| step.verb() == POWER_LOSS)
     }
 }

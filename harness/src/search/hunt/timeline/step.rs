@@ -19,6 +19,28 @@ pub(crate) fn wait(event: Option<Event>, time: u64) -> Step {
     Step::then_directive(Directive::Wait(Wait::new(event, Duration::from_millis(time))))
 }
 
+/// Returns a step of the sequence that waits for a random time of up to twice `mean`.
+pub(crate) fn random_wait(mean: u64) -> Step {
+    let mean = Duration::from_millis(mean);
+    Step::then_directive(Directive::Wait(Wait::new(None, mean).with_jitter(mean)))
+}
+
+/// Returns the steps that heal the faults which the sequence `steps` leaves active.
+pub(crate) fn heals_of(steps: &[Step]) -> Vec<Step> {
+    let heal_of =
+        |step: &Step| step.step.fault.healing_step().filter(|_| step.duration().is_none());
+    let mut heals = Vec::new();
+    for (index, step) in steps.iter().enumerate().filter(|(_, step)| step.follows) {
+        let Some(heal) = heal_of(step).map(Step::then) else { continue };
+        // A fault at a crash point comes at an unknown time.
+        let is_healed = step.crash_point().is_none() && steps[index..].contains(&heal);
+        if !is_healed && !heals.contains(&heal) {
+            heals.push(heal);
+        }
+    }
+    heals
+}
+
 pub(crate) trait StepExt {
     /// Returns the time of a step outside the sequence.
     fn at(&self) -> u64;
@@ -36,6 +58,9 @@ pub(crate) trait StepExt {
     fn is_background(&self) -> bool;
 
     fn waits_for_crash_point(&self) -> bool;
+
+    /// Returns the time of a wait that has neither an event nor a random part.
+    fn fixed_delay(&self) -> Option<u64>;
 
     /// Returns the keyword of the step's action, such as `kill`.
     fn verb(&self) -> &'static str;
@@ -85,6 +110,11 @@ impl StepExt for Step {
 
     fn waits_for_crash_point(&self) -> bool {
         self.wait().is_some_and(|it| it.event == Some(Event::CrashPoint))
+    }
+
+    fn fixed_delay(&self) -> Option<u64> {
+        let is_fixed = |wait: &&Wait| wait.event.is_none() && wait.jitter.is_zero();
+        self.wait().filter(is_fixed).map(|wait| millis(wait.time))
     }
 
     fn verb(&self) -> &'static str {

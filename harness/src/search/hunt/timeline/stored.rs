@@ -1,5 +1,6 @@
 //! The form in which a hunt's log stores the steps of a schedule. Times are in milliseconds.
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use rashomon_nemesis::{CrashPoint, ParseError};
@@ -87,6 +88,13 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         |step: &StoredStep, error| D::Error::custom(format!("`{}`: {error}", step.action));
     let steps = Vec::<StoredStep>::deserialize(deserializer)?;
     steps.iter().map(|step| step.to_step().map_err(|error| invalid(step, error))).collect()
+}
+
+/// Reads the number of steps in a cycle, which cannot be 0.
+pub(super) fn positive<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<usize>, D::Error> {
+    Ok(Option::<NonZeroUsize>::deserialize(deserializer)?.map(NonZeroUsize::get))
 }
 
 #[cfg(test)]

@@ -8,8 +8,6 @@
 //! Tuning for hunts must therefore leave the walks in `simulated` as they are, including every
 //! random number that they consume. The tests in `tests/suite/compat/digests.rs` check that.
 
-mod admin;
-mod crash_points;
 mod simulated;
 mod style;
 
@@ -24,12 +22,10 @@ use rashomon_nemesis::{
     Role,
 };
 
-use super::coverage::point_coverage::PointQueues;
 use super::generate::round;
 use super::search_space::StoreConfig;
 use super::timeline::step::{self, Step, StepExt, millis};
 use crate::system::log_uniform;
-pub(super) use crash_points::hold_time;
 pub use simulated::SimulatedRun;
 use style::{Pause, Style, Target};
 
@@ -76,7 +72,6 @@ pub(super) struct Walk<'a> {
     /// Operations per second.
     rate: u32,
     style: Style,
-    points: PointQueues,
     state: State,
     steps: Vec<Step>,
     /// A lower estimate of the time that the steps take.
@@ -89,12 +84,11 @@ pub(super) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Prepares a walk with these `kinds` of step, and these crash points.
+    /// Prepares a walk with these `kinds` of step.
     pub(super) fn new(
         target: &'a StoreConfig,
         rate: u32,
         kinds: &[Step],
-        points: PointQueues,
         rng: &'a mut ChaCha8Rng,
     ) -> Self {
         let style = Style::generate(target, rate, kinds, rng);
@@ -102,7 +96,6 @@ impl<'a> Walk<'a> {
             target,
             rate,
             style,
-            points,
             state: State { is_starting: true, ..State::default() },
             steps: Vec::new(),
             elapsed: 0,
@@ -118,8 +111,8 @@ impl<'a> Walk<'a> {
         Walk { start_time, ..self }
     }
 
-    /// Lets waits for writes and crash points allow for commands that take `command_time`. The
-    /// execution in progress may be past the point, or may have failed, so the next one must fit too.
+    /// Lets waits for writes allow for commands that take `command_time`. The execution in progress
+    /// may have failed, so the next one must fit too.
     pub(super) fn with_command_time(self, command_time: u64) -> Self {
         Walk { command_allowance: 2 * command_time, ..self }
     }
@@ -127,14 +120,12 @@ impl<'a> Walk<'a> {
     /// Returns enough steps for a run of `length`. The kinds in `due` come early and in order,
     /// because a slow store gets through only the first few steps.
     pub(super) fn steps(mut self, length: u64, mut due: Vec<Step>) -> Vec<Step> {
-        self.repeat_admin_actions();
         if self.style.kinds.is_empty() {
             return self.steps;
         }
         due.retain(|kind| self.style.kinds.iter().any(|it| it.0 == *kind));
         due.reverse();
         self.wait_for_writes();
-        self.arm_rare_points();
         self.make_moves(length, due);
         self.steps
     }
@@ -151,7 +142,6 @@ impl<'a> Walk<'a> {
             {
                 Some((heal, _)) => self.heal(heal.clone()),
                 None if !due.is_empty() && self.rng.random_bool(0.4) => self.inject(due.pop()),
-                None if self.crash_at_point() => {}
                 None => self.inject(None),
             }
             self.elapsed += 1 + self.target.election_time / 200;
@@ -247,14 +237,10 @@ impl<'a> Walk<'a> {
     fn inject(&mut self, kind: Option<Step>) {
         let any = self.style.kinds.choose_weighted(self.rng, |it| it.1).expect("there are kinds");
         let mut step = kind.unwrap_or_else(|| any.0.clone());
-        if step.crash_point().is_some() {
-            return self.fail_disk_call();
-        } else if let Fault::File(..) = step.step.fault {
+        if let Fault::File(..) = step.step.fault {
             return self.damage_files(step);
-        } else if step.admin_action().is_some() {
-            return self.administer(step);
         }
-        let is_single = step.step.fault.is_reconfiguration();
+        let is_single = step.step.fault.is_reconfiguration() || step.admin_action().is_some();
         let is_link = matches!(step.step.fault, Fault::Link(..));
         let target = self.choose_target(|it, count| match is_single {
             true => count == 1,

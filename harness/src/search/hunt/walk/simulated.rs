@@ -13,7 +13,6 @@ use rashomon_nemesis::{
 };
 
 use super::{Walk, takes_out_of_service};
-use crate::search::hunt::coverage::point_coverage::PointQueues;
 use crate::search::hunt::generate::round;
 use crate::search::hunt::search_space::StoreConfig;
 use crate::search::hunt::timeline::step::{self, Step, millis};
@@ -63,7 +62,7 @@ impl SimulatedRun<'_> {
             // A short run may have time for only one fault, which must take effect.
             kinds.retain(|step| !steps.is_empty() || takes_out_of_service(step));
             let length = log_uniform(WALK_LENGTHS, rng);
-            let mut walk = Walk::new(&target, rate, &kinds, PointQueues::default(), rng);
+            let mut walk = Walk::new(&target, rate, &kinds, rng);
             walk.make_moves(length, Vec::new());
             walk.heal_everything();
             steps.push(step::wait(Some(Event::Writes(rest_writes)), round(rest_deadline)));

@@ -91,8 +91,6 @@ pub(super) struct Style {
     pub(super) brevity: f64,
     /// Probability of a short delay after an event.
     pub(super) lateness: f64,
-    /// Probability that a fault waits for a crash point.
-    pub(super) aiming: f64,
     /// Upper limit on a wait for a time, in milliseconds.
     pub(super) longest_wait: u64,
     /// Upper limit on the number of writes to wait for.
@@ -146,8 +144,11 @@ impl Style {
             singly: rng.random(),
             brevity: rng.random(),
             lateness: rng.random_range(0.0..0.8),
-            aiming: rng.random_range(0.2..0.9),
-            longest_wait: log_uniform(election / 10..=2 * election, rng),
+            longest_wait: {
+                // Simulated seeds depend on this number being drawn.
+                rng.random_range(0.2..0.9_f64);
+                log_uniform(election / 10..=2 * election, rng)
+            },
             most_writes: log_uniform(2..=u64::from(rate) / 2 + 2, rng),
             damaged_node: target.random_node_to_damage(rng),
         }

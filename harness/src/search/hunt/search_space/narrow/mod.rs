@@ -25,6 +25,8 @@ enum Condition<'a> {
     Size(u16),
     /// The nodes are traced, for crash points or to simulate power loss.
     Tracing,
+    /// The nodes are traced, but may use asynchronous I/O.
+    TracingWithAsyncIo,
 }
 
 /// The part of a search space in which runs can work.
@@ -69,9 +71,11 @@ impl Space {
     fn conditions<'a>(&self, trial: &'a Trial) -> impl Iterator<Item = Condition<'a>> + use<'a> {
         let Trial { setup, timeline, .. } = trial;
         let has_disk_faults = self.targets.iter().any(|it| it.has_disk_faults());
-        let is_traced = timeline.lists_points
-            || timeline.targeted_crash_points().next().is_some()
-            || timeline.has_power_loss() && !has_disk_faults;
+        let is_traced = timeline.has_tracing() || timeline.has_power_loss() && !has_disk_faults;
+        let tracing = match timeline.allows_async_io {
+            true => Condition::TracingWithAsyncIo,
+            false => Condition::Tracing,
+        };
         let always = [
             Condition::Store(setup.fixed_store()),
             Condition::Size(setup.nodes),
@@ -79,11 +83,7 @@ impl Space {
         ];
         let settings = setup.varied_names().map(Condition::Setting);
         let faults = timeline.fault_kinds().into_iter().map(Condition::Fault);
-        always
-            .into_iter()
-            .chain(settings)
-            .chain(faults)
-            .chain(is_traced.then_some(Condition::Tracing))
+        always.into_iter().chain(settings).chain(faults).chain(is_traced.then_some(tracing))
     }
 
     /// Returns the conditions to drop, each with its failed runs. The first of these runs has no
@@ -156,9 +156,14 @@ impl Narrowed {
                 targets.retain(|target| target.nodes != nodes);
                 format!("clusters of {}", many(nodes.into(), "node"))
             }
+            // Tracing may fail only because it refuses asynchronous I/O.
             Condition::Tracing => {
+                targets.iter_mut().for_each(|target| target.restrict(&Restriction::AsyncIo));
+                "tracing without asynchronous I/O (simulated power loss)".to_owned()
+            }
+            Condition::TracingWithAsyncIo => {
                 targets.iter_mut().for_each(|target| target.restrict(&Restriction::Untraced));
-                "faults that need tracing (crash points and power loss)".to_owned()
+                "faults that need tracing (crash points and disk errors)".to_owned()
             }
         };
         let (count, why) = (failures.len(), &failures[0].record.why);

@@ -99,7 +99,7 @@ fn exactly_the_conditions_with_which_no_cluster_starts_are_dropped() {
         (Condition::Store(STORES[2]), STORES[2]),
         (Condition::Workload("set"), "the workload set"),
         (Condition::Fault("pause".into()), "the fault pause"),
-        (Condition::Tracing, "faults that need tracing (crash points and power loss)"),
+        (Condition::Tracing, "tracing without asynchronous I/O (simulated power loss)"),
     ];
     let space = space(false);
     for (index, first) in conditions.iter().enumerate() {
@@ -135,6 +135,19 @@ fn without_tracing_only_the_faults_that_need_it_are_lost() {
         let narrowed = hunt(&space, is_traced).0.space.choices();
         assert_eq!(Vec::from_iter(space.choices().without(&narrowed).faults), lost);
     }
+}
+
+#[test]
+#[cfg_attr(not(target_arch = "x86_64"), ignore = "needs tracing")]
+fn a_store_that_needs_asynchronous_io_loses_only_simulated_power_losses() {
+    let space = space(false);
+    let is_refused = |Trial { timeline, .. }: &Trial| {
+        timeline.has_tracing() && !timeline.allows_async_io || timeline.has_power_loss()
+    };
+    let narrowed = hunt(&space, is_refused).0.space;
+    assert_eq!(Vec::from_iter(space.choices().without(&narrowed.choices()).faults), ["power-loss"]);
+    let survey = Hunt::default().trial(&narrowed, 0).timeline;
+    assert_eq!(survey.lines(), ["list crash-points", "allow async-io"]);
 }
 
 #[test]

@@ -1,0 +1,209 @@
+//! Drills against a fake store whose activities make known lists of disk calls.
+
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::search::hunt::coverage::point_coverage::any_disk_call;
+use crate::search::hunt::drill::{Activity, Drill, Method};
+use crate::search::hunt::generate::DRILL;
+
+/// The disk calls of a graceful stop of the fake store.
+const STOP_CALLS: u32 = 5;
+
+fn drills(log: &[Entry]) -> impl Iterator<Item = (&Trial, &Drill)> {
+    log.iter().filter_map(|entry| Some((&entry.note.trial, entry.note.trial.drill.as_ref()?)))
+}
+
+/// The log of a hunt without violations, which several tests read.
+static HUNT: std::sync::LazyLock<(Hunt, Vec<Entry>)> = std::sync::LazyLock::new(|| {
+    run_fake_hunt_in(&Space::of(&[&store(true)]).unwrap().with_variations(find), 400, |_| false)
+});
+
+/// Returns whether the fake store reaches the crash point of `step` in `trial`.
+pub(super) fn reaches(trial: &Trial, step: &Step) -> bool {
+    let is_stop = trial.drill.as_ref().is_some_and(|drill| drill.activity == Activity::Stop);
+    step.crash_point().is_none_or(|when| {
+        !is_stop || (0..STOP_CALLS).any(|call| when.point == any_disk_call().after(call))
+    })
+}
+
+#[test]
+fn every_activity_is_surveyed_then_interrupted_and_then_paired() {
+    let (hunt, log) = &*HUNT;
+    let counts = hunt.coverage().activities;
+    let expected = "writes, first start, recovery, graceful stop, admin compact, admin defrag, \
+        catch-up, catch-up after compact, catch-up after defrag, catch-up after rescale, \
+        leader change, membership change, rare calls on log7/*";
+    assert_eq!(Vec::from_iter(counts.iter().map(|row| &*row.name)).join(", "), expected);
+    for row in &counts {
+        assert!(row.runs > 0 && row.cycles > 0 && row.interrupted <= row.cycles, "{row:?}");
+    }
+    let mut first_runs = BTreeMap::new();
+    for (trial, drill) in
+        drills(log).filter(|(_, drill)| drill.activity.is_provoked() && drill.beside.is_none())
+    {
+        first_runs.entry(&drill.activity).or_insert((drill.method, trial.timeline.lists_points));
+    }
+    assert!(
+        first_runs.values().all(|first| *first == (Method::Uninterrupted, true)),
+        "{first_runs:?}"
+    );
+    let first_pair = drills(log).position(|(_, drill)| drill.beside.is_some()).unwrap();
+    assert!(first_pair > first_runs.len(), "{first_pair}");
+    let time = |is_counted: &dyn Fn(&Trial) -> bool| -> u64 {
+        let trials = log.iter().map(|entry| &entry.note.trial).filter(|trial| is_counted(trial));
+        trials.map(|trial| trial.timeline.length).sum()
+    };
+    let percent = 100 * time(&|trial| trial.pattern == DRILL) / time(&|_| true);
+    assert!((40..=65).contains(&percent), "{percent}");
+}
+
+#[test]
+fn an_activity_is_interrupted_at_each_of_its_calls_and_at_no_other() {
+    let (hunt, log) = &*HUNT;
+    let points_of = |activity: Activity| {
+        let own = drills(log).filter(move |(_, drill)| drill.activity == activity);
+        BTreeSet::from_iter(own.flat_map(|(trial, _)| trial.timeline.targeted_crash_points()))
+    };
+    let defrag = points_of(Activity::Admin("defrag".into()));
+    for (point, call) in
+        [20, 21].into_iter().flat_map(|point| (0..6).map(move |call| (point, call)))
+    {
+        assert!(defrag.contains(&disk_call_point(point).after(call)), "{point}, {call}");
+    }
+    let is_ordinary =
+        |point: &&CrashPoint| (0..7).any(|number| *point.anchor() == disk_call_point(number));
+    assert_eq!(defrag.into_iter().find(is_ordinary), None);
+    assert!(
+        points_of(Activity::Writes).iter().all(|point| !matches!(point, CrashPoint::Function(_)))
+    );
+    // The search finds the end of an activity, and does not keep waiting beyond it.
+    let stop =
+        hunt.coverage().activities.into_iter().find(|row| row.name == "graceful stop").unwrap();
+    assert_eq!(stop.steps_interrupted, STOP_CALLS as usize);
+    assert!(points_of(Activity::Stop).iter().all(|point| point.offset() <= 12));
+}
+
+#[test]
+fn a_cycle_heals_its_faults_and_is_short() {
+    let mut sizes = BTreeMap::<bool, BTreeSet<u16>>::new();
+    for (trial, drill) in drills(&HUNT.1) {
+        let Some(length) = trial.timeline.cycle else { continue };
+        let cycle = &trial.timeline.steps[..length];
+        let last_fault = cycle.iter().rposition(|step| step.waits_for_crash_point()).unwrap_or(0);
+        for (index, step) in cycle.iter().enumerate() {
+            let heal = step.step.fault.healing_step().map(Step::then);
+            let from = if step.crash_point().is_some() { last_fault } else { index };
+            assert!(heal.is_none_or(|heal| cycle[from..].contains(&heal)), "{step} in {drill:?}");
+        }
+        let has_peers = matches!(
+            drill.activity,
+            Activity::CatchUp(_) | Activity::LeaderChange | Activity::MembershipChange
+        );
+        assert!(has_peers || drill.beside.is_some() || length < 10, "{drill:?}: {length}");
+        sizes.entry(has_peers).or_default().insert(trial.setup.nodes);
+        let failing = trial.timeline.steps.iter().filter(|step| step.verb() == "fail");
+        let nodes =
+            BTreeSet::from_iter(failing.map(|step| step.crash_point().unwrap().nodes.to_string()));
+        assert!(nodes.len() < 2 && nodes.iter().all(|node| node.starts_with('n')), "{nodes:?}");
+    }
+    assert_eq!(sizes[&true], [3].into());
+    assert!(sizes[&false].contains(&1));
+}
+
+#[test]
+fn a_third_of_the_runs_have_small_thresholds() {
+    let is_small = |entry: &&Entry| {
+        (1..=3)
+            .any(|size| entry.note.trial.setup.varied_settings().contains(&format!("batch={size}")))
+    };
+    let percent = 100 * HUNT.1.iter().filter(is_small).count() / HUNT.1.len();
+    assert!((28..=55).contains(&percent), "{percent}");
+}
+
+#[test]
+fn a_power_loss_that_discards_nothing_is_only_a_kill() {
+    let cuts_power = |entry: &&Entry| {
+        let drill = entry.note.trial.drill.as_ref();
+        drill.is_some_and(|drill| {
+            drill.activity == Activity::Writes && drill.method == Method::PowerLosses
+        })
+    };
+    let mut entry = HUNT.1.iter().find(cuts_power).unwrap().clone();
+    entry.note.choices.clone_from(&HUNT.1[0].note.choices);
+    let timeline = &entry.note.trial.timeline;
+    let losses =
+        (0..timeline.steps.len()).filter(|index| timeline.steps[*index].verb() == "power-loss");
+    entry.note.outcome.harmless = losses.skip(2).collect();
+    let (mut hunt, cycles) = (Hunt::default(), timeline.steps.len() / timeline.cycle.unwrap());
+    hunt.add(entry);
+    let Covered { effective_faults, activities, .. } = hunt.coverage();
+    assert_eq!(effective_faults, [("kill".into(), cycles - 2), ("power-loss".into(), 2)].into());
+    assert_eq!((activities[0].cycles, activities[0].interrupted), (cycles, 2));
+}
+
+#[test]
+fn a_step_that_has_failed_is_left_out_of_later_drills() {
+    let culprit = disk_call_point(20);
+    let fails =
+        |trial: &Trial| trial.timeline.targeted_crash_points().any(|point| *point == culprit);
+    let (hunt, log) = hunt(&store(true), 150, fails);
+    assert_eq!(
+        (hunt.findings(), log.iter().filter(|entry| fails(&entry.note.trial)).count()),
+        (1, 1)
+    );
+}
+
+#[test]
+fn a_drill_shrinks_to_its_failing_cycle_and_a_number_of_repeats() {
+    let is_aimed =
+        |drill: &Drill| drill.method.is_aimed() && drill.activity != Activity::FirstStart;
+    let trials = drills(&HUNT.1).filter(|(_, drill)| is_aimed(drill)).step_by(9);
+    for (number, (trial, drill)) in trials.enumerate() {
+        let mut timeline = trial.timeline.clone();
+        timeline.steps.truncate(8 * timeline.cycle.unwrap());
+        let points = Vec::from_iter(timeline.targeted_crash_points().cloned());
+        let (culprit, kinds) = (&points[number % points.len()], timeline.fault_kinds());
+        let shows = |tried: &Timeline| {
+            tried.targeted_crash_points().any(|point| point == culprit)
+                && tried.fault_kinds() == kinds
+        };
+        let run = super::minimise::with_all_steps_effective(timeline.clone());
+        let (found, tried) = super::minimise::minimise_against(&run, shows);
+        let lines = found.timeline.lines();
+        assert!(lines.last().unwrap().starts_with("then repeat "), "{drill:?}: {lines:?}");
+        assert!(lines.len() <= timeline.cycle.unwrap() + 1, "{lines:?}");
+        assert_eq!((found.point.as_ref(), found.reproduced), (Some(culprit), 8), "{drill:?}");
+        assert!(tried.iter().all(|tried| tried.written_steps() <= timeline.written_steps()));
+        let parsed: Schedule =
+            format!("seed {}\n{}", timeline.seed, lines.join("\n")).parse().unwrap();
+        assert_eq!(parsed, found.timeline.schedule().unwrap());
+    }
+}
+
+#[test]
+fn a_crash_point_and_the_tracking_of_the_first_start_stay_only_if_they_are_needed() {
+    let cycle = |number| {
+        let point = disk_call_point(number);
+        steps(&format!(
+            "then wait for 1 write within 1s; then when n1 {point} then power-loss victim; then admin defrag on n1
+             then wait for admin within 1s; then wait for crash-point within 1s; then restart"
+        ))
+    };
+    let mut timeline = Timeline::of_cycles(1, &[cycle(1), cycle(2)], 4_000).unwrap();
+    timeline.tracks_first_start = true;
+    let run = super::minimise::with_all_steps_effective(timeline);
+    for needs_tracking in [false, true] {
+        let shows = |tried: &Timeline| {
+            has(tried, "admin defrag")
+                && tried.has_power_loss()
+                && (tried.tracks_first_start || !needs_tracking)
+        };
+        let mut lines = super::minimise::minimise_against(&run, shows).0.timeline.lines();
+        assert!(lines.pop().unwrap().starts_with("then repeat "));
+        let cycle = "then wait for 1 write within 1s; then admin defrag on n1; then wait 100ms±100ms; \
+                     then power-loss n1; then restart";
+        let tracking = if needs_tracking { "track first-start; " } else { "" };
+        assert_eq!(lines.join("; "), format!("{tracking}{cycle}"));
+    }
+}
