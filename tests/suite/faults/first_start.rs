@@ -56,6 +56,9 @@ fn only_a_server_that_starts_alone_must_resume_its_first_start() {
         ("start = 'sh start {address}'", false),
         ("start = 'server-start.sh {address}'", false),
         ("start = './launch {address}'", false),
+        // `PATH` has a shell script and a binary with these names.
+        ("start = 'ldd {address}'", false),
+        ("start = 'sleep {address}'", true),
         ("nodes = ['127.0.0.1:7001']", false),
     ] {
         let path = dir.write("store.toml", format!("client = './client'\n{keys}"));

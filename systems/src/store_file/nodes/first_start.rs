@@ -45,11 +45,22 @@ fn runs_one_program(command: &str, directory: &Path) -> bool {
         && !server.split_whitespace().any(names_shell)
         && !command_line::referenced_files(server, directory)
             .iter()
-            .any(|path| is_shell_script(path))
+            .any(|path| is_shell_script(path) || is_installed_shell_script(path))
 }
 
 fn names_shell(word: &str) -> bool {
     word.rsplit(['/', '.']).next().is_some_and(|name| SHELLS.contains(&name))
+}
+
+/// Returns whether `PATH` resolves `name` to a shell script. The shim of a version manager such as
+/// pyenv does not count, because it only selects an interpreter.
+fn is_installed_shell_script(name: &Path) -> bool {
+    let search_path = std::env::var_os("PATH").unwrap_or_default();
+    let found =
+        std::env::split_paths(&search_path).find(|directory| directory.join(name).is_file());
+    found.is_some_and(|directory| {
+        !directory.ends_with("shims") && is_shell_script(&directory.join(name))
+    })
 }
 
 fn is_shell_script(path: &Path) -> bool {
