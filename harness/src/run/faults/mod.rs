@@ -421,7 +421,9 @@ impl FaultScheduler {
     /// and clears node faults.
     pub(super) fn heal_all(&mut self, out: &mut EffectQueue) {
         self.is_over = true;
-        self.commands.clear();
+        // The nodes of an interrupted stop are already killed, so the history must show that fault.
+        let has_killed = self.stopped.has_unrecorded_kill();
+        self.commands.retain(|command| has_killed && matches!(command, FaultCommand::Fire(_)));
         self.end_sequence(out);
         self.end_directives(out);
         self.queue_all_heals(out);

@@ -20,6 +20,13 @@ pub(super) struct StoppedNodes {
     interrupted: BTreeSet<Node>,
 }
 
+impl StoppedNodes {
+    /// Returns whether a stop was interrupted for a fault that has not been injected yet.
+    pub(super) fn has_unrecorded_kill(&self) -> bool {
+        !self.interrupted.is_empty()
+    }
+}
+
 impl FaultScheduler {
     pub(in crate::run) fn allow_faults_on_stopped_nodes(&mut self) {
         self.stopped.is_supported = true;
