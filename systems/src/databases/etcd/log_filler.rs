@@ -94,7 +94,7 @@ async fn await_responses(
                 connection.write_all(&frame(SETTINGS, ACK, 0, &[])).await?;
             }
             PING if flags & ACK == 0 => {
-                connection.write_all(&frame(PING, ACK, 0, &payload)).await?
+                connection.write_all(&frame(PING, ACK, 0, &payload)).await?;
             }
             GOAWAY => return Err(io::Error::other("the member closed the connection")),
             _ if ends_stream && pending.contains(&stream) => {
