@@ -369,7 +369,11 @@ impl Monitor {
     fn crash_during_stop(&self, node: Node, status: ExitStatus) -> Option<Finding> {
         let MonitorState { rules, fault_conditions, nodes, .. } = &mut *self.state();
         let conditions = fault_conditions.of(node, Instant::now());
-        nodes.get_mut(&node)?.check_stop(node, status, rules, conditions)
+        let watched = nodes.get_mut(&node)?;
+        // A service may lose its connection to another that is stopped with it.
+        let restarts = watched.restarts.as_ref();
+        let outages = restarts.map(|own| own.outages_since_launch(node, fault_conditions));
+        watched.check_stop(node, status, rules, conditions, outages.unwrap_or_default())
     }
 
     /// Replaces the reason in `unsettled` if one of `nodes` has exited, which is more specific. The

@@ -238,6 +238,23 @@ fn a_policy_does_not_apply_to_an_exit_that_a_fault_caused() {
 }
 
 #[test]
+fn a_service_that_is_stopped_with_its_dependency_may_panic_only_over_its_connection() {
+    let disconnected = "panic: dial tcp 10.0.0.2:7000: connect: connection refused";
+    for (steps, log, is_crash) in [
+        ("stop n2; stop n1", disconnected, false),
+        ("stop n2; stop n1", "panic: two leaders", true),
+        ("stop n1", disconnected, true),
+    ] {
+        let mut services = Services::new(RestartPolicy::Always).after(steps);
+        services.monitor.state().rules.has_store_file = true;
+        writeln!(services.log, "{log}").unwrap();
+        let crash = services.monitor.crash_during_stop(WORKER, ExitStatus::from_raw(2 << 8));
+        assert_eq!(crash.is_some(), is_crash, "{steps}: {log}");
+        assert!(!services.will_restart(), "{steps}: {log}");
+    }
+}
+
+#[test]
 fn services_that_fail_together_do_not_excuse_each_other() {
     let Services { monitor, .. } = Services::new(RestartPolicy::Always);
     monitor.set_restart_policy(DATABASE, RestartPolicy::Always, depending_on(WORKER));

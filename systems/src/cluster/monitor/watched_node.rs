@@ -180,6 +180,7 @@ impl WatchedNode {
         status: ExitStatus,
         rules: &Rules,
         mut conditions: Vec<FaultCondition>,
+        outages: Outages,
     ) -> Option<Finding> {
         let log = log::read_end(&self.log, self.start_offset);
         let is_abrupt = is_abrupt_end(status, &log);
@@ -188,7 +189,7 @@ impl WatchedNode {
         if !is_abrupt || !rules.has_store_file {
             conditions.push(FaultCondition::Stopping);
         }
-        let finding = self.check_exit(node, status, rules, &conditions, Outages::default());
+        let finding = self.check_exit(node, status, rules, &conditions, outages);
         (self.exit, self.needs_restart) = (None, false);
         let exit = describe_exit(status);
         match finding.filter(|finding| !finding.waived) {
