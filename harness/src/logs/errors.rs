@@ -15,13 +15,14 @@ const INTRODUCTORY_WORDS: &str = "an called can cannot could couldn crit critica
 /// The further words of messages that any code can print: those of the operating system, of
 /// standard libraries and of test frameworks.
 const COMMON_WORDS: &str = "a aborted active actual address allocation already argument assert \
-    assertion at bad_alloc broken but by bytes called canceled channel closed code connection \
-    context custom deadline denied device directory end eof exceeded exists exit exited expected \
-    explicit false file for found got implemented in input instance internal invalid io is kind \
-    left lock memory message nil no none notfound null of or os other out output peer permission \
-    pipe poisoned poisonerror recverror refused reset resource right runtime senderror signal \
-    space status std storagefull such temporarily throwing timed timeout true unavailable \
-    uncategorized unexpected unexpectedeof unknown unreachable use want was with without yet";
+    assertion at bad_alloc broken buffer but by bytes called canceled channel closed code \
+    connection context custom deadline denied descriptor device directory end eof exceeded exists \
+    exit exited expected explicit false file fill for found got implemented in input instance \
+    internal invalid io is kind left lock many memory message nil no none notfound null of only or \
+    os other out output peer permission permitted pipe poisoned poisonerror recverror refused \
+    reset resource right runtime senderror signal space status std storagefull such system \
+    temporarily throwing timed timeout too true unavailable uncategorized unexpected unexpectedeof \
+    unknown unreachable use want was whole with without yet";
 /// Number of other words that a message needs in order to identify a bug.
 const DISTINCTIVE_WORDS_MIN: usize = 2;
 /// Number of lines at the end of a log that may give the reason for an exit.
@@ -46,11 +47,20 @@ fn is_introduction(word: &str) -> bool {
         || parts(word).iter().all(|part| is_listed(INTRODUCTORY_WORDS, part))
 }
 
+/// Returns whether `word`, in lower case, is an exception's class with its package.
+fn is_qualified_class(word: &str) -> bool {
+    let name = word.trim_end_matches(':');
+    name.contains('.') && ["error", "exception"].iter().any(|ending| name.ends_with(ending))
+}
+
 /// Returns the words that identify the error in `line`, in lower case, or `None` if the message is
 /// generic.
 pub(crate) fn core(line: &str) -> Option<String> {
     let template = templates::template(line).to_lowercase();
-    let message = template.split(' ').skip_while(|word| is_introduction(word)).flat_map(parts);
+    // Neither an exception's class nor its thread says which bug it is.
+    let start = template.split(' ').position(is_qualified_class).map_or(0, |class| class + 1);
+    let after_class = template.split(' ').skip(start);
+    let message = after_class.skip_while(|word| is_introduction(word)).flat_map(parts);
     let mut words = Vec::from_iter(message.skip_while(|word| is_listed(INTRODUCTORY_WORDS, word)));
     // The C library prints the program's name before the location of a failed assertion.
     if words.get(1).is_some_and(|word| templates::is_source_location(word)) {
@@ -65,14 +75,14 @@ pub(crate) fn core(line: &str) -> Option<String> {
     ((has_own_location || has_own_words) && !is_generic(line)).then(|| words.join(" "))
 }
 
-/// Returns a regular expression that matches the lines with these `words`, such as a [`core`].
+/// Returns a regular expression that matches the lines with these `words`, such as a [`core()`].
 pub(crate) fn pattern(words: &str) -> String {
     // Line numbers change with every build.
     let stable = |word: &str| regex::escape(word.trim_end_matches(|c: char| c.is_ascii_digit()));
     format!("(?i){}", Vec::from_iter(words.split(' ').map(stable)).join(".*"))
 }
 
-/// Returns the error with which `log` ends, if it has a [`core`].
+/// Returns the error with which `log` ends, if it has a [`core()`].
 pub(crate) fn last_error(log: &[String]) -> Option<&str> {
     let mut last_lines = log.iter().rev().take(LAST_LINES).map(|line| line.trim());
     let is_error = |line: &&str| {

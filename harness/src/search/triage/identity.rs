@@ -266,7 +266,9 @@ impl Identity {
                 let [one, other] = [one, other].map(|it| stable(it));
                 is_part_of(&one, &other) || is_part_of(&other, &one)
             }
-            (Basis::Key(_), _) | (_, Basis::Key(_)) => false,
+            // A stored campaign may lack the last error of an exit, and so its key.
+            (Basis::Key(_), _) if self.worst().last_error.is_none() => false,
+            (_, Basis::Key(_)) if other.worst().last_error.is_none() => false,
             (Basis::Line(one), Basis::Line(other)) => {
                 stable(&templates::template(one)) == stable(&templates::template(other))
             }

@@ -29,7 +29,7 @@ fn run_with(seed: u64, texts: &[&str]) -> Line {
 }
 
 /// The forms in which each of several bugs shows.
-const BUGS: [&[&str]; 14] = [
+const BUGS: [&[&str]; 19] = [
     &[
         "panic: bad magic in page 7\n\ngoroutine 1 [running]:\nmain.load()\n\t/a.go:7 +0x1",
         "panic: bad magic in page 9\n\ngoroutine 1 [running]:\nmain.scan()\n\t/a.go:9 +0x1",
@@ -69,6 +69,14 @@ const BUGS: [&[&str]; 14] = [
     &["writer$ Error: No such file or directory (os error 2)"],
     &["reader$ Error: No such file or directory (os error 2)"],
     &["panic: cannot load index: bad magic in page 7"],
+    &["thread 'a' panicked at src/a.rs:4:9:\nfailed to fill whole buffer"],
+    &["thread 'a' panicked at src/b.rs:4:9:\nfailed to fill whole buffer"],
+    &["Exception in thread \"main\" java.lang.IllegalStateException\n\tat a.Log.add(Log.java:1)"],
+    &["Exception in thread \"main\" java.lang.IllegalStateException\n\tat a.Map.put(Map.java:9)"],
+    &[
+        "Exception in thread \"main\" java.io.IOException: torn header\n\tat a.Log.add(Log.java:1)",
+        "panic: torn header",
+    ],
 ];
 
 #[test]
@@ -118,6 +126,14 @@ fn a_store_that_does_not_recover_joins_the_finding_whose_error_it_logs() {
         let entry = found[0].identity.known_issue();
         assert_eq!(waived(&entry, outage).record.ending == Ending::Valid, expected == 1, "{entry}");
     }
+}
+
+#[test]
+fn an_exit_that_was_stored_without_its_last_error_is_still_the_same_finding() {
+    let identity = |log: &str| groups(&[run_with(0, &[log])]).remove(0).identity;
+    let (stored, current) = (identity("bye"), identity("ERROR bad magic"));
+    assert!(current.is_same(&stored) && stored.is_same(&current));
+    assert!(!current.is_same(&identity("ERROR torn header")));
 }
 
 #[test]
