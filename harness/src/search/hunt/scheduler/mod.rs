@@ -30,6 +30,8 @@ use trial_runner::TrialRunner;
 
 /// Time after the budget at which runs in progress are stopped. Stopping takes a few seconds more.
 const GRACE: Duration = Duration::from_secs(7);
+/// Longest time that is added to the budget in place of discarded runs.
+const MAX_EXTENSION: Duration = Duration::from_secs(120);
 /// Largest fraction of the time budget that is kept for measuring the rates of late findings.
 const RESERVED_FRACTION: f64 = 0.1;
 /// The length below which a run is not shortened to fit the budget, in milliseconds.
@@ -294,7 +296,7 @@ impl Hunter {
 
     /// Executes the run for `seed`, as [`TrialRunner::run_and_check_excuses`] does. If its smoke
     /// test finds that the store lacks the workload, discards the run and chooses another. The
-    /// discarded run does not count against the budget.
+    /// discarded runs extend the budget, by up to [`MAX_EXTENSION`].
     fn run_supported_workload(
         &self,
         runner: &mut TrialRunner<'_>,
@@ -373,7 +375,7 @@ impl Hunter {
     /// Returns the time budget with its extensions.
     fn budget(&self) -> Duration {
         let extension = Duration::from_millis(self.extension_ms.load(Ordering::Relaxed));
-        self.limits.budget.saturating_add(extension)
+        self.limits.budget.saturating_add(extension.min(MAX_EXTENSION))
     }
 
     /// Returns the time at which runs in progress are stopped.

@@ -106,6 +106,7 @@ fn discarded_runs_do_not_use_up_the_budget_but_a_finished_hunt_stays_finished() 
     for hunter in [&running, &finished] {
         hunter.extend_budget(HOUR);
     }
+    assert_eq!(running.budget(), MAX_EXTENSION);
     assert!(!running.is_finished() && running.try_start_job(0));
     assert!(finished.is_finished() && !finished.try_start_job(0));
 }
