@@ -11,7 +11,7 @@ from typing import Any
 LIMIT, CRASH_POINT_LIMIT = 600, 1800
 TOP_LEVEL_FIELDS = ("limit", "releases", "configs", "symptom_groups", "bugs")
 # What a run can show about etcd's revisions; see evidence.py.
-REVISIONS = ("higher", "lower", "reused", "repeated")
+REVISIONS = ("higher", "lower", "reused", "repeated", "none")
 # The names of activities in a hunt's summary.
 ACTIVITY = re.compile(
     r"writes|first start|recovery|graceful stop|catch-up|leader change|membership change|rare log lines"

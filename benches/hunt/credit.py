@@ -85,7 +85,7 @@ class Hunt:
             (not log or evidence.is_logged(run, log) is True)
             and (not wanted.not_logged or evidence.is_logged(run, wanted.not_logged) is False)
             and (not wanted.faults or bool(re.search(wanted.faults, evidence.faults(run))))
-            and (not wanted.revisions or evidence.revisions(run, seen.nodes) == wanted.revisions)
+            and (not wanted.revisions or (evidence.revisions(run, seen.nodes) or "none") == wanted.revisions)
         )
 
     def exit_codes(self, seen: Observation, bug: Bug) -> Sequence[int]:

@@ -208,6 +208,8 @@ class Credit(WithRuns):
             (LOWER, "resume scheduled compaction", None, None),
             (REUSED, "", None, "etcd-14370"),
             (WRITES, "", "calls fdatasync on wal/*", "etcd-14370"),
+            (LOWER, "", "calls fdatasync on wal/*", "etcd-13766"),
+            (HIGHER, "", "calls fdatasync on wal/*", None),
             (WRITES, "", "calls write on wal/* + 4 calls", None),
             (WRITES, DEFRAGMENTING, None, None),
         ]:
