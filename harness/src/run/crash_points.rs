@@ -12,7 +12,7 @@ pub(super) const CRASH_POINT: &str = "crash-point";
 /// Fault kind recorded for a disk error that the schedule verb `fail` injected.
 pub(crate) const DISK_ERROR: &str = "disk-error";
 /// Fault kind for an admin action.
-pub(super) const ADMIN: &str = "admin";
+pub(crate) const ADMIN: &str = "admin";
 /// Fault kind for a fault that a store defines.
 pub(super) const CUSTOM: &str = "custom";
 

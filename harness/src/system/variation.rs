@@ -49,6 +49,10 @@ impl Variation {
         Variation { speeds_up: true, ..self }
     }
 
+    pub(crate) fn speeds_up(&self) -> bool {
+        self.speeds_up
+    }
+
     /// Marks a setting of the clients, which has no reason to be small when the store's thresholds are.
     #[doc(hidden)]
     #[must_use]

@@ -7,12 +7,14 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `checksum` | the checksums of files |
 //! | `manifest` | the record of the inputs, and finding their project again |
 //! | `saving` | choosing and copying the files |
 //! | `secrets` | recognising the files that hold secrets |
 //! | `restoring` | the settings and warnings of a repeated run |
 //! | `workspace` | a directory of the saved files, which stands in for a missing project |
 
+mod checksum;
 mod manifest;
 mod restoring;
 mod saving;
@@ -20,16 +22,15 @@ mod secrets;
 mod workspace;
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-
-use sha2::{Digest, Sha256};
 
 use super::run_dir::RunDir;
 use crate::system::System;
 use crate::workload::WorkloadName;
+use checksum::sha256;
 use manifest::SavedInputs;
 pub use restoring::restore;
 #[doc(hidden)]
@@ -179,20 +180,6 @@ fn split_path(file: &Path) -> (PathBuf, &OsStr) {
 
 fn canonical_directory(directory: &Path) -> PathBuf {
     fs::canonicalize(directory).unwrap_or_else(|_| directory.to_owned())
-}
-
-fn sha256(path: &Path) -> io::Result<String> {
-    // Opening a pipe would block, and reading a device might never end.
-    if !fs::metadata(path)?.is_file() {
-        return Err(io::Error::other("not a regular file"));
-    }
-    let (mut file, mut hasher, mut buffer) = (File::open(path)?, Sha256::new(), vec![0; 1 << 20]);
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect()),
-            length => hasher.update(&buffer[..length]),
-        }
-    }
 }
 
 fn path_error(action: &str, path: &Path, error: &io::Error) -> io::Error {

@@ -37,9 +37,9 @@ const GENERATION_ATTEMPTS_MAX: usize = 24;
 const REPEATING_SHARE: f64 = 0.1;
 /// Number of latest runs from which the rate of a violation is estimated.
 const RATE_WINDOW: usize = 200;
-/// Share of the time that goes to drills: with clusters, and with only single nodes. Without peers,
+/// Share of the cost of all runs that goes to drills: with clusters, and with only single nodes. Without peers,
 /// few bugs depend on anything but the moment of a crash.
-const DRILL_SHARE: f64 = 0.55;
+const DRILL_SHARE: f64 = 0.6;
 const SINGLE_NODE_DRILL_SHARE: f64 = 0.75;
 /// Share of the runs that set all thresholds near their minimum together.
 const SMALL_THRESHOLDS_SHARE: f64 = 1.0 / 3.0;
@@ -112,6 +112,13 @@ pub(super) enum Settings<'a> {
     Small,
     /// Those of an earlier run, if the store still has them.
     Like(&'a Setup),
+}
+
+/// Whether a run shortens the store's timers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Timers {
+    Random,
+    Fast,
 }
 
 pub(super) struct Generator<'a> {
@@ -216,7 +223,12 @@ impl Generator<'_> {
             it.weight * u32::from(fits)
         };
         let base = *targets.choose_weighted(rng, weight).unwrap_or(&targets[0]);
-        self.setup_of(base, workload, example.map_or(Settings::Random, Settings::Like))
+        self.setup_of(
+            base,
+            workload,
+            example.map_or(Settings::Random, Settings::Like),
+            Timers::Random,
+        )
     }
 
     /// Chooses values for some of `variations`.
@@ -255,8 +267,18 @@ impl Generator<'_> {
         base: &StoreConfig,
         workload: WorkloadName,
         settings: Settings<'_>,
+        timers: Timers,
     ) -> (StoreConfig, Setup) {
-        let settings = self.choose_settings(&base.variations, settings);
+        let mut settings = self.choose_settings(&base.variations, settings);
+        for timer in base
+            .variations
+            .iter()
+            .filter(|variation| timers == Timers::Fast && variation.speeds_up())
+        {
+            let is_set =
+                settings.iter().any(|setting| setting.split('=').next() == Some(timer.name()));
+            settings.extend(timer.generate(&mut self.rng).filter(|_| !is_set));
+        }
         let rng = &mut self.rng;
         let clients_max = if base.has_client_processes { 10 } else { 40 };
         let fixed = Setup {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::coverage::point_coverage::CrashPointCoverage;
 use super::coverage::tally::Tally;
+use super::drill::Drill;
 use super::minimise::Minimised;
 use super::outcome::Outcome;
 use super::search_space::{Choices, Space};
@@ -148,13 +149,22 @@ impl Entry {
         self.note.reproduction.as_ref().is_some_and(|it| !it.is_provisional)
     }
 
+    /// Returns whether the run's violation has been measured, and occurred in none of several reruns.
+    pub(super) fn has_never_recurred(&self) -> bool {
+        let rate = self.note.reproduction.as_ref().map(|found| &found.minimised);
+        rate.is_some_and(|rate| rate.reproduced == 0 && rate.runs >= 2)
+    }
+
     /// Returns the schedule from which minimising starts, and the outcome of its run. A resumed hunt
     /// continues from the schedule that it had reached.
     pub(crate) fn starting_point(&self) -> (Trial, Outcome) {
         let Note { trial, outcome, reproduction, .. } = self.note.clone();
         let steps = outcome.trimmed(&trial.timeline).written_steps();
         let is_simpler = |it: &Minimised| it.needs.is_some() || it.timeline.written_steps() < steps;
-        match reproduction.filter(|it| is_simpler(&it.minimised) && it.minimised.reproduced > 0) {
+        let is_better = |found: &Minimised| {
+            is_simpler(found) && found.reproduced > 0 || found.timeline.repeated_cycle().is_some()
+        };
+        match reproduction.filter(|found| is_better(&found.minimised)) {
             Some(Reproduction { minimised: Minimised { timeline, .. }, setup, .. }) => {
                 let effective = (0..timeline.steps.len()).collect();
                 let trial = Trial { timeline, setup: setup.unwrap_or(trial.setup), ..trial };
@@ -189,8 +199,8 @@ impl Entry {
     }
 
     /// Tells the run's evidence which settings were chosen at random, so that they do not keep it
-    /// apart from other runs. A mode that minimising could not remove does count.
-    fn mark_varied_settings(&mut self) {
+    /// apart from other runs. A mode that minimising could not remove does count, as does a drill's action.
+    fn mark_conditions(&mut self) {
         let is_minimised = self.is_minimised();
         let Note { trial, outcome, reproduction, .. } = &mut self.note;
         let simplest =
@@ -202,6 +212,7 @@ impl Entry {
             is_minimised && !is_number && simplest.varied_settings().contains(setting)
         };
         if let Some(evidence) = &mut outcome.evidence {
+            evidence.drilled = trial.drill.iter().flat_map(Drill::admin_kinds).collect();
             evidence.varied =
                 trial.setup.varied_settings().iter().filter(|it| !is_needed(it)).cloned().collect();
         }
@@ -274,7 +285,7 @@ impl Hunt {
         self.choices = entry.note.choices.take().or(self.choices.take());
         let seen = std::mem::take(&mut entry.note.points);
         self.waive_known_issues(&mut entry);
-        entry.mark_varied_settings();
+        entry.mark_conditions();
         self.has_violations |= entry.record.kind.is_some();
         self.groups.take();
         let known = self.entries.get(&entry.key());

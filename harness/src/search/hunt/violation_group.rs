@@ -13,6 +13,9 @@ use crate::search::triage::{Group, Identity};
 /// Number of crash points with the same violation from which it is taken to need none in particular.
 const DISTINCT_POINTS_MAX: usize = 4;
 
+/// Maximum number of a finding's runs that are rerun without success.
+const EXAMPLES_MAX: usize = 3;
+
 /// The runs and reruns of one finding.
 #[derive(Debug)]
 pub(super) struct ViolationGroup<'a> {
@@ -32,9 +35,24 @@ impl<'a> ViolationGroup<'a> {
             entries.iter().copied().filter(|it| it.severity() >= Some(group.identity.severity()))
         };
         let seeds = BTreeSet::from_iter(worst().map(|it| it.record.seed));
-        let rank = |it: &&Entry| {
-            let progress = (!it.is_minimised(), it.note.reproduction.is_none());
-            (!seeds.contains(&it.record.seed), progress, it.record.round)
+        // If one run does not reproduce the finding, another drill may.
+        let has_tries_left =
+            entries.iter().filter(|entry| entry.has_never_recurred()).count() < EXAMPLES_MAX;
+        let has_drills = entries.iter().any(|entry| entry.note.trial.drill.is_some());
+        let rank = |entry: &&Entry| {
+            let is_drill = entry.note.trial.drill.is_some();
+            let is_untried_drill = is_drill && entry.record.round == 0 && has_tries_left;
+            let has_hope = match &entry.note.reproduction {
+                Some(_) => !entry.has_never_recurred(),
+                None => is_untried_drill,
+            };
+            let progress = (!entry.is_minimised(), entry.note.reproduction.is_none());
+            (
+                !seeds.contains(&entry.record.seed),
+                has_drills && !has_hope,
+                progress,
+                entry.record.round,
+            )
         };
         let example = entries.iter().copied().min_by_key(rank).expect("a group has runs");
         let rerun = example.note.reproduction.as_ref().and_then(|it| it.run.as_ref());

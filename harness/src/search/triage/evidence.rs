@@ -44,6 +44,9 @@ pub struct Evidence {
     /// The settings that a hunt chose at random, and that the violation is not known to need.
     #[serde(skip)]
     pub(crate) varied: Kinds,
+    /// The admin actions that a hunt's drill provoked, as kinds of fault.
+    #[serde(skip)]
+    pub(crate) drilled: Kinds,
     pub(crate) workload: String,
     /// The violations, the most severe first.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -380,7 +380,15 @@ impl<'a> Cluster<'a> {
             return None;
         }
         if self.smallest.iter().any(|kinds| kinds.iter().all(has)) {
-            return Some(2);
+            // A frequent bug must not hide one of an admin action. That has other symptoms, and a rerun
+            // without the action joins the two if they are the same.
+            let is_new = |action: &String| {
+                faults.contains(action) && self.smallest.iter().all(|kinds| !kinds.contains(action))
+            };
+            let has_new_action = failure.evidence.drilled.iter().any(is_new);
+            let has_same_symptoms =
+                || self.members.iter().any(|member| member.guarantees() == failure.guarantees());
+            return if has_new_action { has_same_symptoms().then_some(1) } else { Some(2) };
         }
         // Until minimising shows what is needed, one fault in common is enough.
         (!is_settled && failure.needs.is_none() && self.faults.iter().any(has)).then_some(1)

@@ -13,8 +13,13 @@ use crate::search::hunt::outcome::Outcome;
 use crate::search::hunt::timeline::step::StepExt;
 use crate::search::hunt::trial::Trial;
 
-/// Number of cycles after which an anchor that none of them reached is given up.
-const MISSES_MAX: usize = 3;
+/// Number of drills after which an anchor that none of them reached is given up.
+const MISSING_RUNS_MAX: usize = 2;
+/// Number of power losses at an anchor after which, if none discarded anything, it gets only this share
+/// of its turns.
+const HARMLESS_LOSSES: (u32, f64) = (4, 0.2);
+/// Number of drills after which an activity that never happened gets no more surveys.
+const SURVEYS_MAX: usize = 3;
 /// Number of calls after an anchor that are tried before any is known to be reached. Later drills go
 /// [`GROWTH`] times as far as the last call that was reached.
 const FIRST_CALLS: u32 = 12;
@@ -48,6 +53,11 @@ struct Reach {
     last_hit: Option<u32>,
     /// The calls that a cycle waited for in vain, in order and with repeats.
     misses: Vec<u32>,
+    /// The drills with such a cycle, by their number.
+    missing_runs: BTreeSet<usize>,
+    /// Number of power losses that discarded nothing, and whether any discarded something.
+    harmless_losses: u32,
+    has_discarded: bool,
 }
 
 impl Reach {
@@ -76,8 +86,8 @@ struct Results {
 #[derive(Clone, Debug)]
 struct Started {
     drill: Option<Drill>,
-    /// The planned duration, in milliseconds.
-    time: u64,
+    /// The planned duration in milliseconds, times the number of nodes. CPU time limits a hunt.
+    cost: u64,
     is_running_survey: bool,
 }
 
@@ -90,16 +100,15 @@ pub(crate) struct DrillTally {
 impl DrillTally {
     /// Counts the run with `seed`, whatever its verdict. Otherwise a failing drill would get every run.
     pub(crate) fn add_run(&mut self, seed: u64, trial: &Trial, is_running: bool) {
-        let (drill, time) = (trial.drill.clone(), trial.timeline.length + RUN_OVERHEAD);
+        let cost = (trial.timeline.length + RUN_OVERHEAD) * u64::from(trial.setup.nodes);
         let is_running_survey = is_running && trial.timeline.lists_points;
-        self.started.insert(seed, Started { drill, time, is_running_survey });
+        self.started.insert(seed, Started { drill: trial.drill.clone(), cost, is_running_survey });
     }
 
     /// Counts what a run with a verdict has tested.
     pub(crate) fn add_result(&mut self, Trial { drill, timeline, .. }: &Trial, outcome: &Outcome) {
         let Some(drill) = drill else { return };
         let results = self.results.entry(drill.activity.clone()).or_default();
-        results.has_survey |= timeline.lists_points;
         results.counts.runs += 1;
         let effective = BTreeSet::from_iter(outcome.effective.iter().copied());
         let length = timeline.cycle.unwrap_or(timeline.steps.len()).max(1);
@@ -125,24 +134,32 @@ impl DrillTally {
             if let Some(when) = when.filter(|_| !is_cut_short) {
                 results.add_visit(drill.method, &when.point, has_fired);
                 results.interrupted_steps.extend(is_interrupted.then(|| when.point.clone()));
+                if has_fired && drill.method.cuts_power() {
+                    let reach = results.reaches.entry(when.point.anchor().clone()).or_default();
+                    reach.harmless_losses += u32::from(!is_interrupted);
+                    reach.has_discarded |= is_interrupted;
+                }
             }
         }
+        let ActivityCounts { runs, cycles, .. } = results.counts;
+        let is_enough = cycles > 0 || timeline.steps.is_empty() || runs >= SURVEYS_MAX;
+        results.has_survey |= timeline.lists_points && is_enough;
     }
 
     fn started_drills(&self) -> impl Iterator<Item = (&Drill, &Started)> {
         self.started.values().filter_map(|run| Some((run.drill.as_ref()?, run)))
     }
 
-    /// Returns the share of the runs' time that has gone to drills.
+    /// Returns the share of the runs' cost that has gone to drills.
     pub(crate) fn share(&self) -> f64 {
-        let drills: u64 = self.started_drills().map(|(_, run)| run.time).sum();
-        drills as f64 / self.started.values().map(|run| run.time).sum::<u64>().max(1) as f64
+        let drills: u64 = self.started_drills().map(|(_, run)| run.cost).sum();
+        drills as f64 / self.started.values().map(|run| run.cost).sum::<u64>().max(1) as f64
     }
 
-    /// Returns the time of the drills that interrupt `activity`, in milliseconds.
-    pub(crate) fn time_of(&self, activity: &Activity) -> u64 {
+    /// Returns the cost of the drills that interrupt `activity`.
+    pub(crate) fn cost_of(&self, activity: &Activity) -> u64 {
         let own = self.started_drills().filter(|(drill, _)| drill.activity == *activity);
-        own.map(|(_, run)| run.time).sum()
+        own.map(|(_, run)| run.cost).sum()
     }
 
     fn count_runs(&self, activity: &Activity, is_counted: impl Fn(&Drill) -> bool) -> u32 {
@@ -177,8 +194,9 @@ impl DrillTally {
     /// Returns whether the drills of `activity` keep missing `anchor`.
     pub(crate) fn is_unreachable(&self, activity: &Activity, anchor: &CrashPoint) -> bool {
         let reach = self.results.get(activity).and_then(|results| results.reaches.get(anchor));
-        reach.is_some_and(|reach| reach.last_hit.is_none() && reach.misses.len() >= MISSES_MAX)
-            && (*anchor != any_disk_call() || *activity == Activity::Stop)
+        reach.is_some_and(|reach| {
+            reach.last_hit.is_none() && reach.missing_runs.len() >= MISSING_RUNS_MAX
+        }) && (*anchor != any_disk_call() || *activity == Activity::Stop)
     }
 
     /// Returns up to `count` steps for the cycles of `drill`, the least tested first. The anchors take
@@ -234,6 +252,7 @@ impl Results {
             reach.last_hit = reach.last_hit.max(Some(call));
         } else {
             reach.misses.insert(reach.misses.partition_point(|other| *other < call), call);
+            reach.missing_runs.insert(self.counts.runs);
         }
     }
 }
@@ -245,6 +264,7 @@ struct Cursor<'a> {
     /// The first and last calls that can be interrupted.
     first: u32,
     last: u32,
+    weight: f64,
     /// The anchor with the lowest value is next.
     turn: f64,
 }
@@ -257,9 +277,13 @@ impl<'a> Cursor<'a> {
         let needs_call =
             method == Method::DiskErrors || matches!(anchor.point, CrashPoint::Command(_));
         let first = u32::from(needs_call && !anchor.point.is_disk_call());
-        let last = results.reaches.get(&anchor.point).cloned().unwrap_or_default().limit(anchor);
-        let turn = (f64::from(visits.values().sum::<u32>()) + rng.random::<f64>()) / anchor.weight;
-        Cursor { anchor, visits, first, last: last.max(first), turn }
+        let reach = results.reaches.get(&anchor.point).cloned().unwrap_or_default();
+        // Power losses go where unsynced data is pending.
+        let is_synced = reach.harmless_losses >= HARMLESS_LOSSES.0 && !reach.has_discarded;
+        let weight =
+            anchor.weight * if is_synced && method.cuts_power() { HARMLESS_LOSSES.1 } else { 1.0 };
+        let turn = (f64::from(visits.values().sum::<u32>()) + rng.random::<f64>()) / weight;
+        Cursor { anchor, visits, first, last: reach.limit(anchor).max(first), weight, turn }
     }
 
     /// Returns the first step that has not been tried. There may be too many for that to reach the
@@ -272,7 +296,7 @@ impl<'a> Cursor<'a> {
         let least_tested = samples.into_iter().min_by_key(|call| visits.get(call));
         let call = next.or(least_tested).unwrap_or(self.first);
         *self.visits.entry(call).or_default() += 1;
-        self.turn += 1.0 / self.anchor.weight;
+        self.turn += 1.0 / self.weight;
         self.anchor.point.clone().after(call)
     }
 }

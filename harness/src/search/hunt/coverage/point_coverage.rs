@@ -84,8 +84,12 @@ impl CrashPointStats {
         let is_start_up =
             self.first_start_visits > 0 || self.sightings.contains_key(&Activity::Recovery);
         let visits = match &drill.activity {
-            activity if !activity.is_provoked() || *activity == Activity::Recovery => {
-                [(Activity::Writes, seen.work), (Activity::Recovery, seen.recovery)].to_vec()
+            // A slow recovery goes on after the time that counts as its phase.
+            Activity::Recovery => vec![(Activity::Recovery, seen.work + seen.recovery)],
+            activity if !activity.is_provoked() => {
+                let may_be_recovery = is_start_up && drill.method != Method::Uninterrupted;
+                let work = if may_be_recovery { 0 } else { seen.work };
+                vec![(Activity::Writes, work), (Activity::Recovery, seen.recovery)]
             }
             // A start may repeat an activity's disk calls, but has its own functions and log lines.
             _ if is_start_up && !seen.point.is_disk_call() => Vec::new(),
@@ -117,7 +121,7 @@ impl CrashPointStats {
     fn discovered_activity(&self, point: &CrashPoint) -> Option<Activity> {
         let is_rare = self.sightings.contains_key(&Activity::Writes) && !self.is_ordinary(point);
         match point {
-            CrashPoint::Command(name) if self.is_reached_later => {
+            CrashPoint::Command(name) if self.is_reached_later && runs_under_faults(name) => {
                 Some(Activity::Command(name.clone()))
             }
             CrashPoint::Call { files, .. } if is_rare => Some(Activity::RareCalls(files.clone())),
@@ -159,6 +163,11 @@ pub(crate) fn is_outside_store(point: &CrashPoint, run: &Path, has_data_elsewher
     let is_incidental =
         is_in_run || files.starts_with("/run/rashomon/") || files.contains("/__pycache__");
     files.starts_with('/') && (is_incidental || !has_data_elsewhere)
+}
+
+/// Returns whether the user's command with this `name` runs while faults are injected.
+fn runs_under_faults(name: &str) -> bool {
+    !["first_", "eventually_", "finally_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns how much a crash at `point` matters, compared with others.
@@ -226,13 +235,20 @@ impl CrashPointCoverage {
     /// Returns the activities that only tracing reveals.
     pub(crate) fn discovered_activities(&self) -> BTreeSet<Activity> {
         let found = self.0.iter().filter_map(|(point, stats)| stats.discovered_activity(point));
-        found.chain(self.is_embedded().then_some(Activity::FirstStart)).collect()
+        found.chain(self.is_created_by_drivers().then_some(Activity::FirstStart)).collect()
     }
 
     /// Returns whether the user's commands run inside a node that does nothing by itself.
-    pub(crate) fn is_embedded(&self) -> bool {
+    fn is_embedded(&self) -> bool {
         self.first_start_calls() == 0
             && self.0.keys().any(|point| matches!(point, CrashPoint::Command(_)))
+    }
+
+    /// Returns whether an embedded database is created under faults. A `first_` command, or a single
+    /// command's first execution, comes before them.
+    pub(crate) fn is_created_by_drivers(&self) -> bool {
+        let prepares = |point: &CrashPoint| matches!(point, CrashPoint::Command(name) if name.starts_with("first_") || name == "command");
+        self.is_embedded() && !self.0.keys().any(prepares)
     }
 
     /// Returns the number of disk calls that a node makes during its first start.
@@ -299,7 +315,9 @@ impl CrashPointCoverage {
                 stats.sightings.get(source).filter(|_| *activity != Activity::FirstStart);
             anchors.push(Anchor {
                 example: sighting.map(|sighting| sighting.setup.clone()),
-                interval: sighting.filter(|_| activity.is_discovered()).map_or(0, |it| it.interval),
+                interval: sighting
+                    .filter(|_| activity.is_discovered())
+                    .map_or(0, |sighting| sighting.interval),
                 needs_peers: !stats.is_reached_alone,
                 ..Anchor::new(point.clone(), weight, calls_max)
             });

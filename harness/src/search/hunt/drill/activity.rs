@@ -37,9 +37,6 @@ impl Activity {
     /// Returns the activities that the steps of `target` can provoke. Tracing discovers the others.
     pub(in crate::search::hunt) fn all_of(target: &StoreConfig) -> Vec<Activity> {
         let has = |is_wanted: &dyn Fn(&Step) -> bool| target.steps.iter().any(is_wanted);
-        if target.shutdown().is_none() {
-            return Vec::new();
-        }
         let has_peers = target.exposed_count() > 1 && has(&takes_out_of_service);
         let can_add = has(&|step| matches!(step.step.fault, Fault::Add(_)));
         let can_retire = has(&|step| matches!(step.step.fault, Fault::Retire(_)));
@@ -65,6 +62,8 @@ impl Activity {
                 activities.push(Activity::Admin(action.to_owned()));
             }
         }
+        // Without a way to crash a node, only the drills that isolate one have a fault.
+        activities.retain(|activity| target.shutdown().is_some() || activity.needs_peers());
         activities
     }
 

@@ -13,7 +13,7 @@ use super::{Activity, CYCLES_MAX, Drill, Method};
 use crate::judge::fault_kinds::KILL;
 use crate::search::hunt::coverage::point_coverage::Anchor;
 use crate::search::hunt::generate::{
-    DRILL, Generator, NO_FAULTS, Settings, length_for_commands, round, write_rate,
+    DRILL, Generator, NO_FAULTS, Settings, Timers, length_for_commands, round, write_rate,
 };
 use crate::search::hunt::search_space::{StoreConfig, drill_weight};
 use crate::search::hunt::timeline::step::{self, Step};
@@ -33,9 +33,13 @@ const FIRST_START_TRACKING_SHARE: f64 = 0.35;
 const EXAMPLE_SHARE: f64 = 0.6;
 /// The total weight of all activities on rarely used files, however many there are.
 const RARE_CALLS_WEIGHT: f64 = 3.0;
+/// Number of an activity's own disk calls from which more do not add to its weight.
+const OWN_CALLS_MAX: f64 = 6.0;
 /// The range of a drill's length, and the length of a survey, unless the store is slow.
-const LENGTHS: (u64, u64) = (6_000, 12_000);
+const LENGTHS: (u64, u64) = (8_000, 14_000);
 const SURVEY_LENGTH: u64 = 3_000;
+/// The range of the rate of a drill that does not saturate the store.
+const LIGHT_RATES: (u64, u64) = (80, 500);
 /// A drill with an admin action that takes seconds lasts this many times as long.
 const SLOW_ACTION_FACTOR: u64 = 2;
 /// The least time that a cycle is expected to take.
@@ -61,15 +65,20 @@ impl Generator<'_> {
         }
         let can_trace = self.space.targets.iter().any(|target| target.can_trace);
         if can_trace {
-            activities.extend(self.hunt.crash_point_coverage().discovered_activities());
-        }
-        // The first run shows what is normal. The second has faults, and works even if tracing fails.
-        match self.number() {
-            0 => return self.drill_with(Activity::Writes, None, Some(Method::Uninterrupted)),
-            1 => return self.drill_with(Activity::Writes, None, Some(Method::RandomKills)),
-            _ => {}
+            let mut discovered = self.hunt.crash_point_coverage().discovered_activities();
+            discovered.retain(|activity| !self.anchors(activity, Method::Kills).is_empty());
+            activities.extend(discovered);
         }
         let drills = &self.hunt.tally().drills;
+        // The first run shows what is normal. The next has faults, also in another shard, and works
+        // even if tracing fails.
+        if self.number() == 0 {
+            return self.drill_with(Activity::Writes, None, Some(Method::Uninterrupted));
+        } else if drills.runs_with(&Activity::Writes, Method::RandomKills) == 0
+            && let Some(trial) = self.drill_with(Activity::Writes, None, Some(Method::RandomKills))
+        {
+            return Some(trial);
+        }
         let provoked = activities.iter().filter(|activity| activity.is_provoked());
         let runs = Vec::from_iter(provoked.map(|activity| drills.runs_of(activity)));
         let has_pairs = runs.iter().sum::<u32>() >= RUNS_BEFORE_PAIRS * runs.len() as u32;
@@ -80,7 +89,7 @@ impl Generator<'_> {
         })
     }
 
-    /// Orders `activities` by the time that they have had for their weight, give or take.
+    /// Orders `activities` by what their drills have cost for their weight, give or take.
     fn in_turn(&mut self, activities: &BTreeSet<Activity>) -> Vec<Activity> {
         let is_rare = |activity: &&Activity| matches!(activity, Activity::RareCalls(_));
         let rare_weight =
@@ -88,9 +97,9 @@ impl Generator<'_> {
         let mut scored = Vec::new();
         for activity in activities {
             let weight = if is_rare(&activity) { rare_weight } else { self.weight(activity) };
-            let time = self.hunt.tally().drills.time_of(activity) as f64;
+            let cost = self.hunt.tally().drills.cost_of(activity) as f64;
             let next = self.rng.random_range(0.2..0.6) * LENGTHS.0 as f64;
-            scored.push(((time + next) / weight, activity.clone()));
+            scored.push(((cost + next) / weight, activity.clone()));
         }
         rashomon_checker::sort::with(&mut scored, |one, other| one.0.total_cmp(&other.0));
         scored.into_iter().map(|(_, activity)| activity).collect()
@@ -99,17 +108,32 @@ impl Generator<'_> {
     /// Returns the share of the drills' time that `activity` deserves. An activity with many disk
     /// calls of its own has many steps to get wrong.
     fn weight(&self, activity: &Activity) -> f64 {
-        let own_calls = self.hunt.crash_point_coverage().own_disk_calls(activity).min(8.0) / 3.0;
-        let is_surveyed = self.hunt.tally().drills.has_finished_survey(activity);
+        let (points, drills) = (self.hunt.crash_point_coverage(), &self.hunt.tally().drills);
+        let of_calls =
+            |activity: &Activity| points.own_disk_calls(activity).min(OWN_CALLS_MAX) / 2.0;
+        let is_surveyed = drills.has_finished_survey(activity);
         match activity {
-            Activity::Writes => 3.0,
+            Activity::Writes => 4.0,
             Activity::Command(_) => 2.0,
             Activity::Recovery => 1.5,
-            Activity::FirstStart | Activity::Stop | Activity::RareLogLines => 0.6,
-            Activity::Admin(_) | Activity::CatchUp(Some(_)) if is_surveyed => 0.2 + own_calls,
-            Activity::CatchUp(Some(_)) => 0.7,
-            _ => 1.0 + own_calls,
+            Activity::FirstStart | Activity::Stop | Activity::RareLogLines => 0.5,
+            Activity::Admin(_) if !is_surveyed => 1.5,
+            Activity::Admin(_) => 0.2 + of_calls(activity),
+            // A cluster costs more than a single node.
+            Activity::CatchUp(Some(_)) if is_surveyed => 0.1 + 2.0 * of_calls(activity),
+            // Missing an action that changes no file rarely makes a difference.
+            Activity::CatchUp(Some(action)) if self.has_quick_action(action) => {
+                0.15 + of_calls(&Activity::Admin(action.clone())).min(0.5)
+            }
+            _ => 1.5 + of_calls(activity),
         }
+    }
+
+    fn has_quick_action(&self, action: &str) -> bool {
+        let is_quick = |target: &StoreConfig| {
+            target.admin_step(action).is_some_and(|step| !target.is_slow(step))
+        };
+        self.space.targets.iter().any(is_quick)
     }
 
     /// Returns an activity to overlap `activity`, preferring those that it has met least.
@@ -156,7 +180,7 @@ impl Generator<'_> {
         if !is_survey {
             drill.method = method.or_else(|| self.choose_method(&drill, &stage.target))?;
         }
-        let mut anchors = self.anchors(&drill);
+        let mut anchors = self.anchors(&drill.activity, drill.method);
         if let Some(example) = self.choose_example(&drill, &anchors) {
             stage = self.choose_stage(&drill, false, Some(&example))?;
         }
@@ -190,7 +214,6 @@ impl Generator<'_> {
         is_survey: bool,
         example: Option<&Setup>,
     ) -> Option<Stage> {
-        let mut activities = [&drill.activity].into_iter().chain(&drill.beside);
         let workloads = &self.space.workloads;
         let needed = example.filter(|_| drill.activity.is_discovered());
         let workload = match needed {
@@ -202,7 +225,7 @@ impl Generator<'_> {
             }
         };
         let needs_peers =
-            activities.any(Activity::needs_peers) || self.rng.random_bool(CLUSTER_SHARE);
+            drill.activities().any(Activity::needs_peers) || self.rng.random_bool(CLUSTER_SHARE);
         for attempt in 0..=SETTING_ATTEMPTS {
             // An action that concerns replication is missing on a single node.
             let base =
@@ -213,12 +236,11 @@ impl Generator<'_> {
                 None if is_small => Settings::Small,
                 None => Settings::Random,
             };
-            let (target, setup) = self.setup_of(&base, *workload, settings);
+            let (target, setup) = self.setup_of(&base, *workload, settings, Timers::Fast);
             let (target, setup) =
                 (target.for_workload(*workload), needed.cloned().unwrap_or(setup));
-            let mut activities = [&drill.activity].into_iter().chain(&drill.beside);
             let has_action = |action: &str| target.admin_step(action).is_some();
-            if activities.all(|activity| activity.admin_action().is_none_or(has_action)) {
+            if drill.activities().filter_map(Activity::admin_action).all(has_action) {
                 return Some(Stage { target, setup, workload: *workload });
             }
         }
@@ -260,19 +282,16 @@ impl Generator<'_> {
         anchor.example.as_deref().filter(|_| is_needed && is_free).cloned()
     }
 
-    /// Returns the crash points at which `drill` may interrupt its activity.
-    fn anchors(&self, drill: &Drill) -> Vec<Anchor> {
-        let mut anchors = self.hunt.crash_point_coverage().anchors(&drill.activity, drill.method);
-        anchors.retain(|anchor| {
-            !self.hunt.tally().drills.is_unreachable(&drill.activity, &anchor.point)
-        });
+    /// Returns the crash points at which `method` may interrupt `activity`.
+    fn anchors(&self, activity: &Activity, method: Method) -> Vec<Anchor> {
+        let mut anchors = self.hunt.crash_point_coverage().anchors(activity, method);
+        anchors.retain(|anchor| !self.hunt.tally().drills.is_unreachable(activity, &anchor.point));
         anchors
     }
 
     fn is_possible(&self, drill: &Drill, target: &StoreConfig) -> bool {
         let (activity, method) = (&drill.activity, drill.method);
-        let changes_members =
-            [Some(activity), drill.beside.as_ref()].contains(&Some(&Activity::MembershipChange));
+
         let suits_activity = match activity {
             Activity::FirstStart => matches!(method, Method::Kills | Method::PowerLosses),
             // The schedule waits while a node stops.
@@ -282,7 +301,7 @@ impl Generator<'_> {
             _ => method.is_aimed() || !activity.is_discovered(),
         };
         let has_fault = match method {
-            Method::DiskErrors => target.step("fail").is_some() && !changes_members,
+            Method::DiskErrors => target.step("fail").is_some() && !drill.changes_members(),
             // Only a crash can interrupt a node that is not serving.
             Method::Kills if matches!(activity, Activity::FirstStart | Activity::Stop) => {
                 target.step(KILL).is_some()
@@ -296,9 +315,9 @@ impl Generator<'_> {
         };
         suits_activity
             && has_fault
-            && crash_of(method, target).is_some()
+            && (method == Method::Uninterrupted || crash_of(method, target).is_some())
             && (target.can_trace || !method.is_aimed())
-            && [activity].into_iter().chain(&drill.beside).all(is_offered)
+            && drill.activities().all(is_offered)
     }
 
     /// Chooses the method that the activity has had least for its weight, give or take.
@@ -314,7 +333,8 @@ impl Generator<'_> {
             };
             let runs = self.hunt.tally().drills.runs_with(&drill.activity, method);
             let score = (f64::from(runs) + self.rng.random_range(0.1..0.9)) / weight;
-            let has_steps = || !method.is_aimed() || !self.anchors(&candidate).is_empty();
+            let has_steps =
+                || !method.is_aimed() || !self.anchors(&drill.activity, method).is_empty();
             scored.extend(
                 (self.is_possible(&candidate, target) && has_steps()).then_some((score, method)),
             );
@@ -331,7 +351,7 @@ impl Generator<'_> {
         };
         stage.setup.rate = match is_saturated {
             true => self.choose_rate(true),
-            false => round(log_uniform(100..=1_000, &mut self.rng)),
+            false => round(log_uniform(LIGHT_RATES.0..=LIGHT_RATES.1, &mut self.rng)),
         } as u32;
         // Clients of a crashed node fail at once, so a short timeout would only add unknown outcomes.
         if !drill.activity.needs_peers() {
@@ -351,18 +371,20 @@ impl Generator<'_> {
         is_survey: bool,
     ) -> Option<Timeline> {
         let command_time = self.hunt.tally().command_time(workload.name);
-        let activities = || [&drill.activity].into_iter().chain(&drill.beside);
-        let actions =
-            activities().filter_map(|activity| target.admin_step(activity.admin_action()?));
-        let is_slow = Vec::from_iter(actions).into_iter().any(|action| target.is_slow(action));
+
+        let is_slow =
+            (drill.activities().filter_map(|activity| target.admin_step(activity.admin_action()?)))
+                .any(|action| target.is_slow(action));
         let is_plain = drill.activity == Activity::Writes && drill.method == Method::Uninterrupted;
         // A hunt with little time needs an early run with faults.
-        let usual = match is_survey && !is_slow || self.number() < 2 {
-            true => SURVEY_LENGTH,
-            false => log_uniform(LENGTHS.0..=LENGTHS.1, &mut self.rng),
+        let is_short = is_survey || self.hunt.entries().next().is_none();
+        let usual = match is_short {
+            true => SURVEY_LENGTH.max(self.overhead(target)),
+            false => log_uniform(LENGTHS.0..=LENGTHS.1, &mut self.rng)
+                .max(self.worthwhile_length(target)),
         };
         let usual = if is_slow { SLOW_ACTION_FACTOR * usual } else { usual };
-        let length = self.limit_length(target, self.worthwhile_length(target).max(usual));
+        let length = self.limit_length(target, usual.max(target.election_time));
         let length = length.max(length_for_commands(command_time));
         if is_plain {
             return Some(Timeline::new(self.seed, Vec::new()).with_length(length));
@@ -379,10 +401,10 @@ impl Generator<'_> {
                 .unwrap_or(0)
                 .min(length / 6),
         };
-        let changes_members = activities().any(|activity| *activity == Activity::MembershipChange);
-        let most = if changes_members { MEMBERSHIP_CYCLES_MAX } else { CYCLES_MAX };
+
+        let most = if drill.changes_members() { MEMBERSHIP_CYCLES_MAX } else { CYCLES_MAX };
         let count = (length / CYCLE_TIME_MIN).min(most) as usize;
-        let crash = crash_of(drill.method, target)?;
+        let crash = crash_of(drill.method, target);
         let rng = &mut self.rng;
         let cycle = CycleWriter { target, drill, crash, pace, is_survey, rng }.write()?;
         drill.interrupts_at = cycle.interrupts_at;
@@ -412,8 +434,7 @@ impl Generator<'_> {
         let mut when = When::new(node.into(), point, Then::Fault);
         when.hold = hold_time(&mut self.rng);
         drill.interrupts_at = Some(0);
-        // The first command creates the data of an embedded database.
-        let is_embedded = self.hunt.crash_point_coverage().is_embedded();
+        let is_embedded = self.hunt.crash_point_coverage().is_created_by_drivers();
         when.is_first_start = !is_embedded;
         let victim = if is_embedded { Role::Victim.into() } else { node };
         let mut crash = aimed(crash_of(drill.method, target)?, victim);
@@ -422,7 +443,11 @@ impl Generator<'_> {
             let timeline = Timeline::new(self.seed, vec![crash]).with_length(WARM_UP);
             return target.resumes_first_start.then_some(timeline);
         }
-        let times = self.space.workloads.iter().map(|it| self.hunt.tally().command_time(it.name));
+        let times = self
+            .space
+            .workloads
+            .iter()
+            .map(|workload| self.hunt.tally().command_time(workload.name));
         let deadline = round(WARM_UP / 2 + 2 * times.max().unwrap_or(0));
         let mut steps = vec![crash, step::wait(Some(Event::CrashPoint), deadline)];
         steps.extend(step::heals_of(&steps));

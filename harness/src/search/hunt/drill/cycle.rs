@@ -73,8 +73,6 @@ pub(super) struct Cycle {
     pub(super) steps: Vec<Step>,
     /// The position of the step that interrupts the activity.
     pub(super) interrupts_at: Option<usize>,
-    /// Whether any node may reach the activity's crash points.
-    is_shared: bool,
 }
 
 impl Cycle {
@@ -82,7 +80,9 @@ impl Cycle {
     pub(super) fn aimed_at(&self, point: CrashPoint, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let mut steps = self.steps.clone();
         if let Some(when) = self.interrupts_at.and_then(|at| steps[at].crash_point_mut()) {
-            if self.is_shared && *point.anchor() != any_disk_call() {
+            // Whichever node has the point reaches it. Only one gets disk errors, so that a majority
+            // keeps the data.
+            if *point.anchor() != any_disk_call() && !matches!(when.then, Then::Fail(_)) {
                 when.nodes = Pick::Everyone.into();
             }
             when.hold = match when.then {
@@ -122,8 +122,8 @@ pub(super) fn crash_of(method: Method, target: &StoreConfig) -> Option<&Step> {
 pub(super) struct CycleWriter<'a> {
     pub(super) target: &'a StoreConfig,
     pub(super) drill: &'a Drill,
-    /// The shutdown that crashes a node.
-    pub(super) crash: &'a Step,
+    /// The shutdown that crashes a node, if the hunt has one.
+    pub(super) crash: Option<&'a Step>,
     pub(super) pace: Pace,
     /// Whether the run only discovers what the activity does, so that nothing else may happen.
     pub(super) is_survey: bool,
@@ -140,45 +140,51 @@ impl CycleWriter<'_> {
             let other = self.phases(other, node)?;
             self.overlap(&mut phases, other);
         }
-        let Phases { before, start, end, after, subject, deadline } = phases;
+        let Phases { before, mut start, end, after, subject, deadline } = phases;
         let mut steps = vec![self.wait_for_writes(self.pace.rate / 8 + 2)];
         steps.extend(before);
-        let mut interrupts_at = Some(steps.len());
-        let mut is_shared = activity.needs_peers() || activity.is_discovered();
+        let mut interrupts_at = None;
         if *method == Method::Uninterrupted {
-            interrupts_at = None;
             steps.extend(start.into_iter().chain(end));
         } else if !method.is_aimed() {
             steps.extend(start);
             steps.push(self.random_delay());
             interrupts_at = Some(steps.len());
             let victims = if self.crashes_all_nodes() { Pick::Everyone } else { subject };
-            steps.push(aimed(self.crash, victims));
+            steps.push(aimed(self.crash?, victims));
         } else {
-            // Only one node gets disk errors, so that a majority keeps the data.
-            let watched = if *method == Method::DiskErrors { node } else { subject };
-            is_shared &= *method != Method::DiskErrors;
+            let watched = match subject {
+                _ if *method == Method::DiskErrors => node,
+                // This selector picks another node in each step.
+                Pick::Random(1) => Pick::Everyone,
+                _ => subject,
+            };
             let (interruption, aftermath) = self.interruption(watched)?;
-            steps.push(interruption);
+            // A node that joins can be watched only once it exists.
+            let armed_after = if *activity == Activity::MembershipChange { start.len() } else { 0 };
+            interrupts_at = Some(steps.len() + armed_after);
+            start.insert(armed_after, interruption);
             steps.extend(start);
-            steps.extend(end.filter(|_| matches!(activity, Activity::Admin(_))));
+            // An action does not end while its node is paused or cut off.
+            let is_awaited = matches!(activity, Activity::Admin(_)) && *method != Method::Outages;
+            steps.extend(end.filter(|_| is_awaited));
             steps.push(self.wait_for(Event::CrashPoint, deadline));
             steps.extend(aftermath);
         }
         steps.extend(step::heals_of(&steps));
-        if self.target.exposed_count() > 1 && steps.iter().any(takes_out_of_service) {
+        // A node with another role may serve no clients.
+        if self.target.has_only_replicas() && steps.iter().any(takes_out_of_service) {
             let returned =
                 if matches!(subject, Pick::Node(_)) { subject } else { Role::Victim.into() };
             steps.push(self.wait_for(Event::Answer(returned.into()), self.target.election_time));
         }
         steps.extend(after);
-        Some(Cycle { steps, interrupts_at, is_shared })
+        Some(Cycle { steps, interrupts_at })
     }
 
     /// Returns one node for the whole run. If members change, it can only be a selector.
     fn steady_node(&mut self) -> Pick {
-        let mut activities = [&self.drill.activity].into_iter().chain(&self.drill.beside);
-        match activities.any(|activity| *activity == Activity::MembershipChange) {
+        match self.drill.changes_members() {
             true => Pick::Random(1),
             false => Pick::Node(self.target.random_node(self.rng)),
         }
@@ -199,7 +205,8 @@ impl CycleWriter<'_> {
             Method::DiskErrors => {
                 let error = if self.rng.random() { CallError::Io } else { CallError::NoSpace };
                 let writes = Event::Writes(round(log_uniform(2..=20, self.rng)));
-                let aftermath = [self.wait_for(writes, TIME_AFTER_ERROR), aimed(self.crash, nodes)];
+                let aftermath =
+                    [self.wait_for(writes, TIME_AFTER_ERROR), aimed(self.crash?, nodes)];
                 return Some((Step::then_directive(when(Then::Fail(error))), aftermath.into()));
             }
             Method::Outages => {
@@ -211,7 +218,7 @@ impl CycleWriter<'_> {
             }
             _ => {
                 victims.0.extend(self.crashes_all_nodes().then_some(Pick::from(Role::Others)));
-                (self.crash, Vec::new())
+                (self.crash?, Vec::new())
             }
         };
         let mut step = aimed(fault, victims);
@@ -232,12 +239,13 @@ impl CycleWriter<'_> {
         };
         match activity {
             Activity::Recovery => {
-                phases.before = vec![self.random_delay(), aimed(self.crash, node)];
+                phases.before = vec![self.random_delay(), aimed(self.crash?, node)];
                 phases.start = vec![Step::then(Fault::Restart(None))];
                 phases.deadline += self.pace.start_time;
             }
             Activity::Stop => {
-                (phases.start, phases.deadline) = (vec![aimed(target.step("stop")?, node)], 1)
+                phases.start = vec![aimed(target.step("stop")?, node)];
+                phases.deadline = 1;
             }
             Activity::Admin(action) => {
                 phases.start = vec![aimed(target.admin_step(action)?, node)];
@@ -287,6 +295,7 @@ impl CycleWriter<'_> {
             if self.rng.random() {
                 phases.start.push(self.random_delay());
                 phases.start.extend(change);
+                phases.end = Some(self.wait_for(Event::Election, target.election_time));
             } else {
                 phases.before.extend(change);
                 phases.before.push(step::random_wait(round(target.election_time / 2)));
@@ -298,7 +307,9 @@ impl CycleWriter<'_> {
         phases.deadline += self.pace.start_time;
         let answer = Event::Answer(phases.subject.into());
         let is_answer_awaited = matches!(phases.subject, Pick::Node(_));
-        phases.end = (!is_answer_awaited).then(|| self.wait_for(answer, phases.deadline));
+        if phases.end.is_none() && !is_answer_awaited {
+            phases.end = Some(self.wait_for(answer, phases.deadline));
+        }
         Some(())
     }
 
@@ -345,7 +356,7 @@ impl CycleWriter<'_> {
     /// survive only a partition or a pause.
     fn outage(&mut self) -> Option<&Step> {
         let mut outages = self.target.gentle_outages();
-        outages.push(self.crash);
+        outages.extend(self.crash);
         let weight = |outage: &&Step| if outage.verb() == "cut" { 4 } else { 1 };
         outages.choose_weighted(self.rng, weight).ok().copied()
     }

@@ -33,6 +33,21 @@ pub(crate) struct Drill {
     pub(crate) interrupts_at: Option<usize>,
 }
 
+impl Drill {
+    fn activities(&self) -> impl Iterator<Item = &Activity> {
+        [&self.activity].into_iter().chain(&self.beside)
+    }
+
+    fn changes_members(&self) -> bool {
+        self.activities().any(|activity| *activity == Activity::MembershipChange)
+    }
+
+    /// Returns the drill's admin actions, as kinds of fault.
+    pub(super) fn admin_kinds(&self) -> impl Iterator<Item = String> {
+        self.activities().filter_map(Activity::admin_action).map(|action| format!("admin {action}"))
+    }
+}
+
 /// The way in which a drill interrupts its activity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -70,7 +85,7 @@ impl Method {
         !matches!(self, Method::Uninterrupted | Method::RandomKills | Method::RandomPowerLosses)
     }
 
-    fn cuts_power(self) -> bool {
+    pub(crate) fn cuts_power(self) -> bool {
         matches!(self, Method::RandomPowerLosses | Method::PowerLosses)
     }
 }

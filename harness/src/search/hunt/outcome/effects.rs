@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rashomon_nemesis::{Directive, Fault, FaultPlan};
 
 use crate::judge::fault_kinds::POWER_LOSS;
-use crate::run::crash_points::DISK_ERROR;
+use crate::run::crash_points::{ADMIN, DISK_ERROR};
 use crate::run::fault_log::FaultSpan;
 use crate::search::hunt::timeline::step::{Step, StepExt};
 
@@ -25,9 +25,15 @@ impl Effects {
         let request = |step: &Step| Some(Request::of(&step.step.fault, step.directive.as_ref()));
         let mut unused: Vec<Option<Request>> = steps.iter().map(request).collect();
         let mut effects = Effects::default();
+        let mut last_action = None;
         // A failed disk call is recorded after its crash point, which stands for the step.
         for fault in faults.iter().filter(|it| it.kind != DISK_ERROR) {
             let Some(request) = Request::behind(fault, plan) else { continue };
+            // One step starts an admin action on several nodes at once.
+            let action = (fault.kind == ADMIN).then_some((&fault.asked, fault.from_ns / 1_000_000));
+            if action.is_some() && std::mem::replace(&mut last_action, action) == action {
+                continue;
+            }
             let is_fulfilled = match request {
                 Request::Directive(Directive::When(_)) => fault.stack().is_some(),
                 _ => fault.took_effect,

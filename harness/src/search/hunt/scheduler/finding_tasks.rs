@@ -10,17 +10,17 @@ use crate::search::hunt::{Entry, Hunt, Reproduction};
 
 /// Maximum fraction of the hunt's total job time spent on minimising violations. Violations whose
 /// symptom is already known may use only half of this fraction.
-const TOTAL_MINIMISING_FRACTION: f64 = 0.4;
+const TOTAL_MINIMISING_FRACTION: f64 = 0.3;
 /// Maximum fraction of the hunt's total job time spent on minimising one violation.
 const PER_FINDING_MINIMISING_FRACTION: f64 = 0.2;
 /// Time limit for minimising one violation, as a multiple of the duration of the run that found the
 /// violation.
-const MAX_RUNS_PER_MINIMISATION: f64 = 24.0;
+const MAX_RUNS_PER_MINIMISATION: f64 = 16.0;
 /// Number of runs for which there must be time before minimising starts.
 const MIN_RUNS_PER_MINIMISATION: f64 = 4.0;
 /// Lower bound, in seconds, on the run duration from which the time limit for minimising is
 /// computed.
-const MIN_RUN_SECONDS: f64 = 12.0;
+const MIN_RUN_SECONDS: f64 = 10.0;
 /// Fraction of the hunt's total job time available for minimising violations that were found before
 /// the hunt was resumed.
 const RESUMED_MINIMISING_FRACTION: f64 = 0.8;
@@ -29,7 +29,7 @@ const RESUMED_MINIMISING_FRACTION: f64 = 0.8;
 const EARLY_MEASURING_FRACTION: f64 = 0.15;
 /// Number of runs for which a first measurement has time, even if they take longer than
 /// [`MEASURING_SECONDS`].
-const MIN_RUNS_PER_MEASUREMENT: f64 = 3.5;
+const MIN_RUNS_PER_MEASUREMENT: f64 = 5.5;
 const MEASURING_SECONDS: f64 = 60.0;
 
 /// Work on a finding.

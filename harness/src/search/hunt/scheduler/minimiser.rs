@@ -82,11 +82,12 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         }
     }
 
-    /// Measures the finding's rate. A run without faults is tried first, if there is time for both.
+    /// Measures the finding's rate. A run without faults, and the cycles of a drill, are tried first if
+    /// that leaves time for one run or more.
     pub(super) fn measure(&mut self) -> Reproduction {
         let note = &self.example.note;
         let run = Duration::from_secs_f64(self.example.record.seconds);
-        self.deadlines[0] = self.deadlines[1].saturating_sub(run);
+        self.deadlines[0] = self.deadlines[0].min(self.deadlines[1].saturating_sub(run));
         let minimised = measure(&note.trial.timeline, &note.outcome, self);
         let mut reproduction = self.describe(Reproduction::new(minimised, String::new()));
         reproduction.is_provisional = true;
@@ -96,6 +97,10 @@ impl<'a, 'r> Minimiser<'a, 'r> {
     pub(super) fn minimise(&mut self) -> Reproduction {
         let (trial, outcome) = self.example.starting_point();
         self.setup = trial.setup;
+        // Single runs say nothing about a violation that has never recurred. More runs may show its rate.
+        if self.example.has_never_recurred() && trial.timeline.repeated_cycle().is_some() {
+            self.deadlines[0] = Duration::ZERO;
+        }
         let minimised = minimise(&trial.timeline, &outcome, self);
         let mut reproduction = self.describe(Reproduction::new(minimised, String::new()));
         reproduction.is_provisional = !self.has_minimal_faults;

@@ -133,7 +133,9 @@ impl Space {
             profile(systems[0], nodes)?.1.workload(None)?;
             return Err(Unsuitable("the store supports no workload".into()));
         }
-        let has_drills = systems[0].needs_hosts() || targets.iter().any(|target| target.can_trace);
+        let has_drills = systems[0].needs_hosts()
+            || !systems[0].admin_actions().is_empty()
+            || targets.iter().any(|target| target.can_trace);
         Space { targets, workloads, finder: None, command_timeout_ms: None, has_drills }
             .with_workloads(given)
     }

@@ -239,6 +239,11 @@ impl StoreConfig {
         self.exposed.len() as u16
     }
 
+    /// Returns whether faults may target several nodes, and all of them hold the same data.
+    pub(in crate::search::hunt) fn has_only_replicas(&self) -> bool {
+        self.exposed.len() > 1 && self.exposed == self.replicas
+    }
+
     /// Returns a random node that faults may target.
     pub(in crate::search::hunt) fn random_node(&self, rng: &mut ChaCha8Rng) -> Node {
         self.exposed[usize::from(rng.random_range(1..=self.exposed_count()) - 1)]

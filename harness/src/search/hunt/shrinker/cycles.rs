@@ -20,7 +20,7 @@ pub(super) fn suspects(timeline: &Timeline, outcome: &Outcome) -> Vec<Vec<Step>>
     for index in outcome.effective_before_violation() {
         let cycle = timeline.steps.chunks(length).nth(index / length);
         let counts =
-            !is_aimed || timeline.steps.get(index).is_some_and(|it| it.crash_point().is_some());
+            !is_aimed || timeline.steps.get(index).is_some_and(|step| step.crash_point().is_some());
         if let Some(cycle) = cycle.filter(|_| counts) {
             cycles.retain(|earlier| earlier != cycle);
             cycles.push(cycle.to_vec());
@@ -55,7 +55,11 @@ impl ScheduleShrinker<'_> {
         let time = self.step_time * once.steps.len() as f64;
         let most =
             CYCLES_MAX as usize * self.best.cycle.unwrap_or(0).max(10) / once.steps.len().max(1);
-        once.repeated(((length as f64 / time).ceil() as usize).min(most).max(2))
+        // The user may have chosen more repeats.
+        let repeats =
+            self.best.repeated_cycle().map_or(0, |cycle| self.best.steps.len() / cycle.len());
+        let kept = repeats as u64 * length / self.best.length.max(1);
+        once.repeated(((length as f64 / time).ceil() as usize).min(most).max(kept as usize).max(2))
     }
 
     /// Finds the cycle of a drill that causes the violation. The last ones are tried first. Damage may

@@ -8,6 +8,7 @@ mod timed;
 
 use rashomon_nemesis::{CrashPoint, Event};
 
+use super::coverage::point_coverage::any_disk_call;
 use super::minimise::{Attempts, Phase, Simplification};
 use super::outcome::Outcome;
 use super::timeline::step::{self, Step, StepExt};
@@ -97,6 +98,7 @@ impl<'a> ScheduleShrinker<'a> {
             if self.best.crashes_during_first_start() {
                 self.point = self.best.targeted_crash_points().next().cloned();
                 self.has_needed_kinds = true;
+                self.check_first_start_tracking()?;
                 self.attempts.on_faults_minimised();
                 return Some(());
             }
@@ -231,7 +233,9 @@ impl<'a> ScheduleShrinker<'a> {
                 return Some(());
             }
         }
-        self.point = Some(point.clone());
+        // A disk error needs some call to fail, but no run has shown that it must be this one.
+        self.point =
+            Some(point.clone()).filter(|point| can_replace || *point.anchor() != any_disk_call());
         Some(())
     }
 

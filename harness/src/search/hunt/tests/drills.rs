@@ -50,12 +50,12 @@ fn every_activity_is_surveyed_then_interrupted_and_then_paired() {
     );
     let first_pair = drills(log).position(|(_, drill)| drill.beside.is_some()).unwrap();
     assert!(first_pair > first_runs.len(), "{first_pair}");
-    let time = |is_counted: &dyn Fn(&Trial) -> bool| -> u64 {
+    let cost = |is_counted: &dyn Fn(&Trial) -> bool| -> u64 {
         let trials = log.iter().map(|entry| &entry.note.trial).filter(|trial| is_counted(trial));
-        trials.map(|trial| trial.timeline.length).sum()
+        trials.map(|trial| trial.timeline.length * u64::from(trial.setup.nodes)).sum()
     };
-    let percent = 100 * time(&|trial| trial.pattern == DRILL) / time(&|_| true);
-    assert!((40..=65).contains(&percent), "{percent}");
+    let percent = 100 * cost(&|trial| trial.pattern == DRILL) / cost(&|_| true);
+    assert!((45..=70).contains(&percent), "{percent}");
 }
 
 #[test]
@@ -205,5 +205,47 @@ fn a_crash_point_and_the_tracking_of_the_first_start_stay_only_if_they_are_neede
                      then power-loss n1; then restart";
         let tracking = if needs_tracking { "track first-start; " } else { "" };
         assert_eq!(lines.join("; "), format!("{tracking}{cycle}"));
+    }
+}
+
+#[test]
+fn other_symptoms_in_the_drill_of_an_admin_action_are_a_finding_until_a_rerun_lacks_the_action() {
+    let of_activity = |activity: Activity| {
+        let is_wanted = |drill: &Drill| {
+            drill.activity == activity
+                && drill.method == Method::RandomKills
+                && drill.beside.is_none()
+        };
+        HUNT.1
+            .iter()
+            .find(|entry| entry.note.trial.drill.as_ref().is_some_and(is_wanted))
+            .unwrap()
+            .clone()
+    };
+    let failing = |mut entry: Entry, guarantees: &[&str], faults: &[&str]| {
+        let violation_of = |guarantee: &&str| {
+            let mut found = crate::search::triage::tests::violation("stale");
+            found.signature.guarantee = (*guarantee).to_owned();
+            found.faults = faults.iter().map(|kind| (*kind).to_owned()).collect();
+            found
+        };
+        let mut evidence = crate::search::triage::Evidence::default();
+        evidence.violations = guarantees.iter().map(violation_of).collect();
+        (entry.record.ending, entry.record.kind) =
+            (Ending::Violation, Some(evidence.violations[0].signature.clone()));
+        entry.note.outcome.evidence = Some(evidence);
+        entry
+    };
+    let plain = failing(of_activity(Activity::Writes), &["a"], &["kill"]);
+    let defrag = of_activity(Activity::Admin("defrag".into()));
+    for (guarantees, findings) in [(&["a"][..], 1), (&["a", "b"], 2)] {
+        let mut hunt = Hunt::default();
+        hunt.add(plain.clone());
+        hunt.add(failing(defrag.clone(), guarantees, &["kill", "admin defrag"]));
+        assert_eq!(hunt.findings(), findings, "{guarantees:?}");
+        let mut rerun = failing(defrag.clone(), guarantees, &["kill"]);
+        rerun.record.round = 1;
+        hunt.add(rerun);
+        assert_eq!(hunt.findings(), 1, "{guarantees:?}");
     }
 }

@@ -143,7 +143,7 @@ impl Timeline {
         };
         let steps = &timeline.steps;
         let is_period = |period: &usize| {
-            steps.len() % period == 0 && steps[*period..] == steps[..steps.len() - period]
+            steps.len().is_multiple_of(*period) && steps[*period..] == steps[..steps.len() - period]
         };
         timeline.cycle = (1..=steps.len() / 2).find(is_period).filter(|_| steps[0].follows);
         timeline.with_length(millis(plan.time_limit()))
@@ -257,7 +257,8 @@ impl Timeline {
     /// ones, and enough of them to be a repetition.
     pub(super) fn steps_before_last(&self, left: usize) -> usize {
         let begun = self.steps.len().saturating_sub(left);
-        let whole = self.cycle.map_or(begun, |cycle| begun.next_multiple_of(cycle).max(2 * cycle));
+        let whole =
+            self.cycle.map_or(begun, |cycle| begun.div_ceil(cycle).max(2).saturating_mul(cycle));
         whole.min(self.steps.len())
     }
 

@@ -1,0 +1,58 @@
+//! The checksums of a run's input files.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use sha2::{Digest, Sha256};
+
+/// The size from which a file's checksum is remembered. Every run of a hunt needs those of its
+/// binaries.
+const REMEMBERED_SIZE_MIN: u64 = 4 << 20;
+
+/// A version of a file, which changes with any write.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Version {
+    device: u64,
+    inode: u64,
+    size: u64,
+    changed: (i64, i64),
+}
+
+static REMEMBERED: Mutex<BTreeMap<Version, String>> = Mutex::new(BTreeMap::new());
+
+pub(super) fn sha256(path: &Path) -> io::Result<String> {
+    let metadata = fs::metadata(path)?;
+    // Opening a pipe would block, and reading a device might never end.
+    if !metadata.is_file() {
+        return Err(io::Error::other("not a regular file"));
+    } else if metadata.len() < REMEMBERED_SIZE_MIN {
+        return hash_contents(path);
+    }
+    let version = Version {
+        device: metadata.dev(),
+        inode: metadata.ino(),
+        size: metadata.len(),
+        changed: (metadata.ctime(), metadata.ctime_nsec()),
+    };
+    let mut remembered = REMEMBERED.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(checksum) = remembered.get(&version) {
+        return Ok(checksum.clone());
+    }
+    let checksum = hash_contents(path)?;
+    remembered.insert(version, checksum.clone());
+    Ok(checksum)
+}
+
+fn hash_contents(path: &Path) -> io::Result<String> {
+    let (mut file, mut hasher, mut buffer) = (File::open(path)?, Sha256::new(), vec![0; 1 << 20]);
+    loop {
+        match file.read(&mut buffer)? {
+            0 => return Ok(hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect()),
+            length => hasher.update(&buffer[..length]),
+        }
+    }
+}
