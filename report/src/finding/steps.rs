@@ -22,6 +22,7 @@ const MAX_FRAMES: usize = 10;
 const MAX_TARGETS: usize = 8;
 const CRASH_POINT: &str = "crash-point";
 const ADMIN: &str = "admin";
+const TRACK_FIRST_START: &str = "track first-start";
 
 /// The meaning of each kind of fault whose sentence does not explain how it is injected.
 const EXPLANATIONS: [(&str, &str); 8] = [
@@ -93,6 +94,16 @@ pub(super) fn write(
     let explanations: Vec<&str> = used.map(|(_, text)| *text).collect();
     if !explanations.is_empty() {
         page.paragraph(explanations.join(" "));
+    }
+    if finding.schedule.iter().any(|line| line == TRACK_FIRST_START) {
+        let need = match finding.is_minimised {
+            true => "The violation did not recur without that.",
+            false => "The violation may not depend on that.",
+        };
+        page.paragraph(format!(
+            "A power loss could also discard what a node wrote and did not sync before the clients \
+             began, as during its first start. {need}"
+        ));
     }
     if has_faults && !finding.is_minimised {
         page.paragraph("These steps were not fully minimised, so some may be unnecessary.");

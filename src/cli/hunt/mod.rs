@@ -76,7 +76,7 @@ pub(super) struct HuntArguments {
     /// Stop once the first violation has been minimised
     #[arg(long, help_heading = "Limits")]
     until_violation: bool,
-    /// Number of concurrent runs. Default: one or two per CPU, more while CPUs are idle, and at most 8.
+    /// Number of concurrent runs. Default: one per CPU, more while CPUs are idle, and at most 8.
     /// Nodes that are already running allow only one
     #[arg(long, value_name = "N", help_heading = "Limits")]
     jobs: Option<NonZeroU16>,

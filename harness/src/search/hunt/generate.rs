@@ -90,7 +90,8 @@ impl Hunt {
         let excluded = known.iter().flat_map(|trigger| trigger.points.clone()).collect();
         let latest = || self.entries().skip(self.entries().count().saturating_sub(RATE_WINDOW));
         known.retain(|it| sample >= 1.0 - it.rate(latest()));
-        let mut generator = Generator { space, hunt: self, excluded, seed, rng };
+        let mut generator =
+            Generator { space, hunt: self, excluded, needs_new_settings: false, seed, rng };
         let is_new = |trial: &Trial| {
             let (store, own) = (&trial.setup.store, &space.targets[0].store);
             !self.known.is_triggered_by(store, &trial.timeline.fault_kinds(), own)
@@ -100,6 +101,7 @@ impl Hunt {
         if !avoids || is_new(&first) {
             return first;
         }
+        generator.needs_new_settings = true;
         (1..GENERATION_ATTEMPTS_MAX).map(|_| generator.trial()).find(is_new).unwrap_or(first)
     }
 }
@@ -126,6 +128,8 @@ pub(super) struct Generator<'a> {
     pub(super) hunt: &'a Hunt,
     /// The crash points after which violations have occurred.
     pub(super) excluded: BTreeSet<CrashPoint>,
+    /// Whether the settings of earlier runs are avoided, because they may lead to a known violation.
+    pub(super) needs_new_settings: bool,
     pub(super) seed: u64,
     pub(super) rng: ChaCha8Rng,
 }
@@ -219,7 +223,7 @@ impl Generator<'_> {
         let targets = Vec::from_iter(self.space.targets.iter().filter(|it| it.supports(workload)));
         let weight = |it: &&StoreConfig| {
             let fits = example.is_none_or(|setup| setup.fixed_store() == it.store)
-                && (it.nodes > 1 || !focus.is_some_and(|pioneer| pioneer.setup.nodes > 1));
+                && (it.nodes > 1 || focus.is_none_or(|pioneer| pioneer.setup.nodes == 1));
             it.weight * u32::from(fits)
         };
         let base = *targets.choose_weighted(rng, weight).unwrap_or(&targets[0]);

@@ -12,7 +12,8 @@ use super::outcome::Outcome;
 use super::shrinker::ScheduleShrinker;
 use super::timeline::Timeline;
 
-/// Number of runs used to measure the rate of a violation that is not minimised yet.
+/// Number of runs used to measure the rate of a violation that is not minimised yet, or that occurs in
+/// every one of them.
 const FIRST_MEASUREMENT_RUNS: u32 = 4;
 /// Number of runs used to measure the reproduction rate.
 const MEASUREMENT_RUNS: u32 = 8;
@@ -110,7 +111,10 @@ pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attem
     // `None` only means that the time is used up.
     let _ = search.shrink();
     let mut result = Minimised::of(search);
-    measure_reproduction_rate(&mut result, MEASUREMENT_RUNS, attempts);
+    measure_reproduction_rate(&mut result, FIRST_MEASUREMENT_RUNS, attempts);
+    if result.reproduced < FIRST_MEASUREMENT_RUNS {
+        measure_reproduction_rate(&mut result, MEASUREMENT_RUNS, attempts);
+    }
     result.forget_unproven_needs();
     result
 }

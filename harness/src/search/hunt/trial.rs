@@ -9,8 +9,8 @@ use super::timeline::Timeline;
 use crate::plan::{Nemesis, Plan, Request, as_given};
 use crate::system::{System, Unsuitable};
 
-/// The lowest rate to which a finding is minimised, in operations per second.
-const LOW_RATE: u32 = 50;
+/// The range of the rate to which a finding is minimised, in operations per second.
+const LOW_RATES: (u32, u32) = (50, 200);
 
 /// The cluster and client settings of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,9 +84,10 @@ impl Setup {
         Setup { store, varied: Some(varied).filter(|it| !it.settings.is_empty()), ..self.clone() }
     }
 
-    /// Returns the setup with a fifth of the load, unless its load is already low.
+    /// Returns the setup with at most a fifth of the load, unless its load is already low.
     pub(crate) fn with_lower_load(&self) -> Option<Self> {
-        let (rate, concurrency) = ((self.rate / 5).max(LOW_RATE), self.concurrency.min(10));
+        let (rate, concurrency) =
+            ((self.rate / 5).clamp(LOW_RATES.0, LOW_RATES.1), self.concurrency.min(10));
         (rate < self.rate).then(|| Setup { rate, concurrency, ..self.clone() })
     }
 }

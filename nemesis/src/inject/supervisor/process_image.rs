@@ -12,6 +12,7 @@ use crate::language::fault::crash_point::CrashPoint;
 /// The instruction `int3`.
 const BREAKPOINT: u8 = 0xcc;
 const MAX_STACK_FRAMES: usize = 48;
+const PAGE_SIZE: u64 = 4_096;
 
 /// Interpreters, whose native functions reveal nothing about the program that they run.
 const INTERPRETERS: [&str; 9] =
@@ -76,9 +77,18 @@ impl ProcessImage {
 
     /// Sets a breakpoint at the start of each of `functions`. The process need not be stopped.
     fn set_breakpoints<'a>(&self, functions: impl Iterator<Item = &'a Function>) {
-        for function in functions {
+        let mut addresses =
+            Vec::from_iter(functions.map(|function| function.start.wrapping_add(self.bias)));
+        addresses.sort_unstable();
+        // A system call for each of 30,000 functions would delay every start.
+        for near in addresses.chunk_by(|one, other| one / PAGE_SIZE == other / PAGE_SIZE) {
+            let (first, last) = (near[0], near[near.len() - 1]);
+            let mut code = vec![0; (last - first) as usize + 1];
             // An error means that the process is gone.
-            let _ = self.memory.write_at(&[BREAKPOINT], function.start.wrapping_add(self.bias));
+            if self.memory.read_exact_at(&mut code, first).is_ok() {
+                near.iter().for_each(|address| code[(address - first) as usize] = BREAKPOINT);
+                let _ = self.memory.write_at(&code, first);
+            }
         }
     }
 
@@ -107,10 +117,14 @@ impl ProcessImage {
     /// Returns the known functions on a stack, innermost first. This follows frame pointers, so it
     /// finds few functions in code compiled without them.
     pub(super) fn stack(&self, registers: &Registers) -> Vec<&Function> {
-        let read = |address: u64| {
-            let mut bytes = [0; 16];
-            self.memory.read_exact_at(&mut bytes, address).ok()?;
-            let words = u128::from_le_bytes(bytes);
+        // One read usually covers many frames.
+        let (mut window, mut start, mut length) = ([0; PAGE_SIZE as usize], 0, 0);
+        let mut read = |address: u64| {
+            if address < start || (address - start).saturating_add(16) > length as u64 {
+                (start, length) = (address, self.memory.read_at(&mut window, address).ok()?);
+            }
+            let bytes = window[..length].get((address - start) as usize..)?.first_chunk()?;
+            let words = u128::from_le_bytes(*bytes);
             Some((words as u64, (words >> 64) as u64))
         };
         // A function without a frame has its return address on top of the stack.

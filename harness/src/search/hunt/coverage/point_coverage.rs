@@ -21,6 +21,8 @@ const CALLS_IN_ACTIVITY: u32 = 2_000;
 /// about 1.
 const LOG_LINES_WEIGHT: f64 = 1.0;
 const FUNCTIONS_WEIGHT: f64 = 3.0;
+/// The factor for the weight of a disk call that only other workloads have reached.
+const OTHER_WORKLOAD_FACTOR: f64 = 0.1;
 
 /// A crash point from which the disk calls of an activity are counted. The activity's *steps* are
 /// the point itself, the next call, and so on.
@@ -37,15 +39,34 @@ pub(crate) struct Anchor {
     pub(crate) interval: u64,
     /// Whether only clusters have reached the point.
     needs_peers: bool,
+    /// The workloads of the runs that reached a disk call. A file's name may depend on the workload.
+    workloads: BTreeSet<String>,
 }
 
 impl Anchor {
     fn new(point: CrashPoint, weight: f64, calls_max: u32) -> Self {
-        Anchor { point, weight, calls_max, example: None, interval: 0, needs_peers: false }
+        let workloads = BTreeSet::new();
+        Anchor {
+            point,
+            weight,
+            calls_max,
+            example: None,
+            interval: 0,
+            needs_peers: false,
+            workloads,
+        }
     }
 
-    pub(crate) fn can_be_reached(&self, setup: &Setup) -> bool {
-        setup.nodes > 1 || !self.needs_peers
+    /// Removes the `anchors` that a run with `setup` cannot reach, and demotes those that it may not.
+    pub(crate) fn adapt_to(anchors: &mut Vec<Anchor>, setup: &Setup) {
+        anchors.retain(|anchor| setup.nodes > 1 || !anchor.needs_peers);
+        let is_proven = |anchor: &Anchor| anchor.workloads.contains(setup.workload_name());
+        if anchors.iter().any(is_proven) {
+            let others = anchors
+                .iter_mut()
+                .filter(|anchor| !anchor.workloads.is_empty() && !is_proven(anchor));
+            others.for_each(|anchor| anchor.weight *= OTHER_WORKLOAD_FACTOR);
+        }
     }
 }
 
@@ -63,6 +84,7 @@ struct CrashPointStats {
     first_start_visits: u64,
     is_reached_later: bool,
     is_reached_alone: bool,
+    workloads: BTreeSet<String>,
     sightings: BTreeMap<Activity, Sighting>,
     is_tried: bool,
     is_hit: bool,
@@ -77,6 +99,9 @@ impl CrashPointStats {
         }
         self.is_reached_later |= seen.work + seen.recovery > 0;
         self.is_reached_alone |= nodes == 1;
+        if seen.point.is_disk_call() && !self.workloads.contains(setup.workload_name()) {
+            self.workloads.insert(setup.workload_name().to_owned());
+        }
         // With two activities, either may have led to the point.
         let Some(drill) = trial.drill.as_ref().filter(|drill| drill.beside.is_none()) else {
             return;
@@ -319,6 +344,7 @@ impl CrashPointCoverage {
                     .filter(|_| activity.is_discovered())
                     .map_or(0, |sighting| sighting.interval),
                 needs_peers: !stats.is_reached_alone,
+                workloads: stats.workloads.clone(),
                 ..Anchor::new(point.clone(), weight, calls_max)
             });
         }

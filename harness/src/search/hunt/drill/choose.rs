@@ -38,9 +38,10 @@ const OWN_CALLS_MAX: f64 = 6.0;
 /// The range of a drill's length, and the length of a survey, unless the store is slow.
 const LENGTHS: (u64, u64) = (8_000, 14_000);
 const SURVEY_LENGTH: u64 = 3_000;
-/// The range of the rate of a drill that does not saturate the store.
+/// The range of the rate, and the most clients, of a drill that does not saturate the store.
 const LIGHT_RATES: (u64, u64) = (80, 500);
-/// A drill with an admin action that takes seconds lasts this many times as long.
+const LIGHT_CLIENTS_MAX: u16 = 20;
+/// A drill with an action that takes seconds lasts this many times as long.
 const SLOW_ACTION_FACTOR: u64 = 2;
 /// The least time that a cycle is expected to take.
 const CYCLE_TIME_MIN: u64 = 40;
@@ -64,7 +65,8 @@ impl Generator<'_> {
             return None;
         }
         let can_trace = self.space.targets.iter().any(|target| target.can_trace);
-        if can_trace {
+        // A discovered activity comes with the settings of an earlier run.
+        if can_trace && !self.needs_new_settings {
             let mut discovered = self.hunt.crash_point_coverage().discovered_activities();
             discovered.retain(|activity| !self.anchors(activity, Method::Kills).is_empty());
             activities.extend(discovered);
@@ -184,7 +186,7 @@ impl Generator<'_> {
         if let Some(example) = self.choose_example(&drill, &anchors) {
             stage = self.choose_stage(&drill, false, Some(&example))?;
         }
-        anchors.retain(|anchor| anchor.can_be_reached(&stage.setup));
+        Anchor::adapt_to(&mut anchors, &stage.setup);
         if !self.is_possible(&drill, &stage.target) || drill.method.is_aimed() && anchors.is_empty()
         {
             return None;
@@ -219,6 +221,10 @@ impl Generator<'_> {
         let workload = match needed {
             Some(setup) => {
                 workloads.iter().find(|workload| workload.name == setup.workload_name())?
+            }
+            // Later drills favour the same workload, and so find the same files.
+            None if is_survey => {
+                workloads.iter().max_by_key(|workload| drill_weight(**workload))?
             }
             None => {
                 workloads.choose_weighted(&mut self.rng, |workload| drill_weight(*workload)).ok()?
@@ -276,7 +282,9 @@ impl Generator<'_> {
     /// Returns the setup of a run that reached one of `anchors`, if this drill should be like it.
     fn choose_example(&mut self, drill: &Drill, anchors: &[Anchor]) -> Option<Setup> {
         let is_needed = drill.activity.is_discovered() || self.rng.random_bool(EXAMPLE_SHARE);
-        let is_free = drill.beside.is_none() && drill.activity != Activity::Writes;
+        let is_free = !self.needs_new_settings
+            && drill.beside.is_none()
+            && drill.activity != Activity::Writes;
         let known = Vec::from_iter(anchors.iter().filter(|anchor| anchor.example.is_some()));
         let anchor = known.choose_weighted(&mut self.rng, |anchor| anchor.weight).ok()?;
         anchor.example.as_deref().filter(|_| is_needed && is_free).cloned()
@@ -342,7 +350,7 @@ impl Generator<'_> {
         scored.into_iter().min_by(|one, other| one.0.total_cmp(&other.0)).map(|(_, method)| method)
     }
 
-    /// Sets the clients' rate. Cycles are quickest under a light load, but only a heavy one shows races.
+    /// Sets the clients' number and rate. Cycles are quickest under a light load, but only a heavy one shows races.
     fn choose_load(&mut self, drill: &Drill, stage: &mut Stage) {
         let is_race = drill.method == Method::Uninterrupted && !drill.activity.needs_peers();
         let is_saturated = match drill.activity {
@@ -353,6 +361,9 @@ impl Generator<'_> {
             true => self.choose_rate(true),
             false => round(log_uniform(LIGHT_RATES.0..=LIGHT_RATES.1, &mut self.rng)),
         } as u32;
+        if !is_saturated {
+            stage.setup.concurrency = stage.setup.concurrency.min(LIGHT_CLIENTS_MAX);
+        }
         // Clients of a crashed node fail at once, so a short timeout would only add unknown outcomes.
         if !drill.activity.needs_peers() {
             stage.setup.operation_timeout_ms = None;
@@ -372,12 +383,17 @@ impl Generator<'_> {
     ) -> Option<Timeline> {
         let command_time = self.hunt.tally().command_time(workload.name);
 
-        let is_slow =
-            (drill.activities().filter_map(|activity| target.admin_step(activity.admin_action()?)))
-                .any(|action| target.is_slow(action));
+        let is_slow = drill.changes_members()
+            || (drill
+                .activities()
+                .filter_map(|activity| target.admin_step(activity.admin_action()?)))
+            .any(|action| target.is_slow(action));
         let is_plain = drill.activity == Activity::Writes && drill.method == Method::Uninterrupted;
         // A hunt with little time needs an early run with faults.
-        let is_short = is_survey || self.hunt.entries().next().is_none();
+        // A rare point may have been reached only once, at the start of the workload.
+        let is_doubtful = drill.activity.is_discovered()
+            && self.hunt.tally().drills.runs_of(&drill.activity) == 0;
+        let is_short = is_survey || is_doubtful || self.hunt.entries().next().is_none();
         let usual = match is_short {
             true => SURVEY_LENGTH.max(self.overhead(target)),
             false => log_uniform(LENGTHS.0..=LENGTHS.1, &mut self.rng)

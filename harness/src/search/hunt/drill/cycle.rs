@@ -316,14 +316,16 @@ impl CycleWriter<'_> {
     /// Adds a member and removes one. One of the two is the activity.
     fn membership_change(&mut self, phases: &mut Phases) -> Option<()> {
         let target = self.target;
-        let wait = step::wait(Some(Event::Membership), (3 * target.election_time).max(3_000));
+        let wait = step::wait(
+            Some(Event::Membership),
+            (3 * target.election_time).max(ACTION_DEADLINE / 2),
+        );
         let add = target.step("add")?.clone();
         let leaves = *[Pick::Leader, Pick::Random(1), Pick::Random(1)].choose(self.rng)?;
         // A removed node that keeps running can still disturb the others.
         let removal = target.step("remove").filter(|_| self.rng.random_bool(0.25));
         let removal = aimed(removal.or(target.step("retire"))?, leaves);
         phases.subject = *[Pick::Leader, Pick::Random(1)].choose(self.rng)?;
-        phases.end = Some(wait.clone());
         phases.after = vec![wait.clone()];
         if self.rng.random_bool(0.6) {
             phases.start = vec![add];

@@ -11,7 +11,7 @@ const MAX_LOAD_PER_CPU: f64 = 12.0;
 /// Idle capacity required to start another job, in CPUs.
 const MIN_IDLE_CPUS: f64 = 0.3;
 /// Minimum interval over which idle time is measured.
-const MEASUREMENT_WINDOW_MIN: Duration = Duration::from_secs(2);
+const MEASUREMENT_WINDOW_MIN: Duration = Duration::from_secs(1);
 
 /// Measures CPU idle time. The load average is unsuitable: it lags by a minute and counts threads
 /// blocked on disk I/O.
@@ -72,11 +72,6 @@ fn load_per_cpu() -> Option<f64> {
 /// Returns the load average per CPU, if it is so high that healthy nodes miss their timeouts.
 pub(super) fn overload() -> Option<f64> {
     load_per_cpu().filter(|load| *load > MAX_LOAD_PER_CPU)
-}
-
-/// Returns whether another job could lead to an [`overload`].
-pub(super) fn is_near_overload() -> bool {
-    load_per_cpu().is_none_or(|load| load > 0.75 * MAX_LOAD_PER_CPU)
 }
 
 #[cfg(test)]

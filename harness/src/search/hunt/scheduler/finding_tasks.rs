@@ -26,7 +26,7 @@ const MIN_RUN_SECONDS: f64 = 10.0;
 const RESUMED_MINIMISING_FRACTION: f64 = 0.8;
 /// Fraction of the hunt's total job time spent on measuring rates as soon as findings appear. Other
 /// findings wait until minimising may start.
-const EARLY_MEASURING_FRACTION: f64 = 0.15;
+const EARLY_MEASURING_FRACTION: f64 = 0.2;
 /// Number of runs for which a first measurement has time, even if they take longer than
 /// [`MEASURING_SECONDS`].
 const MIN_RUNS_PER_MEASUREMENT: f64 = 5.5;
@@ -50,7 +50,12 @@ impl Hunter {
             }
             let mut scheduler = self.scheduler();
             match task {
-                Task::Measure => scheduler.measuring -= 1,
+                Task::Measure => {
+                    scheduler.measuring -= 1;
+                    scheduler.measuring_time = (scheduler.measuring_time
+                        + (self.clock.now() - started))
+                        .saturating_sub(allowance);
+                }
                 Task::Minimise => {
                     scheduler.minimising = (scheduler.minimising + (self.clock.now() - started))
                         .saturating_sub(allowance);

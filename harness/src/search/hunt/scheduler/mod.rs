@@ -20,7 +20,7 @@ use super::{Choices, Entry, Hunt, Space, Trial};
 use crate::plan::{Capabilities, Plan};
 use crate::search::campaign::{Cell, Ending};
 use crate::system::{System, Unsuitable};
-use cpu_load::{CpuIdleMeter, is_near_overload};
+use cpu_load::CpuIdleMeter;
 use executor::Clock;
 pub use executor::{EarlyEnd, Executor, Progress};
 use finding_tasks::Task;
@@ -42,9 +42,6 @@ const MAX_FAILED_RUNS: usize = 4;
 const MAX_FAILED_TRACED_RUNS: usize = 16;
 /// Interval at which a job that is waiting to start checks for an idle CPU.
 const CAPACITY_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The time for starting and checking a cluster below which two jobs share each CPU, in
-/// milliseconds. Clients use any CPU time that is left, but faults mostly wait for timers.
-const SHARING_OVERHEAD_MAX: u64 = 10_000;
 /// Minimum interval between progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -84,7 +81,7 @@ struct SchedulerState {
     claimed: BTreeSet<(Task, u64, u32)>,
     /// Number of jobs that are measuring a rate.
     measuring: usize,
-    /// Time reserved for measuring rates.
+    /// Time spent on, or reserved for, measuring rates.
     measuring_time: Duration,
     /// Time spent on, or reserved for, minimising violations.
     minimising: Duration,
@@ -243,16 +240,15 @@ impl Hunter {
     /// capacity. Waiting jobs start in order of their seeds.
     fn try_start_job(&self, seed: u64) -> bool {
         let (hunt, mut scheduler) = (self.state(), self.scheduler());
-        let is_light = hunt.tally().overhead().is_some_and(|it| it < SHARING_OVERHEAD_MAX);
         let run_time = Duration::from_secs_f64(hunt.tally().mean_seconds());
         scheduler.waiting.insert(seed);
         if scheduler.waiting.first() != Some(&seed) || !self.has_work(&hunt, &scheduler) {
             return false;
         }
         drop(hunt);
-        let has_capacity = scheduler.active < self.limits.base_jobs
-            || scheduler.active < 2 * self.limits.base_jobs && is_light && !is_near_overload()
-            || scheduler.idle.has_idle_cpu(run_time);
+        // A run lasts a fixed time, so one that must share its CPU does less for the same cost of starting.
+        let has_capacity =
+            scheduler.active < self.limits.base_jobs || scheduler.idle.has_idle_cpu(run_time);
         if has_capacity {
             scheduler.waiting.remove(&seed);
             (scheduler.active, scheduler.idle) =

@@ -119,7 +119,7 @@ impl<'a> ScheduleShrinker<'a> {
         self.attempts.on_faults_minimised();
         self.attempts.simplify(Simplification::DefaultSettings, &self.best, CONFIRMATIONS)?;
         while self.try_half_the_length()? {}
-        while self.attempts.simplify(Simplification::LowerLoad, &self.best, CONFIRMATIONS)? {}
+        self.attempts.simplify(Simplification::LowerLoad, &self.best, CONFIRMATIONS)?;
         self.attempts.simplify(Simplification::DefaultClients, &self.best, CONFIRMATIONS)?;
         Some(())
     }

@@ -63,7 +63,7 @@ fn minimising_names_the_crash_point_that_causes_the_violation() {
         let step = format!("at 1s until 2.2s when n2 {culprit} hold 30ms then kill n2 for 200ms");
         let expected = [&step, "every 500ms from 500ms until 5.61s admin defrag on n2"];
         assert_eq!(found.timeline.lines(), expected);
-        assert_eq!((found.point, found.reproduced, found.runs), (Some(culprit), 8, 8));
+        assert_eq!((found.point, found.reproduced, found.runs), (Some(culprit), 4, 4));
     }
 }
 
