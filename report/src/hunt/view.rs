@@ -134,13 +134,15 @@ fn finding_entry(number: usize, finding: &SuspectedBug, find_run: FindRun<'_>) -
         Fact::links(BUG_REPORT_LABEL, run.map(bug_report)),
         other_violations(&finding.others, find_run).as_detail(),
     ]);
+    let mut extent = format!("seen in {}", many(finding.seen, "run"));
+    extent.extend(finding.drill.iter().map(|activity| format!(" (drill: {activity})")));
     Entry {
         label: format!("Finding {number}"),
         run: finding.run.clone(),
         guarantee: Some(finding.signature.guarantee.clone()),
         facts,
         known_issue: finding.known_issue.clone(),
-        ..Entry::titled(&finding.title, format!("seen in {}", many(finding.seen, "run")))
+        ..Entry::titled(&finding.title, extent)
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_harness::campaign::Signature;
 use rashomon_harness::figures::{count, many};
-use rashomon_harness::hunt::{Covered, PointCounts, Reproduction};
+use rashomon_harness::hunt::{Covered, Reproduction};
 use rashomon_report::hunt::{elapsed, reproduction_text};
 
 use super::output::find_run;
@@ -18,15 +18,14 @@ pub(super) fn format_progress(
 ) -> String {
     let (runs, findings) = (many(runs, "run"), many(findings, "finding"));
     let mut line = format!("{} left: {runs}, {findings}", elapsed(left.as_secs_f64()));
-    let (calls, functions) = (covered.disk_calls, covered.functions);
-    if calls.seen + functions.seen > 0 {
-        let tried =
-            |points: PointCounts| format!("{} of {}", count(points.hit), count(points.seen));
+    let drilled = covered.activities.iter().filter(|activity| activity.runs > 0);
+    let interrupted: usize = drilled.clone().map(|activity| activity.interrupted).sum();
+    if !covered.activities.is_empty() {
         line += &format!(
-            "; {} injected at crash points, covering {} disk calls and {} functions or log lines",
-            many(covered.crashes_hit, "fault"),
-            tried(calls),
-            tried(functions)
+            "; drills of {} of {} activities, with {}",
+            count(drilled.count()),
+            count(covered.activities.len()),
+            many(interrupted, "interruption")
         );
     }
     line

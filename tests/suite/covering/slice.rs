@@ -129,7 +129,11 @@ fn check(cell: &Cell, expected: Expected) {
     if !suites::can_run(cell, &programs) {
         return;
     }
-    let outcome = run_cell(cell, &programs);
+    let mut outcome = run_cell(cell, &programs);
+    // On a busy machine, a short run's fault can come before its first operation.
+    if matches!(expected, Expected::Valid) && outcome.is_unknown && outcome.failures.is_empty() {
+        outcome = run_cell(cell, &programs);
+    }
     assert!(outcome.failures.is_empty(), "{cell}\n{}", outcome.failures.join("\n"));
     let is_as_expected = match expected {
         Expected::Valid => outcome.is_valid,

@@ -107,6 +107,10 @@ pub struct SuspectedBug {
     pub run: Option<String>,
     /// Other violations seen while minimising, each with the directory of its run.
     pub others: Vec<(Signature, String)>,
+    /// The activity of the drill from which `schedule` comes, unless minimising has removed a fault.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill: Option<String>,
     /// The faults, workloads and settings with which the violation is more frequent.
     #[doc(hidden)]
     #[serde(default)]
@@ -193,6 +197,10 @@ impl SuspectedBug {
         let is_logged =
             |run: &&String| entries.iter().any(|it| it.record.run.as_ref() == Some(run));
         let rerun = reproduction.and_then(|it| it.run.as_ref()).filter(|run| !is_logged(run));
+        let timeline = example.timeline();
+        let has_all_faults = !timeline.steps.is_empty()
+            && timeline.fault_kinds().len() == example.note.trial.timeline.fault_kinds().len();
+        let drill = example.note.trial.drill.as_ref().filter(|_| has_all_faults);
         SuspectedBug {
             title: identity.title(point.as_deref()),
             severity: identity.severity(),
@@ -208,7 +216,8 @@ impl SuspectedBug {
             seen: BTreeSet::from_iter(entries.iter().map(|it| it.record.seed)).len(),
             found_after: entries.iter().map(|it| it.note.ended_after).fold(f64::MAX, f64::min),
             setup: setup.unwrap_or(&example.note.trial.setup).clone(),
-            schedule: example.timeline().lines(),
+            drill: drill.map(|drill| drill.activity.to_string()),
+            schedule: timeline.lines(),
             command: reproduction.map_or(&example.record.command, |it| &it.command).clone(),
             reproduced: minimised.map_or(0, |it| it.reproduced),
             attempts: minimised.map_or(0, |it| it.runs),

@@ -77,6 +77,7 @@ impl Generator<'_> {
         if self.number() == 0 {
             return self.drill_with(Activity::Writes, None, Some(Method::Uninterrupted));
         } else if drills.runs_with(&Activity::Writes, Method::RandomKills) == 0
+            && !self.needs_new_settings
             && let Some(trial) = self.drill_with(Activity::Writes, None, Some(Method::RandomKills))
         {
             return Some(trial);

@@ -257,6 +257,13 @@ impl Outcome {
         }
     }
 
+    /// Returns the cycles of a drill that has no verdict, as far as any of their steps took effect.
+    pub(super) fn cycles_that_ran(&self, timeline: &Timeline) -> Timeline {
+        let end = self.effective.iter().max().map_or(0, |last| last + 1);
+        let count = timeline.steps_before_last(timeline.steps.len().saturating_sub(end));
+        Timeline { steps: timeline.steps[..count].to_vec(), ..timeline.clone() }
+    }
+
     /// Removes from `timeline` the steps of its sequence that the run had no time for.
     pub(super) fn drop_steps_left(&mut self, timeline: &mut Timeline) {
         let left = std::mem::take(&mut self.steps_left);

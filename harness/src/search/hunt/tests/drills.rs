@@ -173,7 +173,13 @@ fn a_drill_shrinks_to_its_failing_cycle_and_a_number_of_repeats() {
         let lines = found.timeline.lines();
         assert!(lines.last().unwrap().starts_with("then repeat "), "{drill:?}: {lines:?}");
         assert!(lines.len() <= timeline.cycle.unwrap() + 1, "{lines:?}");
-        assert_eq!((found.point.as_ref(), found.reproduced), (Some(culprit), 4), "{drill:?}");
+        // No run can show that a disk error must hit this call, whichever it is.
+        let is_proven = drill.method != Method::DiskErrors || *culprit.anchor() != any_disk_call();
+        assert_eq!(
+            (found.point.as_ref(), found.reproduced),
+            (is_proven.then_some(culprit), 4),
+            "{drill:?}"
+        );
         assert!(tried.iter().all(|tried| tried.written_steps() <= timeline.written_steps()));
         let parsed: Schedule =
             format!("seed {}\n{}", timeline.seed, lines.join("\n")).parse().unwrap();

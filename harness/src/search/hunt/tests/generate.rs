@@ -272,13 +272,14 @@ fn faults_that_rarely_reproduce_a_known_violation_are_still_chosen() {
 #[test]
 fn timeouts_that_leave_runs_undecided_are_dropped_and_longer_ones_are_not() {
     let (space, mut hunt) = (Space::of(&[&store(true)]).unwrap(), Hunt::default());
-    for mut entry in run_fake_hunt_in(&space, 40, |_| false).1 {
+    for mut entry in run_fake_hunt_in(&space, 150, |_| false).1 {
         if entry.note.trial.setup.operation_timeout_ms.is_some_and(|it| it < 250) {
             entry.record.ending = Ending::Unknown;
         }
         hunt.add(entry);
     }
-    let timeouts = (40..140).filter_map(|it| hunt.trial(&space, it).setup.operation_timeout_ms);
+    let timeouts =
+        (150..300).filter_map(|it| hunt.start_trial(&space, it).setup.operation_timeout_ms);
     let shortest = timeouts.min().unwrap();
     assert!((180..500).contains(&shortest), "{shortest}");
 }

@@ -130,6 +130,7 @@ impl TrialRunner<'_> {
         }
         let shown = match record.ending {
             Ending::Valid | Ending::Violation => outcome.trimmed(&trial.timeline),
+            _ if trial.timeline.cycle.is_some() => outcome.cycles_that_ran(&trial.timeline),
             _ => trial.timeline.clone(),
         };
         record.command = self.command(&shown, plan);
