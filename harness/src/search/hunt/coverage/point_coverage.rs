@@ -299,7 +299,7 @@ impl CrashPointCoverage {
     }
 
     /// Returns the number of disk calls that only `activity` makes. A call that several make is
-    /// divided among them, and a catch-up gets no share in those of its admin action.
+    /// probably background work and counts little, and a catch-up gets no share in those of its admin action.
     pub(crate) fn own_disk_calls(&self, activity: &Activity) -> f64 {
         let action = match activity {
             Activity::CatchUp(Some(action)) => Some(Activity::Admin(action.clone())),
@@ -314,8 +314,8 @@ impl CrashPointCoverage {
                 (Activity::Admin(own), Activity::CatchUp(Some(action))) => own == action,
                 _ => false,
             };
-            1.0 / stats.sightings.keys().filter(|other| !is_missed_action(other)).count().max(1)
-                as f64
+            let activities = stats.sightings.keys().filter(|other| !is_missed_action(other));
+            (activities.count().max(1) as f64).powi(-2)
         };
         let calls =
             self.points_of(activity).filter(|(point, stats)| point.is_disk_call() && is_own(stats));

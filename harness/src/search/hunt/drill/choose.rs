@@ -26,11 +26,11 @@ use crate::workload::WorkloadName;
 const PAIR_SHARE: f64 = 0.3;
 const RUNS_BEFORE_PAIRS: u32 = 2;
 /// Share of the drills that use a cluster although their activities need no peers.
-const CLUSTER_SHARE: f64 = 0.15;
+const CLUSTER_SHARE: f64 = 0.1;
 /// Share of the drills with power losses that can also lose what the first start wrote.
 const FIRST_START_TRACKING_SHARE: f64 = 0.35;
 /// Share of the drills at crash points that repeat the settings of a run which reached one of them.
-const EXAMPLE_SHARE: f64 = 0.6;
+const EXAMPLE_SHARE: f64 = 0.5;
 /// The total weight of all activities on rarely used files, however many there are.
 const RARE_CALLS_WEIGHT: f64 = 3.0;
 /// Number of an activity's own disk calls from which more do not add to its weight.
@@ -116,7 +116,7 @@ impl Generator<'_> {
             |activity: &Activity| points.own_disk_calls(activity).min(OWN_CALLS_MAX) / 2.0;
         let is_surveyed = drills.has_finished_survey(activity);
         match activity {
-            Activity::Writes => 4.0,
+            Activity::Writes => 5.0,
             Activity::Command(_) => 2.0,
             Activity::Recovery => 1.5,
             Activity::FirstStart | Activity::Stop | Activity::RareLogLines => 0.5,
@@ -126,7 +126,7 @@ impl Generator<'_> {
             Activity::CatchUp(Some(_)) if is_surveyed => 0.1 + 2.0 * of_calls(activity),
             // Missing an action that changes no file rarely makes a difference.
             Activity::CatchUp(Some(action)) if self.has_quick_action(action) => {
-                0.15 + of_calls(&Activity::Admin(action.clone())).min(0.5)
+                0.1 + (of_calls(&Activity::Admin(action.clone())) / 2.0).min(0.5)
             }
             _ => 1.5 + of_calls(activity),
         }
@@ -231,13 +231,15 @@ impl Generator<'_> {
                 workloads.choose_weighted(&mut self.rng, |workload| drill_weight(*workload)).ok()?
             }
         };
-        let needs_peers =
-            drill.activities().any(Activity::needs_peers) || self.rng.random_bool(CLUSTER_SHARE);
+        let needs_peers = drill.activities().any(Activity::needs_peers)
+            || !is_survey && self.rng.random_bool(CLUSTER_SHARE);
         for attempt in 0..=SETTING_ATTEMPTS {
             // An action that concerns replication is missing on a single node.
             let base =
                 self.choose_base(*workload, needs_peers || attempt == SETTING_ATTEMPTS, needed)?;
-            let is_small = attempt == SETTING_ATTEMPTS || is_survey && self.rng.random();
+            // The store's background work must be known, or it counts as that of another activity.
+            let is_small =
+                attempt == SETTING_ATTEMPTS || is_survey && drill.activity == Activity::Writes;
             let settings = match example {
                 Some(example) => Settings::Like(example),
                 None if is_small => Settings::Small,
@@ -283,9 +285,7 @@ impl Generator<'_> {
     /// Returns the setup of a run that reached one of `anchors`, if this drill should be like it.
     fn choose_example(&mut self, drill: &Drill, anchors: &[Anchor]) -> Option<Setup> {
         let is_needed = drill.activity.is_discovered() || self.rng.random_bool(EXAMPLE_SHARE);
-        let is_free = !self.needs_new_settings
-            && drill.beside.is_none()
-            && drill.activity != Activity::Writes;
+        let is_free = !self.needs_new_settings && drill.beside.is_none();
         let known = Vec::from_iter(anchors.iter().filter(|anchor| anchor.example.is_some()));
         let anchor = known.choose_weighted(&mut self.rng, |anchor| anchor.weight).ok()?;
         anchor.example.as_deref().filter(|_| is_needed && is_free).cloned()

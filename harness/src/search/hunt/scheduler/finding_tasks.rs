@@ -10,23 +10,23 @@ use crate::search::hunt::{Entry, Hunt, Reproduction};
 
 /// Maximum fraction of the hunt's total job time spent on minimising violations. Violations whose
 /// symptom is already known may use only half of this fraction.
-const TOTAL_MINIMISING_FRACTION: f64 = 0.3;
+const TOTAL_MINIMISING_FRACTION: f64 = 0.25;
 /// Maximum fraction of the hunt's total job time spent on minimising one violation.
 const PER_FINDING_MINIMISING_FRACTION: f64 = 0.2;
 /// Time limit for minimising one violation, as a multiple of the duration of the run that found the
 /// violation.
-const MAX_RUNS_PER_MINIMISATION: f64 = 16.0;
+const MAX_RUNS_PER_MINIMISATION: f64 = 14.0;
 /// Number of runs for which there must be time before minimising starts.
 const MIN_RUNS_PER_MINIMISATION: f64 = 4.0;
 /// Lower bound, in seconds, on the run duration from which the time limit for minimising is
 /// computed.
-const MIN_RUN_SECONDS: f64 = 10.0;
+const MIN_RUN_SECONDS: f64 = 6.0;
 /// Fraction of the hunt's total job time available for minimising violations that were found before
 /// the hunt was resumed.
 const RESUMED_MINIMISING_FRACTION: f64 = 0.8;
 /// Fraction of the hunt's total job time spent on measuring rates as soon as findings appear. Other
 /// findings wait until minimising may start.
-const EARLY_MEASURING_FRACTION: f64 = 0.2;
+const EARLY_MEASURING_FRACTION: f64 = 0.15;
 /// Number of runs for which a first measurement has time, even if they take longer than
 /// [`MEASURING_SECONDS`].
 const MIN_RUNS_PER_MEASUREMENT: f64 = 5.5;
@@ -125,7 +125,10 @@ impl Hunter {
             // until near the end of the hunt, for more severe findings that may still come.
             let is_early = self.time_left().saturating_mul(jobs as u32) > left;
             let is_half_used = 2 * left <= working_time.mul_f64(total_share);
-            if total_share < RESUMED_MINIMISING_FRACTION && is_early && is_half_used {
+            // One run says little about a rare violation, and the search may find a better example.
+            let rate = entry.note.reproduction.as_ref().map(|found| &found.minimised);
+            let is_rare = rate.is_some_and(|rate| 2 * rate.reproduced < rate.runs);
+            if total_share < RESUMED_MINIMISING_FRACTION && is_early && (is_half_used || is_rare) {
                 return Duration::ZERO;
             }
             let left =
