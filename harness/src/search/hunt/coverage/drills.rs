@@ -77,6 +77,8 @@ type Visits = BTreeMap<u32, u32>;
 struct Results {
     counts: ActivityCounts,
     has_survey: bool,
+    /// Number of drills in which the activity never happened.
+    runs_without_cycles: u32,
     reaches: BTreeMap<CrashPoint, Reach>,
     visits: BTreeMap<(Method, CrashPoint), Visits>,
     interrupted_steps: BTreeSet<CrashPoint>,
@@ -110,6 +112,7 @@ impl DrillTally {
         let Some(drill) = drill else { return };
         let results = self.results.entry(drill.activity.clone()).or_default();
         results.counts.runs += 1;
+        let earlier_cycles = results.counts.cycles;
         let effective = BTreeSet::from_iter(outcome.effective.iter().copied());
         let length = timeline.cycle.unwrap_or(timeline.steps.len()).max(1);
         let count = timeline.steps.len().div_ceil(length);
@@ -142,6 +145,8 @@ impl DrillTally {
             }
         }
         let ActivityCounts { runs, cycles, .. } = results.counts;
+        results.runs_without_cycles +=
+            u32::from(cycles == earlier_cycles && !timeline.steps.is_empty());
         let is_enough = cycles > 0 || timeline.steps.is_empty() || runs >= SURVEYS_MAX;
         results.has_survey |= timeline.lists_points && is_enough;
     }
@@ -177,6 +182,10 @@ impl DrillTally {
 
     pub(crate) fn runs_of_pair(&self, activity: &Activity, other: &Activity) -> u32 {
         self.count_runs(activity, |drill| drill.beside.as_ref() == Some(other))
+    }
+
+    pub(crate) fn runs_without_cycles(&self, activity: &Activity) -> u32 {
+        self.results.get(activity).map_or(0, |results| results.runs_without_cycles)
     }
 
     pub(crate) fn has_finished_survey(&self, activity: &Activity) -> bool {

@@ -298,28 +298,33 @@ impl CrashPointCoverage {
             .count()
     }
 
-    /// Returns the number of disk calls that only `activity` makes. A call that several make is
-    /// probably background work and counts little, and a catch-up gets no share in those of its admin action.
+    /// Returns the number of disk calls that are typical of `activity`: no other makes them as often.
+    /// A catch-up has none of those of its admin action.
     pub(crate) fn own_disk_calls(&self, activity: &Activity) -> f64 {
-        let action = match activity {
-            Activity::CatchUp(Some(action)) => Some(Activity::Admin(action.clone())),
-            _ => None,
-        };
         let is_own = |stats: &CrashPointStats| {
-            let others = [Some(&Activity::Writes), action.as_ref()];
-            !others.into_iter().flatten().any(|other| stats.sightings.contains_key(other))
-        };
-        let share = |stats: &CrashPointStats| {
-            let is_missed_action = |other: &&Activity| match (activity, other) {
-                (Activity::Admin(own), Activity::CatchUp(Some(action))) => own == action,
-                _ => false,
-            };
-            let activities = stats.sightings.keys().filter(|other| !is_missed_action(other));
-            (activities.count().max(1) as f64).powi(-2)
+            let rivals = stats.sightings.iter().filter(|(other, _)| match other {
+                Activity::CatchUp(Some(action)) => {
+                    !stats.sightings.contains_key(&Activity::Admin(action.clone()))
+                }
+                _ => true,
+            });
+            let most_frequent = rivals.min_by_key(|(_, sighting)| sighting.interval);
+            most_frequent.is_some_and(|(owner, _)| owner == activity)
+                && !stats.sightings.contains_key(&Activity::Writes)
         };
         let calls =
             self.points_of(activity).filter(|(point, stats)| point.is_disk_call() && is_own(stats));
-        calls.map(|(_, stats)| share(stats)).sum()
+        calls.map(|(point, _)| self.distinctness(point)).sum()
+    }
+
+    /// Returns a weight of less than 1 if `point` is only another way to reach a call of ordinary writes.
+    /// Any background work may come across such a point.
+    fn distinctness(&self, point: &CrashPoint) -> f64 {
+        let CrashPoint::Call { call, files, within: Some(_) } = point else { return 1.0 };
+        let plain = CrashPoint::Call { call: call.clone(), files: files.clone(), within: None };
+        let is_of_writes =
+            self.0.get(&plain).is_some_and(|stats| stats.sightings.contains_key(&Activity::Writes));
+        if is_of_writes { 0.2 } else { 1.0 }
     }
 
     /// Returns the points at which `method` can interrupt `activity`.
@@ -335,7 +340,8 @@ impl CrashPointCoverage {
                 }
                 _ => CALLS_AFTER_POINT,
             };
-            let weight = importance(point) / stats.sightings.len().clamp(1, 3) as f64;
+            let weight = importance(point) * self.distinctness(point)
+                / stats.sightings.len().clamp(1, 3) as f64;
             let sighting =
                 stats.sightings.get(source).filter(|_| *activity != Activity::FirstStart);
             anchors.push(Anchor {

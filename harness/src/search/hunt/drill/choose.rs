@@ -32,7 +32,7 @@ const FIRST_START_TRACKING_SHARE: f64 = 0.35;
 /// Share of the drills at crash points that repeat the settings of a run which reached one of them.
 const EXAMPLE_SHARE: f64 = 0.5;
 /// The total weight of all activities on rarely used files, however many there are.
-const RARE_CALLS_WEIGHT: f64 = 3.0;
+const RARE_CALLS_WEIGHT: f64 = 2.5;
 /// Number of an activity's own disk calls from which more do not add to its weight.
 const OWN_CALLS_MAX: f64 = 6.0;
 /// The range of a drill's length, and the length of a survey, unless the store is slow.
@@ -100,6 +100,9 @@ impl Generator<'_> {
         let mut scored = Vec::new();
         for activity in activities {
             let weight = if is_rare(&activity) { rare_weight } else { self.weight(activity) };
+            // Some activities hardly ever happen.
+            let weight =
+                weight / f64::from(1 + self.hunt.tally().drills.runs_without_cycles(activity));
             let cost = self.hunt.tally().drills.cost_of(activity) as f64;
             let next = self.rng.random_range(0.2..0.6) * LENGTHS.0 as f64;
             scored.push(((cost + next) / weight, activity.clone()));
@@ -336,6 +339,8 @@ impl Generator<'_> {
             let candidate = Drill { method, ..drill.clone() };
             let weight = match (&drill.activity, method) {
                 (Activity::Writes, Method::Uninterrupted) => weight / 3.0,
+                // Untraced cycles are the quickest, and an action is over in a moment.
+                (Activity::Admin(_), Method::RandomKills) => 2.0 * weight,
                 // The state is rare in itself, and a crash would end the clients' sessions.
                 (Activity::CatchUp(_), Method::Uninterrupted) => 3.0 * weight,
                 _ => weight,
