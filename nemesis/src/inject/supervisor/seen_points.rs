@@ -112,7 +112,12 @@ fn is_number_or_random(word: &str) -> bool {
     // `mkstemp` generates names of that length.
     let min_capitals = if word.len() == 6 { 1 } else { 2 };
     let is_random = capitals >= min_capitals && word.contains(|it: char| it.is_ascii_lowercase());
-    word.contains(|it: char| it.is_ascii_digit()) || is_hexadecimal && word != "db" || is_random
+    // Rust and Python add six or eight random characters to this prefix, which may all be letters.
+    let is_temporary = word.starts_with("tmp") && word.len() >= 9;
+    word.contains(|it: char| it.is_ascii_digit())
+        || is_hexadecimal && word != "db"
+        || is_random
+        || is_temporary
 }
 
 /// Replaces the variable parts of a path with `*`: numbers, random names and unusual characters.
@@ -174,6 +179,8 @@ mod tests {
             ("my file (é);x", "my*file*x"),
             ("_js_/S-R3F-YAPGFsLt/currentEpoch", "_js_/S-*-*/currentEpoch"),
             ("sentinel.conf.abcxYz", "sentinel.conf.*"),
+            ("data/.tmpElpase", "data/.*"),
+            ("db.tmp", "db.tmp"),
             (".", "."),
         ] {
             assert_eq!(path_pattern(path), expected);
