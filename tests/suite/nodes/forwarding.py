@@ -32,7 +32,8 @@ class Handler(BaseHTTPRequestHandler):
             return self.reply("yes" if leader == number else "no")
         with open(f"replica-{leader}") as replica:
             entries = [line.split() for line in replica]
-        self.reply("[%s]" % ",".join(value for key, value in entries if key == self.path))
+        values = ",".join(value for key, value in entries if key == self.path)
+        self.reply(f"[{values}]")
 
     def do_POST(self):
         value = self.rfile.read(int(self.headers["Content-Length"])).decode()
