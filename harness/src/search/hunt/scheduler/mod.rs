@@ -105,7 +105,7 @@ struct SchedulerState {
 }
 
 impl SchedulerState {
-    /// Returns `true` if so many runs have failed that the store probably cannot be tested.
+    /// Returns `true` if no run has had a verdict, and the number of failed runs has reached its limit.
     fn is_untestable(&self) -> bool {
         let limit =
             if self.has_untraced_failure { MAX_FAILED_RUNS } else { MAX_FAILED_TRACED_RUNS };
