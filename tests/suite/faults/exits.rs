@@ -7,10 +7,11 @@ use std::process::Command;
 use crate::support::{CommandOutput, TestDir};
 
 const START: &str = "start = 'sh node.sh {data}'\n";
-const FAILED_WRITE: &str = "at 0.2s when n1 calls write on log then fail EIO; at 1.5s restart";
+/// `heal` restarts the node, which then has two seconds to evaluate its assertion after the fault.
+const FAILED_WRITE: &str = "at 0.2s when n1 calls write on log then fail EIO; at 2s heal";
 
 fn test(dir: &TestDir, schedule: &str) -> CommandOutput {
-    let load = "test --store store.toml --nodes 1 --time-limit 3s --schedule";
+    let load = "test --store store.toml --nodes 1 --time-limit 4s --schedule";
     dir.rashomon(&[&Vec::from_iter(load.split(' '))[..], &[schedule]].concat())
 }
 
