@@ -13,12 +13,20 @@ fn test(dir: &TestDir, store: &str, arguments: &[&str]) -> Option<CommandOutput>
 #[test]
 fn etcd_is_linearizable_under_partitions_kills_pauses_and_clock_drift() {
     let dir = TestDir::new();
-    let schedule = "at 1s cut leader | rest; at 3s heal; at 4s kill leader; at 5s restart; \
-                    at 6s pause random 1; at 7s resume; at 7.5s drift leader at 150%; at 8.5s steady";
-    let Some(run) = test(&dir, "etcd", &["--time-limit", "10s", "--schedule", schedule]) else {
-        return;
+    let schedule = "then wait 1s; then cut leader | rest; then wait 2s; then heal; then wait 1s; \
+                    then kill leader; then wait 1s; then restart; then wait 1s; \
+                    then pause random 1; then wait 1s; then resume; \
+                    then drift leader at 150%; then wait 1s; then steady";
+    let run_for = |time_limit| {
+        let run = test(&dir, "etcd", &["--time-limit", time_limit, "--schedule", schedule])?;
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
+        Some(run)
     };
-    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let Some(mut run) = run_for("10s") else { return };
+    // On a busy machine each step can take seconds, and the run ends before the last ones.
+    if run.stdout.contains("these faults never took effect") {
+        run = run_for("40s").expect("etcd has already run");
+    }
     assert!(run.stdout.contains("4, all took effect"), "{}", run.full_output());
     assert!(run.stdout.contains("operations are linearizable"), "{}", run.full_output());
     assert!(dir.latest_run().join("nodes/n1/log").is_file(), "the node's log was not saved");
