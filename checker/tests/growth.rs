@@ -3,12 +3,21 @@
 
 #![allow(dead_code, reason = "the benchmark uses more of its workloads")]
 
+#[path = "../benches/growth/cases.rs"]
+mod cases;
+#[path = "../benches/growth/cell.rs"]
+mod cell;
+#[path = "../benches/growth/collections.rs"]
+mod collections;
+mod enumeration;
+#[path = "../benches/growth/guarantees.rs"]
+mod guarantees;
+#[path = "../benches/growth/isolation.rs"]
+mod isolation;
 #[path = "../benches/growth/models.rs"]
 mod models;
 #[path = "../benches/growth/script.rs"]
 pub(crate) mod script;
-#[path = "../benches/growth/transactions.rs"]
-mod workloads;
 
 use rashomon_checker::Spec;
 use rashomon_checker::explain::Cause;
@@ -16,8 +25,8 @@ use rashomon_checker::linearizability::{self, Limit};
 use rashomon_checker::transactions::{self, Answer, Isolation, Options, Report};
 use rashomon_checker::verdict::ModelChoice;
 
+use isolation::{self as workloads, Anomaly};
 use script::{HistoryBuilder, Placement};
-use workloads::Anomaly;
 
 /// Checks 1,000 register transactions under a memory limit of 500 bytes per transaction. Verifies
 /// the witnesses for prefix consistency and stronger levels.
@@ -81,6 +90,7 @@ fn a_late_violation_of_a_lock_has_a_short_counterexample() {
 fn a_late_stale_read_among_crashes_has_a_short_counterexample() {
     let mut script = HistoryBuilder::new(8_000, Placement::Late);
     script.crashes = true;
+    script.repeats = script::Repeats::Many;
     models::register_workload(&mut script, true);
     let limits = linearizability::Options {
         limit: Limit::Steps(100_000),

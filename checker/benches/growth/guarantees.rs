@@ -1,8 +1,8 @@
 //! Workloads for the guarantees that are weaker than linearizability.
 
-use crate::script::{HistoryBuilder, Op, Placement, list, nullable};
+use std::collections::HashMap;
 
-const KEYS: usize = 5;
+use crate::script::{HistoryBuilder, Op, Placement, list, nullable};
 
 /// The violation to plant in a store of registers.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,15 +34,20 @@ pub(crate) const READS_BOTH_ORDERS: Bug =
     Bug::Steps(&[(0, "write", 0, 1), (1, "write", 0, 2), (1, "read", 0, 1), (1, "read", 0, 2)]);
 pub(crate) const READS_UNWRITTEN_VALUE: Bug = Bug::Steps(&[(0, "read", 0, 1)]);
 
-/// Generates operations on a sequentially consistent store with one replica per client. Replicas
-/// lag by up to 20 writes.
+/// Generates operations on five keys of a sequentially consistent store with one replica per
+/// client. Replicas lag by up to 20 writes.
 pub(crate) fn lagging_replicas_workload(script: &mut HistoryBuilder, bug: Bug) {
-    let mut store = Replicas::default();
+    let keys = script.keys.unwrap_or(5);
+    let mut store = Replicas { writes: 0, log: vec![Vec::new(); keys], applied: Vec::new() };
     let first = store.write_isolated(script);
-    // For each key, the incorrect value that the final reads will return.
-    let mut lost = [None; KEYS];
+    store.write_isolated(script);
+    if bug == Bug::Resurrection {
+        store.delete_isolated(script);
+    }
+    // The incorrect value that the final reads of key 0 will return.
+    let mut final_value = None;
     while let Some(is_violation) = script.next_step() {
-        let (client, key) = (script.client(), script.random_below(KEYS));
+        let (client, key) = (script.client(), script.random_below(keys));
         match bug {
             _ if !is_violation && script.random_below(2) == 0 => {
                 let applied = store.writes.saturating_sub(script.random_below(20));
@@ -50,16 +55,18 @@ pub(crate) fn lagging_replicas_workload(script: &mut HistoryBuilder, bug: Bug) {
                 script.record_by_client(client, Op::query("read", nullable(value)).key(key));
             }
             Bug::Resurrection if !is_violation && script.random_below(5) == 0 => {
-                store.write(client, key, None);
-                script.record_by_client(client, Op::query("delete", "null").key(key));
+                if script.attempt_by_client(client, Op::query("delete", "null").key(key)) {
+                    store.write(client, key, None);
+                }
             }
             _ if !is_violation => {
-                let value = script.fresh_value();
-                store.write(client, key, Some(value));
-                script.record_by_client(client, Op::update("write", value).key(key));
+                let value = script.value_for(key);
+                if script.attempt_by_client(client, Op::update("write", value).key(key)) {
+                    store.write(client, key, Some(value));
+                }
             }
             Bug::Steps(steps) => {
-                let base = KEYS as u64 + 2 * script.fresh_value();
+                let base = keys as u64 + 2 * script.fresh_value();
                 for &(client, f, key, value) in steps {
                     let value = nullable((value > 0).then_some(value));
                     let op = if f == "read" { Op::query(f, value) } else { Op::update(f, value) };
@@ -72,40 +79,37 @@ pub(crate) fn lagging_replicas_workload(script: &mut HistoryBuilder, bug: Bug) {
                 let old = script.stale_value(first, recent);
                 match bug {
                     Bug::StaleRead => script.record_isolated(0, Op::query("read", old).key(0)),
-                    Bug::Resurrection => {
-                        store.write(0, 0, None);
-                        script.record_isolated(0, Op::query("delete", "null").key(0));
-                    }
+                    Bug::Resurrection => store.delete_isolated(script),
                     _ => {}
                 }
-                lost[0] = lost[0].or((bug != Bug::StaleRead).then_some(old));
+                final_value = final_value.or((bug != Bug::StaleRead).then_some(old));
             }
         }
     }
     script.start_final_reads();
-    for (node, (key, lost)) in
-        (0..2).flat_map(|node| lost.iter().enumerate().map(move |it| (node, it)))
-    {
-        let lost = lost.filter(|_| bug != Bug::Divergence || node == 1);
-        let value = lost.or(store.read(2 + node, key, store.writes));
-        script.record_isolated(2 + node, Op::query("read", nullable(value)).key(key).node(node));
+    for node in 0..2 {
+        for key in 0..keys {
+            let is_wrong = key == 0 && (bug != Bug::Divergence || node == 1);
+            let right = store.read(2 + node, key, store.writes);
+            let value = nullable(final_value.filter(|_| is_wrong).or(right));
+            script.record_isolated(2 + node, Op::query("read", value).key(key).node(node));
+        }
     }
 }
 
-#[derive(Default)]
 struct Replicas {
     writes: usize,
     /// For each key, the sequence number and value of each write.
-    log: [Vec<(usize, Option<u64>)>; KEYS],
+    log: Vec<Vec<(usize, Option<u64>)>>,
     /// For each client, the number of writes that its replica has applied.
-    applied: std::collections::HashMap<usize, usize>,
+    applied: Vec<usize>,
 }
 
 impl Replicas {
     fn write(&mut self, client: usize, key: usize, value: Option<u64>) {
         self.writes += 1;
         self.log[key].push((self.writes, value));
-        self.applied.insert(client, self.writes);
+        self.advance(client, self.writes);
     }
 
     /// Records client 0 writing a fresh value to key 0 and reading it back. Returns the value.
@@ -117,43 +121,88 @@ impl Replicas {
         value
     }
 
+    fn delete_isolated(&mut self, script: &mut HistoryBuilder) {
+        self.write(0, 0, None);
+        script.record_isolated(0, Op::query("delete", "null").key(0));
+    }
+
     /// Advances the replica of `client` to at least `writes` applied writes, then reads `key`.
     fn read(&mut self, client: usize, key: usize, writes: usize) -> Option<u64> {
-        let applied = self.applied.entry(client).or_default();
-        *applied = writes.max(*applied);
-        let log = &self.log[key];
-        log[..log.partition_point(|(number, _)| number <= applied)].last()?.1
+        self.advance(client, writes);
+        let mut newest_first = self.log[key].iter().rev();
+        newest_first.find(|(number, _)| *number <= self.applied[client])?.1
+    }
+
+    fn advance(&mut self, client: usize, writes: usize) {
+        if self.applied.len() <= client {
+            self.applied.resize(client + 1, 0);
+        }
+        self.applied[client] = writes.max(self.applied[client]);
     }
 }
 
-/// Generates operations on one key with siblings (concurrent versions). A write replaces the values
-/// that its client last read. In a violation, one read returns a replaced value together with its
-/// replacement, and the next returns neither.
+/// A value that a key holds beside concurrent ones.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Sibling {
+    /// The step that wrote it, which tells repeated values apart.
+    step: usize,
+    value: u64,
+}
+
+/// Generates operations on a key with siblings (concurrent versions). Each client reads the key, and
+/// then replaces the values that it has read. In a violation, one read returns a replaced value
+/// together with its replacement, and the next read and the final one return nothing.
 pub(crate) fn siblings_workload(script: &mut HistoryBuilder) {
-    let mut values: Vec<u64> = Vec::new();
-    let mut seen = std::collections::HashMap::<usize, Vec<u64>>::new();
+    let keys = script.keys.unwrap_or(1);
+    let mut stored = vec![Vec::new(); keys];
+    let read = |siblings: &[Sibling]| {
+        let mut values: Vec<u64> = siblings.iter().map(|sibling| sibling.value).collect();
+        values.sort_unstable();
+        values.dedup();
+        Op::query("read", list(values))
+    };
+    let write_isolated = |script: &mut HistoryBuilder, client: usize| {
+        let value = script.fresh_value();
+        script.record_isolated(client, Op::update("write", value).key(0));
+        Sibling { step: script.step, value }
+    };
+    stored[0] = vec![write_isolated(script, 0), write_isolated(script, 1)];
+    for _ in 0..2 {
+        script.record_isolated(0, read(&stored[0]).key(0));
+    }
+    // For each client that writes next, the key and the siblings that it has read.
+    let mut contexts = HashMap::<usize, (usize, Vec<Sibling>)>::new();
     while let Some(is_violation) = script.next_step() {
         let client = script.client();
         if is_violation {
-            let (old, new) = (script.fresh_value(), script.fresh_value());
-            script.record_isolated(0, Op::update("write", old));
-            values.push(old);
-            script.record_isolated(0, Op::query("read", list(&values)));
-            script.record_isolated(0, Op::update("write", new));
-            script.record_isolated(0, Op::query("read", list([old, new])));
-            script.record_isolated(0, Op::query("read", "[]"));
-            values = vec![new];
-        } else if let Some(replaced) = seen.remove(&client) {
-            let value = script.fresh_value();
-            script.record_by_client(client, Op::update("write", value));
-            values.retain(|value| !replaced.contains(value));
-            values.push(value);
+            let old = write_isolated(script, 0);
+            stored[0].push(old);
+            script.record_isolated(0, read(&stored[0]).key(0));
+            let new = write_isolated(script, 0);
+            script.record_isolated(0, read(&[old, new]).key(0));
+            script.record_isolated(0, read(&[]).key(0));
+            stored[0] = vec![new];
+        } else if let Some((key, replaced)) = contexts.remove(&client) {
+            let value = script.value_for(key);
+            if script.attempt_by_client(client, Op::update("write", value).key(key)) {
+                stored[key].retain(|sibling| !replaced.contains(sibling));
+                stored[key].push(Sibling { step: script.step, value });
+            }
         } else {
-            script.record_by_client(client, Op::query("read", list(&values)));
-            seen.insert(client, values.clone());
+            let key = script.random_below(keys);
+            if script.times_out() {
+                script.record_indeterminate(client, read(&[]).key(key));
+            } else {
+                script.record_acknowledged(client, read(&stored[key]).key(key));
+                contexts.insert(client, (key, stored[key].clone()));
+            }
         }
     }
     script.start_final_reads();
-    let values = if script.placement == Placement::Valid { values } else { Vec::new() };
-    script.record_isolated(2, Op::query("read", list(values)));
+    if script.placement != Placement::Valid {
+        stored[0].clear();
+    }
+    for (key, siblings) in stored.iter().enumerate() {
+        script.record_isolated(2, read(siblings).key(key));
+    }
 }

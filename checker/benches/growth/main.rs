@@ -1,147 +1,214 @@
-//! Measures how the cost of a check grows with history length, for valid histories and for
-//! violations.
+//! Finds the histories on which the cost of a check grows faster than their length.
 //!
-//! `cargo bench -p rashomon-checker --bench growth -- [FILTER]...` runs the cases whose names
-//! contain a filter. Each is checked at N and at 10 N operations; `RASHOMON_BENCH_MAX` sets 10 N
-//! (default 100,000). A ratio near 10 means linear growth. The figures are the CPU time and peak
-//! memory of a process that reads a file, checks it and explains the violation. The benchmark fails
-//! on an unexpected verdict.
+//! `cargo bench -p rashomon-checker --bench growth -- [FILTER]...` checks each cell of `cases.rs` at
+//! N and at 10 N operations. `RASHOMON_BENCH_MAX` sets 10 N (default 20,000). The benchmark fails on
+//! a wrong verdict, and on a cell that `judge.rs` flags unless it is [inherently hard](HARD_CELLS).
 
 mod cases;
+mod cell;
+mod collections;
 mod guarantees;
+mod isolation;
+mod judge;
+mod measure;
 mod models;
 mod script;
-mod transactions;
 #[path = "../../tests/support/txn_store.rs"]
 mod txn_store;
 
-use std::path::Path;
-use std::process::{Command, ExitCode};
-use std::time::Duration;
-use std::{env, fs};
+use std::cell::OnceCell;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::{env, fs, io};
 
-use rashomon_checker::VerdictKind;
-use rashomon_checker::linearizability::Options;
-use rustix::time::{ClockId, clock_gettime};
-use serde::{Deserialize, Serialize};
+use clap::Parser;
+use tempfile::NamedTempFile;
 
-use cases::Case;
+use cases::Enumeration;
+use cell::{Case, Omission};
+use judge::{CellResult, Size};
 
-/// The time limit of `rashomon check`.
-const TIME_LIMIT: Duration = Duration::from_secs(60);
-/// If the check of the smaller history takes more seconds than this, the ten times larger history
-/// is skipped.
-const MAX_SMALL_RUN_SECONDS: f64 = 3.0;
+/// The cells that may be flagged: a filter, and the manual's reason why they are inherently hard.
+const HARD_CELLS: &[(&str, &str)] = &[];
 
-#[derive(Serialize, Deserialize)]
-struct Measurement {
-    seconds: f64,
-    mebibytes: f64,
-    /// Description of the unexpected result, if there was one.
-    mismatch: Option<String>,
-    /// Note about undecided levels or a counterexample that is not minimal.
-    remark: String,
+/// After a history has exceeded the time limit this often, its other cells are flagged without being
+/// measured. A filter that selects them alone measures them.
+const MAX_OVER_LIMIT_PER_CASE: usize = 2;
+
+/// Measure how the cost of each check grows, and flag the cliffs
+#[derive(Parser)]
+struct Arguments {
+    /// Select the cells whose names contain one of these. `*` matches any text, and a final `$` the
+    /// end of the name
+    filters: Vec<String>,
+    /// CPU seconds after which a check is ended and flagged
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..))]
+    limit: u64,
+    /// Print only the cells that are flagged or wrong
+    #[arg(long)]
+    flagged: bool,
+    /// List the cells, and those that are left out, without measuring them
+    #[arg(long)]
+    list: bool,
+    /// Write each cell's larger history, and its flags for `rashomon check`, into this directory
+    /// without measuring it
+    #[arg(long, value_name = "DIRECTORY")]
+    write: Option<PathBuf>,
+    /// Passed by `cargo bench`, but not by `cargo test --benches`
+    #[arg(long, hide = true, overrides_with = "bench")]
+    bench: bool,
 }
 
-fn main() -> ExitCode {
-    let arguments: Vec<String> = env::args().skip(1).collect();
-    let cases = cases::all();
-    if let [flag, name, file] = &arguments[..]
-        && flag == "--measure"
+impl Arguments {
+    fn selects(&self, name: &str) -> bool {
+        self.filters.is_empty() || self.filters.iter().any(|filter| matches(filter, name))
+    }
+}
+
+#[derive(Default)]
+struct Tally {
+    cells: usize,
+    flagged: usize,
+    hard: usize,
+    wrong: usize,
+}
+
+fn main() -> io::Result<ExitCode> {
+    let words: Vec<String> = env::args().skip(1).collect();
+    if let [flag, request] = &words[..]
+        && flag == measure::CHILD_FLAG
     {
-        let case = cases.iter().find(|case| case.name == *name).expect("the case name is valid");
-        println!("{}", serde_json::json!(measure_check(case, file.as_ref())));
-        return ExitCode::SUCCESS;
+        measure::serve(request);
+        return Ok(ExitCode::SUCCESS);
     }
     // `cargo test --benches` passes no `--bench`, and must not take minutes.
-    if !arguments.iter().any(|argument| argument == "--bench") {
-        return ExitCode::SUCCESS;
+    if !words.iter().any(|word| word == "--bench") {
+        return Ok(ExitCode::SUCCESS);
     }
-    let filters: Vec<&String> = arguments.iter().filter(|it| !it.starts_with('-')).collect();
-    let largest = env::var("RASHOMON_BENCH_MAX")
-        .map_or(100_000, |it| it.parse().expect("RASHOMON_BENCH_MAX is a number"));
-    println!("{:56} {:>25} {:>25}", format!("N = {}", largest / 10), "CPU seconds", "peak MiB");
-    let mut failures = 0;
-    for case in &cases {
-        if filters.is_empty() || filters.iter().any(|filter| case.name.contains(*filter)) {
-            failures += usize::from(!run_case(case, largest));
-        }
-    }
-    if failures > 0 {
-        eprintln!("{failures} cases did not give the expected verdict");
-        return ExitCode::FAILURE;
-    }
-    ExitCode::SUCCESS
-}
-
-/// Measures `case` at two history sizes and prints its table row. Returns `true` if both verdicts
-/// are the expected ones.
-fn run_case(case: &Case, largest: usize) -> bool {
-    let small = measure_in_child_process(case, largest / 10);
-    if small.seconds > MAX_SMALL_RUN_SECONDS {
-        println!("{:56} {:8.3}  too slow for 10 N  {}", case.name, small.seconds, small.remark);
-        return false;
-    }
-    let large = measure_in_child_process(case, largest);
-    let mismatch = small.mismatch.or(large.mismatch);
-    println!(
-        "{:56} {:8.3} {:8.3} {:6.1}x {:8.0} {:8.0} {:6.1}x  {}",
-        case.name,
-        small.seconds,
-        large.seconds,
-        large.seconds / small.seconds,
-        small.mebibytes,
-        large.mebibytes,
-        large.mebibytes / small.mebibytes,
-        mismatch.as_ref().unwrap_or(&large.remark),
-    );
-    mismatch.is_none()
-}
-
-/// Measures `case` in a new process, so that the peak memory is that of the check alone.
-fn measure_in_child_process(case: &Case, operations: usize) -> Measurement {
-    let file = tempfile::NamedTempFile::new().expect("a temporary file can be created");
-    fs::write(&file, (case.generate)(operations)).expect("the history can be written");
-    let mut command = Command::new(env::current_exe().expect("the path of this binary is known"));
-    let output = command.args(["--measure", &case.name]).arg(file.path()).output();
-    let output = output.expect("the child process runs");
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| Measurement {
-        seconds: f64::NAN,
-        mebibytes: f64::NAN,
-        mismatch: Some(format!("FAILED: {}", String::from_utf8_lossy(&output.stderr))),
-        remark: String::new(),
-    })
-}
-
-fn measure_check(case: &Case, file: &Path) -> Measurement {
-    let started = cpu_seconds();
-    let spec = case.spec.clone().limits(Options::within(TIME_LIMIT));
-    let report = spec.check_file(file).unwrap_or_else(|error| panic!("{error}"));
-    let seconds = cpu_seconds() - started;
-    let verdict = if case.is_valid { VerdictKind::Valid } else { VerdictKind::Violation };
-    let is_reported = |level: &str| report.proof.contains(&format!("violates {level}\n"));
-    let is_expected = report.verdict() == verdict && case.violated_level.is_none_or(is_reported);
-    let mismatch =
-        (!is_expected).then(|| format!("UNEXPECTED {:?}: {:.200}", report.verdict(), report.why()));
-    let undecided = report.proof.split_whitespace().filter(|it| matches!(*it, "-" | "unknown"));
-    let remark = match (undecided.count(), &report.counterexample) {
-        (0, Some(found)) if !found.explanation.is_minimal => {
-            format!("counterexample of {} operations, not minimal", found.minimal.len())
-        }
-        (0, _) => String::new(),
-        (levels, _) => format!("{levels} levels undecided"),
+    let arguments = Arguments::parse();
+    let Ok(largest) = env::var("RASHOMON_BENCH_MAX").map_or(Ok(20_000), |text| text.parse()) else {
+        eprintln!("RASHOMON_BENCH_MAX must be a number of operations, such as 20000");
+        return Ok(ExitCode::FAILURE);
     };
-    Measurement { seconds, mebibytes: peak_mebibytes().unwrap_or(f64::NAN), mismatch, remark }
+    let Enumeration { mut cases, omissions } = Enumeration::new();
+    for case in &mut cases {
+        let mut selected = case.requirements.clone();
+        selected.retain(|requirement| arguments.selects(&case.cell_name(requirement)));
+        case.requirements = selected;
+    }
+    cases.retain(|case| !case.requirements.is_empty());
+    if arguments.list {
+        list_cells(&cases, &omissions, &arguments);
+    } else if cases.is_empty() {
+        eprintln!("no cell matches the filters; --list shows the names");
+        return Ok(ExitCode::FAILURE);
+    } else if let Some(directory) = &arguments.write {
+        write_cells(&cases, largest, directory)?;
+    } else {
+        println!("{:76} {:>15} {:>13}", format!("N = {}", largest / 10), "CPU seconds", "MiB");
+        let mut tally = Tally::default();
+        cases.iter().for_each(|case| run_case(case, largest, &arguments, &mut tally));
+        let Tally { cells, flagged, hard, wrong } = tally;
+        println!("{cells} cells: {wrong} wrong, {flagged} flagged, {hard} inherently hard");
+        if wrong + flagged > 0 {
+            return Ok(ExitCode::FAILURE);
+        }
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
-fn cpu_seconds() -> f64 {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
-    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
+/// Returns whether `name` contains the parts of `filter` between its `*`s, in order.
+fn matches(filter: &str, name: &str) -> bool {
+    let terminated = format!("{name}$");
+    let mut parts = filter.split('*');
+    parts.try_fold(&*terminated, |rest, part| Some(rest.split_once(part)?.1)).is_some()
 }
 
-/// Returns the peak resident memory of this process, on Linux.
-fn peak_mebibytes() -> Option<f64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    Some(line.trim_end_matches("kB").trim().parse::<f64>().ok()? / 1024.0)
+fn list_cells(cases: &[Case], omissions: &[Omission], arguments: &Arguments) {
+    for case in cases {
+        for requirement in &case.requirements {
+            println!("{}", case.cell_name(requirement));
+        }
+    }
+    for Omission { family, requirement, variation, reason } in omissions {
+        let name = format!("{family}/{}/{}", requirement.name(), variation.name());
+        if arguments.selects(&name) {
+            println!("{name} is left out: {reason}");
+        }
+    }
+}
+
+fn write_cells(cases: &[Case], operations: usize, directory: &Path) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    for case in cases {
+        let history = (case.generate)(operations);
+        for requirement in &case.requirements {
+            let stem = directory.join(case.cell_name(requirement).replace('/', "_"));
+            let (file, flag) = (stem.with_extension("history"), requirement.flag());
+            fs::write(&file, &history)?;
+            fs::write(stem.with_extension("flags"), format!("{flag}\n"))?;
+            println!("rashomon check {flag} {}", file.display());
+        }
+    }
+    Ok(())
+}
+
+/// Measures and prints the cells of `case`, which share one file of each size.
+fn run_case(case: &Case, largest: usize, arguments: &Arguments, tally: &mut Tally) {
+    let files = [OnceCell::new(), OnceCell::new()];
+    let file_of = |size: Size| {
+        files[size as usize].get_or_init(|| {
+            let operations = [largest / 10, largest][size as usize];
+            let file = NamedTempFile::new().expect("a temporary file can be created");
+            fs::write(&file, (case.generate)(operations)).expect("the history can be written");
+            file
+        })
+    };
+    let mut over_limit = 0;
+    for requirement in &case.requirements {
+        let result = if over_limit < MAX_OVER_LIMIT_PER_CASE {
+            judge::judge(case.expected, &|size| {
+                let file = file_of(size).path();
+                measure::in_child_process(requirement, case.expected, file, arguments.limit)
+            })
+        } else {
+            let flag = "not measured: other cells of this history are over the time limit";
+            CellResult { flags: vec![flag.to_owned()], ..CellResult::default() }
+        };
+        over_limit += usize::from(result.is_over_limit);
+        let name = case.cell_name(requirement);
+        let remark = tally.count(&name, &result);
+        if !(arguments.flagged && remark.is_empty()) {
+            println!("{}", format!("{name:76} {}  {remark}", format_costs(&result)).trim_end());
+        }
+    }
+}
+
+impl Tally {
+    /// Counts the cell `name`, and returns the remark for its row. That is empty if the cell passed.
+    fn count(&mut self, name: &str, result: &CellResult) -> String {
+        self.cells += 1;
+        let flags = result.flags.join("; ");
+        if let Some(wrong) = &result.wrong {
+            self.wrong += 1;
+            format!("WRONG: {wrong}")
+        } else if flags.is_empty() {
+            flags
+        } else if let Some((_, reason)) = HARD_CELLS.iter().find(|(hard, _)| matches(hard, name)) {
+            self.hard += 1;
+            format!("hard: {flags} ({reason})")
+        } else {
+            self.flagged += 1;
+            format!("FLAGGED: {flags}")
+        }
+    }
+}
+
+fn format_costs(result: &CellResult) -> String {
+    let [small, large] = [0, 1].map(|size| result.measurements.get(size));
+    let [small_time, large_time] = [small, large]
+        .map(|check| check.map_or("-".to_owned(), |check| format!("{:.3}", check.seconds)));
+    let [small_memory, large_memory] = [small, large]
+        .map(|check| check.map_or("-".to_owned(), |check| format!("{:.0}", check.mebibytes)));
+    format!("{small_time:>7} {large_time:>7} {small_memory:>6} {large_memory:>6}")
 }

@@ -1,155 +1,203 @@
-//! Workloads for the models of linearizable objects, and for collections.
+//! Workloads for the models of linearizable objects. Violations are planted in key 0.
 
 use std::collections::VecDeque;
 
-use crate::script::{HistoryBuilder, Op, list, nullable};
+use crate::script::{HistoryBuilder, Op, Repeats, list, nullable};
 
-/// Generates reads and writes of two registers. With `repeats`, values come from a set of five and
-/// some writes are `cas`.
-pub(crate) fn register_workload(script: &mut HistoryBuilder, repeats: bool) {
-    const FIRST: u64 = 1 << 30;
-    let mut state = [None; 2];
-    script.record_isolated(0, Op::update("write", FIRST).key(0));
-    state[0] = Some(FIRST);
+/// Generates reads and writes of two registers. With `has_cas`, half of the writes are `cas`. A
+/// violation is a stale read.
+pub(crate) fn register_workload(script: &mut HistoryBuilder, has_cas: bool) {
+    let keys = script.keys.unwrap_or(2);
+    generate_registers(script, has_cas, keys, 0);
+}
+
+/// Like [`register_workload`], but plants the violation in a key without timeouts. A safe register
+/// may return anything once a write is indeterminate.
+pub(crate) fn safe_register_workload(script: &mut HistoryBuilder) {
+    let keys = script.keys.unwrap_or(2);
+    let violated_key = if script.timeout_percent > 0 { keys } else { 0 };
+    generate_registers(script, false, keys, violated_key);
+}
+
+fn generate_registers(
+    script: &mut HistoryBuilder,
+    has_cas: bool,
+    keys: usize,
+    violated_key: usize,
+) {
+    let mut state = vec![None; keys + 1];
+    let first = script.fresh_value();
+    script.record_isolated(0, Op::update("write", first).key(violated_key));
+    script.record_isolated(0, Op::query("read", first).key(violated_key));
+    state[violated_key] = Some(first);
     while let Some(is_violation) = script.next_step() {
-        let (key, fresh_value) = (script.random_below(2), script.fresh_value());
+        let key = script.random_below(keys);
         if is_violation {
-            let (old, new) = (FIRST + 2 * fresh_value, FIRST + 2 * fresh_value + 1);
-            script.record_isolated(0, Op::update("write", old).key(0));
-            script.record_isolated(0, Op::update("write", new).key(0));
-            script.record_isolated(0, Op::query("read", new).key(0));
-            script.record_isolated(0, Op::query("read", script.stale_value(FIRST, old)).key(0));
-            state[0] = Some(new);
+            let (old, new) = (script.fresh_value(), script.fresh_value());
+            let stale = script.stale_value(first, old);
+            script.record_isolated(0, Op::update("write", old).key(violated_key));
+            script.record_isolated(0, Op::update("write", new).key(violated_key));
+            script.record_isolated(0, Op::query("read", new).key(violated_key));
+            script.record_isolated(0, Op::query("read", stale).key(violated_key));
+            state[violated_key] = Some(new);
         } else if script.random_below(2) == 0 {
             script.record_by_any_client(Op::query("read", nullable(state[key])).key(key));
         } else {
-            let new = if repeats { script.random_below(5) as u64 } else { fresh_value };
-            let op = match state[key].replace(new).filter(|_| repeats && fresh_value % 2 == 0) {
-                Some(old) => Op::update("cas", list([old, new])),
-                None => Op::update("write", new),
+            let new = script.value_for(key);
+            let op = match state[key] {
+                Some(old) if has_cas && script.step.is_multiple_of(2) => {
+                    Op::update("cas", list([old, new]))
+                }
+                _ => Op::update("write", new),
             };
-            script.record_by_any_client(op.key(key));
+            if script.attempt_by_any_client(op.key(key)) {
+                state[key] = Some(new);
+            }
         }
     }
 }
 
+/// Generates transactions that read one of three registers and write one. A violation is a stale
+/// read.
 pub(crate) fn multi_register_workload(script: &mut HistoryBuilder) {
-    let mut state = [0; 3];
+    let keys = script.keys.unwrap_or(3);
+    let mut state = vec![0; keys];
     let write = |key, value| format!(r#"["write",{key},{value}]"#);
     let read = |key, value: String| format!(r#"["read",{key},{value}]"#);
-    script.record_isolated(0, Op::update("txn", list((0..3).map(|key| write(key, 0)))));
+    script.record_isolated(0, Op::update("txn", list((0..keys).map(|key| write(key, 0)))));
     while let Some(is_violation) = script.next_step() {
-        let (from, to, new) =
-            (script.random_below(3), script.random_below(3), script.fresh_value());
+        let (from, to) = (script.random_below(keys), script.random_below(keys));
+        let new = script.value_for(to);
         let txn = |seen: u64| {
             let steps = |seen| list([read(from, seen), write(to, new)]);
             Op::new("txn", steps("null".to_owned()), steps(seen.to_string()))
         };
         if is_violation {
-            let (old, newer) = (state[from], script.fresh_value());
+            let (old, newer) = (script.fresh_value(), script.fresh_value());
+            script.record_isolated(0, Op::update("txn", list([write(from, old)])));
             script.record_isolated(0, Op::update("txn", list([write(from, newer)])));
             script.record_isolated(0, txn(script.stale_value(0, old)));
             state[from] = newer;
-        } else {
-            script.record_by_any_client(txn(state[from]));
+            state[to] = new;
+        } else if script.attempt_by_any_client(txn(state[from])) {
+            state[to] = new;
         }
-        state[to] = new;
     }
 }
 
+/// Generates gets, puts and appends of text. In a violation, a get misses an append.
 pub(crate) fn kv_workload(script: &mut HistoryBuilder) {
     let quoted = |text: &str| format!("\"{text}\"");
-    let mut state = "first;".to_owned();
-    script.record_isolated(0, Op::update("put", quoted(&state)).key(0));
+    let piece = |value: u64| format!("x{value};");
+    let keys = script.keys.unwrap_or(1);
+    let mut state = vec![String::new(); keys];
+    let first = piece(script.fresh_value());
+    script.record_isolated(0, Op::update("put", quoted(&first)).key(0));
+    state[0].clone_from(&first);
     while let Some(is_violation) = script.next_step() {
-        let new = format!("x{};", script.fresh_value());
         if is_violation {
-            script.record_isolated(0, Op::update("put", quoted(&new)).key(0));
-            script.record_isolated(
-                0,
-                Op::query("get", quoted(script.stale_value("first;", &state))).key(0),
-            );
-            state = new;
+            let (old, new) = (piece(script.fresh_value()), piece(script.fresh_value()));
+            let stale = script.stale_value(&first, &old);
+            script.record_isolated(0, Op::update("put", quoted(&old)).key(0));
+            script.record_isolated(0, Op::update("append", quoted(&new)).key(0));
+            script.record_isolated(0, Op::query("get", quoted(stale)).key(0));
+            state[0] = old + &new;
             continue;
         }
-        let op = match script.random_below(8) {
-            0 => {
-                state = new;
-                Op::update("put", quoted(&state))
+        let key = script.random_below(keys);
+        let f = match script.random_below(8) {
+            0 => "put",
+            1..4 => "append",
+            _ => {
+                script.record_by_any_client(Op::query("get", quoted(&state[key])).key(key));
+                continue;
             }
-            1..4 => {
-                state += &new;
-                Op::update("append", quoted(&new))
-            }
-            _ => Op::query("get", quoted(&state)),
         };
-        script.record_by_any_client(op.key(0));
-    }
-}
-
-pub(crate) fn lock_workload(script: &mut HistoryBuilder) {
-    while let Some(is_violation) = script.next_step() {
-        if is_violation {
-            script.record_isolated(0, Op::query("acquire", "null"));
-            script.record_isolated(1, Op::query("acquire", "null"));
-            script.record_isolated(1, Op::query("release", "null"));
-        } else if script.step.is_multiple_of(2) {
-            let client = script.client();
-            script.record_by_client(client, Op::query("acquire", "null"));
-            script.record_by_client(client, Op::query("release", "null"));
+        let new = piece(script.value_for(key));
+        if script.attempt_by_any_client(Op::update(f, quoted(&new)).key(key)) {
+            if f == "put" {
+                state[key].clear();
+            }
+            state[key] += &new;
         }
     }
 }
 
-pub(crate) fn set_workload(script: &mut HistoryBuilder) {
-    let mut state = [false; 4];
+/// Generates acquisitions and releases of a lock. In a violation, it has two holders.
+///
+/// An `acquire` that times out has no effect, because its process could never release the lock. A
+/// `release` always takes effect, because a spare one could explain the second holder.
+pub(crate) fn lock_workload(script: &mut HistoryBuilder) {
+    let keys = script.keys.unwrap_or(1);
+    let op = |f: &str, key: usize| Op::query(f, "null").key(key);
     while let Some(is_violation) = script.next_step() {
-        let element = script.random_below(state.len());
-        let has = state[element];
         if is_violation {
-            script.record_isolated(0, Op::new("contains", element, !has));
+            script.record_isolated(0, op("acquire", 0));
+            script.record_isolated(1, op("acquire", 0));
+            script.record_isolated(1, op("release", 0));
+        } else if script.step.is_multiple_of(2) {
+            let (client, key) = (script.client(), script.random_below(keys));
+            if script.times_out() {
+                script.record_indeterminate(client, op("acquire", key));
+            } else {
+                script.record_acknowledged(client, op("acquire", key));
+                script.record_by_client(client, op("release", key));
+            }
+        }
+    }
+}
+
+/// Generates operations on four elements of a set, which are its keys. In a violation, element 0 is
+/// missing after its addition. An indeterminate removal could explain that, so that element has none.
+pub(crate) fn set_workload(script: &mut HistoryBuilder) {
+    let mut state = vec![false; script.keys.unwrap_or(4)];
+    while let Some(is_violation) = script.next_step() {
+        if is_violation {
+            script.record_isolated(0, Op::new("add", 0, !state[0]));
+            script.record_isolated(0, Op::new("contains", 0, false));
+            state[0] = true;
             continue;
         }
+        let (client, element) = (script.client(), script.random_below(state.len()));
+        let has = state[element];
         let (f, result, after) =
             [("add", !has, true), ("remove", has, false), ("contains", has, has)]
                 [script.random_below(3)];
-        script.record_by_any_client(Op::new(f, element, result));
-        state[element] = after;
-    }
-}
-
-/// Generates additions to a set, and 20 reads. In a violation, an added element is lost.
-pub(crate) fn growing_set_workload(script: &mut HistoryBuilder, add: &str) {
-    let mut elements = Vec::new();
-    while let Some(is_violation) = script.next_step() {
-        let element = script.fresh_value();
-        if is_violation {
-            script.record_isolated(0, Op::update(add, element));
-        } else {
-            script.record_by_any_client(Op::update(add, element));
-            elements.push(element);
-        }
-        if script.step.is_multiple_of(script.steps / 20) {
-            script.record_isolated(0, Op::query("read", list(&elements)));
+        let op = Op::new(f, element, result);
+        if f == "remove" && element == 0 {
+            script.record_acknowledged(client, op);
+            state[element] = after;
+        } else if script.attempt_by_client(client, op) {
+            state[element] = after;
         }
     }
 }
 
-/// Generates increments and reads of a counter. In a violation, a read returns an earlier sum or,
-/// with `too_high`, a sum that has not been reached.
+/// Generates reads of a counter, and additions of 1 to 5, or only of 1 with [`Repeats::Many`]. In a
+/// violation, the sum decreases or, with `too_high`, exceeds that of all attempted additions.
 pub(crate) fn counter_workload(script: &mut HistoryBuilder, too_high: bool) {
-    let mut sum = 0;
+    let keys = script.keys.unwrap_or(1);
+    let largest_amount = if script.repeats == Repeats::Many { 1 } else { 5 };
+    let mut sums = vec![0; keys];
+    let mut attempted = vec![0; keys];
     while let Some(is_violation) = script.next_step() {
+        let key = script.random_below(keys);
         if is_violation {
-            let wrong = if too_high { sum + 1 } else { script.stale_value(1, sum - 1) };
-            script.record_isolated(0, Op::query("read", wrong));
+            let stale = script.stale_value(0, sums[0]);
+            sums[0] += 1;
+            attempted[0] += 1;
+            let wrong = if too_high { attempted[0] + 1 } else { stale };
+            script.record_isolated(0, Op::update("add", 1).key(0));
+            script.record_isolated(0, Op::query("read", sums[0]).key(0));
+            script.record_isolated(0, Op::query("read", wrong).key(0));
         } else if script.random_below(2) == 0 {
-            script.record_by_any_client(Op::query("read", sum));
+            script.record_by_any_client(Op::query("read", sums[key]).key(key));
         } else {
-            // Different amounts need a search, which crashes make hard.
-            let amount = if script.crashes { 1 + script.random_below(5) } else { 1 };
-            script.record_by_any_client(Op::update("add", amount));
-            sum += amount;
+            let amount = 1 + script.random_below(largest_amount);
+            attempted[key] += amount;
+            if script.attempt_by_any_client(Op::update("add", amount).key(key)) {
+                sums[key] += amount;
+            }
         }
     }
 }
@@ -162,35 +210,49 @@ pub(crate) enum RemovalOrder {
     Smallest,
 }
 
-/// Generates insertions and removals. A violation removes two elements in the wrong order.
-pub(crate) fn container_workload(
-    script: &mut HistoryBuilder,
-    [put, take]: [&str; 2],
-    next: RemovalOrder,
-) {
-    // The next element to remove is at the front.
-    let mut items = VecDeque::new();
-    let insert = |script: &mut HistoryBuilder, items: &mut VecDeque<u64>| {
-        let item = (script.random_below(64) as u64) << 24 | script.fresh_value();
-        let position = match next {
+impl RemovalOrder {
+    /// Inserts `item` into `items`, whose front is removed next.
+    fn insert(self, items: &mut VecDeque<u64>, item: u64) {
+        let position = match self {
             RemovalOrder::Oldest => items.len(),
             RemovalOrder::Newest => 0,
             RemovalOrder::Smallest => items.partition_point(|other| *other < item),
         };
         items.insert(position, item);
-        item
-    };
+    }
+}
+
+/// Generates insertions and removals. A violation inserts two items and removes both in the wrong
+/// order, so that no indeterminate removal can have taken either.
+pub(crate) fn container_workload(
+    script: &mut HistoryBuilder,
+    [put, take]: [&str; 2],
+    next: RemovalOrder,
+) {
+    // Scatters the priorities, and keeps different values different.
+    let item_of = |value: u64| (value * 37 % 64) << 24 | value;
+    let keys = script.keys.unwrap_or(1);
+    let mut containers = vec![VecDeque::new(); keys];
     while let Some(is_violation) = script.next_step() {
+        let key = script.random_below(keys);
+        let items = &mut containers[key];
         if is_violation {
-            let pair = [(); 2].map(|()| insert(script, &mut items));
-            pair.into_iter().for_each(|item| script.record_isolated(0, Op::update(put, item)));
-            let second = items.iter().rposition(|item| pair.contains(item)).unwrap_or(0);
-            script.record_isolated(0, Op::query(take, nullable(items.remove(second))));
+            let mut pair = VecDeque::new();
+            for _ in 0..2 {
+                let item = item_of(script.fresh_value());
+                script.record_isolated(0, Op::update(put, item).key(0));
+                next.insert(&mut pair, item);
+            }
+            for item in pair.into_iter().rev() {
+                script.record_isolated(0, Op::query(take, item).key(0));
+            }
         } else if script.random_below(2) == 0 {
-            let item = insert(script, &mut items);
-            script.record_by_any_client(Op::update(put, item));
-        } else {
-            script.record_by_any_client(Op::query(take, nullable(items.pop_front())));
+            let item = item_of(script.value_for(key));
+            if script.attempt_by_any_client(Op::update(put, item).key(key)) {
+                next.insert(items, item);
+            }
+        } else if script.attempt_by_any_client(Op::query(take, nullable(items.front())).key(key)) {
+            items.pop_front();
         }
     }
 }
@@ -198,156 +260,96 @@ pub(crate) fn container_workload(
 /// Generates calls of the function named `f`, which returns increasing numbers. In a violation, it
 /// returns an earlier number again.
 pub(crate) fn increasing_numbers_workload(script: &mut HistoryBuilder, f: &str) {
+    let keys = script.keys.unwrap_or(1);
+    let (first, second) = (script.fresh_value(), script.fresh_value());
+    for number in [first, second] {
+        script.record_isolated(0, Op::query(f, number).key(0));
+    }
     while let Some(is_violation) = script.next_step() {
         if is_violation {
             let (old, new) = (script.fresh_value(), script.fresh_value());
-            for token in [old, new, script.stale_value(1, old)] {
-                script.record_isolated(0, Op::query(f, token));
+            for number in [old, new, script.stale_value(first, old)] {
+                script.record_isolated(0, Op::query(f, number).key(0));
             }
         } else {
-            let token = script.fresh_value();
-            script.record_by_any_client(Op::query(f, token));
+            let (key, number) = (script.random_below(keys), script.fresh_value());
+            script.record_by_any_client(Op::query(f, number).key(key));
         }
     }
 }
 
+/// A value in etcd, with the revision that wrote it.
+#[derive(Clone, Copy)]
+struct EtcdEntry {
+    value: u64,
+    revision: u64,
+}
+
+/// Generates ranges, puts and deletions of ten keys. In a violation, a range returns an earlier
+/// revision than the put before it.
 pub(crate) fn etcd_workload(script: &mut HistoryBuilder) {
-    let put = |revision: u64| {
-        let put = format!(r#"{{"Key":"a","Value":{{"Value":"{revision}"}}}}"#);
-        Op::new(
-            "txn",
-            format!(r#"{{"OperationsOnSuccess":[{{"Type":"put-operation","Put":{put}}}]}}"#),
-            format!(r#"{{"Txn":{{"Results":[{{}}]}},"Revision":{revision}}}"#),
-        )
-    };
-    let range = |revision: u64| {
-        let value = format!(r#""Value":{{"Value":"{revision}"}},"ModRevision":{revision}"#);
-        let found = format!(r#"{{"KVs":[{{"Key":"a",{value}}}],"Count":1}}"#);
-        Op::new(
-            "range",
-            r#"{"Start":"a"}"#,
-            format!(r#"{{"Range":{found},"Revision":{revision}}}"#),
-        )
+    let keys = script.keys.unwrap_or(10);
+    let mut entries = vec![None; keys];
+    let put_isolated = |script: &mut HistoryBuilder, revision: u64| {
+        let entry = EtcdEntry { value: script.fresh_value(), revision };
+        script.record_isolated(0, etcd_put(0, entry));
+        entry
     };
     let mut revision = 2;
-    script.record_isolated(0, put(revision));
+    let first = put_isolated(script, revision);
+    entries[0] = Some(first);
     while let Some(is_violation) = script.next_step() {
+        let key = script.random_below(keys);
         if is_violation {
-            script.record_isolated(0, range(script.stale_value(2, revision - 1)));
+            let old = put_isolated(script, revision + 1);
+            revision += 2;
+            entries[0] = Some(put_isolated(script, revision));
+            let stale = script.stale_value(first, old);
+            script.record_isolated(0, etcd_range(0, Some(stale), stale.revision));
         } else if script.random_below(2) == 0 {
-            script.record_by_any_client(range(revision));
+            script.record_by_any_client(etcd_range(key, entries[key], revision));
+        } else if script.random_below(5) == 0 {
+            let deleted = u64::from(entries[key].is_some());
+            if script.attempt_by_any_client(etcd_delete(key, deleted, revision + deleted)) {
+                entries[key] = None;
+                revision += deleted;
+            }
         } else {
-            revision += 1;
-            script.record_by_any_client(put(revision));
+            let entry = EtcdEntry { value: script.value_for(key), revision: revision + 1 };
+            if script.attempt_by_any_client(etcd_put(key, entry)) {
+                entries[key] = Some(entry);
+                revision += 1;
+            }
         }
     }
 }
 
-pub(crate) fn bank_workload(script: &mut HistoryBuilder) {
-    let mut balances = [20; 5];
-    while let Some(is_violation) = script.next_step() {
-        let (from, to) = (script.random_below(5), script.random_below(5));
-        if is_violation {
-            script.record_isolated(0, Op::query("read", list([1; 5])));
-        } else if script.random_below(2) == 0 && balances[from] > 0 {
-            balances[from] -= 1;
-            balances[to] += 1;
-            script.record_by_any_client(Op::update(
-                "transfer",
-                format!(r#"{{"from":{from},"to":{to},"amount":1}}"#),
-            ));
-        } else {
-            script.record_by_any_client(Op::query("read", list(balances)));
-        }
-    }
+fn etcd_put(key: usize, EtcdEntry { value, revision }: EtcdEntry) -> Op {
+    let put = format!(r#"{{"Key":"k{key}","Value":{{"Value":"{value}"}}}}"#);
+    Op::new(
+        "txn",
+        format!(r#"{{"OperationsOnSuccess":[{{"Type":"put-operation","Put":{put}}}]}}"#),
+        format!(r#"{{"Txn":{{"Results":[{{}}]}},"Revision":{revision}}}"#),
+    )
 }
 
-pub(crate) fn total_queue_workload(script: &mut HistoryBuilder) {
-    let mut messages = VecDeque::new();
-    while let Some(is_lost) = script.next_step() {
-        if is_lost || script.random_below(2) == 0 {
-            let message = script.fresh_value();
-            script.record_by_any_client(Op::update("enqueue", message));
-            messages.extend((!is_lost).then_some(message));
-        } else {
-            script.record_by_any_client(Op::query("dequeue", nullable(messages.pop_front())));
-        }
-    }
-    script.record_isolated(0, Op::query("drain", list(messages)));
+fn etcd_delete(key: usize, deleted: u64, revision: u64) -> Op {
+    let delete = format!(r#"{{"Key":"k{key}"}}"#);
+    Op::new(
+        "txn",
+        format!(r#"{{"OperationsOnSuccess":[{{"Type":"delete-operation","Delete":{delete}}}]}}"#),
+        format!(r#"{{"Txn":{{"Results":[{{"Deleted":{deleted}}}]}},"Revision":{revision}}}"#),
+    )
 }
 
-pub(crate) fn echo_workload(script: &mut HistoryBuilder) {
-    while let Some(is_violation) = script.next_step() {
-        let message = script.fresh_value();
-        script.record_by_any_client(Op::new("echo", message, message + u64::from(is_violation)));
-    }
-}
-
-/// Generates sends and polls on a log with one partition and two consumers. A violation loses a
-/// message.
-pub(crate) fn log_workload(script: &mut HistoryBuilder) {
-    let (mut messages, mut polled) = (Vec::new(), [0; 2]);
-    let mut poll = |consumer: usize, messages: &[String]| {
-        let from = std::mem::replace(&mut polled[consumer], messages.len());
-        Op::query("poll", list(&messages[from..])).key(0)
-    };
-    while let Some(is_lost) = script.next_step() {
-        let client = script.client();
-        if client < 2 && !is_lost {
-            script.record_by_client(client, poll(client, &messages));
-        } else {
-            let offset = script.fresh_value();
-            script.record_by_client(client, Op::new("send", offset, list([offset, offset])).key(0));
-            messages.extend((!is_lost).then(|| list([offset, offset])));
-        }
-    }
-    let last = script.fresh_value();
-    script.record_isolated(2, Op::new("send", last, list([last, last])).key(0));
-    messages.push(list([last, last]));
-    (0..2).for_each(|consumer| script.record_isolated(consumer, poll(consumer, &messages)));
-}
-
-/// Generates puts, and one watch per 50 puts. In a violation, the watch skips an event.
-pub(crate) fn watch_workload(script: &mut HistoryBuilder) {
-    let (mut events, mut start) = (Vec::new(), 1);
-    while let Some(is_skipped) = script.next_step() {
-        let (revision, key) = (script.fresh_value(), format!("\"k{}\"", script.random_below(5)));
-        script.record_by_any_client(Op::new("put", revision, list([revision, revision])).key(&key));
-        events.extend((!is_skipped).then(|| format!("[{revision},{key},{revision}]")));
-        if script.step.is_multiple_of(50) {
-            let events = list(events.drain(..));
-            let messages = format!(r#"[{{"events":{events}}},{{"revision":{revision}}}]"#);
-            script.record_by_any_client(Op::new(
-                "watch",
-                format!(r#"{{"revision":{start}}}"#),
-                messages,
-            ));
-            start = revision + 1;
-        }
-    }
-}
-
-/// Generates renewals of one long lease. A violation reports the lease as expired.
-pub(crate) fn lease_workload(script: &mut HistoryBuilder) {
-    const TTL_MS: u64 = 1_000_000;
-    script.record_isolated(0, Op::update("grant", TTL_MS).key(0));
-    while let Some(is_violation) = script.next_step() {
-        let is_query = is_violation || script.random_below(2) == 0;
-        let op =
-            if is_query { Op::query("alive", !is_violation) } else { Op::update("renew", TTL_MS) };
-        script.record_by_any_client(op.key(0));
-    }
-}
-
-/// Generates Jepsen's `sequential` workload, which writes subkeys in order. In a violation, a read
-/// sees the second subkey but not the first.
-pub(crate) fn sequential_subkeys_workload(script: &mut HistoryBuilder) {
-    while let Some(is_violation) = script.next_step() {
-        let key = script.fresh_value();
-        script.record_by_any_client(Op::update("write", key));
-        script.record_by_any_client(Op::query(
-            "read",
-            format!("[{key},[2,{}]]", nullable((!is_violation).then_some(1))),
-        ));
-    }
+fn etcd_range(key: usize, entry: Option<EtcdEntry>, revision: u64) -> Op {
+    let found = entry.map(|EtcdEntry { value, revision }| {
+        format!(r#"{{"Key":"k{key}","Value":{{"Value":"{value}"}},"ModRevision":{revision}}}"#)
+    });
+    let (count, found) = (usize::from(found.is_some()), list(found));
+    Op::new(
+        "range",
+        format!(r#"{{"Start":"k{key}"}}"#),
+        format!(r#"{{"Range":{{"KVs":{found},"Count":{count}}},"Revision":{revision}}}"#),
+    )
 }
