@@ -1,220 +1,275 @@
 #!/usr/bin/env python3
-"""Measures the CPU time and memory of `rashomon check` on histories that are hard for a checker."""
+"""Measures the CPU time and peak memory of `rashomon check`, for several builds and beside Porcupine."""
 
 import argparse
-import heapq
-import itertools
 import json
 import os
-import random
 import resource
 import shlex
 import statistics
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
+from histories import INITIAL, History
+
+# A model program. Its argument is its response to `init`.
 MODEL = """
 import json, sys
-def step(state, it):
-    if it["f"] in ("read", "get"):
-        return [state] if it["result"] == state else []
-    return [state + it["value"] if it["f"] in ("append", "add") else it["value"]]
-for it in map(json.loads, sys.stdin):
-    init = {"state": json.loads(sys.argv[1]), "reads": ["read", "get"]}
-    print(json.dumps(init if it["type"] == "init" else {"states": step(it["state"], it)}), flush=True)
+def step(state, request):
+    if request["f"] in ("read", "get"):
+        return [state] if request["result"] == state else []
+    return [state + request["value"] if request["f"] in ("append", "add") else request["value"]]
+for request in map(json.loads, sys.stdin):
+    is_init = request["type"] == "init"
+    print(sys.argv[1] if is_init else json.dumps({"states": step(request["state"], request)}), flush=True)
 """
-CLIENTS = 10
-INITIAL: dict[str, Any] = {"kv": "", "counter": 0}
-VERDICTS = {0: "valid", 1: "violation"}
+VERDICTS = {0: "valid", 1: "violation", 3: "undecided"}
+ADDRESS_SPACE = 4 << 30
+# A check that takes less than SHORT_SECONDS is repeated, and the best of its ROUNDS counts.
+SHORT_SECONDS, ROUNDS = 2, 3
+# Below this time, the start of the process dominates a comparison with Porcupine.
+SIGNIFICANT_SECONDS = 0.02
 
 
 @dataclass(frozen=True)
-class Case:
-    """A simulated store and its clients. Without a bug, the history is linearizable."""
-
+class Row:
     title: str
-    kind: str
-    operations: int = 10_000
-    keys: int = 1
-    # The number of distinct values, or 0 if each write has its own.
-    values: int = 5
-    # The share of updates that time out. They come in bursts, and half of them take effect.
-    timeouts: float = 0.02
-    # During `period`, two clients read a frozen copy ("stale"). After it, the store returns to that copy
-    # ("rollback"), or one read returns a value that was never written ("unwritten").
-    bug: str = ""
-    period: range = range(9_000, 9_050)
-    # "--follow", or "python" for a model program.
-    mode: str = ""
-    seeds: int = 5
+    # A generated history, or a path in Porcupine's test data.
+    history: History | str
+    flags: tuple[str, ...] = ()
+    # The reader of Porcupine's driver for this history, if the driver has a model for it.
+    porcupine: str = ""
+    seeds: int = 1
+    # The row gets this many times the time limit.
+    limit_factor: int = 1
 
 
-REGISTER, MULTI = Case("", "cas", 100_000), Case("", "multi", keys=5, values=0)
-CASES = [
-    replace(REGISTER, title="register, 100,000 operations"),
-    replace(REGISTER, title="the same with `--follow`", mode="--follow"),
-    Case("register with stale reads", "cas", bug="stale", period=range(5_000, 5_200), seeds=20),
-    Case("counter, amounts 1 to 5", "counter"),
-    replace(MULTI, title="multi-register, unique values"),
-    replace(MULTI, title="the same with a rollback", bug="rollback"),
-    replace(MULTI, title="multi-register, 5 values", values=5),
-    replace(MULTI, title="the same with an unwritten value", values=5, bug="unwritten"),
-    Case("20,000 transactions with a rollback", "rw", 20_000, 10, 0, 0.05, "rollback", range(18_000, 18_050)),
-    Case("Python model: 20,000 appends and gets, no timeouts", "kv", 20_000, 15, 0, 0, mode="python"),
-    Case("Python model: register, unique values, no timeouts", "register", values=0, timeouts=0, mode="python"),
+def python_model(kind: str, *, reads: list[str]) -> tuple[str, ...]:
+    init = json.dumps({"state": INITIAL.get(kind), "reads": reads})
+    return "--model-program", shlex.join(["exec", sys.executable, "-c", MODEL, init])
+
+
+QUEUE = History("queue", 2_000, clients=5, repeats_once=True)
+PREDICATES = History("predicate", 2_000, keys=10)
+KV = History("kv", 100_000, keys=500)
+REGISTER = History("register", 1_000_000)
+STALE_REGISTER = replace(REGISTER, bug="stale-once", period=range(900_000, 900_100))
+ORDINARY = [
+    Row("queue, 2,000 operations, one value used twice", QUEUE),
+    Row("the same with a stack", replace(QUEUE, kind="stack")),
+    Row("2,000 transactions with predicate reads", PREDICATES),
+    Row("20,000 transactions with predicate reads", replace(PREDICATES, operations=20_000)),
+    Row("counter, 100,000 operations, 2 % timeouts", History("counter", 100_000, values=5, timeouts=0.02)),
+    Row("etcd, 10,000 operations, 10 % timeouts", History("etcd", clients=8, keys=10, timeouts=0.1, form="etcd")),
+    Row("10,000 watches over 100,000 puts", History("watch", 100_000, keys=10_000)),
+    Row("key-value, 100,000 operations, Porcupine's JSON", replace(KV, form="porcupine"), porcupine="operations"),
+    Row("key-value, 100,000 operations, JSON Lines", KV, porcupine="events"),
+    Row("key-value, 100,000 operations, CSV", replace(KV, form="csv")),
+    Row("valid register, 1,000,000 operations", REGISTER, porcupine="events", limit_factor=2),
+    Row("invalid register, 1,000,000 operations", STALE_REGISTER, porcupine="events", limit_factor=2),
+    Row("key-value, 1,000,000 operations", History("kv", 1_000_000, keys=5_000), porcupine="events", limit_factor=12),
+    Row("`c50-bad`, with a Python model", "kv/c50-bad.txt", python_model("kv", reads=[]), porcupine="log"),
+]
+
+CAS = History("cas", values=5, timeouts=0.02, bursts=True)
+MULTI = replace(CAS, kind="multi", keys=5, values=0)
+ROLLBACK = History("rw", 20_000, keys=10, timeouts=0.05, bursts=True, bug="rollback", period=range(18_000, 18_050))
+READS = ["read", "get"]
+TIMEOUTS_AND_BUGS = [
+    Row("register, 100,000 operations", replace(CAS, operations=100_000), seeds=5),
+    Row("the same with `--follow`", replace(CAS, operations=100_000), ("--follow",), seeds=5),
+    Row("register with stale reads", replace(CAS, bug="stale", period=range(5_000, 5_200)), seeds=20),
+    Row("counter, amounts 1 to 5", replace(CAS, kind="counter"), seeds=5),
+    Row("multi-register, unique values", MULTI, seeds=5),
+    Row("the same with a rollback", replace(MULTI, bug="rollback"), seeds=5),
+    Row("multi-register, 5 values", replace(MULTI, values=5), seeds=5),
+    Row("the same with an unwritten value", replace(MULTI, values=5, bug="unwritten"), seeds=5),
+    Row("20,000 transactions with a rollback", ROLLBACK, seeds=5),
+    Row(
+        "Python model: 20,000 appends and gets, no timeouts",
+        History("kv", 20_000, keys=15, bursts=True),
+        python_model("kv", reads=READS),
+        seeds=5,
+    ),
+    Row(
+        "Python model: register, unique values, no timeouts",
+        History("register", bursts=True),
+        python_model("register", reads=READS),
+        seeds=5,
+    ),
 ]
 
 
-def choose(case: Case, number: int, rng: random.Random) -> dict[str, Any]:
-    """Returns the function, key and argument of the operation `number`."""
-    fresh = itertools.count(4 * number)
-
-    def value() -> int:
-        return 1 + rng.randrange(case.values) if case.values else next(fresh)
-
-    if case.kind in ("multi", "rw"):
-        read, write = ("read", "write") if case.kind == "multi" else ("r", "w")
-        # Like Elle's workload, "rw" moves on to new keys as it goes.
-        first = number // 250 * case.keys if case.kind == "rw" else 0
-        keys = rng.sample(range(first, first + case.keys), rng.randint(1, 3))
-        return {"f": "txn", "value": [[read, k, None] if rng.random() < 0.5 else [write, k, value()] for k in keys]}
-    choices: dict[str, list[tuple[str, Any]]] = {
-        "register": [("write", value())],
-        "cas": [("write", value()), ("cas", [value(), value()])],
-        "counter": [("add", value())],
-        "kv": [(f, f"x {number} y") for f in ["put", *9 * ["append"]]],
-    }
-    f, argument = ("get" if case.kind == "kv" else "read", None)
-    if rng.random() < 0.5:
-        f, argument = rng.choice(choices[case.kind])
-    return {"f": f, "key": rng.randrange(case.keys), "value": argument}
+@dataclass(frozen=True)
+class Result:
+    seconds: float
+    megabytes: int
+    # One of VERDICTS, "over the limit" or "out of memory".
+    verdict: str
 
 
-def is_read(operation: dict[str, Any]) -> bool:
-    steps = operation["value"] if operation["f"] == "txn" else [[operation["f"]]]
-    return all(step[0] in ("r", "read", "get") for step in steps)
-
-
-def apply(case: Case, state: dict[int, Any], operation: dict[str, Any]) -> dict[str, Any]:
-    """Applies `operation` to `state`, and returns its completion."""
-    f, key, value = operation["f"], operation.get("key", 0), operation["value"]
-    current = state.get(key, INITIAL.get(case.kind))
-    if f == "txn":
-        state.update((k, v) for _, k, v in value if v is not None)
-        value = [[name, k, state.get(k)] for name, k, _ in value]
-    elif is_read(operation):
-        value = current
-    elif f == "cas" and value[0] != current:
-        return {**operation, "type": "fail"}
-    else:
-        state[key] = value[1] if f == "cas" else current + value if f in ("add", "append") else value
-    return {**operation, "type": "ok", "value": value}
-
-
-def events(case: Case, seed: int) -> list[dict[str, Any]]:
-    """Returns a history in which all clients are always busy."""
-    rng = random.Random(seed)
-    idle = [(rng.random(), client) for client in range(CLIENTS)]
-    heapq.heapify(idle)
-    timed: list[tuple[float, dict[str, Any]]] = []
-    effects: list[tuple[float, int, dict[str, Any], float | None]] = []
-    for number in range(case.operations):
-        began, process = heapq.heappop(idle)
-        operation = {"process": process, **choose(case, number, rng)}
-        timed.append((began, {**operation, "type": "invoke"}))
-        if 400 <= number % 1_000 < 600 and not is_read(operation) and rng.random() < 5 * case.timeouts:
-            ended, process = began + 10, process + CLIENTS
-            timed.append((ended, {**operation, "type": "info"}))
-            if rng.random() < 0.5:
-                effects.append((began + 15 * rng.random(), number, operation, None))
-        else:
-            ended = began + 0.1 + rng.expovariate(1)
-            effects.append((rng.uniform(began, ended), number, operation, ended))
-        heapq.heappush(idle, (ended + 0.001 + 0.01 * rng.random(), process))
-    timed += completions(case, sorted(effects))
-    timed.sort(key=lambda it: it[0])
-    return [{**event, "time": round(time * 1e9)} for time, event in timed]
-
-
-def completions(
-    case: Case, effects: list[tuple[float, int, dict[str, Any], float | None]]
-) -> Iterator[tuple[float, dict[str, Any]]]:
-    """Applies the operations in order, with the case's bug, and yields the completions with their times."""
-    state: dict[int, Any] = {}
-    frozen, is_due = dict(state), case.bug == "unwritten"
-    for position, (_, _, operation, ended) in enumerate(effects):
-        if position == case.period.start:
-            frozen = dict(state)
-        if position == case.period.stop and case.bug == "rollback":
-            state = frozen
-        is_stale = case.bug == "stale" and position in case.period and operation["process"] % 5 == 0
-        completion = apply(case, frozen if is_stale and is_read(operation) else state, operation)
-        if is_due and position >= case.period.stop and is_read(operation):
-            completion["value"][0][2], is_due = -1, False
-        if ended is not None:
-            yield ended, completion
-
-
-def measure(command: list[str], history: Path, limit: int) -> tuple[float, int, str]:
-    """Returns the CPU seconds, peak megabytes and verdict of `command`, which is killed at `limit` seconds."""
+def measure(command: list[str], stdin: Path, limit: int) -> Result:
+    """Runs `command`, which is killed at `limit` CPU seconds."""
 
     def set_limits() -> None:
         resource.setrlimit(resource.RLIMIT_CPU, (limit, limit))
-        resource.setrlimit(resource.RLIMIT_AS, (6 << 30, 6 << 30))
+        resource.setrlimit(resource.RLIMIT_AS, (ADDRESS_SPACE, ADDRESS_SPACE))
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 
     # A forked process starts with this one's peak memory, so GNU time measures it from a small parent.
-    with history.open() as stdin, tempfile.NamedTemporaryFile("r") as peak:
+    with stdin.open() as source, tempfile.NamedTemporaryFile("r") as peak, tempfile.TemporaryFile("w+") as errors:
         timed = ["/usr/bin/time", "--quiet", "-f", "%M", "-o", peak.name, *command]
-        child = subprocess.Popen(timed, stdin=stdin, stdout=subprocess.DEVNULL, preexec_fn=set_limits)
+        child = subprocess.Popen(timed, stdin=source, stdout=subprocess.DEVNULL, stderr=errors, preexec_fn=set_limits)
         _, status, usage = os.wait4(child.pid, 0)
         child.returncode = os.waitstatus_to_exitcode(status)
-        # A model program that reaches the limit ends the check with an error.
         seconds = usage.ru_utime + usage.ru_stime
-        if child.returncode in (2, 4) and seconds < limit:
-            sys.exit(f"{shlex.join(command)} failed")
-        return seconds, int(peak.read()) // 1_000, VERDICTS.get(child.returncode, "undecided")
+        errors.seek(0)
+        message = errors.read()
+        if child.returncode in VERDICTS:
+            verdict = VERDICTS[child.returncode]
+        elif any(words in message for words in ("out of memory", "memory allocation of", "cannot allocate memory")):
+            verdict = "out of memory"
+        # A model program that reaches the limit ends the check with an error. The kernel's count is not exact.
+        elif seconds > 0.9 * limit:
+            verdict = "over the limit"
+        else:
+            sys.exit(f"{shlex.join(command)} failed with exit code {child.returncode}:\n{message}")
+        return Result(seconds, int(peak.read()) * 1_024 // 1_000_000, verdict)
 
 
-def arguments_for(case: Case, history: Path, model: Path) -> list[str]:
-    if case.mode == "python":
-        program = ["exec", sys.executable, str(model), json.dumps(INITIAL.get(case.kind))]
-        return [str(history), "--model-program", shlex.join(program)]
-    return ["--follow", "-"] if case.mode else [str(history)]
+def scaled(history: History, divisor: int) -> History:
+    """Returns `history` with `divisor` times fewer operations, and fewer keys if it has many."""
+    start = history.period.start // divisor
+    return replace(
+        history,
+        operations=history.operations // divisor,
+        keys=max(history.keys // divisor, min(history.keys, 15)),
+        period=range(start, start + len(history.period)),
+    )
 
 
-def cell(results: list[tuple[float, int, str]]) -> str:
-    seconds, megabytes, verdicts = zip(*results, strict=True)
+def compare(row: Row, seed: int, options: argparse.Namespace) -> list[Result]:
+    """Measures each build and then Porcupine on one history of `row`, in alternation. Checks their verdicts."""
+    if isinstance(row.history, History):
+        file = scaled(replace(row.history, seed=seed), options.shrink).file(options.inputs)
+        must_be_valid = not row.history.bug
+    else:
+        file, must_be_valid = options.test_data / row.history, False
+    limit = options.limit * row.limit_factor
+    is_followed = "--follow" in row.flags
+    commands = [[binary, "check", *row.flags, "-" if is_followed else str(file)] for binary in options.binaries]
+    if options.porcupine and row.porcupine:
+        commands.append([options.porcupine, row.porcupine, str(file)])
+    stdin = file if is_followed else Path(os.devnull)
+    best = [measure(command, stdin, limit) for command in commands]
+    for _ in range(1, ROUNDS if row.seeds == 1 else 1):
+        for column, command in enumerate(commands):
+            if best[column].seconds < SHORT_SECONDS and best[column].verdict in VERDICTS.values():
+                best[column] = min(best[column], measure(command, stdin, limit), key=lambda result: result.seconds)
+    verdicts = {result.verdict for result in best}
+    if "violation" in verdicts and (must_be_valid or "valid" in verdicts):
+        sys.exit(f"a verdict on {file} is wrong: {', '.join(result.verdict for result in best)}")
+    return best
+
+
+def format_cell(results: Sequence[Result]) -> str:
+    """Formats the results of one checker for the seeds of one row."""
+    seconds, verdicts = [result.seconds for result in results], [result.verdict for result in results]
+    memory = f"{max(result.megabytes for result in results):,} MB"
+    if len(results) == 1:
+        return f"{seconds[0]:.3f} s, {memory}, {verdicts[0]}"
     counts = ", ".join(f"{verdicts.count(verdict)} {verdict}" for verdict in sorted(set(verdicts)))
-    return f"{statistics.median(seconds):.2f} s | {max(seconds):.2f} s | {max(megabytes)} MB | {counts}"
+    return f"median {statistics.median(seconds):.2f} s, slowest {max(seconds):.2f} s, {memory}, {counts}"
+
+
+def column_names(options: argparse.Namespace) -> list[str]:
+    return [*options.binaries, *(["Porcupine"] if options.porcupine else [])]
+
+
+def print_row(title: str, cells: list[str], options: argparse.Namespace) -> None:
+    missing = len(column_names(options)) - len(cells)
+    print(f"| {' | '.join([title, *cells, *missing * ['-']])} |", flush=True)
+
+
+def print_heading(options: argparse.Namespace) -> None:
+    print()
+    print_row("history", column_names(options), options)
+    print("|---|" + len(column_names(options)) * "---:|")
+
+
+def print_table(rows: list[Row], options: argparse.Namespace) -> None:
+    print_heading(options)
+    for row in (row for row in rows if options.only in row.title):
+        if isinstance(row.history, str) and not options.test_data:
+            print_row(f"{row.title} (needs --test-data)", [], options)
+            continue
+        by_seed = [compare(row, seed, options) for seed in range(row.seeds)]
+        print_row(row.title, [format_cell(column) for column in zip(*by_seed, strict=True)], options)
+
+
+def print_porcupine_table(options: argparse.Namespace) -> None:
+    """Prints Porcupine's key-value histories, the etcd logs on which it needs a significant time, and their total."""
+    files = [*sorted(options.test_data.glob("kv/*.txt")), *sorted(options.test_data.glob("jepsen/*.log"))]
+    if not files:
+        sys.exit(f"{options.test_data} has no histories; pass the directory test_data of Porcupine's repository")
+    print_heading(options)
+    logs: list[list[Result]] = []
+    slower: list[list[str]] = [[] for _ in options.binaries]
+    for file in (file for file in files if options.only in file.name and file.stat().st_size > 0):
+        results = compare(Row(file.stem, str(file.relative_to(options.test_data)), porcupine="log"), 0, options)
+        *ours, theirs = results
+        is_significant = theirs.seconds > SIGNIFICANT_SECONDS
+        for names, result in zip(slower, ours, strict=True):
+            if is_significant and result.seconds > theirs.seconds:
+                names.append(f"`{file.stem}`")
+        if file.suffix == ".log":
+            logs.append(results)
+        if is_significant or file.suffix != ".log":
+            print_row(f"`{file.stem}`", [format_cell([result]) for result in results], options)
+    totals = [f"{sum(result.seconds for result in column):.3f} s" for column in zip(*logs, strict=True)]
+    print_row(f"all {len(logs)} etcd logs", totals, options)
+    title = f"slower than Porcupine where it takes over {1_000 * SIGNIFICANT_SECONDS:.0f} ms"
+    print_row(title, [", ".join(names) or "none" for names in slower], options)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     release = Path(__file__).parent.parent / "target/release/rashomon"
     parser.add_argument("binaries", nargs="*", default=[str(release)], help="the builds of rashomon to compare")
+    parser.add_argument("--porcupine", help="the driver that is built in benches/peers/models/porcupine")
+    parser.add_argument("--test-data", type=Path, help="the directory test_data of Porcupine's repository")
+    parser.add_argument(
+        "--table",
+        action="append",
+        choices=["ordinary", "porcupine", "bugs"],
+        help="a table to print; default: ordinary, and porcupine if --porcupine and --test-data are given",
+    )
     parser.add_argument("--only", default="", help="measure only the rows whose title contains this text")
-    parser.add_argument("--limit", type=int, default=5, help="CPU seconds after which a check is undecided")
+    parser.add_argument("--limit", type=int, default=5, help="CPU seconds after which a check is ended")
+    parser.add_argument("--inputs", type=Path, help="keep the generated histories in this directory, and reuse them")
+    parser.add_argument("--shrink", type=int, default=1, help="divide the generated histories' lengths by this")
     options = parser.parse_args()
-    print("| history |" + len(options.binaries) * " median | slowest | memory | verdicts |")
-    print("|---|" + len(options.binaries) * "---:|---:|---:|---|")
+    has_porcupine = options.porcupine and options.test_data
+    tables = options.table or ["ordinary", *(["porcupine"] if has_porcupine else [])]
+    if "porcupine" in tables and not has_porcupine:
+        parser.error("--table porcupine needs --porcupine and --test-data")
+    if min(options.limit, options.shrink) < 1:
+        parser.error("--limit and --shrink must be at least 1")
+    if options.shrink > 1:
+        print(f"The generated histories are {options.shrink} times shorter than their titles say.")
     with tempfile.TemporaryDirectory() as directory:
-        model, history = Path(directory, "model.py"), Path(directory, "history.jsonl")
-        model.write_text(MODEL)
-        for case in (case for case in CASES if options.only in case.title):
-            results: list[list[tuple[float, int, str]]] = [[] for _ in options.binaries]
-            for seed in range(case.seeds):
-                history.write_text("".join(json.dumps(event) + "\n" for event in events(case, seed)))
-                for binary, column in zip(options.binaries, results, strict=True):
-                    command = [binary, "check", *arguments_for(case, history, model)]
-                    column.append(measure(command, history, options.limit))
-                    if column[-1][2] == "violation" and not case.bug:
-                        sys.exit(f"{binary} rejected a valid history: {case.title}, seed {seed}")
-            print(f"| {case.title} | {' | '.join(map(cell, results))} |", flush=True)
+        options.inputs = options.inputs or Path(directory)
+        if "ordinary" in tables:
+            print_table(ORDINARY, options)
+            print("\nFor `c50-bad` with a model in Rust, run `bench-models --test-data` in benches/peers.")
+        if "porcupine" in tables:
+            print_porcupine_table(options)
+        if "bugs" in tables:
+            print_table(TIMEOUTS_AND_BUGS, options)
 
 
 if __name__ == "__main__":

@@ -1,15 +1,16 @@
 // Measures Porcupine on a history, using Go versions of the models in ../src/models.rs.
 //
-// Usage: porcupine WORKLOAD FILE. Prints the same JSON as `bench-models --measure`.
+// `porcupine WORKLOAD FILE` prints the same JSON as `bench-models --measure`. `porcupine events|log|operations FILE`
+// only checks a history of registers or strings, and exits like `rashomon check`: with 0 if it is valid, and 1 if not.
 package main
 
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -35,7 +36,7 @@ type record[Op, Ret any] struct {
 func check(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+		os.Exit(2)
 	}
 }
 
@@ -52,7 +53,19 @@ var register = porcupine.Model{
 	},
 }
 
-func equal(a, b interface{}) bool { return slices.Equal(a.([]uint64), b.([]uint64)) }
+func equalLists(a, b []uint64) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for index := range a {
+		if a[index] != b[index] {
+			return false
+		}
+	}
+	return true
+}
+
+func equal(a, b interface{}) bool { return equalLists(a.([]uint64), b.([]uint64)) }
 
 // hash is FNV-1a over 64-bit words.
 func hash(state interface{}) uint64 {
@@ -63,7 +76,7 @@ func hash(state interface{}) uint64 {
 	return h
 }
 
-func with(list []uint64, value uint64) []uint64 { return append(slices.Clip(list), value) }
+func with(list []uint64, value uint64) []uint64 { return append(list[:len(list):len(list)], value) }
 
 func partition[Key comparable](key func(input any) Key) func([]porcupine.Operation) [][]porcupine.Operation {
 	return func(history []porcupine.Operation) [][]porcupine.Operation {
@@ -90,7 +103,7 @@ var kv = porcupine.Model{
 		case "append":
 			return true, with(list, o.Value)
 		}
-		return out == nil || slices.Equal(out, list), state
+		return out == nil || equalLists(out, list), state
 	},
 	Equal: equal,
 	Hash:  hash,
@@ -124,24 +137,23 @@ var stream = porcupine.Model{
 			}
 			now = tip{now.tail + 1, (now.hash ^ o.Value) * 1099511628211}
 		}
-		return out == nil || slices.Equal(out, []uint64{now.tail, now.hash}), now
+		return out == nil || equalLists(out, []uint64{now.tail, now.hash}), now
 	},
 }
 
 type textOp struct{ F, Key, Value, Expected string }
-
-var steps atomic.Uint64
 
 // text is the model of ../src/test_data.rs.
 var text = porcupine.Model{
 	Partition: partition(func(input any) string { return input.(textOp).Key }),
 	Init:      func() interface{} { return "" },
 	Step: func(state, input, output interface{}) (bool, interface{}) {
-		steps.Add(1)
 		o, out, now := input.(textOp), output.(*string), state.(string)
 		switch {
 		case o.F == "read" || o.F == "get":
 			return out == nil || *out == now, state
+		case o.F == "failed-cas":
+			return o.Expected != now, state
 		case o.F == "cas" && o.Expected != now:
 			return out == nil, state
 		case o.F == "append":
@@ -184,8 +196,8 @@ func resident(name string) (bytes uint64) {
 	status, err := os.ReadFile("/proc/self/status")
 	check(err)
 	for _, line := range strings.Split(string(status), "\n") {
-		if rest, found := strings.CutPrefix(line, name); found {
-			_, err := fmt.Sscan(rest, &bytes)
+		if strings.HasPrefix(line, name) {
+			_, err := fmt.Sscan(line[len(name):], &bytes)
 			check(err)
 		}
 	}
@@ -193,10 +205,24 @@ func resident(name string) (bytes uint64) {
 }
 
 func main() {
+	if len(os.Args) != 3 {
+		check(errors.New("usage: porcupine WORKLOAD FILE, or porcupine events|log|operations FILE"))
+	}
+	if read, found := readers[os.Args[1]]; found {
+		if !porcupine.CheckOperations(text, read(os.Args[2])) {
+			os.Exit(1)
+		}
+		return
+	}
+	var steps atomic.Uint64
 	models := map[string]porcupine.Model{"register": register, "kv": kv, "queue": queue, "stream": stream}
 	model, read := models[os.Args[1]], load[op, []uint64]
 	if os.Args[1] == "text" {
 		model, read = text, load[textOp, *string]
+		model.Step = func(state, input, output interface{}) (bool, interface{}) {
+			steps.Add(1)
+			return text.Step(state, input, output)
+		}
 	}
 	history := read(os.Args[2])
 	// Resets the peak, which would otherwise be that of loading the history.
