@@ -284,7 +284,7 @@ impl Enumeration {
                     requirements.push(Requirement::Model("long-fork".to_owned()));
                 }
                 Isolation::SnapshotIsolation => {
-                    requirements.push(levels("elle-searches", ELLE_SEARCHES))
+                    requirements.push(levels("elle-searches", ELLE_SEARCHES));
                 }
                 Isolation::Serializable => requirements.push(model.clone()),
                 _ => {}
