@@ -158,8 +158,10 @@ mod tests {
     use super::*;
     use crate::thorough::cases;
 
-    const STRING_VALUES: [&str; 10] = [
+    const STRING_VALUES: [&str; 12] = [
         r#""read""#,
+        r#""a string that is too long for the caches, with é and ∞""#,
+        r#""a string that is too long for the caches, with \n and \\""#,
         r#""Write""#,
         r#""""#,
         r#""13 characters""#,

@@ -1,6 +1,6 @@
 //! Fast path for parsing simple JSON lines.
 //!
-//! Nearly every line of a large recording contains only integers, short strings and short lists of
+//! Nearly every line of a large recording contains only integers, plain strings and short lists of
 //! those, so it can be matched 16 bytes at a time instead of parsed. Fields may come in any order;
 //! the order of the previous line is tried first. All other lines fall back to
 //! [`JsonParser`](crate::history::parsing::json::JsonParser), and both parsers must agree on every line that this one
@@ -117,26 +117,25 @@ impl FieldNamePrefix {
     }
 }
 
-/// Cache from the strings seen in one field to their parsed values.
+/// Direct-mapped cache from strings of at most 14 bytes to their parsed values. Each string is
+/// packed into a `u128` with its quotes.
 #[derive(Debug)]
-struct StringCache<T> {
-    /// Direct-mapped cache for strings of at most 14 bytes. Each string is packed into a `u128`
-    /// with its quotes.
+struct RecentStrings<T> {
     recent: [Option<(u128, T)>; 64],
-    all: FxHashMap<Box<[u8]>, T>,
 }
 
-impl<T: Copy> StringCache<T> {
+impl<T: Copy> RecentStrings<T> {
     fn new() -> Self {
-        StringCache { recent: [None; 64], all: FxHashMap::default() }
+        RecentStrings { recent: [None; 64] }
     }
 
-    /// Consumes a quoted string and returns its cached value, calling `new` on a cache miss.
+    /// Consumes a quoted string and returns its cached value. On a cache miss, `consume` must do
+    /// so, and must reject a string with escapes.
     #[inline]
     fn consume_string(
         &mut self,
         rest: &mut &[u8],
-        mut new: impl FnMut(&[u8]) -> Option<T>,
+        consume: impl FnOnce(&mut &[u8]) -> Option<T>,
     ) -> Option<T> {
         const ONE_IN_EACH_BYTE: u128 = u128::MAX / 0xff;
         let head = first_16_bytes(rest);
@@ -153,19 +152,48 @@ impl<T: Copy> StringCache<T> {
             *rest = &rest[quotes.trailing_zeros() as usize / 8 + 1..];
             return Some(parsed);
         }
-        let parsed = self.look_up(consume_short_string(rest)?, &mut new)?;
+        let parsed = consume(rest)?;
         if quotes != 0 {
             self.recent[position] = Some((quoted, parsed));
         }
         Some(parsed)
     }
+}
 
-    fn look_up(&mut self, word: &[u8], new: &mut dyn FnMut(&[u8]) -> Option<T>) -> Option<T> {
-        if let Some(known) = self.all.get(word) {
+/// Cache from all strings seen in one field to their parsed values.
+#[derive(Debug)]
+struct StringCache<T> {
+    recent: RecentStrings<T>,
+    all: FxHashMap<Box<[u8]>, T>,
+}
+
+impl<T: Copy> StringCache<T> {
+    fn new() -> Self {
+        StringCache { recent: RecentStrings::new(), all: FxHashMap::default() }
+    }
+
+    /// Consumes a short quoted string and returns its cached value, calling `new` on a cache miss.
+    #[inline]
+    fn consume_string(
+        &mut self,
+        rest: &mut &[u8],
+        mut new: impl FnMut(&[u8]) -> Option<T>,
+    ) -> Option<T> {
+        let all = &mut self.all;
+        self.recent
+            .consume_string(rest, |rest| Self::look_up(all, consume_short_string(rest)?, &mut new))
+    }
+
+    fn look_up(
+        all: &mut FxHashMap<Box<[u8]>, T>,
+        word: &[u8],
+        new: &mut dyn FnMut(&[u8]) -> Option<T>,
+    ) -> Option<T> {
+        if let Some(known) = all.get(word) {
             return Some(*known);
         }
         let parsed = new(word)?;
-        self.all.insert(word.into(), parsed);
+        all.insert(word.into(), parsed);
         Some(parsed)
     }
 }
@@ -179,11 +207,10 @@ pub(crate) struct FastLineParser {
     kinds: StringCache<EventType>,
     functions: StringCache<NameId>,
     nodes: StringCache<NameId>,
-    texts: StringCache<ValueId>,
+    texts: RecentStrings<ValueId>,
 }
 
-/// Maximum string length that the fast parser accepts. Longer strings rarely repeat, so caching
-/// them would not help.
+/// Maximum length of a string that the fast parser accepts, unless it is a key, value or error.
 const MAX_STRING_LEN: usize = 32;
 /// Maximum number of digits in an integer. Any 19-digit number fits in a `u64`.
 const MAX_DIGITS: usize = 19;
@@ -200,7 +227,7 @@ impl FastLineParser {
             kinds: StringCache::new(),
             functions: StringCache::new(),
             nodes: StringCache::new(),
-            texts: StringCache::new(),
+            texts: RecentStrings::new(),
         }
     }
 
@@ -317,9 +344,9 @@ impl FastLineParser {
     ) -> Option<ValueId> {
         match rest.first()? {
             b'0'..=b'9' => Some(tables.values.intern_int(consume_integer(rest)? as i64)),
-            b'"' => self.texts.consume_string(rest, |it| {
-                Some(tables.values.intern(&Value::Text(to_shared_str(it))))
-            }),
+            b'"' => self
+                .texts
+                .consume_string(rest, |rest| Some(tables.values.intern_text(consume_text(rest)?))),
             b'n' => consume_literal(rest, b"null").map(|()| ValueId::NIL),
             b't' => {
                 consume_literal(rest, b"true").map(|()| tables.values.intern(&Value::Bool(true)))
@@ -453,6 +480,16 @@ fn consume_short_string<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (word, after) = inside.split_at(length);
     *rest = &after[1..];
     word.iter().all(|byte| matches!(byte, b' '..=b'~') && *byte != b'\\').then_some(word)
+}
+
+/// Consumes a quoted string of any length without escapes.
+fn consume_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
+    let inside = rest.strip_prefix(b"\"")?;
+    let (text, after) = inside.split_at(memchr::memchr2(b'"', b'\\', inside)?);
+    *rest = after.strip_prefix(b"\"")?;
+    // Without an early exit, the compiler vectorises this loop.
+    let has_control = text.iter().fold(false, |found, byte| found | (*byte < b' '));
+    str::from_utf8(text).ok().filter(|_| !has_control)
 }
 
 fn parse_event_type(word: &[u8]) -> Option<EventType> {

@@ -111,6 +111,10 @@ impl ValueTable {
             .unwrap_or_else(|| self.insert(TableEntry::Atom(Value::Int(int))))
     }
 
+    pub(crate) fn intern_text(&mut self, text: &str) -> ValueId {
+        self.insert(TableEntry::Atom(Value::text(text)))
+    }
+
     /// Interns a list of already interned items.
     pub(crate) fn intern_items(&mut self, items: Vec<ValueId>) -> ValueId {
         self.insert(TableEntry::List(items.into()))
