@@ -96,11 +96,10 @@ impl RegisterSearch<'_> {
             .rationing
             .as_ref()
             .is_none_or(|it| it.allows(self.window.event_index(), self.indeterminates_used()));
-        for kind in 0..if is_allowed { self.plan.kinds.len() as u32 } else { 0 } {
+        for index in 0..if is_allowed { self.window.active_groups().len() } else { 0 } {
+            let kind = self.window.active_groups()[index];
             let first = self.plan.kinds[kind as usize].members[0];
-            if self.window.invoked_in_group(kind) > 0
-                && self.should_try_update(first, returning, isolated_write)
-            {
+            if self.should_try_update(first, returning, isolated_write) {
                 match self.next_unused_indeterminate(kind) {
                     Some(op) => self.add_candidate(op, returning, &mut listed),
                     None => self.add_used_up_group_to_conflict_set(kind),

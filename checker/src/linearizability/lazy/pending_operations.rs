@@ -3,7 +3,7 @@
 
 use super::action::RegisterAction;
 use super::preprocess::{Event, NextUses, PreparedHistory};
-use super::{WORD_BITS, word_and_mask};
+use super::{WORD_BITS, set_bit_indices, word_and_mask};
 
 /// Bit sets of the pending operations that involve one register value. Indeterminate operations are
 /// not included.
@@ -23,7 +23,7 @@ pub(super) struct PendingOnValue {
 
 /// A cursor into the list of events that tracks which operations are pending there. It can move in
 /// both directions, so backtracking needs no copies.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct PendingOperations {
     at: usize,
     words: usize,
@@ -36,6 +36,8 @@ pub(super) struct PendingOperations {
     /// For each group of identical indeterminate operations, how many have been invoked. Reset to 0
     /// once nothing can observe the group's value any more.
     invoked: Vec<u32>,
+    /// The groups whose entry in `invoked` is not 0, in no particular order.
+    active_groups: Vec<u32>,
     /// For each register value, the history positions of its next read and write by operations that
     /// have not been invoked yet.
     ahead: Vec<NextUses>,
@@ -54,6 +56,7 @@ impl PendingOperations {
             writes: vec![0; words],
             mismatches: vec![0; words],
             invoked: vec![0; plan.kinds.len()],
+            active_groups: Vec::new(),
             ahead: plan.initial_next_uses.clone(),
             next_mismatch: plan.mismatch,
         }
@@ -108,6 +111,27 @@ impl PendingOperations {
         self.invoked[kind as usize]
     }
 
+    /// Returns the groups of identical indeterminate operations that can take effect here.
+    pub(super) fn active_groups(&self) -> &[u32] {
+        &self.active_groups
+    }
+
+    /// Returns the pending operations that are not indeterminate.
+    pub(super) fn operations(&self) -> impl Iterator<Item = u32> {
+        let slots = (0..self.words).flat_map(|word| set_bit_indices(self.pending[word], word));
+        slots.map(|slot| self.operation_in_slot(slot))
+    }
+
+    /// Returns a copy of this cursor at the event with index `at`.
+    pub(super) fn moved_to(&self, at: usize, plan: &PreparedHistory) -> Self {
+        let mut moved = self.clone();
+        moved.rewind(at, plan);
+        while moved.at < at {
+            moved.advance_one_event(plan);
+        }
+        moved
+    }
+
     /// Returns the history positions of the next read and write of `value`, among the operations
     /// that have not been invoked yet.
     pub(super) fn next_uses_of(&self, value: u32) -> NextUses {
@@ -128,12 +152,11 @@ impl PendingOperations {
             }
             Event::Return(op) => self.toggle_pending(op, plan),
             Event::InvokeIndeterminate(kind) => {
-                let invoked = &mut self.invoked[kind as usize];
-                let op = plan.kinds[kind as usize].members[*invoked as usize];
-                *invoked += 1;
-                self.advance_next_uses(op, plan);
+                let invoked = self.invoked[kind as usize];
+                self.set_invoked(kind, invoked + 1);
+                self.advance_next_uses(plan.kinds[kind as usize].members[invoked as usize], plan);
             }
-            Event::RetireGroup(kind) => self.invoked[kind as usize] = 0,
+            Event::RetireGroup(kind) => self.set_invoked(kind, 0),
         }
         self.at += 1;
     }
@@ -149,15 +172,24 @@ impl PendingOperations {
                 }
                 Event::Return(op) => self.toggle_pending(op, plan),
                 Event::InvokeIndeterminate(kind) => {
-                    let invoked = &mut self.invoked[kind as usize];
-                    *invoked -= 1;
-                    let op = plan.kinds[kind as usize].members[*invoked as usize];
+                    let invoked = self.invoked[kind as usize] - 1;
+                    self.set_invoked(kind, invoked);
+                    let op = plan.kinds[kind as usize].members[invoked as usize];
                     self.rewind_next_uses(op, plan);
                 }
                 Event::RetireGroup(kind) => {
-                    self.invoked[kind as usize] = plan.kinds[kind as usize].members.len() as u32;
+                    self.set_invoked(kind, plan.kinds[kind as usize].members.len() as u32);
                 }
             }
+        }
+    }
+
+    fn set_invoked(&mut self, kind: u32, count: u32) {
+        let previous = std::mem::replace(&mut self.invoked[kind as usize], count);
+        if count == 0 {
+            self.active_groups.retain(|&active| active != kind);
+        } else if previous == 0 {
+            self.active_groups.push(kind);
         }
     }
 

@@ -133,6 +133,8 @@ pub(super) struct RegisterSearch<'a> {
     pub(super) current: Vec<u64>,
     /// Index of the latest completion event at which the search had to branch.
     reached: usize,
+    /// The [work](Self::work) that the search had done when it first got there.
+    work_when_reached: u64,
     /// The search detects some dead ends early, when a future operation needs a value that nothing
     /// can write in time. This is the history position of the latest completion of such an
     /// operation.
@@ -195,6 +197,7 @@ impl<'a> RegisterSearch<'a> {
             taken: Vec::new(),
             value: START_VALUE,
             reached: 0,
+            work_when_reached: 0,
             failing_return: 0,
             steps: 0,
             rationing: None,
@@ -221,9 +224,36 @@ impl<'a> RegisterSearch<'a> {
         self.failing_return.max(self.furthest_completion().1)
     }
 
+    /// Returns a point on the search's current branch, at or before the event `at`, from which
+    /// another search can continue.
+    pub(super) fn start_before(&self, at: usize) -> Option<SearchStart> {
+        let depth = self.frames.iter().rposition(|frame| frame.at as usize <= at)?;
+        let (frame, words) = (&self.frames[depth], self.current.len());
+        Some(SearchStart {
+            window: self.window.moved_to(frame.at as usize, self.plan),
+            values: vec![frame.value],
+            configuration: self.saved[depth * words..][..words].to_vec(),
+            indeterminate: self.indeterminate,
+        })
+    }
+
+    /// Returns the number of steps so far, including comparisons with memo entries.
+    pub(super) fn work(&self) -> u64 {
+        self.steps + self.known.compared
+    }
+
     /// Continues the search until it has a result or has done about `effort` more steps.
     pub(super) fn run(&mut self, effort: u64) -> Result<SearchStatus, Resource> {
-        let pause_at = self.steps + self.known.compared + effort;
+        self.run_until(self.work() + effort, u64::MAX)
+    }
+
+    /// Continues the search until it has a result, its total work exceeds `pause_at`, or it has got
+    /// no further for `patience` steps.
+    pub(super) fn run_until(
+        &mut self,
+        pause_at: u64,
+        patience: u64,
+    ) -> Result<SearchStatus, Resource> {
         loop {
             self.meter.step()?;
             self.steps += 1;
@@ -241,7 +271,7 @@ impl<'a> RegisterSearch<'a> {
             if reached_horizon {
                 return Ok(SearchStatus::Found);
             }
-            if self.steps + self.known.compared > pause_at {
+            if self.work() > pause_at || self.work() - self.work_when_reached > patience {
                 return Ok(SearchStatus::Paused);
             }
         }
@@ -444,8 +474,10 @@ impl<'a> RegisterSearch<'a> {
     /// the current search configuration need not be explored.
     fn push_frame(&mut self, op: u32, may_skip_write: bool) -> Result<(), Resource> {
         let at = self.window.event_index();
-        self.reached = self.reached.max(at);
-        let (used, steps) = (self.indeterminates_used(), self.steps + self.known.compared);
+        let (used, steps) = (self.indeterminates_used(), self.work());
+        if at > self.reached {
+            (self.reached, self.work_when_reached) = (at, steps);
+        }
         self.rationing.iter_mut().for_each(|it| it.reach(at, used, steps));
         let entry = match self.known.insert(at, self.value, &self.current, &mut self.meter)? {
             InsertOutcome::New(entry) => entry,

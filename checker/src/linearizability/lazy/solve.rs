@@ -13,18 +13,19 @@
 //! times, which needs no counters. Only a violation that depends on their number needs exact
 //! counting.
 //!
-//! A pause also gives a turn to searches that save the indeterminate operations
-//! ([`Rationing`]). They often find an order that the first search would reach only much later.
+//! A search that merely stalls is paused for short relaxed searches, whose cost does not depend on
+//! the length of the history. One that has used up its turn also gives a turn to searches that save
+//! the indeterminate operations ([`Rationing`]). They often find an order that the first search
+//! would reach only much later.
 //!
 //! All these searches only give bounds on the first non-linearizable completion. It is no earlier
 //! than the furthest completion reached, and no later than the furthest completion at which a
-//! branch failed. A binary search over the length of the checked prefix narrows this range.
+//! branch failed. To narrow this range, the prefix up to its end is searched from a configuration
+//! that the first search reached shortly before. An order from there is an order of the whole
+//! prefix. If there is none, a binary search over the length of the prefix does the rest.
 
 use std::iter::successors;
 
-use rustc_hash::FxHashSet;
-
-use super::action::RegisterAction;
 use super::full_order::full_order;
 use super::pending_operations::PendingOperations;
 use super::preprocess::{Event, PreparedHistory};
@@ -44,11 +45,14 @@ pub(super) struct PauseSettings {
     /// When the search of the whole history is paused, the events just before its furthest point
     /// are searched on their own. This is the number of events in the first such search.
     pub(super) reach: usize,
+    /// Number of steps without progress after which the search has stalled. It doubles with each
+    /// stall that turns out not to be a violation.
+    pub(super) patience: u64,
 }
 
 impl Default for PauseSettings {
     fn default() -> Self {
-        PauseSettings { steps: 4, reach: 32 }
+        PauseSettings { steps: 4, reach: 32, patience: 2_000 }
     }
 }
 
@@ -124,8 +128,11 @@ fn search_prefix(
     // The heuristic counts its own steps, so that the exact searches get the whole limit.
     let heuristics = budget.for_object(plan.actions.len());
     let mut patiences = RATIONING_PATIENCES.into_iter().cycle();
+    let nearby_budget = budget.for_object(plan.actions.len());
+    let mut nearby = NearbySearches { tuning, budget: &nearby_budget };
+    let mut turn_end = effort;
     loop {
-        let progress = search.run(effort);
+        let progress = search.run_until(turn_end, nearby.tuning.patience);
         furthest = furthest.max(search.furthest_completion());
         match progress.map_err(|resource| LimitReached { resource, reached: furthest.1 })? {
             SearchStatus::Found => {
@@ -136,6 +143,13 @@ fn search_prefix(
                 return Ok(PrefixResult::None { lower, upper });
             }
             SearchStatus::Paused => {}
+        }
+        if search.work() <= turn_end {
+            if let Some(upper) = nearby.refute(&search) {
+                return Ok(nearby.narrow(&search, furthest.1, upper));
+            }
+            nearby.tuning.patience *= 2;
+            continue;
         }
         for patience in patiences.by_ref().take(if plan.kinds.is_empty() { 0 } else { 3 }) {
             let start = SearchStart::at_history_start;
@@ -151,7 +165,7 @@ fn search_prefix(
         let (at, lower) = furthest;
         let exhausted = |resource| LimitReached { resource, reached: lower };
         let search_from = |from, indeterminate| {
-            search_relaxed_from(plan, from, horizon, indeterminate, effort, budget)
+            search_relaxed_from(&search, from, horizon, indeterminate, effort, budget)
                 .map_err(exhausted)
         };
         let reaches = successors(Some(tuning.reach), |reach| reach.checked_mul(4));
@@ -160,7 +174,7 @@ fn search_prefix(
             if from < passes_from {
                 match search_from(from, IndeterminateUse::Repeatedly)? {
                     (SearchStatus::Refuted, upper) => {
-                        return Ok(PrefixResult::None { lower, upper });
+                        return Ok(nearby.narrow(&search, lower, upper));
                     }
                     (SearchStatus::Found, _) => passes_from = from,
                     // This search ran out of steps, and one that starts earlier would need even
@@ -171,73 +185,97 @@ fn search_prefix(
         }
         for from in starts {
             if let (SearchStatus::Refuted, upper) = search_from(from, IndeterminateUse::Once)? {
-                return Ok(PrefixResult::None { lower, upper });
+                return Ok(nearby.narrow(&search, lower, upper));
             }
         }
         effort *= 2;
+        turn_end = search.work() + effort;
+    }
+}
+
+/// Short searches around the furthest completion that a paused search has reached.
+struct NearbySearches<'a> {
+    tuning: PauseSettings,
+    budget: &'a Budget,
+}
+
+impl NearbySearches<'_> {
+    /// Tries to prove that `stalled` can get no further. Returns a history position by which the
+    /// history has a violation.
+    fn refute(&self, stalled: &RegisterSearch<'_>) -> Option<u32> {
+        let PauseSettings { reach, patience, .. } = self.tuning;
+        let (at, _) = stalled.furthest_completion();
+        let horizon = stalled.horizon.min(stalled.violation_upper_bound() + 1);
+        for reach in [reach, 4 * reach] {
+            let (from, usage) = (at.checked_sub(reach)?, IndeterminateUse::Repeatedly);
+            match search_relaxed_from(stalled, from, horizon, usage, patience, self.budget).ok()? {
+                (SearchStatus::Refuted, upper) => return Some(upper),
+                (SearchStatus::Found, _) => {}
+                (SearchStatus::Paused, _) => return None,
+            }
+        }
+        None
+    }
+
+    /// Narrows the range `lower..=upper` of the first non-linearizable completion, by continuing
+    /// from a configuration of `paused`, a search from the start of the history.
+    fn narrow(&self, paused: &RegisterSearch<'_>, mut lower: u32, mut upper: u32) -> PrefixResult {
+        let PauseSettings { steps, reach, patience } = self.tuning;
+        let from = paused.furthest_completion().0.saturating_sub(2 * reach);
+        let effort = steps * paused.plan.events.len() as u64;
+        while lower < upper
+            && let Some(start) = paused.start_before(from)
+            && let Ok(mut search) = RegisterSearch::new(paused.plan, upper, |_| start, self.budget)
+        {
+            if search.run_until(effort, 4 * patience) == Ok(SearchStatus::Found) {
+                return PrefixResult::None { lower: upper, upper };
+            }
+            lower = lower.max(search.furthest_completion().1);
+            let Some(earlier) = self.refute(&search) else { break };
+            upper = earlier;
+        }
+        PrefixResult::None { lower, upper }
     }
 }
 
 /// Searches only the part of the history from the event `from` to the position `horizon`, assuming
 /// nothing about earlier events, for about `effort` steps. Returns the search's status and a
 /// history position. If the status is [`SearchStatus::Refuted`], the whole history has a violation
-/// at or before that position.
+/// at or before that position. `nearby` is any search of this history, best one close to `from`.
 pub(super) fn search_relaxed_from(
-    plan: &PreparedHistory,
+    nearby: &RegisterSearch<'_>,
     from: usize,
     horizon: u32,
     indeterminate: IndeterminateUse,
     effort: u64,
     budget: &Budget,
 ) -> Result<(SearchStatus, u32), Resource> {
-    let mut search = RegisterSearch::new(
-        plan,
-        horizon,
-        |plan| relaxed_start(plan, from, indeterminate),
-        budget,
-    )?;
+    let start = |plan: &_| relaxed_start(plan, nearby.window.moved_to(from, plan), indeterminate);
+    let mut search = RegisterSearch::new(nearby.plan, horizon, start, budget)?;
     Ok((search.run(effort)?, search.violation_upper_bound()))
 }
 
-/// Returns a starting point for a search that begins at the event `from`. It assumes nothing about
-/// earlier events, so it allows every continuation that a search of the whole history would.
+/// Returns a starting point for a search that begins at `window`. It assumes nothing about earlier
+/// events, so it allows every continuation that a search of the whole history would.
 fn relaxed_start(
     plan: &PreparedHistory,
-    from: usize,
+    window: PendingOperations,
     indeterminate: IndeterminateUse,
 ) -> SearchStart {
-    let mut window = PendingOperations::new(plan);
-    let mut pending = FxHashSet::default();
-    for event in &plan.events[..from] {
-        window.advance_one_event(plan);
-        match *event {
-            Event::Call(op) if plan.actions[op as usize] != RegisterAction::Nothing => {
-                pending.insert(op);
-            }
-            Event::Return(op) => {
-                pending.remove(&op);
-            }
-            Event::Call(_) | Event::InvokeIndeterminate(_) | Event::RetireGroup(_) => {}
-        }
-    }
     let mut configuration = vec![0; plan.widths.total_words()];
-    for &op in &pending {
+    for op in window.operations() {
         let (word, bit) = word_and_mask(plan.places[op as usize]);
         configuration[word] |= bit;
     }
-    let values = distinguishable_start_values(plan, from, pending.into_iter());
+    let values = distinguishable_start_values(plan, &window);
     SearchStart { window, values, configuration, indeterminate }
 }
 
-/// Returns the initial register values to try for a search that starts at the event `from`. These
-/// are the values used by operations that could observe the initial value, plus one value that
-/// stands for all others. Operations invoked after a later update has completed cannot observe it,
-/// and are ignored.
-fn distinguishable_start_values(
-    plan: &PreparedHistory,
-    from: usize,
-    pending: impl Iterator<Item = u32>,
-) -> Vec<u32> {
+/// Returns the initial register values to try for a search that starts at `window`. These are the
+/// values used by operations that could observe the initial value, plus one value that stands for
+/// all others. Operations invoked after a later update has completed cannot observe it, and are
+/// ignored.
+fn distinguishable_start_values(plan: &PreparedHistory, window: &PendingOperations) -> Vec<u32> {
     let mut mentioned = vec![false; plan.values.len()];
     let mut mention = |op: u32| {
         let action = plan.actions[op as usize];
@@ -245,12 +283,11 @@ fn distinguishable_start_values(
             mentioned[value as usize] = true;
         }
     };
-    pending.for_each(&mut mention);
-    for kind in &plan.kinds {
-        kind.members.iter().copied().for_each(&mut mention);
-    }
+    let first_member = |kind: u32| plan.kinds[kind as usize].members[0];
+    window.operations().for_each(&mut mention);
+    window.active_groups().iter().for_each(|&kind| mention(first_member(kind)));
     let mut overwritten = NEVER;
-    for event in &plan.events[from..] {
+    for event in &plan.events[window.event_index()..] {
         match *event {
             Event::Call(op) => {
                 mention(op);
@@ -259,7 +296,8 @@ fn distinguishable_start_values(
                 }
             }
             Event::Return(op) if plan.returns[op as usize] == overwritten => break,
-            Event::Return(_) | Event::InvokeIndeterminate(_) | Event::RetireGroup(_) => {}
+            Event::InvokeIndeterminate(kind) => mention(first_member(kind)),
+            Event::Return(_) | Event::RetireGroup(_) => {}
         }
     }
     let other = (0..plan.values.len()).find(|&value| !mentioned[value]);

@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashSet;
 
 use super::preprocess::PreparedHistory;
-use super::search::{IndeterminateUse, SearchStatus};
+use super::search::{IndeterminateUse, RegisterSearch, SearchStart, SearchStatus};
 use super::solve::{PauseSettings, search_relaxed_from, solve};
 use crate::history::{NEVER, OpId, ValueId};
 use crate::linearizability::{Budget, Limit, Outcome, brute};
@@ -228,9 +228,11 @@ fn the_search_agrees_with_the_reference_implementation() {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let parameters = random_parameters(&mut rng);
         let calls = random_history(parameters, &mut rng);
-        let tuning = match rng.random_bool(0.5) {
-            true => PauseSettings::default(),
-            false => PauseSettings { steps: seed % 2, reach: rng.random_range(1..4) },
+        let (reach, patience) = (rng.random_range(1..4), rng.random_range(1..8));
+        let tuning = match rng.random_range(0..3) {
+            0 => PauseSettings::default(),
+            1 => PauseSettings { steps: seed % 2, reach, ..PauseSettings::default() },
+            _ => PauseSettings { steps: 100, reach, patience },
         };
         let context = format!("seed {seed} of {parameters:?} with {tuning:?}");
         valid += u64::from(check_against_oracle(&calls, tuning, &context));
@@ -267,16 +269,13 @@ fn a_relaxed_search_reports_only_real_violations() {
         }
         let first_violation = first_violation(&calls).map_or(NEVER, |op| calls[op as usize].ret);
         let oracle = brute::linearizable_from(&CasRegister::plain(), &START_VALUE, &calls);
+        let budget = Budget::unlimited();
+        let first = RegisterSearch::new(&plan, NEVER, SearchStart::at_history_start, &budget);
+        let first = first.expect("in budget");
         for from in 0..plan.events.len() {
             let refutes = |indeterminate| {
-                let found = search_relaxed_from(
-                    &plan,
-                    from,
-                    NEVER,
-                    indeterminate,
-                    1 << 40,
-                    &Budget::unlimited(),
-                );
+                let found =
+                    search_relaxed_from(&first, from, NEVER, indeterminate, 1 << 40, &budget);
                 let (progress, upper) = found.expect("in budget");
                 let refutes = progress == SearchStatus::Refuted;
                 assert!(
