@@ -6,6 +6,9 @@
 //!
 //! A write that appears in no get's result may have taken effect between any two chains, so it
 //! forms a chain of its own.
+//!
+//! If a result shows a value that several appends wrote, the engine can only guess which one it was.
+//! A guess may yield an order, which is replayed through the model, but never proves a violation.
 
 use std::borrow::Cow;
 
@@ -19,14 +22,18 @@ use super::written_pieces::{WrittenPieces, content_length};
 use super::{Contradiction, UniqueValuesError, register};
 use crate::history::{NEVER, ValueId};
 use crate::linearizability::budget::BudgetMeter;
-use crate::linearizability::{Budget, Outcome, Problem};
-use crate::model::{Call, Content, Kv, KvOperation, RegisterOperation};
+use crate::linearizability::{Budget, Outcome, Problem, brute};
+use crate::model::{Call, Content, Kv, KvOperation, RegisterOperation, Specification};
 
 use KvOperation::{Append, Get, Put};
 
 type Op = Call<KvOperation>;
 
-/// Checks one key's history for linearizability. Returns `None` (unsupported) if a get returned
+/// Limits for guessing: the number of appends with repeated values, and the number of guesses.
+const MAX_REPEATED_APPENDS: usize = 6;
+const MAX_GUESSES: usize = 8;
+
+/// Checks one key's history for linearizability. May return `None` (unsupported) if a get returned
 /// something that was written more than once.
 pub(crate) fn decide(problem: &Problem<'_, Kv>, budget: &Budget) -> Option<Outcome<Content>> {
     match *problem.start {
@@ -35,7 +42,53 @@ pub(crate) fn decide(problem: &Problem<'_, Kv>, budget: &Budget) -> Option<Outco
         Content::Text(_) | Content::List(_) => {
             let calls = Cow::Borrowed(problem.calls);
             first_violation::check_history(AppendHistory::new(calls, problem.start, budget))
+                .or_else(|| guess_order(problem, budget).map(Outcome::Linearizable))
         }
+    }
+}
+
+/// Looks for a valid order by guessing which of several equal appends each result shows.
+fn guess_order(problem: &Problem<'_, Kv>, budget: &Budget) -> Option<Vec<u32>> {
+    // A search of so few operations is as quick, and always decides them.
+    if problem.calls.len() <= brute::LIMIT {
+        return None;
+    }
+    let mut history =
+        AppendHistory::new(Cow::Borrowed(problem.calls), problem.start, budget).ok()?;
+    if !(1..=MAX_REPEATED_APPENDS).contains(&history.tokens.repeated_append_count()) {
+        return None;
+    }
+    let order = (0..MAX_GUESSES).find_map(|guess| {
+        history.guess = Some(guess);
+        history.order().ok()
+    })?;
+    let step = |state, &index: &u32| {
+        problem.specification.step(&state, &problem.calls[index as usize].operation)
+    };
+    order.iter().try_fold(problem.start.clone(), step).map(|_| order)
+}
+
+/// A way of choosing among equal appends.
+struct Guess {
+    /// The remaining choices, as the digits of a number in mixed radix. `None` forbids guessing.
+    digits: Option<usize>,
+    chosen: Vec<u32>,
+}
+
+impl Guess {
+    fn new(digits: Option<usize>) -> Self {
+        Guess { digits, chosen: Vec::new() }
+    }
+
+    /// Returns the append that wrote the next occurrence of the value of `append`.
+    fn writer(&mut self, append: u32, pieces: &WrittenPieces) -> Result<u32, UniqueValuesError> {
+        let Some(equal) = pieces.equal_appends(append) else { return Ok(append) };
+        let digits = self.digits.ok_or(UniqueValuesError::Unsupported)?;
+        let unused = Vec::from_iter(equal.iter().filter(|write| !self.chosen.contains(write)));
+        let digit = digits.checked_rem(unused.len()).ok_or(UniqueValuesError::Unsupported)?;
+        self.digits = Some(digits / unused.len());
+        self.chosen.push(*unused[digit]);
+        Ok(*unused[digit])
     }
 }
 
@@ -68,6 +121,8 @@ struct AppendHistory<'a> {
     /// For each operation, its write number, or [`NONE`] if it is a get.
     slots: Vec<u32>,
     tokens: WrittenPieces,
+    /// The [`Guess::digits`] with which the results of gets are split.
+    guess: Option<usize>,
     budget: &'a Budget,
 }
 
@@ -102,7 +157,7 @@ impl<'a> AppendHistory<'a> {
             }
         };
         let slots = calls.iter().map(slot).collect();
-        Ok(AppendHistory { calls, start, slots, tokens, budget })
+        Ok(AppendHistory { calls, start, slots, tokens, guess: None, budget })
     }
 
     /// Returns the operations invoked by the history position `horizon`, in invocation order, each
@@ -133,9 +188,14 @@ impl<'a> AppendHistory<'a> {
         // For each put and for the initial value, the get with the longest result that starts with
         // that value.
         let mut longest = vec![NONE; self.tokens.write_count()];
+        let mut root = INITIAL_VALUE_INDEX;
         for (index, content) in self.completed_gets(horizon) {
-            let root = self.tokens.leading_put(content)?;
-            let (root, _) = root.ok_or_else(|| self.contradiction_error(index, index, horizon))?;
+            // Most gets continue the chain of the previous one, which saves a look-up.
+            let previous = self.result_of_get(longest[root as usize]);
+            if !previous.is_some_and(|previous| are_in_one_chain(previous, content)) {
+                let put = self.tokens.leading_put(content)?;
+                (root, _) = put.ok_or_else(|| self.contradiction_error(index, index, horizon))?;
+            }
             roots[index] = root;
             let longest = &mut longest[root as usize];
             let Some(known) = self.result_of_get(*longest) else {
@@ -171,7 +231,7 @@ impl<'a> AppendHistory<'a> {
         longest: &[u32],
         horizon: u32,
     ) -> Result<ObservedWriteOrder, UniqueValuesError> {
-        let mut links = Vec::new();
+        let (mut links, mut guess) = (Vec::new(), Guess::new(self.guess));
         // For each put, `ends` lists the put and the appends after it, as `(length of the value so
         // far, write number)`. `first` holds the offset of each put's list in `ends`.
         let mut first = vec![0; longest.len() + 1];
@@ -183,9 +243,11 @@ impl<'a> AppendHistory<'a> {
                 let mut observed = root;
                 ends.push((end, root));
                 while end < content_length(content) {
-                    let next = self.tokens.append_at(content, end)?.ok_or_else(malformed)?;
-                    links.push(([observed, next.0], get));
-                    (observed, end) = next;
+                    let (append, next) =
+                        self.tokens.append_at(content, end)?.ok_or_else(malformed)?;
+                    let written = guess.writer(append, &self.tokens)?;
+                    links.push(([observed, written], get));
+                    (observed, end) = (written, next);
                     ends.push((end, observed));
                 }
             }
@@ -249,6 +311,13 @@ impl<'a> AppendHistory<'a> {
     }
 }
 
+/// Returns whether one result is a non-empty prefix of the other. They then start with the same
+/// write, because no written value is a prefix of another.
+fn are_in_one_chain(one: &Content, other: &Content) -> bool {
+    content_length(one).min(content_length(other)) > 0
+        && (other.starts_with(one) || one.starts_with(other))
+}
+
 impl PrefixCheck for AppendHistory<'_> {
     type State = Content;
 
@@ -286,7 +355,7 @@ impl PrefixCheck for AppendHistory<'_> {
             let get = (slots + index) as u32;
             let mut next = self.tokens.leading_put(content)?;
             while let Some((slot, end)) = next {
-                components.union(get, slot);
+                components.union(get, Guess::new(None).writer(slot, &self.tokens)?);
                 next = self.tokens.append_at(content, end)?;
             }
         }

@@ -19,18 +19,54 @@ pub(super) struct WrittenPieces {
     /// For each write number, whether a value can start with that write: it is a put, or the
     /// non-empty initial value.
     roots: Vec<bool>,
+    repeated: RepeatedAppends,
 }
+
+/// For the first append of each value that several appends and no put wrote, the numbers of all
+/// those appends. The first stands for them all in a [`PieceIndex`].
+type RepeatedAppends = FxHashMap<u32, Vec<u32>>;
 
 #[derive(Debug)]
 enum PieceIndex {
     /// The written strings with their write numbers, sorted so that binary search finds the one
     /// that a text starts with.
-    Text(Vec<(Arc<str>, u32)>),
+    Text(Vec<TextPiece>),
     /// The write number of each list item, and the full list of each write that had several items.
     List(FxHashMap<ValueId, u32>, FxHashMap<u32, Arc<[ValueId]>>),
 }
 
-/// Sentinel write number for a string or item that two operations wrote.
+/// A string that was put or appended. Pieces are ordered by their text.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TextPiece {
+    /// The [`sort_key`] of `text`, which decides most comparisons without a cache miss.
+    key: u128,
+    text: Arc<str>,
+    write: u32,
+}
+
+impl TextPiece {
+    /// Returns whether `text`, whose [`sort_key`] is `key`, starts with this piece.
+    fn is_prefix_of(&self, text: &[u8], key: u128) -> bool {
+        let length = self.text.len();
+        let equal_bytes = (self.key ^ key).leading_zeros() as usize / 8;
+        match length <= size_of::<u128>() {
+            true => length <= equal_bytes.min(text.len()),
+            false => text.starts_with(self.text.as_bytes()),
+        }
+    }
+}
+
+/// Returns the first 16 bytes of `text`, padded with zeros, as a big-endian number. A smaller number
+/// implies a smaller text.
+fn sort_key(text: &[u8]) -> u128 {
+    u128::from_be_bytes(text.first_chunk().copied().unwrap_or_else(|| {
+        let mut padded = [0; size_of::<u128>()];
+        padded[..text.len()].copy_from_slice(text);
+        padded
+    }))
+}
+
+/// Sentinel write number for a string or item that a put and another operation wrote.
 const AMBIGUOUS_WRITER: u32 = u32::MAX;
 
 impl WrittenPieces {
@@ -56,12 +92,31 @@ impl WrittenPieces {
             written.push((content, roots.len() as u32));
             roots.push(matches!(call.operation, KvOperation::Put(_)));
         }
+        let mut repeated = RepeatedAppends::default();
+        let mut merge = |first: u32, other: u32| {
+            if first == AMBIGUOUS_WRITER || roots[first as usize] || roots[other as usize] {
+                return AMBIGUOUS_WRITER;
+            }
+            repeated.entry(first).or_insert_with(|| vec![first]).push(other);
+            first
+        };
         let pieces = match start {
-            Content::Text(_) => index_texts(&written)?,
-            Content::List(_) => index_lists(&written),
+            Content::Text(_) => index_texts(&written, &mut merge)?,
+            Content::List(_) => index_lists(&written, &mut merge),
             Content::Whole(_) | Content::Unseen => return Err(UniqueValuesError::Unsupported),
         };
-        Ok(WrittenPieces { pieces, roots })
+        Ok(WrittenPieces { pieces, roots, repeated })
+    }
+
+    /// Returns all appends of the value that [`Self::append_at`] attributes to `append`, if there
+    /// are several.
+    pub(super) fn equal_appends(&self, append: u32) -> Option<&[u32]> {
+        self.repeated.get(&append).map(Vec::as_slice)
+    }
+
+    /// Returns the number of appends that have the same value as another.
+    pub(super) fn repeated_append_count(&self) -> usize {
+        self.repeated.values().map(Vec::len).sum()
     }
 
     /// Returns the number of writes, counting the initial value as one.
@@ -107,10 +162,13 @@ impl WrittenPieces {
         let found = match (&self.pieces, content) {
             (PieceIndex::Text(pieces), Content::Text(text)) => {
                 let rest = &text.as_bytes()[position..];
-                let after = pieces.partition_point(|(piece, _)| piece.as_bytes() <= rest);
-                let begins = after.checked_sub(1).map(|before| &pieces[before]);
-                let begins = begins.filter(|(piece, _)| rest.starts_with(piece.as_bytes()));
-                begins.map(|(piece, slot)| (*slot, position + piece.len()))
+                let key = sort_key(rest);
+                let after = pieces.partition_point(|piece| match piece.key == key {
+                    true => piece.text.as_bytes() <= rest,
+                    false => piece.key < key,
+                });
+                let begins = pieces[..after].last().filter(|piece| piece.is_prefix_of(rest, key));
+                begins.map(|piece| (piece.write, position + piece.text.len()))
             }
             (PieceIndex::List(writers, full_lists), Content::List(items)) => {
                 let rest = &items[position..];
@@ -138,28 +196,33 @@ pub(super) fn content_length(content: &Content) -> usize {
     }
 }
 
-fn index_texts(written: &[(&Content, u32)]) -> Result<PieceIndex, UniqueValuesError> {
-    let mut pieces: Vec<(Arc<str>, u32)> = Vec::with_capacity(written.len());
-    for (content, slot) in written {
+/// Indexes strings. `merge` returns the write number that stands for two writes of the same one.
+fn index_texts(
+    written: &[(&Content, u32)],
+    merge: &mut dyn FnMut(u32, u32) -> u32,
+) -> Result<PieceIndex, UniqueValuesError> {
+    let mut pieces = Vec::with_capacity(written.len());
+    for &(content, write) in written {
         let Content::Text(text) = content else { return Err(UniqueValuesError::Unsupported) };
-        pieces.push((Arc::clone(text), *slot));
+        pieces.push(TextPiece { key: sort_key(text.as_bytes()), text: Arc::clone(text), write });
     }
     pieces.sort_unstable();
     pieces.dedup_by(|later, earlier| {
-        let is_same = later.0 == earlier.0;
+        let is_same = later.key == earlier.key && later.text == earlier.text;
         if is_same {
-            earlier.1 = AMBIGUOUS_WRITER;
+            earlier.write = merge(earlier.write, later.write);
         }
         is_same
     });
-    let is_prefix = |pair: &[(Arc<str>, u32)]| pair[1].0.starts_with(&*pair[0].0);
+    let is_prefix = |pair: &[TextPiece]| pair[0].is_prefix_of(pair[1].text.as_bytes(), pair[1].key);
     match pieces.windows(2).any(is_prefix) {
         true => Err(UniqueValuesError::Unsupported),
         false => Ok(PieceIndex::Text(pieces)),
     }
 }
 
-fn index_lists(written: &[(&Content, u32)]) -> PieceIndex {
+/// Like [`index_texts`], for the items of lists.
+fn index_lists(written: &[(&Content, u32)], merge: &mut dyn FnMut(u32, u32) -> u32) -> PieceIndex {
     let mut writers = FxHashMap::default();
     let mut full_lists = FxHashMap::default();
     for &(content, slot) in written {
@@ -167,7 +230,7 @@ fn index_lists(written: &[(&Content, u32)]) -> PieceIndex {
         for item in items.iter() {
             let writer = writers.entry(*item).or_insert(slot);
             if *writer != slot {
-                *writer = AMBIGUOUS_WRITER;
+                *writer = merge(*writer, slot);
             }
         }
         if items.len() > 1 {
