@@ -14,6 +14,7 @@ mod kv;
 mod longest_order;
 mod minimise;
 mod mutex;
+mod possible_states;
 mod record;
 mod register;
 mod sentence;
@@ -25,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::common::{sort, text};
 use crate::history::{History, NEVER, OpId, Place, Value};
-use crate::linearizability::{Budget, Limit, Outcome, Problem, decide_without_pruning};
+use crate::linearizability::{Budget, Limit, Prefix, Problem, decide};
 use crate::model::{Call, Part, Specification};
 
 pub use cause::{Case, Cause, Evidence, ProvenCause, Role};
@@ -54,10 +55,8 @@ pub(crate) fn key_name(key: &Value) -> String {
 /// Maximum number of states that an explanation lists.
 const MAX_LISTED_STATES: usize = 32;
 
-/// Limits for listing the object's possible states: a fixed amount, and an amount per operation. The
-/// search takes exponential time, and one that needs more would list too many states to read.
-const STATE_LISTING_STEPS: (u64, u64) = (4_000, 200);
-const STATE_LISTING_BYTES: (usize, usize) = (4 << 20, 2 << 10);
+/// If more operations than this precede a violation, only a part of them is searched to explain it.
+const LONG_HISTORY: usize = 1_000;
 
 /// An explanation of why a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,10 +75,10 @@ pub struct Explanation {
     pub place: Place,
     /// The object's possible states just before the non-linearizable operation completed or, for a
     /// read, at any point during it. Long states are abbreviated, and at most a few dozen are
-    /// listed.
+    /// listed. In a long history, they follow from one valid order of the early operations.
     pub states: Vec<String>,
     /// The results that the operation could validly have returned. Empty if it could only have
-    /// failed.
+    /// failed, or if they are not known.
     pub legal: Vec<String>,
     /// The operations that prove the cause, ending with the one that cannot be linearized. Empty if
     /// the cause is [`Cause::NoOrder`].
@@ -157,21 +156,9 @@ pub(crate) fn explain<S: Specification>(
 ) -> Explanation {
     let (history, part) = (subject.history, subject.part);
     let stuck = &part.calls[stuck as usize];
-    let calls = history_prefix(&part.calls, stuck.ret, &part.specification);
-    let bytes = STATE_LISTING_BYTES.0 + STATE_LISTING_BYTES.1 * calls.len();
-    let budget = Budget::new(limit.quarters(1), bytes.min(memory / 16))
-        .capped(STATE_LISTING_STEPS.0 + STATE_LISTING_STEPS.1 * calls.len() as u64);
-    // If another operation completed during the read, the read could also have seen states from
-    // before that completion, which `states` does not include.
-    let is_overtaken = part.specification.is_read(&stuck.operation)
-        && calls.iter().any(|call| stuck.call < call.ret && call.ret < stuck.ret);
-    let states = match states {
-        _ if is_overtaken => {
-            visible_states::visible_states(&part.specification, &calls, stuck, &budget)
-        }
-        [] => all_possible_states(&part.specification, &calls, stuck.id, &budget),
-        known => known.to_vec(),
-    };
+    let mut calls = history_prefix(&part.calls, stuck.ret, &part.specification);
+    let budget = &Budget::new(limit.quarters(1), memory);
+    let states = possible_states::list(&part.specification, &mut calls, stuck, states, budget);
     // A failed write that began after the operation had ended explains nothing.
     let failed = Vec::from_iter(part.failed.iter().filter(|it| it.call < stuck.ret).cloned());
     let (all, failed) = (&part.calls, &failed);
@@ -180,17 +167,20 @@ pub(crate) fn explain<S: Specification>(
     let seed = finding.as_ref().map_or(&[][..], |finding| &finding.proof);
     let seed: Vec<OpId> = seed.iter().map(|evidence| evidence.operation).collect();
     let budgets = &minimise::ShrinkBudgets::new(limit.quarters(3), memory, calls.len());
-    let focused = part.specification.focus(&calls);
+    let budget = &Budget::new(limit.quarters(1), memory);
+    let excerpt = excerpt_of_long_history(&part.specification, &calls, stuck, &seed, budget);
+    let calls = excerpt.as_ref().unwrap_or(&calls);
+    let focused = part.specification.focus(calls);
     let specification = focused.as_ref().unwrap_or(&part.specification);
     let is_unwritten = finding.as_ref().is_some_and(|it| it.cause == Cause::ValueFromNowhere);
-    let impossible = || specification.first_impossible_call(&specification.init(), &calls);
+    let impossible = || specification.first_impossible_call(&specification.init(), calls);
     let smallest = match is_unwritten && impossible().is_some_and(|it| calls[it].id == stuck.id) {
         true => minimise::MinimisedHistory::of_one(stuck.clone()),
-        false => minimise::minimise(specification, &calls, stuck.id, &seed, budgets),
+        false => minimise::minimise(specification, calls, stuck.id, &seed, budgets),
     };
     let finding = finding
         .or_else(|| {
-            let calls = &ops_after_truncation(smallest.truncated_at, &smallest.calls, case.calls);
+            let calls = &ops_after_truncation(smallest.truncated_at, &smallest.calls, calls);
             part.specification.diagnose(&Case { calls, whole: false, ..case })
         })
         .unwrap_or(ProvenCause { cause: Cause::NoOrder, proof: Vec::new() });
@@ -252,19 +242,29 @@ fn format_values(history: &History, seen: Option<&str>, mut values: Vec<String>)
     values.iter().take(MAX_LISTED_STATES).map(abbreviate).collect()
 }
 
-/// Returns all possible states just before `stuck` completes, including those reached only through
-/// operations that the normal search prunes. Returns nothing if the budget runs out.
-fn all_possible_states<S: Specification>(
+/// Returns a short part of `calls` that is still a violation, if `calls` is long and has such a
+/// part. It includes the operations `proof`.
+fn excerpt_of_long_history<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
-    stuck: OpId,
+    stuck: &Call<S::Operation>,
+    proof: &[OpId],
     budget: &Budget,
-) -> Vec<S::State> {
-    let start = &specification.init();
-    match decide_without_pruning(&Problem { specification, start, calls }, budget) {
-        Outcome::Violation { stuck: at, states } if calls[at as usize].id == stuck => states,
-        _ => Vec::new(),
+) -> Option<Vec<Call<S::Operation>>> {
+    if calls.len() <= LONG_HISTORY {
+        return None;
     }
+    let prefix = Prefix::new(specification, calls, stuck);
+    let in_proof = (0..calls.len()).filter(|&index| proof.contains(&calls[index].id));
+    // A counterexample is easier to read with a write of the observed value, however old it is.
+    let writer = calls.iter().rposition(|call| {
+        call.id != stuck.id && specification.observes(&stuck.operation, &call.operation)
+    });
+    prefix.violating_excerpt(&Vec::from_iter(in_proof.chain(writer)), &|calls| {
+        let focused = specification.focus(calls);
+        let specification = focused.as_ref().unwrap_or(specification);
+        decide(&Problem { specification, start: &specification.init(), calls }, budget)
+    })
 }
 
 /// Returns the operations in `calls` that had not completed at the history position `truncated_at`,
@@ -351,5 +351,7 @@ fn history_prefix<S: Specification>(
     };
     let is_pending_read =
         |call: &Call<S::Operation>| call.ret == NEVER && specification.is_read(&call.operation);
-    invoked.iter().map(cut).filter(|call| !is_pending_read(call)).collect()
+    let mut prefix = Vec::with_capacity(invoked.len());
+    prefix.extend(invoked.iter().map(cut).filter(|call| !is_pending_read(call)));
+    prefix
 }

@@ -32,7 +32,7 @@ pub(crate) fn diagnose(
     }
     find_lost_update(wanted, &sources, case)
         .or_else(|| find_stale_read(wanted, &sources, case))
-        .or_else(|| find_order_cycle(wanted, initial, case))
+        .or_else(|| find_order_cycle(wanted, &sources, initial, case))
 }
 
 /// Everything that could have put one value in the register before the non-linearizable operation
@@ -40,37 +40,41 @@ pub(crate) fn diagnose(
 struct ValueSources<'a> {
     initially: bool,
     producers: Vec<&'a Op>,
+    /// The other operations that need the register to hold the value.
+    readers: Vec<&'a Op>,
 }
 
 impl<'a> ValueSources<'a> {
     fn of(value: ValueId, initial: ValueId, case: &Case<'a, RegisterOperation>) -> Self {
-        let made =
-            |call: &&Op| call.operation.produces() == Some(value) && call.id != case.stuck.id;
-        let producers = case.calls.iter().filter(made).collect();
-        ValueSources { initially: value == initial, producers }
+        let (mut producers, mut readers) = (Vec::new(), Vec::new());
+        for call in case.calls.iter().filter(|call| call.id != case.stuck.id) {
+            if call.operation.produces() == Some(value) {
+                producers.push(call);
+            } else if call.operation.needs() == Some(value) {
+                readers.push(call);
+            }
+        }
+        ValueSources { initially: value == initial, producers, readers }
     }
 
     fn count(&self) -> usize {
         self.producers.len() + usize::from(self.initially)
     }
 
-    /// Finds a write of `value` that must have taken effect before the operation `newer`, although
+    /// Finds a write of the value that must have taken effect before the operation `newer`, although
     /// real time alone would allow it later. The proof is an operation that can only have read
-    /// `value` from this write: either `newer` itself, or one that completed before `newer` was
+    /// the value from this write: either `newer` itself, or one that completed before `newer` was
     /// invoked.
     fn find_observed_write(
         &self,
         newer: &'a Op,
-        value: ValueId,
         case: &Case<'a, RegisterOperation>,
     ) -> Option<ObservedWrite<'a>> {
         let mut open = self.producers.iter().filter(|producer| producer.ret > newer.call);
         let (producer, None) = (*open.next()?, open.next()) else { return None };
         let in_time = |call: &&Op| call.ret < newer.call || call.id == newer.id;
-        let requires_value = |call: &&Op| call.operation.needs() == Some(value);
-        let early = case.calls.iter().rev().filter(|call| call.id != case.stuck.id);
-        let mut reader =
-            early.filter(in_time).filter(requires_value).take(MAX_STALE_READ_CANDIDATES);
+        let early = self.readers.iter().rev().copied().filter(in_time);
+        let mut reader = early.take(MAX_STALE_READ_CANDIDATES);
         reader.find_map(|reader| {
             let cleared = last_update_before(reader, case);
             let is_only = self.is_only_source(producer, reader, cleared);
@@ -155,11 +159,15 @@ fn find_stale_read(
         let fitting = move |call: &&Op| call.operation.produces().is_some() == is_update;
         calls.filter(fitting).take(MAX_STALE_READ_CANDIDATES)
     };
-    latest(true).chain(latest(false)).find_map(|newer| {
+    let candidates: Vec<&Op> = latest(true).chain(latest(false)).collect();
+    let earliest = candidates.iter().map(|call| call.call).min()?;
+    let is_recent = |call: &&Op| call.ret > earliest && call.id != case.stuck.id;
+    let recent: Vec<&Op> = case.calls.iter().filter(is_recent).collect();
+    candidates.into_iter().find_map(|newer| {
         let value = other_value_after(newer, wanted)?;
-        let observed_write = sources.find_observed_write(newer, wanted, case);
+        let observed_write = sources.find_observed_write(newer, case);
         let producer = observed_write.map(|write| write.producer.id);
-        if can_be_restored(wanted, newer, value, producer, case) {
+        if can_be_restored(wanted, newer, value, producer, &recent) {
             return None;
         }
         let is_earlier = |call: &&&Op| call.ret < newer.call || Some(call.id) == producer;
@@ -186,21 +194,19 @@ fn other_value_after(call: &Op, wanted: ValueId) -> Option<Option<ValueId>> {
 }
 
 /// Returns `true` if the register can hold `wanted` again after the operation `newer` left it at
-/// `value`. That takes a write or a sequence of compare-and-sets that may take effect after
-/// `newer`.
+/// `value`. That takes a write or a sequence of compare-and-sets among `recent` that may take
+/// effect after `newer`.
 fn can_be_restored(
     wanted: ValueId,
     newer: &Op,
     value: Option<ValueId>,
     observed_write: Option<OpId>,
-    case: &Case<'_, RegisterOperation>,
+    recent: &[&Op],
 ) -> bool {
     let possible = |call: &&Op| {
-        call.ret > newer.call
-            && ![newer.id, case.stuck.id].contains(&call.id)
-            && Some(call.id) != observed_write
+        call.ret > newer.call && call.id != newer.id && Some(call.id) != observed_write
     };
-    let mut possible: Vec<&Op> = case.calls.iter().filter(possible).collect();
+    let mut possible: Vec<&Op> = recent.iter().copied().filter(possible).collect();
     let mut values: FxHashSet<ValueId> = value.into_iter().collect();
     loop {
         let before = possible.len();
@@ -255,12 +261,24 @@ impl<'a> ValueInterval<'a> {
 /// `wanted` to come both before and after another value.
 fn find_order_cycle(
     wanted: ValueId,
+    sources: &ValueSources<'_>,
     initial: ValueId,
     case: &Case<'_, RegisterOperation>,
 ) -> Option<ProvenCause> {
+    if sources.producers.len() > 1 {
+        return None;
+    }
+    // The other value must have an operation that was invoked after one on `wanted` completed.
+    let first_return =
+        sources.producers.iter().chain(&sources.readers).map(|call| call.ret).min()?;
+    let values =
+        |call: &Op| [call.operation.produces(), call.operation.needs()].into_iter().flatten();
+    let later = case.calls.iter().rev().take_while(|call| call.call > first_return);
+    let candidates: FxHashSet<ValueId> = later.flat_map(values).chain([wanted]).collect();
+    let is_candidate = |call: &&Op| values(call).any(|value| candidates.contains(&value));
     let mut zones: FxHashMap<ValueId, ValueInterval<'_>> = FxHashMap::default();
     let mut order: Vec<ValueId> = Vec::new();
-    for call in case.calls {
+    for call in case.calls.iter().filter(is_candidate) {
         if let Some(value) = call.operation.produces() {
             let zone = zones.entry(value).or_default();
             zone.writes += 1;

@@ -20,6 +20,7 @@ mod general;
 mod lazy;
 mod rationing;
 mod verdict;
+mod windows;
 mod witness;
 mod zones;
 
@@ -44,6 +45,7 @@ pub(crate) use elements::{
 pub(crate) use engine::{Decision, Outcome, Problem, decide, decide_without_pruning};
 pub(crate) use general::{Reachable, configurations};
 pub(crate) use lazy::decide as decide_lazily;
+pub(crate) use windows::{Prefix, decide as decide_in_windows};
 pub(crate) use witness::verify;
 pub(crate) use zones::{decide_kv, decide_register};
 

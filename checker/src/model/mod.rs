@@ -86,6 +86,14 @@ pub trait Specification: Debug + Send + Sync + Sized {
         false
     }
 
+    /// Returns whether the operation is legal in every state, so that it
+    /// [observes](Self::observes) nothing. A model with [inseparable](Self::inseparable) operations
+    /// must return `false`.
+    #[doc(hidden)]
+    fn is_unconditional(&self, _operation: &Self::Operation) -> bool {
+        false
+    }
+
     /// Returns whether removing `mutator` from a legal sequence could make `observer` illegal,
     /// assuming that no overwrite lies between them.
     fn observes(&self, _observer: &Self::Operation, _mutator: &Self::Operation) -> bool {
@@ -207,8 +215,15 @@ pub trait Specification: Debug + Send + Sync + Sized {
         None
     }
 
+    /// Returns whether the operation's result is the whole state, as [`describe`](Self::describe)
+    /// formats it.
+    #[doc(hidden)]
+    fn returns_state(&self, _operation: &Self::Operation) -> bool {
+        false
+    }
+
     /// Formats the possible `states` before `operation`, and the results that would have been legal
-    /// in them.
+    /// in them. The second list is empty if those results are not known.
     fn alternatives(
         &self,
         history: &History,
@@ -217,7 +232,7 @@ pub trait Specification: Debug + Send + Sync + Sized {
     ) -> (Vec<String>, Vec<String>) {
         let states: Vec<String> =
             states.iter().map(|state| self.describe(history, state)).collect();
-        let legal = if self.is_read(operation) { states.clone() } else { Vec::new() };
+        let legal = if self.returns_state(operation) { states.clone() } else { Vec::new() };
         (states, legal)
     }
 

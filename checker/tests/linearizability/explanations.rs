@@ -366,6 +366,42 @@ fn a_long_prefix_is_summarised_as_a_state() {
     assert!(explanation.sentence().len() < 800, "{}", explanation.sentence());
 }
 
+/// Each case is an update, and then an operation with a wrong result.
+#[test]
+fn an_advised_result_is_accepted_in_place_of_the_wrong_one() {
+    let (write_x, read_x) = (r#"txn [["write", "x", 1]]"#, r#"txn [["read", "x", null]]"#);
+    let cases: [(&str, &str, &str, &str, &[&str]); 13] = [
+        ("register", "write 1", "read null", "2", &["1"]),
+        ("cas-register", "write 1", "cas [1, 2]", "false", &["true"]),
+        ("cas-register", "write 1", "cas [2, 2]", "true", &[]),
+        ("kv", r#"append "a""#, "get null", r#""b""#, &[r#""a""#]),
+        ("kv", "append 1", "get null", "[2]", &["[1]"]),
+        ("multi-register", write_x, read_x, r#"[["read", "x", 2]]"#, &[]),
+        ("set", "add 1", "contains 1", "false", &[]),
+        ("set", "add 1", "remove 1", "false", &[]),
+        ("grow-only-set", "add 1", "read null", "[]", &["{1}"]),
+        ("counter", "add 2", "read null", "1", &["2"]),
+        ("queue", "enqueue 1", "dequeue null", "null", &["1"]),
+        ("stack", "push 1", "pop null", "2", &["1"]),
+        ("owner-lock", "acquire null", "renew null", "null", &[]),
+    ];
+    for (model, update, invocation, wrong, expected) in cases {
+        let (f, _) = invocation.split_once(' ').expect("an argument");
+        let with_result = |result: &str| {
+            format!("0 invoke {update}\n0 ok {update}\n1 invoke {invocation}\n1 ok {f} {result}")
+        };
+        let explanation = explain(model, &with_result(wrong));
+        for advised in &explanation.legal {
+            // A set is shown in braces, and recorded as a list.
+            let changed = history(&with_result(&advised.replace('{', "[").replace('}', "]")));
+            let verdict = check(&changed, &model.parse().expect(model), &Options::default());
+            assert!(matches!(verdict, Ok(Verdict::Valid(_))), "{model}, {advised}: {verdict:?}");
+        }
+        assert_eq!(explanation.legal, expected, "{model}: {invocation}");
+        assert_eq!(explanation.states.len(), 1, "{model}: {invocation}");
+    }
+}
+
 #[test]
 fn an_explanation_round_trips_through_json() {
     let explanation = explain("register", "0 invoke read\n 0 ok read 1");

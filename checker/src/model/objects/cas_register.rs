@@ -218,6 +218,10 @@ impl Specification for CasRegister {
         operation.produces().is_some()
     }
 
+    fn is_unconditional(&self, operation: &RegisterOperation) -> bool {
+        matches!(operation, Write(_) | ReadUnknown)
+    }
+
     fn observes(&self, observer: &RegisterOperation, mutator: &RegisterOperation) -> bool {
         let Some(written) = mutator.produces() else { return false };
         match *observer {
@@ -286,6 +290,22 @@ impl Specification for CasRegister {
 
     fn diagnose(&self, case: &Case<'_, RegisterOperation>) -> Option<ProvenCause> {
         explain::diagnose_register(self.initial, case)
+    }
+
+    fn alternatives(
+        &self,
+        history: &History,
+        states: &[ValueId],
+        operation: &RegisterOperation,
+    ) -> (Vec<String>, Vec<String>) {
+        let described: Vec<String> =
+            states.iter().map(|state| self.describe(history, state)).collect();
+        let legal = match operation {
+            Read(_) => described.clone(),
+            CasMismatch(expected) if states.contains(expected) => vec![true.to_string()],
+            CasMismatch(_) | Cas(..) | Write(_) | ReadUnknown => Vec::new(),
+        };
+        (described, legal)
     }
 
     fn describe(&self, history: &History, state: &ValueId) -> String {

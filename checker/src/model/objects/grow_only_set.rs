@@ -96,6 +96,10 @@ impl Specification for GrowOnlySet {
         matches!(operation, Read(_))
     }
 
+    fn returns_state(&self, operation: &Self::Operation) -> bool {
+        self.is_read(operation)
+    }
+
     fn observes(&self, observer: &Self::Operation, mutator: &Self::Operation) -> bool {
         match (observer, mutator) {
             (Read(elements), Add(element)) => elements.binary_search(element).is_ok(),

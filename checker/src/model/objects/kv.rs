@@ -8,12 +8,14 @@
 
 use std::sync::Arc;
 
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
+
 use crate::explain::{self, Case, ProvenCause};
-use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
+use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem};
 use crate::model::{
-    Call, ModelError, Part, RegisterOperation, Specification, decode_part, group_by_key,
-    unknown_function_error,
+    Call, ModelError, Part, RegisterOperation, Specification, split_by_key, unknown_function_error,
 };
 
 /// Specification of one key of a key-value store.
@@ -63,65 +65,93 @@ pub enum KvOperation {
 
 use KvOperation::{Append, Get, Put};
 
-pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<Kv>>, ModelError> {
-    group_by_key(history)
-        .into_iter()
-        .map(|(key, ids)| {
-            let specification = Kv { content_type: infer_content_type(history, &ids), seen: None };
-            decode_part(history, key, &ids, specification, |kv, operation| {
-                kv.decode_operation(history, operation)
-            })
-        })
-        .collect()
+/// The operation that a function name denotes.
+#[derive(Clone, Copy, Debug)]
+enum KvFunction {
+    Get,
+    Put,
+    Append,
+    Unknown,
 }
 
-fn is_get(operation: Operation<'_>) -> bool {
-    matches!(operation.f(), "get" | "read" | "r")
-}
-
-fn infer_content_type(history: &History, ids: &[OpId]) -> ContentType {
-    let operations = || ids.iter().map(|&id| history.operation(id));
-    if !operations().any(|operation| operation.f() == "append") {
-        return ContentType::Whole;
+impl KvFunction {
+    fn named(name: &str) -> Self {
+        match name {
+            "get" | "read" | "r" => KvFunction::Get,
+            "put" | "write" | "w" => KvFunction::Put,
+            "append" => KvFunction::Append,
+            _ => KvFunction::Unknown,
+        }
     }
-    let is_list = |operation: Operation<'_>| {
-        let value = match is_get(operation) {
-            true => operation.output_id(),
-            false if operation.f() == "append" => return false,
-            false => operation.input_id(),
+}
+
+/// The facts about a key's operations that determine its [`ContentType`].
+#[derive(Clone, Copy, Debug, Default)]
+struct KeyUsage {
+    has_append: bool,
+    has_list: bool,
+}
+
+impl KeyUsage {
+    fn specification(self) -> Kv {
+        let content_type = match self {
+            KeyUsage { has_append: false, .. } => ContentType::Whole,
+            KeyUsage { has_list: true, .. } => ContentType::List,
+            KeyUsage { has_list: false, .. } => ContentType::Text,
         };
-        history.values().items(value).is_some()
-    };
-    if operations().any(is_list) { ContentType::List } else { ContentType::Text }
+        Kv { content_type, seen: None }
+    }
+}
+
+pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<Kv>>, ModelError> {
+    let functions: Vec<KvFunction> = history.functions().map(KvFunction::named).collect();
+    let mut keys: IndexMap<Option<ValueId>, KeyUsage, FxBuildHasher> = IndexMap::default();
+    let is_list = |value| history.values().items(value).is_some();
+    for operation in history.operations() {
+        let usage = keys.entry(operation.key_id()).or_default();
+        match functions[operation.function_id()] {
+            KvFunction::Get => usage.has_list |= is_list(operation.output_id()),
+            KvFunction::Put => usage.has_list |= is_list(operation.input_id()),
+            KvFunction::Append => usage.has_append = true,
+            KvFunction::Unknown => {}
+        }
+    }
+    let mut parts = split_by_key(history, &KeyUsage::default().specification(), |operation| {
+        let kv = keys[&operation.key_id()].specification();
+        kv.decode_operation(history, functions[operation.function_id()], operation)
+    })?;
+    // Both lists have the keys in order of first occurrence.
+    for (part, usage) in parts.iter_mut().zip(keys.values()) {
+        part.specification = usage.specification();
+    }
+    Ok(parts)
 }
 
 impl Kv {
     fn decode_operation(
         &self,
         history: &History,
+        function: KvFunction,
         operation: Operation<'_>,
     ) -> Result<Option<KvOperation>, ModelError> {
-        let input = || operation.input_id();
-        match operation.f() {
-            _ if is_get(operation) => Ok(match operation.outcome() {
-                Outcome::Info => None,
-                Outcome::Ok | Outcome::Fail => {
-                    Some(Get(self.decode_content(history, operation.output_id())))
-                }
-            }),
-            "put" | "write" | "w" => Ok(Some(Put(self.decode_content(history, input())))),
-            "append" => Ok(Some(Append(match self.content_type {
-                // The appended value is one item, even if it is itself a list.
-                ContentType::List => Content::List(Arc::from([input()])),
-                ContentType::Text | ContentType::Whole => self.decode_content(history, input()),
-            }))),
-            _ => Err(unknown_function_error(operation, "kv")),
-        }
+        let input = operation.input_id();
+        Ok(Some(match function {
+            KvFunction::Get if operation.outcome() == Outcome::Info => return Ok(None),
+            KvFunction::Get => Get(self.decode_content(history, operation.output_id())),
+            KvFunction::Put => Put(self.decode_content(history, input)),
+            // The appended value is one item, even if it is itself a list.
+            KvFunction::Append if self.content_type == ContentType::List => {
+                Append(Content::List(Arc::from([input])))
+            }
+            KvFunction::Append => Append(self.decode_content(history, input)),
+            KvFunction::Unknown => return Err(unknown_function_error(operation, "kv")),
+        }))
     }
 
     fn decode_content(&self, history: &History, value: ValueId) -> Content {
         let values = history.values();
-        let empty = match values.atom(value) {
+        let atom = values.atom(value);
+        let empty = match atom {
             Some(Value::Nil) => true,
             Some(Value::Text(text)) => text.is_empty(),
             Some(_) => false,
@@ -130,9 +160,9 @@ impl Kv {
         match self.content_type {
             _ if empty => self.init(),
             ContentType::Whole => Content::Whole(value),
-            ContentType::Text => Content::Text(match values.get(value) {
-                Value::Text(text) => text,
-                other => Arc::from(other.to_string()),
+            ContentType::Text => Content::Text(match atom {
+                Some(Value::Text(text)) => Arc::clone(text),
+                _ => Arc::from(values.get(value).to_string()),
             }),
             ContentType::List => Content::List(match values.items(value) {
                 Some(items) => Arc::from(items),
@@ -162,13 +192,13 @@ fn longest_get_results(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
 }
 
 impl Kv {
-    /// Returns whether `start` followed by `suffix` is a prefix of some get's result. Always
-    /// returns `true` until [`Specification::focus`] has collected those results.
-    fn is_prefix_of_some_get_result(&self, start: &Content, suffix: &Content) -> bool {
-        let Some(seen) = &self.seen else { return true };
-        let first = seen.partition_point(|content| content < start);
-        let mut extensions = seen[first..].iter().take_while(|content| content.starts_with(start));
-        extensions.any(|content| content.continues_with(start, suffix))
+    /// Returns `content` if it is a prefix of some get's result, and otherwise [`Content::Unseen`].
+    /// Always returns `content` until [`Specification::focus`] has collected those results.
+    fn merge_if_unseen(&self, content: Content) -> Content {
+        let Some(seen) = &self.seen else { return content };
+        let next = seen.get(seen.partition_point(|result| *result < content));
+        let is_seen = next.is_some_and(|result| result.starts_with(&content));
+        if is_seen { content } else { Content::Unseen }
     }
 }
 
@@ -184,20 +214,6 @@ impl KvOperation {
 }
 
 impl Content {
-    /// Returns whether `self` begins with `start` followed by `suffix`. The caller must ensure that
-    /// it begins with `start`.
-    fn continues_with(&self, start: &Content, suffix: &Content) -> bool {
-        match (self, start, suffix) {
-            (Content::Text(text), Content::Text(start), Content::Text(suffix)) => {
-                text[start.len()..].starts_with(&**suffix)
-            }
-            (Content::List(list), Content::List(start), Content::List(suffix)) => {
-                list[start.len()..].starts_with(suffix)
-            }
-            _ => false,
-        }
-    }
-
     fn concatenate(&self, suffix: &Content) -> Content {
         match (self, suffix) {
             (Content::Text(text), Content::Text(suffix)) => {
@@ -238,23 +254,16 @@ impl Specification for Kv {
     fn init(&self) -> Content {
         match self.content_type {
             ContentType::Whole => Content::Whole(ValueId::NIL),
-            ContentType::Text => Content::Text(Arc::from("")),
-            ContentType::List => Content::List(Arc::from([])),
+            ContentType::Text => Content::Text(Arc::default()),
+            ContentType::List => Content::List(Arc::default()),
         }
     }
 
     fn step(&self, state: &Content, operation: &KvOperation) -> Option<Content> {
-        let empty = self.init();
         match operation {
             Get(content) => (state == content).then(|| state.clone()),
-            Put(content) if !self.is_prefix_of_some_get_result(&empty, content) => {
-                Some(Content::Unseen)
-            }
-            Put(content) => Some(content.clone()),
-            Append(content) if !self.is_prefix_of_some_get_result(state, content) => {
-                Some(Content::Unseen)
-            }
-            Append(content) => Some(state.concatenate(content)),
+            Put(content) => Some(self.merge_if_unseen(content.clone())),
+            Append(content) => Some(self.merge_if_unseen(state.concatenate(content))),
         }
     }
 
@@ -275,6 +284,14 @@ impl Specification for Kv {
 
     fn overwrites(&self, operation: &KvOperation) -> bool {
         matches!(operation, Put(_))
+    }
+
+    fn is_unconditional(&self, operation: &KvOperation) -> bool {
+        !self.is_read(operation)
+    }
+
+    fn returns_state(&self, operation: &KvOperation) -> bool {
+        self.is_read(operation)
     }
 
     /// A get after a put starts with the put's value, and a get after an append contains the
@@ -312,7 +329,9 @@ impl Specification for Kv {
         match engine {
             Engine::Zones => linearizability::decide_kv(problem, budget),
             Engine::Lazy => {
-                let &Content::Whole(start) = problem.start else { return None };
+                let &Content::Whole(start) = problem.start else {
+                    return linearizability::decide_in_windows(problem, budget);
+                };
                 let as_register = KvOperation::as_register;
                 let decided =
                     linearizability::decide_lazily(start, problem.calls, as_register, budget)?;

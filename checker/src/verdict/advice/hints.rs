@@ -160,8 +160,8 @@ impl Checked<'_> {
         };
         let observed = observed_value(suspect);
         let is_initial = initial.is_nil()
-            && is_unwritten(self.history, suspect, &observed)
-            && !earlier(self.history, suspect).any(is_overwrite);
+            && !earlier(self.history, suspect).any(is_overwrite)
+            && is_unwritten(self.history, suspect, &observed);
         is_initial.then(|| {
             format!(
                 "nothing had been written yet; if {observed} is the initial value, \
@@ -188,6 +188,9 @@ impl Checked<'_> {
                 candidates.push(value);
             }
         }
+        if self.report.counterexample.is_some() {
+            candidates.retain(|value| may_observe_as_initial(self.history, suspect, value));
+        }
         let within_budget = candidates.into_iter().take_while(|_| !self.budget.is_exhausted());
         within_budget.filter(|value| !value.is_nil()).find(|value| {
             let mut other = model.clone();
@@ -206,11 +209,24 @@ impl Checked<'_> {
     }
 }
 
+/// Returns whether the initial value `value` could affect linearizability on the key of `suspect`.
+/// That takes a `cas` that returned `false`, or an observer of `value`, before a write completes.
+fn may_observe_as_initial(history: &History, suspect: Operation<'_>, value: &Value) -> bool {
+    let writes = on_same_key(history, suspect).filter(|operation| is_overwrite(*operation));
+    let mut completed = writes.filter(|write| write.outcome() == Outcome::Ok);
+    let overwritten = completed.next().map_or(u32::MAX, Operation::ret);
+    on_same_key(history, suspect)
+        .filter(|operation| operation.call() < overwritten && !is_overwrite(*operation))
+        .any(|early| observed_value(early) == *value || early.output() == Value::Bool(false))
+}
+
 /// Returns a hint if another key differs from that of `suspect` only in its type.
 fn key_type_hint(history: &History, suspect: Operation<'_>) -> Option<String> {
     let key = suspect.key()?;
     let name = key.name();
-    let mut keys = history.operations().filter_map(|it| it.key());
+    let mut seen = FxHashSet::default();
+    let distinct = history.operations().filter(|operation| seen.insert(operation.key_id()));
+    let mut keys = distinct.filter_map(Operation::key);
     let other = keys.find(|it| *it != key && it.name() == name)?;
     Some(format!(
         "{key} and {other} are different keys; if they are meant to be the same, \
