@@ -116,6 +116,19 @@ impl Anomaly {
         }
     }
 
+    /// Returns whether the values that were read show this anomaly, whichever transactions wrote
+    /// them.
+    pub(super) fn is_in_values(self) -> bool {
+        matches!(
+            self,
+            Anomaly::ThinAirRead
+                | Anomaly::Internal
+                | Anomaly::DuplicateElement
+                | Anomaly::LostAppend
+                | Anomaly::IncompatibleOrder
+        )
+    }
+
     /// Returns the weakest isolation level that forbids this anomaly. Valid only for anomalies that
     /// are detected without a dependency cycle.
     pub(super) fn weakest_violated_level(self) -> Isolation {

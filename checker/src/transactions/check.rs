@@ -7,9 +7,12 @@ use std::ops::Range;
 use super::graph::dependency_graph::{DependencyGraph, EdgeReason};
 use super::graph::graph_algorithms::{strongly_connected_components, topological_sort};
 use super::graph::jagged_array::JaggedArray;
-use super::order::order_search::{SearchOutcome, StopReason, WINDOW_RADII, search_for_order};
+use super::order::order_search::{
+    MAX_SUSPECTS, SearchHints, SearchOutcome, StopReason, WINDOW_RADII, search_for_cycle,
+    search_for_order, search_windows,
+};
 use super::order::weak_isolation;
-use super::versions::ambiguous_reads::{Assumptions, Guess, describe_assumptions, guess_versions};
+use super::versions::ambiguous_reads::Refutation;
 use super::versions::indexed_history::{IndexedHistory, NonCycleAnomaly, ReadMode};
 use super::{
     Anomaly, Answer, History, Inference, Isolation, Level, Limit, Options, Order, Report,
@@ -58,14 +61,7 @@ pub(crate) fn check_within(
     required: &[Level],
     budget: &Budget,
 ) -> Decided {
-    let mut check = LevelChecker {
-        history,
-        options: *options,
-        is_optional: false,
-        indexes: Default::default(),
-        suspects: RefCell::default(),
-        results: Vec::new(),
-    };
+    let mut check = LevelChecker::new(history, *options);
     check.check_all_levels(required, budget);
     check.into_report(&budget.extended())
 }
@@ -75,13 +71,10 @@ pub(crate) fn check_within(
 const OPTIONAL_BYTES: (usize, usize) = (64 << 20, 256);
 const OPTIONAL_STEPS: (usize, usize) = (8_000_000, 256);
 
-/// Maximum number of choices of versions for ambiguous reads that are checked for one level.
-const MAX_CASES: u64 = 1_000;
-/// Checking one such choice counts as this many steps for each transaction, read and write.
-const STEPS_PER_CASE_OP: u64 = 32;
-
-/// Maximum number of places at which a violation of one level is sought for the next ones.
-const MAX_SUSPECTS: usize = 4;
+/// Maximum number of matchings of repeated list elements that are checked for one level.
+const MAX_MATCHINGS: usize = 1_000;
+/// Checking one such matching counts as this many steps for each transaction, read and write.
+const STEPS_PER_MATCHING_OP: u64 = 32;
 
 /// After the deadline, the check of each level may still do work proportional to the size of the
 /// history. This factor makes that allowance large enough to compute vector clocks for a few dozen
@@ -114,25 +107,33 @@ struct Proof {
     derived: Vec<(u32, u32, EdgeReason)>,
     /// The transactions that `derived` refers to, if not all.
     window: Option<Range<u32>>,
-    /// The versions that ambiguous reads are taken to have seen. All other choices fail too.
-    assumed: Assumptions,
+    /// The reads that the solver refuted. The cycle is then sought only for the explanation.
+    refutation: Option<Refutation>,
+    /// Whether the proof refers to the history without its repeated list elements.
+    omits_repeats: bool,
 }
 
 struct LevelChecker<'a> {
     history: &'a History,
     /// The limits of the level that is being checked.
     options: Options,
-    /// Whether that level cannot change the verdict.
-    is_optional: bool,
     /// The history as indexed for each [`ReadMode`].
     indexes: [OnceCell<IndexedHistory<'a>>; 3],
-    /// Transactions on the latest cycles that were found. A weaker level is most likely to be
-    /// violated near them.
-    suspects: RefCell<Vec<u32>>,
+    hints: RefCell<SearchHints>,
     results: Vec<(Level, LevelResult)>,
 }
 
 impl<'a> LevelChecker<'a> {
+    fn new(history: &'a History, options: Options) -> Self {
+        LevelChecker {
+            history,
+            options,
+            indexes: Default::default(),
+            hints: RefCell::default(),
+            results: Vec::new(),
+        }
+    }
+
     fn check_all_levels(&mut self, required: &[Level], budget: &Budget) {
         let (history, full, mut pending) = (self.history, self.options, required.to_vec());
         let size = history.len() + history.operations();
@@ -151,7 +152,7 @@ impl<'a> LevelChecker<'a> {
             let is_optional =
                 !can_refute && pending.iter().all(|it| it.isolation != level.isolation);
             self.options = if is_optional { shared } else { full };
-            self.is_optional = is_optional;
+            self.hints.get_mut().is_optional = is_optional;
             let proves = |(other, result): &(Level, LevelResult)| {
                 matches!(result, LevelResult::Holds(_)) && history.implies(*other, level)
             };
@@ -214,22 +215,7 @@ impl<'a> LevelChecker<'a> {
     }
 
     fn index(&self, mode: ReadMode) -> &IndexedHistory<'a> {
-        self.indexes[mode as usize]
-            .get_or_init(|| IndexedHistory::new(self.history, mode, &Assumptions::default()))
-    }
-
-    /// Calls `work` with the index for `level`, in which ambiguous reads saw the `assumed` versions.
-    fn with_index<T>(
-        &self,
-        level: Level,
-        assumed: &Assumptions,
-        work: impl FnOnce(&IndexedHistory<'a>) -> T,
-    ) -> T {
-        let mode = ReadMode::of(self.history, level.isolation);
-        match assumed.is_empty() {
-            true => work(self.index(mode)),
-            false => work(&IndexedHistory::new(self.history, mode, assumed)),
-        }
+        self.indexes[mode as usize].get_or_init(|| IndexedHistory::new(self.history, mode, None))
     }
 
     fn check_level(&self, level: Level, budget: &Budget) -> LevelResult {
@@ -247,73 +233,65 @@ impl<'a> LevelChecker<'a> {
                 Some((_, LevelResult::Violated(proof))) => {
                     return LevelResult::Violated(proof.clone());
                 }
-                Some((_, LevelResult::Unknown(StopReason::Share))) if self.is_optional => {
+                Some((_, LevelResult::Unknown(StopReason::Share)))
+                    if self.hints.borrow().is_optional =>
+                {
                     return LevelResult::Unknown(StopReason::Share);
                 }
                 _ => {}
             }
         }
-        let case_steps = STEPS_PER_CASE_OP * (history.len() + history.operations()) as u64;
-        let mut cases = (self.options.steps / case_steps.max(1)).clamp(1, MAX_CASES);
-        self.check_cases(level, &mut Assumptions::default(), &mut cases, budget)
+        let result = self.check_matching(level, budget);
+        match &result {
+            _ if history.matching_count() == 1 => result,
+            LevelResult::Violated(Proof { anomaly: Some(anomaly), .. })
+                if anomaly.kind.is_in_values() =>
+            {
+                result
+            }
+            LevelResult::Violated(_) => self.check_other_matchings(level, budget).unwrap_or(result),
+            _ => result,
+        }
     }
 
-    /// Decides whether `level` holds for some choice of versions for the
-    /// [ambiguous reads](super::versions::ambiguous_reads) that extends `assumed`. Gives up after `cases`
-    /// choices.
-    fn check_cases(
-        &self,
-        level: Level,
-        assumed: &mut Assumptions,
-        cases: &mut u64,
-        budget: &Budget,
-    ) -> LevelResult {
-        let check = |assumed: &Assumptions| {
-            self.with_index(level, assumed, |indexed| self.check_index(level, indexed, budget))
-        };
-        let order = match check(assumed) {
-            LevelResult::Holds(Some(order)) => order,
-            LevelResult::Violated(proof) => {
-                return LevelResult::Violated(Proof { assumed: assumed.clone(), ..proof });
-            }
-            other => return other,
-        };
-        let mode = ReadMode::of(self.history, level.isolation);
-        let Some(Guess { assumed: guessed, read, versions }) =
-            guess_versions(self.history, mode, assumed, &order)
-        else {
-            return LevelResult::Holds(Some(order));
-        };
-        if let holds @ LevelResult::Holds(_) = check(&guessed) {
-            return holds;
+    /// Decides `level`, which the history's own matching of
+    /// [repeated elements](super::versions::repeated_appends) violates. Returns `None` if all other
+    /// matchings violate it too, and there is no simpler proof.
+    fn check_other_matchings(&self, level: Level, budget: &Budget) -> Option<LevelResult> {
+        let history = self.history;
+        let check =
+            |other: History| LevelChecker::new(&other, self.options).check_matching(level, budget);
+        if let LevelResult::Violated(proof) = check(history.without_repeated_elements()) {
+            return Some(LevelResult::Violated(Proof { omits_repeats: true, ..proof }));
         }
-        drop((order, guessed));
-        let mut first_violation = None;
-        for version in versions {
-            if let Err(resource) = budget.work(self.history.operations()) {
-                return LevelResult::Unknown(resource.into());
-            }
-            let Some(left) = cases.checked_sub(1) else {
-                return LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous));
-            };
-            *cases = left;
-            assumed.insert(read, version);
-            let result = self.check_cases(level, assumed, cases, budget);
-            assumed.remove(&read);
-            if !result.is_violated() {
-                return result;
-            }
-            first_violation.get_or_insert(result);
+        let (count, size) = (history.matching_count(), history.len() + history.operations());
+        let affordable = self.options.steps / STEPS_PER_MATCHING_OP / size as u64;
+        if count > MAX_MATCHINGS || count as u64 > affordable {
+            return Some(LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)));
         }
-        first_violation.unwrap_or(LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)))
+        let mut results = (1..count).map(|number| match budget.work(size) {
+            Ok(()) => check(history.with_matching(number)),
+            Err(resource) => LevelResult::Unknown(resource.into()),
+        });
+        results.find(|result| !result.is_violated())
     }
 
-    /// Decides `level` for the reads that `indexed` matches with a version.
+    /// Decides `level` for the history's own matching of repeated list elements.
+    fn check_matching(&self, level: Level, budget: &Budget) -> LevelResult {
+        let indexed = self.index(ReadMode::of(self.history, level.isolation));
+        self.check_index(level, indexed, budget, &|dependencies, budget| {
+            let hints = &mut self.hints.borrow_mut();
+            search_for_order(indexed, dependencies, hints, &self.options, budget)
+        })
+    }
+
+    /// Decides `level` for `indexed`. Calls `search` unless the direct dependencies decide it.
     fn check_index(
         &self,
         level: Level,
         indexed: &IndexedHistory<'_>,
         budget: &Budget,
+        search: &dyn Fn(&DependencyGraph, &Budget) -> SearchOutcome,
     ) -> LevelResult {
         // The index for read uncommitted ignores reads, so take their anomalies from another. At
         // that level, only interleaving among committed writes counts as a dirty write.
@@ -333,9 +311,10 @@ impl<'a> LevelChecker<'a> {
         }
         let budget = &budget.for_object(GRACE_WORK_FACTOR * indexed.total_size());
         let outcome = if level.isolation > Isolation::Causal {
-            search_for_order(indexed, &dependencies, &self.suspects.borrow(), &self.options, budget)
+            search(&dependencies, budget)
         } else {
             match weak_isolation::infer_edges(indexed, &mut dependencies, &self.options, budget) {
+                Ok(_) if !indexed.ambiguous_reads.is_empty() => search(&dependencies, budget),
                 Ok(Some(order)) => SearchOutcome::Holds(order),
                 Ok(None) => {
                     let out = JaggedArray::new(
@@ -367,41 +346,87 @@ impl<'a> LevelChecker<'a> {
                     && !indexed.has_known_version_order()
                 {
                     dependencies.edges.extend(derived.iter().map(|(from, to, _)| (*from, *to)));
-                    self.suspects.replace(last_transactions_on_cycles(indexed, &dependencies));
+                    // A weaker level is most likely to be violated near the same cycles.
+                    self.hints.borrow_mut().suspects =
+                        last_transactions_on_cycles(indexed, &dependencies);
                 }
                 LevelResult::Violated(Proof { derived, ..Proof::default() })
             }
             SearchOutcome::ViolatedWithin(window, derived) => {
                 LevelResult::Violated(Proof { derived, window: Some(window), ..Proof::default() })
             }
+            SearchOutcome::Refuted(refutation) => {
+                LevelResult::Violated(Proof { refutation: Some(refutation), ..Proof::default() })
+            }
             SearchOutcome::Unknown(limit) => LevelResult::Unknown(limit),
         }
     }
 
     fn explain_violation(&self, level: Level, proof: &Proof, budget: &Budget) -> Violation {
-        let explain_cycle = |indexed: &IndexedHistory<'_>| {
-            let part =
-                proof.window.clone().map(|it| indexed.restricted_to(&Vec::from_iter(it), false));
-            let indexed = part.as_ref().unwrap_or(indexed);
-            let mut dependencies = DependencyGraph::new(indexed, level, true);
-            for (from, to, why) in &proof.derived {
-                dependencies.push(*from, *to, *why);
-            }
-            // Infer the edges again, this time recording their reasons. The first inference
-            // finished within the limits, so run this one without limits: stopping early would
-            // lose the violation.
-            let options = Options { memory: usize::MAX, ..self.options };
-            weak_isolation::infer_edges(indexed, &mut dependencies, &options, &Budget::unlimited())
-                .expect("inference without limits finishes");
-            Violation::from_cycle(indexed, &dependencies, &budget.for_object(indexed.total_size()))
+        let without_repeats = proof.omits_repeats.then(|| self.history.without_repeated_elements());
+        let other =
+            without_repeats.as_ref().map(|history| LevelChecker::new(history, self.options));
+        let (mut violation, claim) = match other {
+            Some(other) => (
+                other.explain_matching(level, proof, budget),
+                "elements that were appended more than once are left out",
+            ),
+            None => (
+                self.explain_matching(level, proof, budget),
+                "every other way to match repeated elements with their appends also leads to a violation",
+            ),
         };
-        let mut violation = match &proof.anomaly {
-            Some(anomaly) => Violation::from_non_cycle_anomaly(self.history, anomaly, level.order),
-            None => self.with_index(level, &proof.assumed, explain_cycle),
+        if self.history.matching_count() > 1 {
+            violation.orders.push(Inference { claim: claim.to_owned(), steps: Vec::new() });
+        }
+        violation
+    }
+
+    /// Explains a violation that [`check_matching`](Self::check_matching) found.
+    fn explain_matching(&self, level: Level, proof: &Proof, budget: &Budget) -> Violation {
+        let (history, mode) = (self.history, ReadMode::of(self.history, level.isolation));
+        let Some(refutation) = &proof.refutation else {
+            return self.explain_proof(level, self.index(mode), proof, budget);
         };
-        let assumptions = describe_assumptions(self.history, &proof.assumed).into_iter();
+        let indexed = &IndexedHistory::new(history, mode, Some(&refutation.assumed));
+        let suspects = Vec::from_iter(refutation.reads.last().map(|(txn, _)| *txn));
+        let result = self.check_index(level, indexed, budget, &|dependencies, budget| {
+            search_windows(indexed, level, &suspects, budget)
+                .unwrap_or_else(|| search_for_cycle(indexed, dependencies, &self.options, budget))
+        });
+        let LevelResult::Violated(proof) = result else {
+            return refutation.without_cycle(history, level);
+        };
+        let mut violation = self.explain_proof(level, indexed, &proof, budget);
+        let assumptions = refutation.describe_assumptions(history).into_iter();
         violation.orders.extend(assumptions.map(|claim| Inference { claim, steps: Vec::new() }));
         violation
+    }
+
+    /// Explains the anomaly or the cycle of `proof`, which was found in `indexed`.
+    fn explain_proof(
+        &self,
+        level: Level,
+        indexed: &IndexedHistory<'_>,
+        proof: &Proof,
+        budget: &Budget,
+    ) -> Violation {
+        if let Some(anomaly) = &proof.anomaly {
+            return Violation::from_non_cycle_anomaly(self.history, anomaly, level.order);
+        }
+        let part = proof.window.clone().map(|it| indexed.restricted_to(&Vec::from_iter(it), false));
+        let indexed = part.as_ref().unwrap_or(indexed);
+        let mut dependencies = DependencyGraph::new(indexed, level, true);
+        for (from, to, why) in &proof.derived {
+            dependencies.push(*from, *to, *why);
+        }
+        // Infer the edges again, this time recording their reasons. The first inference finished
+        // within the limits, so run this one without limits: stopping early would lose the
+        // violation.
+        let options = Options { memory: usize::MAX, ..self.options };
+        weak_isolation::infer_edges(indexed, &mut dependencies, &options, &Budget::unlimited())
+            .expect("inference without limits finishes");
+        Violation::from_cycle(indexed, &dependencies, &budget.for_object(indexed.total_size()))
     }
 
     fn into_report(self, budget: &Budget) -> Decided {

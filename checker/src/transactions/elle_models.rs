@@ -188,7 +188,8 @@ impl ElleLevel {
             }
             ForbiddenAnomalies::GUpdate => Isolation::Serializable,
         };
-        let is_ambiguous = history.key_reads.iter().any(|it| matches!(it.source, Source::OneOf(_)));
+        let is_ambiguous = history.key_reads.iter().any(|it| it.source == Source::Several)
+            || !history.repeated_elements.is_empty();
         is_ambiguous.then(|| Level::new(isolation, self.order))
     }
 

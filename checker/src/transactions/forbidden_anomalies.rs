@@ -13,7 +13,6 @@ use super::graph::graph_algorithms::{
     strongly_connected_components, topological_sort, topological_sort_preferring,
 };
 use super::graph::jagged_array::JaggedArray;
-use super::versions::ambiguous_reads::Assumptions;
 use super::versions::indexed_history::{IndexedHistory, NONE, ReadMode};
 use super::{Anomaly, Dependency, History, Isolation, Level, Order, Violation};
 use crate::linearizability::{Budget, Resource};
@@ -39,12 +38,15 @@ pub(super) fn find_forbidden_anomaly(
     order: Order,
     budget: &Budget,
 ) -> Result<Option<Violation>, Resource> {
+    let has_repeats = !history.repeated_elements.is_empty();
+    let without_repeats = has_repeats.then(|| history.without_repeated_elements());
+    let history = without_repeats.as_ref().unwrap_or(history);
     let order = if history.has_real_time { order } else { order.min(Order::Session) };
     let mode = match forbidden {
         ForbiddenAnomalies::G1 | ForbiddenAnomalies::LostUpdate => ReadMode::Phantoms,
         ForbiddenAnomalies::GSingle | ForbiddenAnomalies::GUpdate => ReadMode::All,
     };
-    let indexed = IndexedHistory::new(history, mode, &Assumptions::default());
+    let indexed = IndexedHistory::new(history, mode, None);
     let budget = &budget.for_object(GRACE_WORK_FACTOR * indexed.total_size());
     if let Some(anomaly) = indexed
         .anomalies

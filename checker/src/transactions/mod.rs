@@ -1,9 +1,10 @@
 //! Checks which isolation levels a history of transactions satisfies, and explains the violations.
 //!
-//! The histories are those of Elle, Jepsen's transaction checker: append-only lists, and registers
-//! in which each value is written once. Each read therefore identifies the write that it observed,
-//! which reveals dependencies between transactions (Kingsbury and Alvaro, VLDB 2020). Unlike Elle,
-//! this checker decides levels exactly, even when no read reveals the order of two writes.
+//! The histories are those of Elle, Jepsen's transaction checker: append-only lists and registers.
+//! If each value is written once, a read identifies the write that it observed, which reveals
+//! dependencies between transactions (Kingsbury and Alvaro, VLDB 2020). Unlike Elle, this checker
+//! decides levels exactly, even when no read reveals the order of two writes, or several writes can
+//! explain a read.
 //!
 //! ```
 //! use rashomon_checker::transactions::{Answer, Options, check, read_bytes};
@@ -31,6 +32,7 @@ pub(crate) mod input;
 mod level;
 pub(crate) mod order;
 mod report;
+mod solver;
 pub(crate) mod versions;
 mod violation;
 

@@ -48,10 +48,9 @@ pub enum Limit {
     /// Too many reads match several writes to try every choice, a predicate read covers a list or a
     /// set, or the version numbers that the store reported do not order all writes.
     #[error(
-        "the history is ambiguous: too many predicate reads or reads of deleted keys match several \
-         writes, a predicate read covers a list or a set, or the reported version numbers do not \
-         order all writes; write each key at most once after `init`, or give each value its own \
-         version"
+        "the history is ambiguous: too many reads match several writes, a predicate read covers a \
+         list or a set, or the reported version numbers do not order all writes; write each value \
+         once, and give each write its own version or none"
     )]
     Ambiguous,
     /// The level was not requested.

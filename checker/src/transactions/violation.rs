@@ -13,6 +13,7 @@ use super::graph::jagged_array::JaggedArray;
 use super::input::history::{History, MicroOp, Op, OpKind, abbreviate_value};
 use super::order::weak_isolation;
 use super::versions::indexed_history::{IndexedHistory, NONE, NonCycleAnomaly};
+use super::versions::predicate_reads::Source;
 use super::{Isolation, Level, Order};
 use crate::history::Value;
 use crate::linearizability::Budget;
@@ -116,14 +117,14 @@ impl Dependency {
 }
 
 /// The transactions and keys involved in a violation.
-struct ViolationParticipants<'a> {
+pub(super) struct ViolationParticipants<'a> {
     history: &'a History,
     txns: Vec<u32>,
     keys: Vec<u32>,
 }
 
 impl<'a> ViolationParticipants<'a> {
-    fn new(history: &'a History, mut txns: Vec<u32>, keys: Vec<u32>) -> Self {
+    pub(super) fn new(history: &'a History, mut txns: Vec<u32>, keys: Vec<u32>) -> Self {
         txns.sort_unstable_by_key(|txn| history.txns[*txn as usize].call);
         txns.dedup();
         ViolationParticipants { history, txns, keys }
@@ -133,7 +134,7 @@ impl<'a> ViolationParticipants<'a> {
         self.txns.iter().position(|other| *other == txn).unwrap_or(0)
     }
 
-    fn participants(&self) -> Vec<Participant> {
+    pub(super) fn participants(&self) -> Vec<Participant> {
         let history = self.history;
         let describe = |(op, decoded): (&Op, MicroOp)| match op.kind {
             _ if !self.keys.contains(&op.key) => None,
@@ -630,8 +631,7 @@ fn value_of_version(indexed: &IndexedHistory<'_>, version: u32) -> Value {
     }
     let list = &history.lists[key as usize].elements;
     let last = last_written_value(indexed, version);
-    let datum = list.iter().position(|datum| history.data.value(*datum) == last);
-    match datum {
+    match list.iter().position(|datum| Source::Write(*datum) == indexed.source_of(version)) {
         Some(position) => {
             Value::list(list[..=position].iter().map(|datum| history.data.value(*datum)))
         }
@@ -641,13 +641,8 @@ fn value_of_version(indexed: &IndexedHistory<'_>, version: u32) -> Value {
 
 /// Returns the last value that the writer of `version` wrote to its key.
 fn last_written_value(indexed: &IndexedHistory<'_>, version: u32) -> Value {
-    let writer = indexed.writer[version as usize];
-    if writer == NONE {
-        return Value::Nil;
-    }
-    let ops = indexed.history.ops_of(indexed.txns[writer as usize]).iter();
-    let mut writes = ops.filter(|op| op.key == indexed.key[version as usize] && op.kind.is_write());
-    writes.next_back().map_or(Value::Nil, |op| indexed.history.data.value(op.datum))
+    let is_initial = indexed.writer[version as usize] == NONE;
+    if is_initial { Value::Nil } else { indexed.value_of(version) }
 }
 
 /// Returns the name of the anomaly for a dependency cycle that violates `isolation` but no weaker

@@ -98,6 +98,20 @@ impl Txn {
     }
 }
 
+/// The parameters of [`Case::concurrent`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Workload {
+    pub(crate) transactions: usize,
+    pub(crate) clients: usize,
+    pub(crate) keys: usize,
+    /// Number of different values that are written.
+    pub(crate) values: i64,
+    /// The share of transactions that are indeterminate.
+    pub(crate) timeouts: f64,
+    /// Whether the store provides snapshot isolation instead of serializability.
+    pub(crate) has_snapshots: bool,
+}
+
 #[derive(Clone)]
 pub(crate) struct Case {
     init: State,
@@ -107,6 +121,11 @@ pub(crate) struct Case {
 impl Case {
     /// Generates up to five transactions, which may overlap, fail, time out or read stale states.
     pub(crate) fn generate(seed: u64) -> Self {
+        Case::with_values(seed, i64::MAX)
+    }
+
+    /// Like [`generate`](Self::generate), but writes only `values` different values.
+    pub(crate) fn with_values(seed: u64, values: i64) -> Self {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let mut case = Case::new(rng.random_range(1..=3), rng);
         let (mut states, mut written) = (vec![case.init.clone()], 0);
@@ -125,7 +144,10 @@ impl Case {
             }
             let steps = execute(&mut snapshot, rng, |rng| {
                 written += 1;
-                (rng.random_range(0..latest.len()), rng.random_bool(0.7).then_some(written))
+                (
+                    rng.random_range(0..latest.len()),
+                    rng.random_bool(0.7).then_some(written % values),
+                )
             });
             let outcome = ["ok", "ok", "ok", "ok", "ok", "ok", "info", "fail"].choose(rng).unwrap();
             let (process, idle) = &mut clients[rng.random_range(0..3)];
@@ -155,6 +177,79 @@ impl Case {
             case.txns.push(Txn { steps, outcome: "ok", process: call % 3, call, ret: call + 1 });
         }
         case
+    }
+
+    /// Generates the history of a store whose clients run concurrently.
+    pub(crate) fn concurrent(seed: u64, workload: Workload) -> Self {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut case = Case::new(workload.keys, rng);
+        let (mut state, mut written) = (case.init.clone(), 1);
+        // The time of the last commit to each key.
+        let mut changed = vec![0; workload.keys];
+        // Each client's process, and its running transaction with the time of its snapshot.
+        let mut processes = Vec::from_iter(0..workload.clients);
+        let mut running: Vec<Option<(Txn, usize)>> = vec![None; workload.clients];
+        let mut calls = vec![None; workload.clients];
+        for time in 1.. {
+            let client = rng.random_range(0..workload.clients);
+            let Some(call) = calls[client] else {
+                if case.txns.len() < workload.transactions {
+                    calls[client] = Some(time);
+                } else if calls.iter().all(Option::is_none) {
+                    break;
+                }
+                continue;
+            };
+            let is_starting = running[client].is_none();
+            let (txn, since) = running[client].get_or_insert_with(|| {
+                let steps = execute(&mut state.clone(), rng, |rng| {
+                    written += 1;
+                    let value = rng.random_bool(0.8).then_some(written % workload.values);
+                    (rng.random_range(0..workload.keys), value)
+                });
+                (Txn { steps, outcome: "ok", process: processes[client], call, ret: time }, time)
+            });
+            if is_starting != workload.has_snapshots {
+                let keys =
+                    Vec::from_iter((0..workload.keys).filter(|key| txn.installs(*key).is_some()));
+                let times_out = rng.random_bool(workload.timeouts);
+                let aborts =
+                    keys.iter().any(|key| changed[*key] > *since) || times_out && rng.random();
+                txn.outcome = if times_out {
+                    "info"
+                } else if aborts {
+                    "fail"
+                } else {
+                    "ok"
+                };
+                if !aborts {
+                    state = apply(state, txn);
+                    keys.into_iter().for_each(|key| changed[key] = time);
+                }
+            }
+            if !is_starting && let Some((txn, _)) = running[client].take() {
+                processes[client] += if txn.outcome == "info" { 100 } else { 0 };
+                calls[client] = None;
+                case.txns.push(Txn { ret: time, ..txn });
+            }
+        }
+        case
+    }
+
+    /// Appends a transaction that writes a key, and then one whose predicate read misses the key.
+    pub(crate) fn with_missed_write(mut self) -> Self {
+        let end = self.txns.iter().map(|txn| txn.ret).max().unwrap_or(0);
+        let read = Step::Select(Predicate::Equal(-1), vec![None; self.init.len()]);
+        for (call, step) in [(end + 1, Step::Write(0, Some(-1))), (end + 3, read)] {
+            self.txns.push(Txn {
+                steps: vec![step],
+                outcome: "ok",
+                process: 98,
+                call,
+                ret: call + 1,
+            });
+        }
+        self
     }
 
     fn new(keys: usize, rng: &mut ChaCha8Rng) -> Self {

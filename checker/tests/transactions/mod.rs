@@ -1,6 +1,7 @@
 //! Tests the transaction checker: input formats, anomaly names, and agreement with the definition
 //! of every level.
 
+mod ambiguous;
 mod corpus;
 mod elle;
 mod predicates;
@@ -437,8 +438,8 @@ fn an_invalid_history_is_rejected_with_its_line() {
         ),
         ("w(1,1,1,1)\nr(1,1,1)", "h: line 2: expected r(key,value,session,transaction)"),
         (
-            "w(1,1,1,1)\nw(1,1,2,2)",
-            "h: line 2: 1 is written to key 1 a second time (first on line 1)",
+            &sequential(&["add x 1", "add x 1"]),
+            "h: line 4: true is written to key \"1 in x\" a second time (first on line 2)",
         ),
     ];
     for (text, message) in cases {

@@ -8,7 +8,7 @@ use rashomon_checker::{Spec, VerdictKind};
 use crate::thorough::cases;
 use crate::txn_predicates::Case;
 
-fn check_and_verify(text: &str) -> Report {
+pub(super) fn check_and_verify(text: &str) -> Report {
     let history = read_bytes(text.as_bytes(), "h").unwrap_or_else(|it| panic!("{it}\n{text}"));
     let report = check(&history, &Options::default());
     for witness in &report.witnesses {
@@ -43,7 +43,7 @@ fn every_level_matches_its_definition() {
     let [valid, violated, unknown] = counts;
     println!("{valid} valid, {violated} violated, {unknown} unknown; {phantoms} have phantoms");
     assert!(phantoms > 0 && violated * 10 > valid && valid > violated, "{counts:?}");
-    assert!(unknown * 1_000 < valid + violated, "{counts:?}");
+    assert!(unknown == 0, "{counts:?}");
 }
 
 #[test]

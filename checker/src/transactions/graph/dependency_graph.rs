@@ -137,17 +137,25 @@ pub(crate) struct LostUpdate {
 }
 
 impl DependencyGraph {
+    pub(crate) fn without_edges(layout: EventLayout) -> Self {
+        DependencyGraph {
+            layout,
+            nodes: layout.event_count(),
+            edges: Vec::new(),
+            certain: 0,
+            reasons: None,
+            unordered_keys: Vec::new(),
+            lost_update: None,
+        }
+    }
+
     /// Builds the graph for `level`. If `explains`, also records the reason for each edge.
     pub(crate) fn new(indexed: &IndexedHistory<'_>, level: Level, explains: bool) -> Self {
         let layout = EventLayout::new(level, indexed.txn_count());
         let mut dependencies = DependencyGraph {
-            layout,
-            nodes: layout.event_count(),
             edges: Vec::with_capacity(indexed.reads.len() * 3 + indexed.txn_count() * 4),
-            certain: 0,
             reasons: explains.then(Vec::new),
-            unordered_keys: Vec::new(),
-            lost_update: None,
+            ..DependencyGraph::without_edges(layout)
         };
         if layout.has_separate_snapshot() {
             for txn in 0..indexed.txn_count() as u32 {

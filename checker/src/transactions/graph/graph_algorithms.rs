@@ -1,6 +1,7 @@
 //! Topological sorting, shortest cycles and components of a directed graph.
 
-use std::collections::VecDeque;
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, VecDeque};
 
 use super::jagged_array::JaggedArray;
 
@@ -21,6 +22,30 @@ pub(crate) fn topological_sort(out: &JaggedArray<u32>, nodes: u32) -> Vec<u32> {
             in_degree[*next as usize] -= 1;
             if in_degree[*next as usize] == 0 {
                 order.push(*next);
+            }
+        }
+    }
+    order
+}
+
+/// Returns a topological order of an acyclic graph. Of the nodes whose predecessors have been
+/// emitted, the one with the lowest of the `priorities` comes next.
+pub(crate) fn topological_sort_by_priority(out: &JaggedArray<u32>, priorities: &[u64]) -> Vec<u32> {
+    let nodes = 0..priorities.len() as u32;
+    let mut in_degree = vec![0u32; priorities.len()];
+    for next in nodes.clone().flat_map(|node| out.row(node)) {
+        in_degree[*next as usize] += 1;
+    }
+    let entry = |node: u32| Reverse((priorities[node as usize], node));
+    let sources = nodes.filter(|node| in_degree[*node as usize] == 0);
+    let mut ready = BinaryHeap::from_iter(sources.map(entry));
+    let mut order = Vec::with_capacity(priorities.len());
+    while let Some(Reverse((_, node))) = ready.pop() {
+        order.push(node);
+        for next in out.row(node) {
+            in_degree[*next as usize] -= 1;
+            if in_degree[*next as usize] == 0 {
+                ready.push(entry(*next));
             }
         }
     }

@@ -20,8 +20,7 @@ use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};
 /// clocks have one entry per chain.
 #[derive(Debug)]
 pub(crate) struct TransactionChains {
-    /// For each transaction, the index of the chain (totally ordered sequence) that contains it. A
-    /// read-only transaction may be in no chain, and then has [`NONE`].
+    /// For each transaction, the index of the chain (totally ordered sequence) that contains it.
     pub(crate) chain: Vec<u32>,
     /// For each transaction, the number of transactions before it in its chain (totally ordered
     /// sequence).
@@ -44,20 +43,17 @@ impl TransactionChains {
                 for (txn, interval) in (0..).zip(&mut intervals).filter(|(_, it)| it.ret == NEVER) {
                     interval.ret = deadlines[graph.layout.commit_event(txn) as usize];
                 }
-                TransactionChains::from_intervals(&intervals, |_| true)
+                TransactionChains::from_intervals(&intervals)
             }
             Order::Free => TransactionChains::from_edges(indexed, graph),
         }
     }
 
     /// Partitions the transactions into chains of non-overlapping time intervals, which real time
-    /// orders totally. Transactions for which `is_chained` is false are left out.
-    pub(crate) fn from_intervals(
-        intervals: &[TimeInterval],
-        is_chained: impl Fn(&u32) -> bool,
-    ) -> Self {
+    /// orders totally.
+    fn from_intervals(intervals: &[TimeInterval]) -> Self {
         let mut chains = TransactionChainBuilder::new(intervals.len());
-        let mut by_call: Vec<u32> = (0..intervals.len() as u32).filter(is_chained).collect();
+        let mut by_call: Vec<u32> = (0..intervals.len() as u32).collect();
         by_call.sort_unstable_by_key(|txn| intervals[*txn as usize].call);
         // As in greedy interval scheduling, append each transaction to the chain that became idle
         // first.

@@ -152,25 +152,13 @@ impl<'a> DependencyInference<'a> {
         self.clocks[node as usize * self.chains.count + chain as usize]
     }
 
-    /// Returns whether `event` is known to precede `other`. If the transaction of `event` has no
-    /// vector clock entry, only paths through its direct successors are found, which is enough to
-    /// avoid duplicate edges.
-    fn precedes(&self, event: u32, other: u32) -> bool {
-        self.precedes_by_clock(event, other).unwrap_or_else(|| {
-            let mut next =
-                self.out.row(event).iter().copied().chain(self.inferred_successors(event));
-            next.any(|next| next == other || self.precedes_by_clock(next, other) == Some(true))
-        })
-    }
-
-    /// Like [`precedes`](Self::precedes), but uses only vector clocks. Returns `None` if the
-    /// transaction of `event` has no vector clock entry.
+    /// Returns whether `event` is known to precede `other`. An auxiliary node precedes nothing.
     #[inline]
-    fn precedes_by_clock(&self, event: u32, other: u32) -> Option<bool> {
-        let Some(txn) = self.layout.txn_of(event) else { return Some(false) };
-        let chain = self.chains.chain[txn as usize];
-        (chain != NONE)
-            .then(|| self.clock_entry(other, chain) >= self.event_timestamp_in_chain(event, txn))
+    fn precedes(&self, event: u32, other: u32) -> bool {
+        self.layout.txn_of(event).is_some_and(|txn| {
+            let chain = self.chains.chain[txn as usize];
+            self.clock_entry(other, chain) >= self.event_timestamp_in_chain(event, txn)
+        })
     }
 
     /// Returns whether version `old` is known to precede version `new` of the same key.
@@ -317,9 +305,7 @@ impl<'a> DependencyInference<'a> {
         let width = self.chains.count;
         let at = node as usize * width;
         self.row.copy_from_slice(&self.clocks[at..at + width]);
-        if let Some(txn) = self.layout.txn_of(node)
-            && self.chains.chain[txn as usize] != NONE
-        {
+        if let Some(txn) = self.layout.txn_of(node) {
             let place = self.event_timestamp_in_chain(node, txn);
             let own = &mut self.row[self.chains.chain[txn as usize] as usize];
             *own = place.max(*own);
@@ -353,8 +339,8 @@ impl<'a> DependencyInference<'a> {
         }
         self.changed_entries[node as usize] |= changed_entries;
         // A node that precedes itself is on a cycle. This test finds every cycle, because each
-        // cycle contains a writing transaction, and vector clocks track all writing transactions.
-        if self.precedes_by_clock(node, node) == Some(true) { Err(CycleFound) } else { Ok(()) }
+        // cycle contains a transaction.
+        if self.precedes(node, node) { Err(CycleFound) } else { Ok(()) }
     }
 
     /// Propagates vector clock changes and infers new edges, until nothing changes.

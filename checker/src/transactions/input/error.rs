@@ -49,7 +49,7 @@ pub enum InvalidHistory {
         /// The line of the invocation.
         since: u32,
     },
-    /// The same value is written to a key twice.
+    /// Two transactions add the same element to a set.
     #[error(
         "line {line}: {value} is written to key {key} a second time (first on line {since}), so a \
          read of it cannot be matched to one write; write each value once"

@@ -8,7 +8,8 @@ use std::fmt;
 use rustc_hash::FxHashMap;
 
 use crate::history::{Outcome, Value};
-use crate::transactions::versions::predicate_reads::{Candidates, KeyRead, PredicateRead};
+use crate::transactions::versions::predicate_reads::{KeyRead, PredicateRead};
+use crate::transactions::versions::repeated_appends::RepeatedElement;
 use crate::transactions::versions::write_index::WriteIndex;
 use crate::transactions::{Isolation, Level};
 
@@ -35,8 +36,8 @@ pub struct History {
     pub(crate) initial: FxHashMap<u32, Datum>,
     pub(crate) predicate_reads: Vec<PredicateRead>,
     pub(crate) key_reads: Vec<KeyRead>,
-    /// The lists of versions that ambiguous `key_reads` refer to.
-    pub(crate) candidates: Vec<Candidates>,
+    /// The elements that were appended to a list more than once.
+    pub(crate) repeated_elements: Vec<RepeatedElement>,
     /// The version number that the store reported for each key and value, or `None` if the store
     /// reported conflicting numbers.
     pub(crate) versions: FxHashMap<(u32, Datum), Option<i64>>,

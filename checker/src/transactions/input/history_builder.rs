@@ -9,7 +9,7 @@ use super::history::{Datum, History, LongestListRead, NEVER, Op, OpKind, Txn};
 use super::set_rewrite;
 use crate::history::{Outcome, Value};
 use crate::transactions::versions::write_index::WriteIndex;
-use crate::transactions::versions::{predicate_reads, reported_versions};
+use crate::transactions::versions::{predicate_reads, repeated_appends, reported_versions};
 
 /// A history under construction.
 #[derive(Debug, Default)]
@@ -287,9 +287,18 @@ impl HistoryBuilder {
         if history.is_empty() {
             return Err(InvalidHistory::Empty);
         }
-        predicate_reads::rewrite_as_key_reads(&mut history)?;
-        set_rewrite::rewrite_as_registers(&mut history);
-        history.written = WriteIndex::new(&history)?;
+        history.written = WriteIndex::new(&history);
+        let repeats = history.written.repeats(&history);
+        let repeated: FxHashSet<_> = repeats.map(|(key, pair)| (key, pair[0].datum)).collect();
+        let has_key_reads = predicate_reads::rewrite_as_key_reads(&mut history, &repeated)?;
+        let has_sets = set_rewrite::rewrite_as_registers(&mut history);
+        if !repeated.is_empty() {
+            repeated_appends::match_with_reads(&mut history, &repeated);
+        }
+        if has_key_reads || has_sets || !repeated.is_empty() {
+            history.written = WriteIndex::new(&history);
+            history.written.check_unique(&history)?;
+        }
         reported_versions::discard_unreliable_versions(&mut history);
         Ok(history)
     }

@@ -126,7 +126,7 @@ impl History {
     /// # Errors
     ///
     /// Returns [`InvalidHistory`] if an operation is not a transaction, if a completion lists
-    /// different reads and writes than its invocation, or if a value is written twice.
+    /// different reads and writes than its invocation, or if an element is added to a set twice.
     pub fn from_operations(history: &history::History) -> Result<Self, InvalidHistory> {
         convert_to_transactions(history)
     }
@@ -305,7 +305,7 @@ fn record_predicate_read(
         (builder.map_key_id(key), builder.history.data.datum(value))
     };
     let found = pairs.iter().map(pair).collect();
-    builder.history.predicate_reads.push(PredicateRead { predicate: predicate.clone(), found });
+    builder.history.predicate_reads.push(PredicateRead::new(predicate, found));
     let last = builder.history.predicate_reads.len() - 1;
     builder.push_op(0, OpKind::ReadPredicate, last as i64);
     true
@@ -408,6 +408,16 @@ pub(crate) fn read_compact_text(bytes: &[u8]) -> Result<History, InvalidHistory>
             txns.push(ParsedTxn { session, line, is_committed: txn >= 0, ops: Vec::new() });
         }
         txns[id].ops.push(Op { key, kind, datum: value });
+    }
+    // A read of 0 is recorded as a read of nil, so repeated writes of 0 must be deletes.
+    let is_reset = |op: &Op| op.kind == OpKind::Write && op.datum == 0;
+    let mut resets = vec![0u32; builder.history.keys.len()];
+    for op in txns.iter().flat_map(|txn| &txn.ops).filter(|op| is_reset(op)) {
+        resets[op.key as usize] += 1;
+    }
+    let ops = txns.iter_mut().flat_map(|txn| &mut txn.ops);
+    for op in ops.filter(|op| is_reset(op) && resets[op.key as usize] > 1) {
+        op.datum = builder.history.data.datum(&Value::Nil);
     }
     for txn in txns {
         builder.ops.extend(txn.ops);

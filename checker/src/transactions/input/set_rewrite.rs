@@ -14,13 +14,14 @@ use crate::history::Value;
 type RegisterByElement = IndexMap<Datum, u32, FxBuildHasher>;
 
 /// Rewrites all set additions and set reads in `history` as operations on one register per element.
-pub(crate) fn rewrite_as_registers(history: &mut History) {
+/// Returns whether there were any.
+pub(crate) fn rewrite_as_registers(history: &mut History) -> bool {
     let mut sets: FxHashMap<u32, RegisterByElement> = FxHashMap::default();
     for op in history.ops.iter().filter(|op| op.kind == OpKind::Add) {
         sets.entry(op.key).or_default().entry(op.datum).or_insert(0);
     }
     if sets.is_empty() {
-        return;
+        return false;
     }
     for (key, elements) in &mut sets {
         for (element, register) in elements {
@@ -72,6 +73,7 @@ pub(crate) fn rewrite_as_registers(history: &mut History) {
     for key in sets.into_keys() {
         history.lists[key as usize] = LongestListRead::default();
     }
+    true
 }
 
 /// Returns the key of the register that represents `element` of `set`. For element 3 of set `x`,

@@ -1,7 +1,7 @@
 //! Estimates when transactions took effect, to speed up the search at isolation levels that ignore
 //! real time.
 //!
-//! Real-time order keeps inference local and vector clocks small. A history that satisfies a level
+//! Real-time order keeps repairs local. A history that satisfies a level
 //! without real time usually has a valid order close to the recorded one, with only the stale
 //! readers moved earlier. The search therefore first assumes such estimated times. An order found
 //! this way satisfies the level; failing to find one proves nothing.
@@ -35,20 +35,65 @@ const MIN_TXNS_PER_MOVED_TXN: usize = 4;
 /// predecessors, its estimated interval starts this many average transaction durations (plus the
 /// caller's slack) before that deadline.
 const MOVED_INTERVAL_DURATIONS: u32 = 4;
+/// The duration that is assumed for the transactions of a history without times or sessions.
+const UNKNOWN_DURATION: u32 = 256;
 
 /// Returns the recorded invocation and completion of each transaction.
 ///
 /// A history without timestamps is assumed to list transactions in completion order, each invoked
-/// as soon as the previous one in its session completed.
+/// as soon as the previous one in its session completed. The first of a session is assumed to have
+/// run as long as the longest of the others.
 pub(crate) fn recorded_intervals(indexed: &IndexedHistory<'_>) -> Vec<TimeInterval> {
-    let mut idle = vec![0; if indexed.history.has_real_time { 0 } else { indexed.history.len() }];
+    let history = indexed.history;
+    let nodes = 0..indexed.txn_count() as u32;
+    if history.has_real_time {
+        let interval =
+            |txn| TimeInterval { call: indexed.invoked_at(txn), ret: indexed.completed_at(txn) };
+        return nodes.map(interval).collect();
+    }
+    let mut previous = vec![None; history.len()];
+    let durations = Vec::from_iter((0u32..).zip(&history.txns).map(|(position, txn)| {
+        let previous = previous[txn.process as usize].replace(position)?;
+        Some(position - previous - 1)
+    }));
+    let longest = durations.iter().flatten().copied().max().unwrap_or(UNKNOWN_DURATION);
     let interval = |txn: u32| {
-        let ret = indexed.completed_at(txn);
-        let idle = idle.get_mut(indexed.session(txn) as usize);
-        let call = idle.map_or(indexed.invoked_at(txn), |idle| std::mem::replace(idle, ret + 1));
-        TimeInterval { call, ret }
+        let position = indexed.txns[txn as usize];
+        let call = position.saturating_sub(durations[position as usize].unwrap_or(longest));
+        TimeInterval {
+            call,
+            ret: if indexed.completed_at(txn) == NEVER { NEVER } else { position },
+        }
     };
-    (0..indexed.txn_count() as u32).map(interval).collect()
+    nodes.map(interval).collect()
+}
+
+/// Returns the length of the longest of the `intervals` that end.
+pub(crate) fn longest_duration(intervals: &[TimeInterval]) -> u32 {
+    let ended = intervals.iter().filter(|interval| interval.ret != NEVER);
+    ended.map(|interval| interval.ret.saturating_sub(interval.call)).max().unwrap_or(0)
+}
+
+/// Returns, for each graph node, twice the time at which it most likely happened: the sum of its
+/// deadline and the latest invocation that precedes it. An interval counts as at most `longest`.
+pub(crate) fn likely_times(
+    graph: SortedGraph<'_>,
+    intervals: &[TimeInterval],
+    deadlines: &[u32],
+    longest: u32,
+) -> Vec<u64> {
+    let mut earliest = vec![0; deadlines.len()];
+    for (txn, TimeInterval { call, ret }) in (0..).zip(intervals.iter().copied()) {
+        let call = if ret == NEVER { call } else { call.max(ret.saturating_sub(longest)) };
+        earliest[graph.layout.snapshot_event(txn) as usize] = call;
+    }
+    for &node in graph.sorted {
+        for next in graph.out.row(node) {
+            earliest[*next as usize] = earliest[*next as usize].max(earliest[node as usize]);
+        }
+    }
+    let ends = earliest.into_iter().zip(deadlines);
+    ends.map(|(earliest, deadline)| u64::from(earliest) + u64::from(*deadline)).collect()
 }
 
 /// Returns, for each graph node, the time by which it must have happened: the earliest completion

@@ -66,10 +66,15 @@ impl<'a> WitnessVerifier<'a> {
             begin[*txn as usize].get_or_insert(position);
             end[*txn as usize] = position;
         }
+        // Without a replay, the elements of a list must identify their writers.
+        let is_replayed = witness.level.isolation >= Isolation::PrefixConsistency;
+        let repeated = history.repeated_elements.iter().filter(|_| !is_replayed);
+        let unidentified: HashSet<u32> = repeated.map(|element| element.key).collect();
         let operations = |txn: &Transaction<'_>| {
             let mut operations = txn.operations();
             for (decoded, op) in operations.iter_mut().zip(history.ops_of(txn.index() as u32)) {
-                if let (MicroOp::Read(_, result), OpKind::ReadKey) = (decoded, op.kind) {
+                let is_ambiguous = op.kind == OpKind::ReadKey || unidentified.contains(&op.key);
+                if is_ambiguous && let MicroOp::Read(_, result) = decoded {
                     *result = None;
                 }
             }

@@ -99,7 +99,10 @@ impl InferenceLimits<'_> {
 
 /// Returns the versions that become visible by reading `version`: that version and, for a list, all
 /// earlier appends.
-fn observed_versions(indexed: &IndexedHistory<'_>, version: u32) -> std::ops::RangeInclusive<u32> {
+pub(crate) fn observed_versions(
+    indexed: &IndexedHistory<'_>,
+    version: u32,
+) -> std::ops::RangeInclusive<u32> {
     let first = indexed.first[indexed.key[version as usize] as usize];
     let is_in_list = version < first + indexed.known[indexed.key[version as usize] as usize];
     // Skip the initial version, which has no writer.

@@ -7,9 +7,10 @@
 
 use rustc_hash::FxHashMap;
 
-use super::ambiguous_reads::Assumptions;
+use super::ambiguous_reads::{AmbiguousRead, Assumptions};
 use super::predicate_reads::{KeyRead, Source};
 use super::reported_versions;
+use super::version_numbers::VersionsBuilder;
 use super::write_index::IndexedWrite;
 use crate::history::Outcome;
 use crate::transactions::graph::jagged_array::JaggedArray;
@@ -86,6 +87,9 @@ pub(crate) struct IndexedHistory<'a> {
     /// The transaction and version of each read that implies no anti-dependency. These reads are
     /// not in `reads` or `readers`.
     pub(crate) loose_reads: Vec<(u32, u32)>,
+    /// The reads that several versions can explain, in the order of the history. They are in none
+    /// of the other tables.
+    pub(crate) ambiguous_reads: Vec<AmbiguousRead>,
     /// The versions that each transaction wrote.
     pub(crate) writes: JaggedArray<u32>,
     /// The transactions that read each version.
@@ -108,8 +112,10 @@ struct ExternalRead {
 }
 
 impl<'a> IndexedHistory<'a> {
-    /// Indexes `history`. An ambiguous read is left out, unless `assumed` has a version for it.
-    pub(crate) fn new(history: &'a History, mode: ReadMode, assumed: &Assumptions) -> Self {
+    /// Indexes `history`. With `assumed`, an ambiguous read has the version given there, or is left
+    /// out. Otherwise the index includes the indeterminate transactions that such a read may have
+    /// seen. No known dependency leads from those to another transaction, so they add no cycle.
+    pub(crate) fn new(history: &'a History, mode: ReadMode, assumed: Option<&Assumptions>) -> Self {
         let is_dirty = mode == ReadMode::Dirty;
         let mut builder = IndexBuilder {
             history,
@@ -118,12 +124,18 @@ impl<'a> IndexedHistory<'a> {
             anomalies: Vec::new(),
             seen: Vec::new(),
             loose: Vec::new(),
+            ambiguous: Vec::new(),
             repeated: Vec::new(),
             observed: vec![false; history.txns.len()],
         };
         builder.resolve_list_reads();
         if !is_dirty {
             builder.resolve_reads(mode, assumed);
+        }
+        if !builder.ambiguous.is_empty() {
+            for txn in history.possible_sources() {
+                builder.observed[txn as usize] = true;
+            }
         }
         let mut indexed = builder.build();
         indexed.find_future_reads();
@@ -195,6 +207,7 @@ impl<'a> IndexedHistory<'a> {
             writer: Vec::new(),
             reads: JaggedArray::default(),
             loose_reads: Vec::new(),
+            ambiguous_reads: Vec::new(),
             writes: JaggedArray::default(),
             readers: JaggedArray::default(),
             repeated: FxHashMap::default(),
@@ -292,6 +305,8 @@ struct IndexBuilder<'a> {
     seen: Vec<ExternalRead>,
     /// The reads that imply no anti-dependency.
     loose: Vec<ExternalRead>,
+    /// The ambiguous reads, with the index of the transaction in place of its node.
+    ambiguous: Vec<AmbiguousRead>,
     /// For each transaction that read the same version more than once, all of its reads including
     /// the repeats.
     repeated: Vec<Vec<ExternalRead>>,
@@ -490,7 +505,7 @@ impl<'a> IndexBuilder<'a> {
     }
 
     /// Matches each read of a committed transaction with the write that it returned.
-    fn resolve_reads(&mut self, mode: ReadMode, assumed: &Assumptions) {
+    fn resolve_reads(&mut self, mode: ReadMode, assumed: Option<&Assumptions>) {
         let history = self.history;
         let keys = history.keys.len();
         // For each key, the current transaction's last write, and its last read of a value that it
@@ -503,7 +518,9 @@ impl<'a> IndexBuilder<'a> {
             }
             let (mut sequence, mut has_repeated_read) = (Vec::new(), false);
             for op in history.ops_of(txn) {
-                let Some((op, is_loose)) = self.as_plain_operation(*op, mode, assumed) else {
+                let Some((op, is_loose)) =
+                    self.as_plain_operation(*op, sequence.len(), mode, assumed)
+                else {
                     continue;
                 };
                 let key = op.key as usize;
@@ -530,7 +547,7 @@ impl<'a> IndexBuilder<'a> {
                         Some(write) => *write,
                         None => continue,
                     },
-                    OpKind::Read => match history.written.find(op.key, op.datum) {
+                    OpKind::Read => match history.written.find_for(txn, op.key, op.datum) {
                         Some(write) => write,
                         None => {
                             self.record_anomaly(Anomaly::ThinAirRead, txn, NONE, op.key, op.datum);
@@ -567,23 +584,36 @@ impl<'a> IndexBuilder<'a> {
 
     /// Replaces a [`KeyRead`] by a plain read of its version, and returns whether it implies no
     /// anti-dependency. Returns `None` if it has no single version. Other operations are unchanged.
+    /// `position` is the number of plain reads before it in its transaction.
     fn as_plain_operation(
         &mut self,
         op: Op,
+        position: usize,
         mode: ReadMode,
-        assumed: &Assumptions,
+        assumed: Option<&Assumptions>,
     ) -> Option<(Op, bool)> {
         if op.kind != OpKind::ReadKey {
             return Some((op, false));
         }
         let read = &self.history.key_reads[op.datum as usize];
         let is_loose = !mode.has_anti_dependencies(read);
-        let (anomaly, datum) = match *assumed.get(&(op.datum as u32)).unwrap_or(&read.source) {
+        let id = op.datum as u32;
+        let source = assumed.and_then(|assumed| assumed.get(&id)).unwrap_or(&read.source);
+        let (anomaly, datum) = match *source {
             Source::Initial => return Some((Op { kind: OpKind::ReadInitial, ..op }, is_loose)),
             Source::Write(datum) => {
                 return Some((Op { kind: OpKind::Read, datum, ..op }, is_loose));
             }
-            Source::OneOf(_) => return None,
+            Source::Several => {
+                // A loose read that the initial state explains constrains nothing.
+                let is_free =
+                    is_loose && read.is_explained_by(self.history, &self.history.initial(op.key));
+                if assumed.is_none() && !is_free {
+                    let position = position as u32;
+                    self.ambiguous.push(AmbiguousRead { node: read.txn, id, position, is_loose });
+                }
+                return None;
+            }
             Source::BeforeInit => (Anomaly::StaleRead, *self.history.initial.get(&op.key)?),
             Source::Mismatch(datum) => (Anomaly::ThinAirRead, datum),
         };
@@ -634,6 +664,9 @@ impl<'a> IndexBuilder<'a> {
         }
         versions.first.push(versions.key.len() as u32);
         let VersionsBuilder { node, first, known, key, writer, of_write, .. } = versions;
+        for read in &mut self.ambiguous {
+            read.node = node[read.node as usize];
+        }
         let pair = |seen: &ExternalRead| {
             let version = match seen.write {
                 NONE => first[seen.key as usize],
@@ -655,6 +688,7 @@ impl<'a> IndexBuilder<'a> {
             loose_reads: self.loose.iter().map(pair).filter(|it| it.1 != NONE).collect(),
             writes: JaggedArray::new(txns.len(), written.map(|(version, node)| (*node, version))),
             readers: JaggedArray::new(writer.len(), seen.map(|(node, version)| (version, node))),
+            ambiguous_reads: self.ambiguous,
             txns,
             first,
             known,
@@ -662,102 +696,6 @@ impl<'a> IndexBuilder<'a> {
             writer,
             repeated,
             anomalies: self.anomalies,
-        }
-    }
-}
-
-/// Assigns numbers to the versions of each key, and builds the per-version tables of
-/// [`IndexedHistory`].
-struct VersionsBuilder<'a> {
-    history: &'a History,
-    node: Vec<u32>,
-    first: Vec<u32>,
-    known: Vec<u32>,
-    key: Vec<u32>,
-    writer: Vec<u32>,
-    /// The version that each write belongs to, indexed by the write's position among all writes.
-    of_write: Vec<u32>,
-    /// For each transaction, the last key for which one of its versions was added.
-    has_version: Vec<u32>,
-}
-
-impl<'a> VersionsBuilder<'a> {
-    fn new(history: &'a History, node: Vec<u32>) -> Self {
-        VersionsBuilder {
-            history,
-            first: Vec::with_capacity(history.keys.len() + 1),
-            known: Vec::with_capacity(history.keys.len()),
-            key: Vec::new(),
-            writer: Vec::new(),
-            of_write: vec![NONE; history.written.len()],
-            has_version: vec![NONE; node.len()],
-            node,
-        }
-    }
-
-    fn add_version(&mut self, key: u32, txn: u32) {
-        self.key.push(key);
-        self.writer.push(self.node.get(txn as usize).copied().unwrap_or(NONE));
-        if let Some(last) = self.has_version.get_mut(txn as usize) {
-            *last = key;
-        }
-    }
-
-    /// Adds the versions of `key`: first the initial version, then the versions whose order is
-    /// known, then the unordered ones.
-    fn add_versions_of_key(
-        &mut self,
-        key: u32,
-        ordered_writes: &[u32],
-        anomalies: &mut Vec<NonCycleAnomaly>,
-    ) {
-        let first = self.key.len() as u32;
-        self.first.push(first);
-        self.add_version(key, NONE);
-        let writes = self.history.written.of_key(key);
-        let start = self.history.written.first_index_of(key);
-        let mut before: Option<&IndexedWrite> = None;
-        for position in ordered_writes {
-            let write = &writes[*position as usize];
-            if self.node[write.txn as usize] == NONE {
-                continue;
-            }
-            let continues = before.filter(|before| before.txn == write.txn);
-            let is_interleaved = match (continues, before) {
-                (Some(before), _) => write.ordinal() != before.ordinal() + 1,
-                (None, Some(before)) => {
-                    !before.is_final_write()
-                        || write.ordinal() != 0
-                        || self.has_version[write.txn as usize] == key
-                }
-                (None, None) => write.ordinal() != 0,
-            };
-            if is_interleaved {
-                let other = before.map_or(NONE, |before| before.txn);
-                let datum = write.datum;
-                let kind = Anomaly::DirtyWrite;
-                anomalies.push(NonCycleAnomaly {
-                    kind,
-                    txn: write.txn,
-                    other,
-                    key,
-                    datum,
-                    is_missing: false,
-                });
-            }
-            if continues.is_none() {
-                self.add_version(key, write.txn);
-            }
-            self.of_write[(start + position) as usize] = self.key.len() as u32 - 1;
-            before = Some(write);
-        }
-        self.known.push(self.key.len() as u32 - first);
-        for (position, write) in (start..).zip(writes) {
-            let is_new = self.has_version[write.txn as usize] != key;
-            if write.is_final_write() && is_new && self.node[write.txn as usize] != NONE {
-                self.of_write[position as usize] = self.key.len() as u32;
-                self.add_version(key, write.txn);
-            }
         }
     }
 }

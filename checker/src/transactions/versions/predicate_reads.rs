@@ -1,14 +1,14 @@
-//! Finds the versions that can explain each predicate read, and each read of a deleted key.
+//! Finds the versions that can explain each predicate read, and each read of a value that a key has
+//! more than once.
 //!
 //! A predicate read selects one version of every key, and returns those that match (Adya, Weak
 //! Consistency, 1999, section 3.1). It is therefore split into one [`KeyRead`] per key. A key that
 //! is absent from the result had one of the versions that fail the predicate. If all of its
-//! versions do, the read reveals nothing about the key and is left out. If several do,
-//! [`ambiguous_reads`](super::ambiguous_reads) chooses among them.
+//! versions do, the read reveals nothing about the key and is left out. If several do, the read is
+//! [ambiguous](super::ambiguous_reads).
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::indexed_history::NONE;
 use crate::history::{Outcome, Value};
 use crate::transactions::input::error::InvalidHistory;
 use crate::transactions::input::history::{Datum, History, MicroOp, Op, OpKind};
@@ -16,26 +16,56 @@ use crate::transactions::input::history::{Datum, History, MicroOp, Op, OpKind};
 /// A read of all keys whose values match a predicate, like an SQL `WHERE` clause.
 #[derive(Clone, Debug)]
 pub(crate) struct PredicateRead {
-    pub(crate) predicate: Value,
+    /// The predicate as it was recorded.
+    recorded: Value,
+    /// The predicate, or `None` if it is unsupported.
+    predicate: Option<Predicate>,
     /// The keys that matched, with their values.
-    pub(crate) found: FxHashMap<u32, Datum>,
+    found: FxHashMap<u32, Datum>,
 }
 
-/// Returns whether `value` matches `predicate`, or `None` if the predicate is unsupported. An
-/// absent key, whose value is `nil`, matches no predicate.
-fn matches(predicate: &Value, value: &Value) -> Option<bool> {
-    let matches = match (predicate, predicate.as_list()) {
-        (Value::Bool(true), _) => true,
-        (Value::Text(all), _) if &**all == "true" => true,
-        (_, Some([Value::Text(equal), wanted])) if &**equal == "=" => wanted == value,
-        (_, Some([Value::Text(modulo), Value::Int(divisor), Value::Int(remainder)]))
-            if &**modulo == "mod" && *divisor != 0 =>
-        {
-            value.as_int().is_some_and(|it| it.wrapping_rem_euclid(*divisor) == *remainder)
+impl PredicateRead {
+    pub(crate) fn new(recorded: &Value, found: FxHashMap<u32, Datum>) -> Self {
+        PredicateRead { recorded: recorded.clone(), predicate: Predicate::parse(recorded), found }
+    }
+}
+
+/// A condition on the value of a key.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Predicate {
+    True,
+    Equal(Value),
+    Modulo { divisor: i64, remainder: i64 },
+}
+
+impl Predicate {
+    fn parse(recorded: &Value) -> Option<Self> {
+        match (recorded, recorded.as_list()) {
+            (Value::Bool(true), _) => Some(Predicate::True),
+            (Value::Text(all), _) if &**all == "true" => Some(Predicate::True),
+            (_, Some([Value::Text(equal), wanted])) if &**equal == "=" => {
+                Some(Predicate::Equal(wanted.clone()))
+            }
+            (_, Some([Value::Text(modulo), Value::Int(divisor), Value::Int(remainder)]))
+                if &**modulo == "mod" && *divisor != 0 =>
+            {
+                Some(Predicate::Modulo { divisor: *divisor, remainder: *remainder })
+            }
+            _ => None,
         }
-        _ => return None,
-    };
-    Some(matches && !value.is_nil())
+    }
+
+    /// Returns whether `value` matches. An absent key, whose value is `nil`, matches no predicate.
+    fn matches(&self, value: &Value) -> bool {
+        let matches = match self {
+            Predicate::True => true,
+            Predicate::Equal(wanted) => wanted == value,
+            Predicate::Modulo { divisor, remainder } => {
+                value.as_int().is_some_and(|int| int.wrapping_rem_euclid(*divisor) == *remainder)
+            }
+        };
+        matches && !value.is_nil()
+    }
 }
 
 /// A read of one key whose result need not identify a write: a part of a predicate read, or a read
@@ -57,29 +87,24 @@ pub(crate) enum Source {
     Initial,
     /// The write of this value.
     Write(Datum),
-    /// One of several versions, which are listed at this index of [`History::candidates`].
-    OneOf(u32),
+    /// One of several versions.
+    Several,
     /// No version: the key was reported absent, although `init` set it and no write explains that.
     BeforeInit,
     /// No version: a predicate read returned this value, which fails its predicate.
     Mismatch(Datum),
 }
 
-/// The versions that can explain a read, sorted, each with its writer or [`NONE`]. The list is
-/// shared by equal reads, so it can include a later write of the reader itself.
-pub(crate) type Candidates = Vec<(Source, u32)>;
-
 impl KeyRead {
-    fn predicate<'a>(&self, history: &'a History) -> Option<&'a Value> {
-        self.predicate.map(|read| &history.predicate_reads[read as usize].predicate)
+    /// Returns the predicate of the read. A plain read returns every value.
+    fn predicate<'a>(&self, history: &'a History) -> &'a Predicate {
+        let read = self.predicate.map(|read| &history.predicate_reads[read as usize]);
+        read.and_then(|read| read.predicate.as_ref()).unwrap_or(&Predicate::True)
     }
 
     /// Returns whether this read would have had its result if the key held `value`.
     pub(crate) fn is_explained_by(&self, history: &History, value: &Value) -> bool {
-        let is_returned = match self.predicate(history) {
-            Some(predicate) => matches(predicate, value) == Some(true),
-            None => !value.is_nil(),
-        };
+        let is_returned = self.predicate(history).matches(value);
         match self.found {
             Some(found) => is_returned && history.data.value(found) == *value,
             None => !is_returned,
@@ -90,10 +115,10 @@ impl KeyRead {
     pub(crate) fn describe(&self, history: &History) -> String {
         let key = history.keys.get(self.key);
         let found = self.found.map(|datum| history.data.value(datum));
-        let Some(predicate) = self.predicate(history) else {
+        let Some(read) = self.predicate else {
             return MicroOp::Read(key.clone(), Some(found.unwrap_or_default())).to_string();
         };
-        let predicate = match predicate.as_list() {
+        let predicate = match history.predicate_reads[read as usize].recorded.as_list() {
             Some([name, arguments @ ..]) => {
                 arguments.iter().fold(name.name(), |text, it| format!("{text} {it}"))
             }
@@ -114,40 +139,47 @@ impl Source {
             Source::Initial => Some(history.initial(key)),
             Source::Write(datum) | Source::Mismatch(datum) => Some(history.data.value(datum)),
             Source::BeforeInit => Some(Value::Nil),
-            Source::OneOf(_) => None,
+            Source::Several => None,
         }
     }
 }
 
-/// Rewrites the predicate reads of `history`, and the reads that a delete or the initial state can
-/// explain, as [`KeyRead`]s. Gives each delete a value of its own.
+/// Rewrites the predicate reads of `history` as [`KeyRead`]s, and likewise the reads that a delete,
+/// the initial state or one of the `repeated` keys and values can explain. Gives each delete and
+/// each write of a repeated value a datum of its own. Returns whether it changed anything.
 ///
 /// # Errors
 ///
 /// Returns [`InvalidHistory::UnknownPredicate`] for an unsupported predicate.
-pub(crate) fn rewrite_as_key_reads(history: &mut History) -> Result<(), InvalidHistory> {
+pub(crate) fn rewrite_as_key_reads(
+    history: &mut History,
+    repeated: &FxHashSet<(u32, Datum)>,
+) -> Result<bool, InvalidHistory> {
     let nil = history.data.datum(&Value::Nil);
-    let is_delete = |op: &Op| op.kind == OpKind::Write && op.datum == nil;
-    let needs_rewrite = |op: &Op| op.kind == OpKind::ReadPredicate || is_delete(op);
+    let is_repeated = |op: &Op| repeated.contains(&(op.key, op.datum));
+    let needs_datum = |op: &Op| op.kind == OpKind::Write && (op.datum == nil || is_repeated(op));
+    let needs_rewrite = |op: &Op| op.kind == OpKind::ReadPredicate || needs_datum(op);
     if history.initial.is_empty() && !history.ops.iter().any(needs_rewrite) {
-        return Ok(());
+        return Ok(false);
     }
     let mut is_collection = vec![false; history.keys.len()];
     for op in &mut history.ops {
-        if is_delete(op) {
-            op.datum = history.data.intern_with_new_id(&Value::Nil);
+        if needs_datum(op) {
+            let value = history.data.value(op.datum);
+            op.datum = history.data.intern_with_new_id(&value);
         } else if matches!(op.kind, OpKind::Append | OpKind::Add) {
             is_collection[op.key as usize] = true;
         }
     }
     // Predicates are defined only for registers.
     history.is_ambiguous |= history.has_predicate_reads() && is_collection.contains(&true);
-    let mut finder = SourceFinder::new(history);
+    let mut finder = SourceFinder::new(history, repeated);
     let (mut ops, mut reads, mut firsts) = (Vec::new(), Vec::new(), Vec::new());
     for (txn, record) in (0..).zip(&history.txns) {
         firsts.push(ops.len() as u32);
         let mut own: FxHashMap<u32, Datum> = FxHashMap::default();
         for op in history.ops_of(txn) {
+            let may_recur = op.kind == OpKind::Read && finder.may_recur(op.key, op.datum);
             let mut push_read = |key: u32, predicate: Option<u32>, found: Option<Datum>| {
                 let read = KeyRead { txn, key, predicate, found, source: Source::Initial };
                 if let Some(source) = finder.source(&read, own.get(&key).copied()) {
@@ -159,7 +191,7 @@ pub(crate) fn rewrite_as_key_reads(history: &mut History) -> Result<(), InvalidH
                 OpKind::ReadPredicate if record.outcome != Outcome::Ok => {}
                 OpKind::ReadPredicate => {
                     let read = &history.predicate_reads[op.datum as usize];
-                    if matches(&read.predicate, &Value::Nil).is_none() {
+                    if read.predicate.is_none() {
                         return Err(InvalidHistory::UnknownPredicate { line: record.line });
                     }
                     for key in (0..history.keys.len()).filter(|key| !is_collection[*key]) {
@@ -167,10 +199,13 @@ pub(crate) fn rewrite_as_key_reads(history: &mut History) -> Result<(), InvalidH
                         push_read(key as u32, Some(op.datum as u32), found.filter(|it| *it != nil));
                     }
                 }
+                OpKind::Read | OpKind::ReadInitial if record.outcome != Outcome::Ok => {
+                    ops.push(*op)
+                }
                 OpKind::ReadInitial if !is_collection[op.key as usize] => {
                     push_read(op.key, None, None);
                 }
-                OpKind::Read if history.initial.get(&op.key) == Some(&op.datum) => {
+                OpKind::Read if may_recur => {
                     push_read(op.key, None, Some(op.datum));
                 }
                 _ => {
@@ -180,18 +215,19 @@ pub(crate) fn rewrite_as_key_reads(history: &mut History) -> Result<(), InvalidH
             }
         }
     }
-    history.candidates = finder.candidates;
     (history.ops, history.key_reads) = (ops, reads);
     for (txn, first) in history.txns.iter_mut().zip(firsts) {
         txn.first = first;
     }
-    Ok(())
+    Ok(true)
 }
 
 /// A write to a register.
 #[derive(Clone, Copy)]
 struct RegisterWrite {
     datum: Datum,
+    /// The datum that reads of the written value have, which all writes of that value share.
+    value: Datum,
     txn: u32,
     /// Whether the write can become visible: its transaction did not fail, and did not write the
     /// key again.
@@ -199,20 +235,27 @@ struct RegisterWrite {
 }
 
 /// The key, predicate and result of a read.
-type ReadShape<'a> = (u32, Option<&'a Value>, Option<Datum>);
+type ReadShape<'a> = (u32, &'a Predicate, Option<Datum>);
+
+/// A summary of the versions that can explain the reads of one shape.
+struct Explanations {
+    /// Up to three of the versions, each with its writer unless it is the initial one. That leaves
+    /// two after a later write of the reader itself is excluded.
+    first: Vec<(Source, Option<u32>)>,
+    /// Whether every version of the key explains the reads.
+    has_all: bool,
+}
 
 struct SourceFinder<'a> {
     history: &'a History,
-    /// The writes to each key.
+    repeated: &'a FxHashSet<(u32, Datum)>,
+    /// The writes to each key, sorted by value.
     writes: Vec<Vec<RegisterWrite>>,
-    /// For each distinct read: the index of its list in `candidates`, and whether that
-    /// list has every version of the key.
-    lists: FxHashMap<ReadShape<'a>, (u32, bool)>,
-    candidates: Vec<Candidates>,
+    explanations: FxHashMap<ReadShape<'a>, Explanations>,
 }
 
 impl<'a> SourceFinder<'a> {
-    fn new(history: &'a History) -> Self {
+    fn new(history: &'a History, repeated: &'a FxHashSet<(u32, Datum)>) -> Self {
         let mut writes: Vec<Vec<RegisterWrite>> = vec![Vec::new(); history.keys.len()];
         for (txn, record) in (0..).zip(&history.txns) {
             for op in history.ops_of(txn).iter().filter(|op| op.kind == OpKind::Write) {
@@ -220,11 +263,21 @@ impl<'a> SourceFinder<'a> {
                 if let Some(last) = writes.last_mut().filter(|last| last.txn == txn) {
                     last.is_installed = false;
                 }
+                let value =
+                    history.data.find_datum(&history.data.value(op.datum)).unwrap_or(op.datum);
                 let is_installed = record.outcome != Outcome::Fail;
-                writes.push(RegisterWrite { datum: op.datum, txn, is_installed });
+                writes.push(RegisterWrite { datum: op.datum, value, txn, is_installed });
             }
         }
-        SourceFinder { history, writes, lists: FxHashMap::default(), candidates: Vec::new() }
+        for writes in &mut writes {
+            writes.sort_unstable_by_key(|write| (write.value, write.txn, write.datum));
+        }
+        SourceFinder { history, repeated, writes, explanations: FxHashMap::default() }
+    }
+
+    /// Returns whether several versions of `key` may have the value `datum`.
+    fn may_recur(&self, key: u32, datum: Datum) -> bool {
+        self.history.initial.get(&key) == Some(&datum) || self.repeated.contains(&(key, datum))
     }
 
     /// Returns the version that `read` saw, or `None` for a part of a predicate read that every
@@ -237,36 +290,52 @@ impl<'a> SourceFinder<'a> {
             // Any source other than `own` is reported as an internal inconsistency.
             (_, Some(own)) if explains(own) => return Some(Source::Write(own)),
             (found, Some(_)) => return Some(found.map_or(Source::Initial, Source::Write)),
-            (Some(found), None) if history.initial.get(&read.key) != Some(&found) => {
+            (Some(found), None) if !self.may_recur(read.key, found) => {
                 return Some(Source::Write(found));
             }
             _ => {}
         }
-        let writes = &self.writes[read.key as usize];
-        let entry = self.lists.entry((read.key, read.predicate(history), read.found));
-        let (list, has_all) = *entry.or_insert_with(|| {
-            let installed = || writes.iter().filter(|write| write.is_installed);
-            let explaining = installed().filter(|write| explains(write.datum));
-            let mut list: Candidates =
-                explaining.map(|write| (Source::Write(write.datum), write.txn)).collect();
-            if read.is_explained_by(history, &history.initial(read.key)) {
-                list.push((Source::Initial, NONE));
-            }
-            list.sort_unstable();
-            let has_all = list.len() > installed().count();
-            self.candidates.push(list);
-            (self.candidates.len() as u32 - 1, has_all)
-        });
-        if has_all && read.predicate.is_some() {
+        let (writes, predicate) = (&self.writes[read.key as usize][..], read.predicate(history));
+        let writes_of = |value: &Value| {
+            let value = history.data.find_datum(value);
+            let start = writes.partition_point(|write| Some(write.value) < value);
+            &writes[start..writes.partition_point(|write| Some(write.value) <= value)]
+        };
+        let fits_initial = || read.is_explained_by(history, &history.initial(read.key));
+        // The writes that may explain the read, and those that may not.
+        let split = || match (read.found, predicate) {
+            (Some(found), _) => (writes_of(&history.data.value(found)), writes),
+            (None, Predicate::True) => (writes_of(&Value::Nil), writes),
+            (None, Predicate::Equal(wanted)) => (writes, writes_of(wanted)),
+            (None, Predicate::Modulo { .. }) => (writes, writes),
+        };
+        // A history can have a different one of these predicates in each read, so do not store a
+        // summary for every key.
+        if matches!(predicate, Predicate::Equal(_)) && split().1.is_empty() && fits_initial() {
             return None;
         }
-        let mut others = self.candidates[list as usize].iter().filter(|it| it.1 != read.txn);
+        let entry = self.explanations.entry((read.key, predicate, read.found));
+        let Explanations { first, has_all } = entry.or_insert_with(|| {
+            let (possible, doubtful) = split();
+            let initial = fits_initial().then_some((Source::Initial, None));
+            let written =
+                possible.iter().filter(|write| write.is_installed && explains(write.datum));
+            let written = written.map(|write| (Source::Write(write.datum), Some(write.txn)));
+            let has_all = initial.is_some()
+                && doubtful.iter().all(|write| !write.is_installed || explains(write.datum));
+            Explanations { first: initial.into_iter().chain(written).take(3).collect(), has_all }
+        });
+        if *has_all && read.predicate.is_some() {
+            return None;
+        }
+        let mut others = first.iter().filter(|(_, writer)| *writer != Some(read.txn));
         Some(match (others.next(), others.next()) {
             (Some((source, _)), None) => *source,
-            (Some(_), Some(_)) => Source::OneOf(list),
+            (Some(_), Some(_)) => Source::Several,
             // Reading an aborted or intermediate write is an anomaly, so assume such a write only
             // if no other version explains the read.
-            (None, _) => writes
+            (None, _) => split()
+                .0
                 .iter()
                 .find(|write| write.txn != read.txn && explains(write.datum))
                 .map_or(Source::BeforeInit, |write| Source::Write(write.datum)),

@@ -19,8 +19,8 @@ pub(crate) fn discard_unreliable_versions(history: &mut History) {
     if keys.is_empty() {
         return;
     }
-    // The transactions whose writes were or may have been read. Such a transaction counts as having
-    // taken effect even if it is indeterminate.
+    // The transactions whose writes were read. Such a transaction took effect even if it is
+    // indeterminate.
     let reads = history.ops.iter().filter(|op| op.kind == OpKind::Read);
     let key_reads = history.key_reads.iter().filter_map(|read| match read.source {
         Source::Write(datum) => Some((read.key, datum)),
@@ -30,16 +30,18 @@ pub(crate) fn discard_unreliable_versions(history: &mut History) {
         Some(history.written.of_key(key)[history.written.find(key, datum)? as usize].txn)
     };
     let seen = reads.map(|op| (op.key, op.datum)).chain(key_reads).filter_map(writer);
-    let may_be_seen = history.candidates.iter().flatten().map(|(_, writer)| *writer);
-    let seen: FxHashSet<u32> = seen.chain(may_be_seen).collect();
+    let seen: FxHashSet<u32> = seen.collect();
+    let may_be_seen: FxHashSet<u32> = history.possible_sources().collect();
     let is_unclear = |key: &u32| {
         let lacks_version = |write: &IndexedWrite| {
             let outcome = history.txns[write.txn as usize].outcome;
             let took_effect =
                 outcome == Outcome::Ok || outcome == Outcome::Info && seen.contains(&write.txn);
-            took_effect
-                && write.is_final_write()
-                && !history.versions.contains_key(&(*key, write.datum))
+            // A version number cannot order a write that may not have happened.
+            let is_doubtful =
+                outcome == Outcome::Info && !took_effect && may_be_seen.contains(&write.txn);
+            let has_version = history.versions.contains_key(&(*key, write.datum));
+            is_doubtful || took_effect && write.is_final_write() && !has_version
         };
         history.written.of_key(*key).iter().any(lacks_version)
             || writes_in_version_order(history, *key).is_none()

@@ -43,11 +43,7 @@ pub(crate) struct WriteIndex {
 
 impl WriteIndex {
     /// Collects the writes of `history`.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`InvalidHistory::WrittenTwice`] if a value does not identify a unique write.
-    pub(crate) fn new(history: &History) -> Result<Self, InvalidHistory> {
+    pub(crate) fn new(history: &History) -> Self {
         let keys = history.keys.len();
         let mut found: Vec<(u32, IndexedWrite)> = Vec::new();
         // For each key, the index in `found` of its last write, which may be from an earlier
@@ -80,24 +76,38 @@ impl WriteIndex {
             if !row.is_sorted_by_key(order) {
                 row.sort_unstable_by_key(order);
             }
-            let twice = row.windows(2).find(|pair| {
-                let is_list = || is_append(history, key, &pair[0]);
-                let same = pair[0].datum == pair[1].datum && !pair[1].has_failed();
-                same && (pair[0].txn != pair[1].txn || is_list())
-            });
-            if let Some(twice) = twice {
-                let mut lines =
-                    [twice[0].txn, twice[1].txn].map(|txn| history.txns[txn as usize].line);
-                lines.sort_unstable();
-                return Err(InvalidHistory::WrittenTwice {
-                    line: lines[1],
-                    since: lines[0],
-                    key: history.keys.get(key).clone(),
-                    value: history.data.value(twice[0].datum),
-                });
-            }
         }
-        Ok(WriteIndex { writes })
+        WriteIndex { writes }
+    }
+
+    /// Returns the pairs of writes that a read cannot tell apart by their value, with their key.
+    pub(crate) fn repeats(
+        &self,
+        history: &History,
+    ) -> impl Iterator<Item = (u32, &[IndexedWrite])> {
+        let pairs = (0..history.keys.len() as u32)
+            .flat_map(|key| self.of_key(key).windows(2).map(move |pair| (key, pair)));
+        pairs.filter(|(key, pair)| {
+            let is_same = pair[0].datum == pair[1].datum && !pair[1].has_failed();
+            is_same && (pair[0].txn != pair[1].txn || is_append(history, *key, &pair[0]))
+        })
+    }
+
+    /// Checks that each value identifies a write.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`InvalidHistory::WrittenTwice`] if one does not.
+    pub(crate) fn check_unique(&self, history: &History) -> Result<(), InvalidHistory> {
+        let Some((key, twice)) = self.repeats(history).next() else { return Ok(()) };
+        let mut lines = [twice[0].txn, twice[1].txn].map(|txn| history.txns[txn as usize].line);
+        lines.sort_unstable();
+        Err(InvalidHistory::WrittenTwice {
+            line: lines[1],
+            since: lines[0],
+            key: history.keys.get(key).clone(),
+            value: history.data.value(twice[0].datum),
+        })
     }
 
     /// Returns the writes to `key`, sorted by value.
@@ -113,6 +123,15 @@ impl WriteIndex {
     /// Returns the total number of writes.
     pub(crate) fn len(&self) -> usize {
         self.writes.len()
+    }
+
+    /// Like [`find`](Self::find), but prefers another transaction's write to one by `reader`.
+    #[inline]
+    pub(crate) fn find_for(&self, reader: u32, key: u32, datum: Datum) -> Option<u32> {
+        let first = self.find(key, datum)?;
+        let mut equal =
+            self.of_key(key)[first as usize..].iter().take_while(|write| write.datum == datum);
+        Some(first + equal.position(|write| write.txn != reader).unwrap_or(0) as u32)
     }
 
     /// Returns the position of the write of `datum` among the writes to `key`.

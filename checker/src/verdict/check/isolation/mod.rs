@@ -112,7 +112,7 @@ pub fn weakest_level_forbidding(anomaly: &str) -> Result<Level, String> {
 /// claims, and `others` the levels that are checked for information.
 ///
 /// # Errors
-/// If an operation is not a transaction, or if two transactions write the same value.
+/// If an operation is not a transaction, or if two transactions add the same element to a set.
 pub fn check(
     history: &history::History,
     (given, others): (&[Level], &[Level]),
