@@ -6,6 +6,7 @@ import json
 import os
 import resource
 import shlex
+import signal
 import statistics
 import subprocess
 import sys
@@ -134,7 +135,7 @@ def measure(command: list[str], stdin: Path, limit: int) -> Result:
         elif any(words in message for words in ("out of memory", "memory allocation of", "cannot allocate memory")):
             verdict = "out of memory"
         # A model program that reaches the limit ends the check with an error. The kernel's count is not exact.
-        elif seconds > 0.9 * limit:
+        elif child.returncode == 128 + signal.SIGKILL or seconds > 0.8 * limit:
             verdict = "over the limit"
         else:
             sys.exit(f"{shlex.join(command)} failed with exit code {child.returncode}:\n{message}")
