@@ -21,6 +21,9 @@ const STEPS_PER_BUDGET_CHECK: u32 = 1024;
 /// still decided.
 const EXTRA_STEPS_PER_OP: u64 = 10;
 
+/// See [`Budget::with_patience`].
+const PATIENCE_PER_OP: u64 = 12;
+
 /// Number of elements that an algorithm may visit, as counted by [`Budget::work`], between checks
 /// of the deadline.
 const WORK_UNITS_PER_DEADLINE_CHECK: u64 = 1 << 16;
@@ -91,6 +94,8 @@ pub struct Budget {
     extra: u64,
     /// Cap on the number of steps, regardless of `limit`.
     step_cap: u64,
+    /// See [`Self::with_patience`].
+    patience: u64,
     /// The deadline, or `None` if time is not limited.
     deadline: Option<Instant>,
     steps: AtomicU64,
@@ -113,7 +118,8 @@ impl Budget {
         };
         let (held, peak) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let memory = Arc::new(Memory { limit: memory, held, peak });
-        Budget { limit, extra: 0, step_cap: u64::MAX, deadline, steps: AtomicU64::new(0), memory }
+        let (step_cap, patience, steps) = (u64::MAX, u64::MAX, AtomicU64::new(0));
+        Budget { limit, extra: 0, step_cap, patience, deadline, steps, memory }
     }
 
     /// Returns the budget for an object with `operations` operations. It shares the deadline and
@@ -121,13 +127,30 @@ impl Budget {
     /// does not matter.
     pub(crate) fn for_object(&self, operations: usize) -> Self {
         let (extra, memory) = (EXTRA_STEPS_PER_OP * operations as u64, Arc::clone(&self.memory));
-        let &Budget { limit, deadline, step_cap, .. } = self;
-        Budget { limit, extra, step_cap, deadline, steps: AtomicU64::new(0), memory }
+        let &Budget { limit, deadline, step_cap, patience, .. } = self;
+        Budget { limit, extra, step_cap, patience, deadline, steps: AtomicU64::new(0), memory }
     }
 
     /// Returns a separate budget capped at `steps` steps, for a speculative attempt.
     pub(crate) fn capped(&self, steps: u64) -> Self {
         Budget { step_cap: steps.min(self.step_cap), extra: self.extra, ..self.for_object(0) }
+    }
+
+    /// Returns a separate budget with which the general search gives up if it advances too slowly. All
+    /// its attempts together may take `steps` steps, plus a few for each operation that they get past.
+    pub(crate) fn with_patience(&self, steps: u64) -> Self {
+        Budget { patience: steps, ..self.capped(u64::MAX) }
+    }
+
+    /// Returns the number of steps after which a general search that has got past `operations`
+    /// operations gives up.
+    pub(crate) fn patience_after(&self, operations: usize) -> u64 {
+        Budget::steps_with_patience(self.patience, operations)
+    }
+
+    /// Like [`Self::patience_after`], for any `patience`.
+    pub(crate) fn steps_with_patience(patience: u64, operations: usize) -> u64 {
+        patience.saturating_add(PATIENCE_PER_OP * operations as u64)
     }
 
     /// Returns a tracker through which one algorithm charges steps and memory to this budget. The

@@ -140,12 +140,12 @@ pub(crate) fn decide_without_pruning<S: Specification>(
 }
 
 /// Checks all operations on one object with the `requested` engine, or else with the fastest one
-/// that supports them. The general search takes at most `general_steps` steps.
+/// that supports them. The general search gets the given [`patience`](Budget::with_patience).
 pub(crate) fn decide_object<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
     requested: Option<Engine>,
-    (budget, general_steps): (&Budget, u64),
+    (budget, patience): (&Budget, u64),
 ) -> Decision<S::State> {
     let problem = Problem { specification, start: &specification.init(), calls };
     let fast =
@@ -157,7 +157,7 @@ pub(crate) fn decide_object<S: Specification>(
     match (decided, requested) {
         (Some(decision), _) => decision,
         (None, None | Some(Engine::General)) => {
-            let outcome = decide_on_reduced_model(&problem, &budget.capped(general_steps));
+            let outcome = decide_on_reduced_model(&problem, &budget.with_patience(patience));
             Decision { engine: Engine::General, outcome }
         }
         (None, Some(engine)) => {

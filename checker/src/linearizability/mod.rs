@@ -19,15 +19,14 @@ mod fast_path;
 mod general;
 mod lazy;
 mod rationing;
+mod scheduling;
 mod verdict;
 mod windows;
 mod witness;
 mod zones;
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::common::threads;
 use crate::explain::{ViolatedObject, explain};
 use crate::history::{History, Value};
 use crate::model::{Model, ModelError, Part, Specification, Visitor};
@@ -43,7 +42,7 @@ pub(crate) use elements::{
     decide_mutex, decide_owner_lock, decide_set, order_priority_queue, order_queue, order_stack,
 };
 pub(crate) use engine::{Decision, Outcome, Problem, decide, decide_without_pruning};
-pub(crate) use general::{Reachable, configurations};
+pub(crate) use general::{Cuts, Reachable, configurations};
 pub(crate) use lazy::decide as decide_lazily;
 pub(crate) use windows::{Prefix, decide as decide_in_windows};
 pub(crate) use witness::verify;
@@ -101,7 +100,7 @@ impl Visitor for LinearizabilityCheck<'_> {
         if !self.options.partition && parts.len() > 1 {
             return self.examine_combined(&parts, &budget);
         }
-        let decisions = self.decide_each_object(&parts, &budget);
+        let decisions = scheduling::decide_each_object(&parts, self.options.engine, &budget);
         let mut engines = BTreeMap::new();
         for decision in &decisions {
             *engines.entry(decision.engine).or_default() += 1;
@@ -179,61 +178,6 @@ impl LinearizabilityCheck<'_> {
         let engines = BTreeMap::from([(engine, 1)]);
         Examined { verdict, parts: 1, engines, memory: budget.peak() }
     }
-
-    /// Checks each object separately, in parallel if that is enabled. The longest histories start
-    /// first, so that none of them runs alone at the end. The results are in the order of `parts`.
-    ///
-    /// A violation on one object decides the history, so a hard object must not hold up the others.
-    /// The general search therefore visits the objects several times, with growing step limits.
-    fn decide_each_object<S: Specification>(
-        &self,
-        parts: &[Part<S>],
-        budget: &Budget,
-    ) -> Vec<Decision<S::State>> {
-        let mut sizes = Vec::with_capacity(parts.len());
-        let mut ordered: Vec<Option<Decision<S::State>>> = Vec::with_capacity(parts.len());
-        for part in parts {
-            sizes.push(part.calls.len());
-            ordered.push(None);
-        }
-        let mut open = largest_first(&sizes);
-        for (base, each) in GENERAL_STEPS_PER_VISIT {
-            let is_last = open.len() == 1 || base == u64::MAX;
-            let decisions = threads::map(&open, |&number: &usize| {
-                let Part { specification, calls, .. } = &parts[number];
-                let steps = if is_last { u64::MAX } else { base + each * calls.len() as u64 };
-                let budget = (&budget.for_object(calls.len()), steps);
-                engine::decide_object(specification, calls, self.options.engine, budget)
-            });
-            let mut is_violated = false;
-            for (number, decision) in std::mem::take(&mut open).into_iter().zip(decisions) {
-                match decision.outcome {
-                    Outcome::Violation { .. } => is_violated = true,
-                    Outcome::Exhausted { .. } if decision.engine == Engine::General => {
-                        open.push(number);
-                    }
-                    Outcome::Linearizable(_) | Outcome::Exhausted { .. } => {}
-                }
-                ordered[number] = Some(decision);
-            }
-            if is_last || is_violated || open.is_empty() || budget.is_exhausted() {
-                break;
-            }
-        }
-        ordered.into_iter().flatten().collect()
-    }
-}
-
-/// Step limits of the general search for each visit to an object: a base amount, plus an amount per
-/// operation.
-const GENERAL_STEPS_PER_VISIT: [(u64, u64); 4] =
-    [(1_000, 20), (10_000, 50), (300_000, 500), (u64::MAX, 0)];
-
-/// Returns the indices of `sizes`, largest size first.
-fn largest_first(sizes: &[usize]) -> Vec<usize> {
-    let mut indices: Vec<usize> = (0..sizes.len()).collect();
-    indices.sort_by_key(|&index| Reverse(sizes[index]));
-    indices
 }
 
 /// Merges the linearizations of all objects into a witness for the whole history.

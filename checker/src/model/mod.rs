@@ -195,6 +195,28 @@ pub trait Specification: Debug + Send + Sync + Sized {
         None
     }
 
+    /// Returns the `calls` that are not `removed`, without anything that they may have observed of the
+    /// others. The result must be linearizable if `calls` is. A model that supports this also reports
+    /// its [`accesses`](Self::accesses).
+    #[doc(hidden)]
+    fn erase(
+        &self,
+        _calls: &[Call<Self::Operation>],
+        _removed: &[bool],
+    ) -> Option<Vec<Call<Self::Operation>>> {
+        None
+    }
+
+    /// Tries a method that pays off only once the general search has stalled. An order that it returns is
+    /// replayed, and may be wrong. A violation must be certain, but need not be the earliest.
+    #[doc(hidden)]
+    fn decide_hard_history(
+        _problem: &Problem<'_, Self>,
+        _budget: &Budget,
+    ) -> Option<linearizability::Outcome<Self::State>> {
+        None
+    }
+
     /// Specialised checking algorithms for this specification, fastest first. The general search is
     /// always the fallback and need not be listed.
     const ENGINES: &'static [Engine] = &[];

@@ -284,12 +284,12 @@ impl<M: SequentialModel> StateTable<M> {
         );
         let mut state = 0;
         while state < self.states.len() {
-            if self.states.len() > MAX_EXPLORED_STATES
-                || state * self.operations.len() > MAX_EXPLORED_TRANSITIONS
-            {
-                return self.operations.iter().map(conservative).collect();
-            }
             for operation in 0..self.operations.len() {
+                if self.states.len() > MAX_EXPLORED_STATES
+                    || state * self.operations.len() > MAX_EXPLORED_TRANSITIONS
+                {
+                    return self.operations.iter().map(conservative).collect();
+                }
                 let next = self.apply_to_state_set(state as u32, operation as u32);
                 let effect = &mut effects[operation];
                 if next == EMPTY_SET {

@@ -8,6 +8,7 @@ mod graph;
 #[cfg(feature = "program")]
 mod model_programs;
 mod recorder;
+mod search_effort;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;

@@ -17,7 +17,10 @@
 //! For readability, an operation that observed a written value also keeps at least one write of
 //! that value. The search over safe removals is delta debugging (Zeller & Hildebrandt, IEEE TSE
 //! 2002), with the linearizability check as the test.
+//!
+//! Some models allow any operation to be removed alone ([`erasure`]).
 
+mod erasure;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -27,7 +30,7 @@ use std::cell::OnceCell;
 use crate::history::{NEVER, OpId};
 use crate::linearizability::{Budget, Limit};
 use crate::model::{Call, Specification};
-use subject::{Subject, TypedSubject, kept_calls};
+use subject::{ReplaceablePrefix, StartingPoint, Subject, TypedSubject, kept_calls};
 
 /// The shrinker tries to drop the beginning of the history by cutting just before an invocation.
 /// This is the maximum number of such cuts to try, latest first.
@@ -96,6 +99,11 @@ pub(super) fn minimise<S: Specification>(
     seed: &[OpId],
     budgets: &ShrinkBudgets,
 ) -> MinimisedHistory<S::Operation> {
+    if calls.len() > MAX_READABLE_LEN
+        && let Some(smallest) = erasure::minimise(specification, calls, stuck, seed, budgets)
+    {
+        return smallest;
+    }
     let outline = outline(specification, calls);
     let new_shrinker = || {
         let subject = Box::new(TypedSubject::new(specification, calls, budgets));
@@ -266,11 +274,7 @@ impl<'a> CounterexampleShrinker<'a> {
     /// history is still not linearizable.
     fn try_remove(&mut self, unwanted: &[bool]) -> bool {
         let Some(removed) = self.removal_closure(unwanted) else { return false };
-        removed != self.removed && self.accept_if_still_violating(removed)
-    }
-
-    fn accept_if_still_violating(&mut self, removed: Vec<bool>) -> bool {
-        let is_violation = self.subject.is_violation(&removed);
+        let is_violation = removed != self.removed && self.subject.is_violation(&removed);
         if is_violation {
             self.removed = removed;
         }
@@ -406,31 +410,28 @@ impl<'a> CounterexampleShrinker<'a> {
     /// retained operation can recreate the state at that point. Returns `true` if anything was
     /// removed.
     fn truncate_prefix(&mut self) -> bool {
-        self.truncation_points(NEVER).into_iter().any(|position| {
-            let removed = self.removed_by_truncation(position);
-            let is_cut = removed.is_some_and(|removed| self.accept_if_still_violating(removed));
-            if is_cut {
-                self.truncated_at = self.truncated_at.max(position);
-            }
-            is_cut
-        })
+        let positions = self.truncation_points(NEVER);
+        let cut = self.subject.replaceable_prefixes(&positions, &self.removed).find_map(|prefix| {
+            let removed = self.removed_by_truncation(prefix)?;
+            self.subject.is_violation(&removed).then_some((prefix.position, removed))
+        });
+        let Some((position, removed)) = cut else { return false };
+        (self.removed, self.truncated_at) = (removed, self.truncated_at.max(position));
+        true
     }
 
     /// Cuts off the beginning of the history at the last position, up to `latest`, where the
     /// object's state is known. The counterexample then starts from that state. Returns `true` on
     /// success.
     fn start_from_later_state(&mut self, latest: u32) -> bool {
-        for position in self.truncation_points(latest) {
-            if self.budget.is_exhausted() {
-                break;
-            }
-            let removed = self.removed_before(position, None);
-            if let Some(before) = self.subject.try_start_at(position, &self.removed, &removed) {
-                (self.removed, self.before) = (removed, before);
-                return true;
-            }
-        }
-        false
+        let positions = self.truncation_points(latest);
+        let Some(StartingPoint { position, before }) =
+            self.subject.start_at_latest(&positions, &self.removed)
+        else {
+            return false;
+        };
+        (self.removed, self.before) = (self.removed_before(position, None), before);
+        true
     }
 
     /// Returns a copy of the `removed` flags in which every operation that completed before the
@@ -443,11 +444,10 @@ impl<'a> CounterexampleShrinker<'a> {
         (0..self.calls.len()).map(goes).collect()
     }
 
-    /// Returns the `removed` flags as they would be after cutting off the history before
-    /// `position`. Returns `None` if the cut could create a false violation, or would remove
-    /// nothing.
-    fn removed_by_truncation(&self, position: u32) -> Option<Vec<bool>> {
-        let setter = self.subject.find_op_replacing_prefix(position, &self.removed)?;
+    /// Returns the `removed` flags as they would be after replacing `prefix`. Returns `None` if that
+    /// would remove nothing, or something that a reader needs.
+    fn removed_by_truncation(&self, prefix: ReplaceablePrefix) -> Option<Vec<bool>> {
+        let ReplaceablePrefix { position, setter } = prefix;
         let removed = self.removed_before(position, setter);
         let has_no_orphans = (0..removed.len())
             .all(|index| removed[index] || !self.has_lost_all_writers(index, &removed));

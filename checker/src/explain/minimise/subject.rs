@@ -6,24 +6,43 @@ use std::cell::Cell;
 
 use super::ShrinkBudgets;
 use crate::history::OpId;
-use crate::linearizability::{Budget, Outcome, Problem, Reachable, brute, configurations, decide};
+use crate::linearizability::{
+    Budget, Cuts, Outcome, Problem, Reachable, brute, configurations, decide,
+};
 use crate::model::{Call, Specification};
 
 /// Maximum number of states, apart from the initial state, that are tried as the counterexample's
 /// starting state.
 const MAX_START_STATES: usize = 16;
-/// At the point where a counterexample starts, some pending operations may already have taken
-/// effect. All their orders are tried, so their number is limited to this.
-const MAX_APPLIED_PENDING_OPS: usize = 6;
 /// Cost of one brute-force check of a few operations, in search steps.
 const BRUTE_FORCE_STEPS: usize = 64;
-/// Step limit for testing one removal with a model whose steps are slow: a fixed amount, and an amount
-/// per operation. Without the reads that fix the order of the updates, the test is exponential.
+/// Step limit for testing one removal with the general search: a fixed amount, and an amount per
+/// operation. Without the reads that fix the order of the updates, the test is exponential.
+const TEST_STEPS: (u64, u64) = (50_000, 500);
+/// The same limit for a model whose steps are slow.
 const SLOW_TEST_STEPS: (u64, u64) = (500, 150);
 /// Fixed part of the step limit for computing which states the object can be in where the history
 /// is cut. The limit also grows with the number of operations.
 const STATE_SEARCH_BASE_STEPS: u64 = 750_000;
 const STATE_SEARCH_STEPS_PER_OP: u64 = 200;
+
+/// A beginning of the history that at most one operation can replace: after that operation, every
+/// state that is possible at its end is still reachable.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReplaceablePrefix {
+    /// The history position at which the beginning ends.
+    pub(super) position: u32,
+    /// The operation, or `None` if the starting state alone is enough.
+    pub(super) setter: Option<OpId>,
+}
+
+/// A point of the history at which the state is known.
+#[derive(Debug)]
+pub(super) struct StartingPoint {
+    pub(super) position: u32,
+    /// Operations that lead to that state, in order.
+    pub(super) before: Vec<OpId>,
+}
 
 /// A history that is being shrunk, with the state from which it starts. Operations are named by their
 /// index, and `removed` has one flag per operation.
@@ -41,26 +60,23 @@ pub(super) trait Subject {
     /// Returns `true` if the operations that are not `removed` are proved not to be linearizable.
     fn is_violation(&self, removed: &[bool]) -> bool;
 
-    /// Finds one operation that can replace the whole history before position `position`: after it,
-    /// every possible state at `position` is still reachable. Returns `Some(None)` if the starting
-    /// state alone is enough, and `None` if there is no such operation.
-    #[expect(clippy::option_option, reason = "`None` means impossible, `Some(None)` unneeded")]
-    fn find_op_replacing_prefix(&self, position: u32, removed: &[bool]) -> Option<Option<OpId>>;
-
-    /// Makes the state at `position` the starting state, if it is known and the history is still a
-    /// violation with the flags `removed_by_cut`. Returns the operations that lead to that state.
-    fn try_start_at(
-        &mut self,
-        position: u32,
+    /// Returns those of the descending history positions `positions` before which one operation can
+    /// replace the whole history.
+    fn replaceable_prefixes(
+        &self,
+        positions: &[u32],
         removed: &[bool],
-        removed_by_cut: &[bool],
-    ) -> Option<Vec<OpId>>;
+    ) -> Box<dyn Iterator<Item = ReplaceablePrefix> + '_>;
+
+    /// Finds the first of the descending history positions `positions` at which the state is known and
+    /// the rest of the history is still a violation. Makes that state the starting state.
+    fn start_at_latest(&mut self, positions: &[u32], removed: &[bool]) -> Option<StartingPoint>;
 
     /// Whether computing the object's possible states has run out of budget. If so, the computation
     /// is not attempted again at other positions in the history.
     fn is_exhausted(&self) -> bool;
 
-    /// Whether a removal was rejected only because its test reached [`SLOW_TEST_STEPS`].
+    /// Whether a removal was rejected only because its test reached [`TEST_STEPS`].
     fn has_untested_removal(&self) -> bool;
 }
 
@@ -71,6 +87,7 @@ pub(super) struct TypedSubject<'a, S: Specification> {
     start: S::State,
     budget: &'a Budget,
     configurations_budget: Budget,
+    erases: bool,
     is_exhausted: Cell<bool>,
     has_untested_removal: Cell<bool>,
 }
@@ -91,6 +108,9 @@ impl<S: Specification> Subject for TypedSubject<'_, S> {
     }
 
     fn possible_sources(&self, observer: usize) -> Vec<u32> {
+        if self.erases {
+            return Vec::new();
+        }
         let Call { operation, ret, .. } = &self.calls[observer];
         let mut sources = Vec::new();
         for (index, other) in self.calls.iter().enumerate() {
@@ -105,60 +125,40 @@ impl<S: Specification> Subject for TypedSubject<'_, S> {
     }
 
     fn is_violation(&self, removed: &[bool]) -> bool {
-        let calls = &kept_calls(self.calls, removed);
-        // For very few operations, brute force is faster than any of the checking engines.
-        self.budget.spend(BRUTE_FORCE_STEPS);
-        let brute_force = (!self.specification.has_slow_steps())
-            .then(|| brute::linearizable_from(self.specification, &self.start, calls))
-            .flatten();
-        brute_force.map_or_else(|| self.is_proved_non_linearizable(calls), |exists| !exists)
+        let erased = self.erases.then(|| self.specification.erase(self.calls, removed));
+        let calls = erased.flatten().unwrap_or_else(|| kept_calls(self.calls, removed));
+        self.is_violation_from(&self.start, &calls)
     }
 
-    fn find_op_replacing_prefix(&self, position: u32, removed: &[bool]) -> Option<Option<OpId>> {
-        let calls = &kept_calls(self.calls, removed);
-        let configurations = self.configurations_before(position, calls);
-        if configurations.is_empty() {
-            return None;
-        }
-        let leads_to_all = |from: &S::State| {
-            configurations.iter().all(|target| self.can_reach_configuration(from, target, calls))
-        };
-        if leads_to_all(&self.start) {
-            return Some(None);
-        }
-        let mut tried = Vec::new();
-        let sets = |call: &&Call<S::Operation>| {
-            let Some(state) = self.specification.step(&self.start, &call.operation) else {
-                return false;
-            };
-            if tried.contains(&state) || tried.len() == MAX_START_STATES {
-                return false;
-            }
-            let fits = leads_to_all(&state);
-            tried.push(state);
-            fits
-        };
-        calls.iter().rev().filter(|call| call.ret < position).find(sets).map(|call| Some(call.id))
-    }
-
-    fn try_start_at(
-        &mut self,
-        position: u32,
+    fn replaceable_prefixes(
+        &self,
+        positions: &[u32],
         removed: &[bool],
-        removed_by_cut: &[bool],
-    ) -> Option<Vec<OpId>> {
+    ) -> Box<dyn Iterator<Item = ReplaceablePrefix> + '_> {
         let calls = kept_calls(self.calls, removed);
-        let base = self.common_start_configuration(position, &calls)?;
-        let old_start = std::mem::replace(&mut self.start, base.state);
-        if removed_by_cut == removed || !self.is_violation(removed_by_cut) {
-            self.start = old_start;
-            return None;
+        let cuts = self.cuts(positions, &calls).configurations.into_iter();
+        Box::new(cuts.filter_map(move |(position, configurations)| {
+            self.replace_prefix(position, &configurations, &calls)
+        }))
+    }
+
+    fn start_at_latest(&mut self, positions: &[u32], removed: &[bool]) -> Option<StartingPoint> {
+        let calls = kept_calls(self.calls, removed);
+        let cuts = self.cuts(positions, &calls);
+        for &(position, ref configurations) in &cuts.configurations {
+            if self.budget.is_exhausted() {
+                break;
+            }
+            let Some(base) = self.common_start(configurations, &calls) else { continue };
+            let rest = Vec::from_iter(calls.iter().filter(|call| call.ret >= position).cloned());
+            if rest.len() < calls.len() && self.is_violation_from(&base.state, &rest) {
+                self.start = base.state.clone();
+                let order = cuts.order_to(base).into_iter();
+                let before = order.map(|index| calls[index as usize].id).collect();
+                return Some(StartingPoint { position, before });
+            }
         }
-        let mut before = Vec::with_capacity(base.order.len());
-        for index in base.order {
-            before.push(calls[index as usize].id);
-        }
-        Some(before)
+        None
     }
 
     fn is_exhausted(&self) -> bool {
@@ -184,55 +184,97 @@ impl<'a, S: Specification> TypedSubject<'a, S> {
             configurations_budget: budgets
                 .configurations
                 .capped(STATE_SEARCH_BASE_STEPS + STATE_SEARCH_STEPS_PER_OP * calls.len() as u64),
+            erases: false,
             is_exhausted: Cell::new(false),
             has_untested_removal: Cell::new(false),
         }
     }
 
-    /// Returns `true` if an engine proves that `calls` is not linearizable.
-    fn is_proved_non_linearizable(&self, calls: &[Call<S::Operation>]) -> bool {
-        let problem = Problem { specification: self.specification, start: &self.start, calls };
-        if !self.specification.has_slow_steps() {
-            return matches!(decide(&problem, self.budget), Outcome::Violation { .. });
-        }
-        let budget = self.budget.capped(SLOW_TEST_STEPS.0 + SLOW_TEST_STEPS.1 * calls.len() as u64);
-        let is_violation = matches!(decide(&problem, &budget), Outcome::Violation { .. });
-        self.budget.spend(budget.steps_used() as usize);
-        self.has_untested_removal
-            .update(|earlier| earlier || !is_violation && budget.is_exhausted());
-        is_violation
+    /// Makes the retained operations forget what they observed of removed ones, so that each operation
+    /// can be removed alone. The model must support [`Specification::erase`].
+    pub(super) fn with_erasure(self) -> Self {
+        TypedSubject { erases: true, ..self }
     }
 
-    /// Returns the possible states just before the history position `position`, each with the
-    /// pending operations that have taken effect. Returns an empty list if the budget runs out.
-    fn configurations_before(
-        &self,
-        position: u32,
-        calls: &[Call<S::Operation>],
-    ) -> Vec<Reachable<S::State>> {
+    /// Returns `true` if `calls` is proved not to be linearizable from the state `start`.
+    fn is_violation_from(&self, start: &S::State, calls: &[Call<S::Operation>]) -> bool {
+        let (specification, is_slow) = (self.specification, self.specification.has_slow_steps());
+        // For very few operations, brute force is faster than any of the checking engines.
+        self.budget.spend(BRUTE_FORCE_STEPS);
+        if !is_slow && let Some(exists) = brute::linearizable_from(specification, start, calls) {
+            return !exists;
+        }
+        let problem = Problem { specification, start, calls };
+        if !S::ENGINES.is_empty() {
+            return matches!(decide(&problem, self.budget), Outcome::Violation { .. });
+        }
+        let (base, each) = if is_slow { SLOW_TEST_STEPS } else { TEST_STEPS };
+        let budget = self.budget.capped(base + each * calls.len() as u64);
+        let outcome = decide(&problem, &budget);
+        self.budget.spend(budget.steps_used() as usize);
+        let is_untested = matches!(outcome, Outcome::Exhausted { .. });
+        self.has_untested_removal.update(|earlier| earlier || is_untested);
+        matches!(outcome, Outcome::Violation { .. })
+    }
+
+    /// Returns the possible states just before the descending history positions `positions`, each with
+    /// the pending operations that have taken effect. Returns none if the budget runs out.
+    pub(super) fn cuts(&self, positions: &[u32], calls: &[Call<S::Operation>]) -> Cuts<S::State> {
         let problem = Problem { specification: self.specification, start: &self.start, calls };
         if self.is_exhausted.get() {
-            return Vec::new();
+            return Cuts::default();
         }
-        let found = configurations(&problem, position, &self.configurations_budget);
+        let found = configurations(&problem, positions, &self.configurations_budget);
         self.is_exhausted.set(found.is_err());
         found.unwrap_or_default()
     }
 
-    /// Finds a state from which a counterexample can start at the history position `position`.
-    /// Every other state that is possible there must be reachable from it by applying pending
-    /// operations.
-    pub(super) fn common_start_configuration(
+    /// Finds a way to reach all `configurations` at `position` with at most one earlier operation.
+    fn replace_prefix(
         &self,
         position: u32,
+        configurations: &[Reachable<S::State>],
         calls: &[Call<S::Operation>],
-    ) -> Option<Reachable<S::State>> {
-        let configurations = self.configurations_before(position, calls);
-        let leads_to_all = |base: &&Reachable<S::State>| {
-            let leads = |target| self.can_reach_configuration(&base.state, target, calls);
-            base.effective.is_empty() && configurations.iter().all(leads)
-        };
-        configurations.iter().find(leads_to_all).cloned()
+    ) -> Option<ReplaceablePrefix> {
+        if self.leads_to_all(&self.start, configurations, calls) {
+            return Some(ReplaceablePrefix { position, setter: None });
+        }
+        let mut tried = Vec::new();
+        for call in calls.iter().rev().filter(|call| call.ret < position) {
+            let after = self.specification.step(&self.start, &call.operation);
+            let Some(state) = after.filter(|state| !tried.contains(state)) else { continue };
+            if self.leads_to_all(&state, configurations, calls) {
+                return Some(ReplaceablePrefix { position, setter: Some(call.id) });
+            }
+            tried.push(state);
+            if tried.len() == MAX_START_STATES {
+                break;
+            }
+        }
+        None
+    }
+
+    /// Finds the one of `configurations` from which a counterexample can start. Every other one must be
+    /// reachable from it by applying pending operations.
+    pub(super) fn common_start<'c>(
+        &self,
+        configurations: &'c [Reachable<S::State>],
+        calls: &[Call<S::Operation>],
+    ) -> Option<&'c Reachable<S::State>> {
+        let base = configurations.iter().find(|base| base.effective.is_empty())?;
+        self.leads_to_all(&base.state, configurations, calls).then_some(base)
+    }
+
+    /// Returns `true` if pending operations lead from the state `from` to each of `configurations`.
+    fn leads_to_all(
+        &self,
+        from: &S::State,
+        configurations: &[Reachable<S::State>],
+        calls: &[Call<S::Operation>],
+    ) -> bool {
+        // A configuration without pending operations is compared without asking the model.
+        configurations.iter().all(|target| !target.effective.is_empty() || target.state == *from)
+            && configurations.iter().all(|target| self.can_reach_configuration(from, target, calls))
     }
 
     /// Returns `true` if applying the operations in `target.effective` to the state `from`, in some
@@ -246,12 +288,11 @@ impl<'a, S: Specification> TypedSubject<'a, S> {
         if target.effective.is_empty() {
             return *from == target.state;
         }
-        target.effective.len() <= MAX_APPLIED_PENDING_OPS
-            && target.effective.iter().enumerate().any(|(position, &next)| {
-                let mut rest = target.clone();
-                rest.effective.remove(position);
-                let step = self.specification.step(from, &calls[next as usize].operation);
-                step.is_some_and(|state| self.can_reach_configuration(&state, &rest, calls))
-            })
+        target.effective.iter().enumerate().any(|(position, &next)| {
+            let mut rest = target.clone();
+            rest.effective.remove(position);
+            let step = self.specification.step(from, &calls[next as usize].operation);
+            step.is_some_and(|state| self.can_reach_configuration(&state, &rest, calls))
+        })
     }
 }

@@ -7,7 +7,7 @@ use crate::linearizability::brute;
 use crate::machines;
 use crate::model::{Model, Part, Visitor};
 use crate::structures::{STRUCTURES, structure};
-use crate::support::{WORKLOADS, history};
+use crate::support::{WORKLOADS, Workload, history};
 use crate::thorough::cases;
 
 /// Visitor that applies every removal that the shrinker considers safe to each linearizable
@@ -37,13 +37,20 @@ fn check_safe_removals<S: Specification>(part: &Part<S>, budget: &ShrinkBudgets)
     let chunks = (0..size).flat_map(|start| (start + 1..=size).map(move |end| start..end));
     let unwanted = chunks.map(|chunk| (0..size).map(|index| chunk.contains(&index)).collect());
     let closed = unwanted.filter_map(|unwanted: Vec<bool>| shrinking.removal_closure(&unwanted));
-    let cuts = calls.iter().filter_map(|call| shrinking.removed_by_truncation(call.call));
+    let positions = Vec::from_iter(calls.iter().rev().map(|call| call.call));
+    let prefixes = subject.replaceable_prefixes(&positions, &shrinking.removed);
+    let cuts = prefixes.filter_map(|prefix| shrinking.removed_by_truncation(prefix));
     let mut count = 0;
     let init = specification.init();
     let from_init = closed.chain(cuts).map(|removed| (init.clone(), removed));
-    let based = calls.iter().filter_map(|call| {
-        let base = subject.common_start_configuration(call.call, &calls)?;
-        Some((base.state, shrinking.removed_before(call.call, None)))
+    let known = subject.cuts(&positions, &calls);
+    let based = known.configurations.iter().filter_map(|(position, configurations)| {
+        let base = subject.common_start(configurations, &calls)?;
+        let replayed = known.order_to(base).into_iter().try_fold(init.clone(), |state, index| {
+            specification.step(&state, &calls[index as usize].operation)
+        });
+        assert_eq!(replayed.as_ref(), Some(&base.state), "{calls:#?} before {position}");
+        Some((base.state.clone(), shrinking.removed_before(*position, None)))
     });
     for (start, removed) in from_init.chain(based) {
         let rest = kept_calls(&calls, &removed);
@@ -84,4 +91,41 @@ fn safe_removals_preserve_linearizability() {
         }
         assert!(removals > 100, "{of:?}: only {removals} removals were tried");
     }
+}
+
+/// Visitor that erases each subset of the operations of each linearizable history, and asserts that the
+/// rest stays linearizable. Returns the number of subsets whose plain removal would be a false violation.
+struct CheckErasure;
+
+impl Visitor for CheckErasure {
+    type Output = usize;
+
+    fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> usize {
+        let mut count = 0;
+        for Part { specification, calls, .. } in &parts {
+            if brute::linearizable(specification, calls) != Some(true) {
+                continue;
+            }
+            for subset in 0..1 << calls.len() {
+                let removed = Vec::from_iter((0..calls.len()).map(|bit| subset >> bit & 1 == 1));
+                let rest = specification.erase(calls, &removed).expect("the model can erase");
+                let verdict = brute::linearizable(specification, &rest);
+                assert_eq!(verdict, Some(true), "{calls:#?} without {removed:?}");
+                let plain = brute::linearizable(specification, &kept_calls(calls, &removed));
+                count += usize::from(plain == Some(false));
+            }
+        }
+        count
+    }
+}
+
+#[test]
+fn erasure_preserves_linearizability() {
+    let (workload, mut count) = (Workload::MultiRegister, 0);
+    for seed in 0..cases(4_000) {
+        let (history, mut rng) = history(workload, seed, brute::LIMIT);
+        let model: Model = workload.model(&mut rng).parse().expect("a model");
+        count += model.decode(&history, CheckErasure).expect("decodes");
+    }
+    assert!(count > 50, "only {count} removals needed an erased read");
 }

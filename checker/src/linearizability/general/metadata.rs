@@ -92,6 +92,11 @@ impl OperationMetadata {
         self.times.len()
     }
 
+    /// Returns the number of operations that were invoked before `op` completed, or 0 for `None`.
+    pub(super) fn invoked_before_completion(&self, op: Option<u32>) -> usize {
+        op.map_or(0, |op| self.times.partition_point(|&(call, _)| call < self.ret(op)))
+    }
+
     /// Returns the position of the invocation of `op` in the history.
     pub(super) fn call(&self, op: u32) -> u32 {
         self.times[op as usize].0

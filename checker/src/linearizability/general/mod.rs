@@ -30,12 +30,14 @@
 //! - a search that saves indeterminate operations ([`rationing`](super::rationing)) and abandons a
 //!   branch as soon as a later result is out of reach ([`starvation`]);
 //! - the repair of a likely order ([`order_repair`]);
-//! - a search for a violation among the most recent operations ([`local_violation`]).
+//! - a search for a violation among the most recent operations ([`local_violation`]);
+//! - the model's own method, if it has one ([`model_shortcut`]).
 
 mod independence;
 mod local_violation;
 mod memo;
 mod metadata;
+mod model_shortcut;
 mod order_heuristic;
 mod order_repair;
 mod search;
@@ -49,11 +51,14 @@ mod turns;
 use std::cell::OnceCell;
 
 use metadata::OperationMetadata;
+use model_shortcut::ModelShortcut;
 use order_heuristic::OrderHeuristic;
 use order_repair::OrderRepair;
 use search::DepthFirstSearch;
 use transition_cache::{InternedModel, InternedStates};
 use turns::Attempt;
+
+pub(crate) use search::cuts::{Cuts, Reachable};
 
 use super::{Budget, Outcome, Problem, Resource};
 use crate::model::Specification;
@@ -76,14 +81,21 @@ pub(crate) fn decide<S: Specification>(
         return search::decide(&metadata, &mut states, None, budget)
             .map_states(|it| states.get(it));
     }
+    let mut tables: [_; 5] = std::array::from_fn(|_| new_table());
+    let tables = tables.each_mut().map(|it| it as &mut dyn InternedModel);
+    let decide = &|| model_shortcut::decide(problem, &budget.for_object(metadata.len()));
+    let is_shortcut_first = model_shortcut::goes_first(&metadata);
+    if is_shortcut_first && let Some(outcome) = decide() {
+        return outcome.map_states(|state| states.get(state));
+    }
+    let shortcut =
+        (!is_shortcut_first).then_some(ModelShortcut { operations: metadata.len(), decide });
     let mut refute = |stuck, steps| {
         let budget = &budget.for_object(metadata.len()).capped(steps);
         local_violation::proves_violation(&metadata, &mut states, stuck, budget)
             || local_violation::proves_violation_from_any_state(problem, stuck, budget)
     };
-    let mut tables: [_; 5] = std::array::from_fn(|_| new_table());
-    let tables = tables.each_mut().map(|it| it as &mut dyn InternedModel);
-    match decide_in_turns(&metadata, tables, &mut refute, budget) {
+    match decide_in_turns(&metadata, tables, shortcut, &mut refute, budget) {
         Outcome::Linearizable(order) => Outcome::Linearizable(order),
         Outcome::Violation { stuck, .. } => Outcome::Violation { stuck, states: Vec::new() },
         Outcome::Exhausted { resource, reached } => Outcome::Exhausted { resource, reached },
@@ -95,12 +107,13 @@ pub(crate) fn decide<S: Specification>(
 fn decide_in_turns(
     metadata: &OperationMetadata,
     mut tables: [&mut dyn InternedModel; 5],
+    shortcut: Option<ModelShortcut<'_>>,
     refute: &mut dyn FnMut(u32, u64) -> bool,
     budget: &Budget,
 ) -> Outcome<u32> {
     let budgets: [Budget; 4] = std::array::from_fn(|_| budget.for_object(metadata.len()));
     let (by_results, by_invocation) = (OrderHeuristic::new(metadata, tables[0]), OnceCell::new());
-    let mut attempts = tables.iter_mut().enumerate().filter_map(|(number, states)| {
+    let attempts = tables.iter_mut().enumerate().filter_map(|(number, states)| {
         let (heuristic, budget) = match number {
             0 => (Some(by_results.as_ref()?), &budgets[0]),
             1 => {
@@ -119,7 +132,10 @@ fn decide_in_turns(
         let search = DepthFirstSearch::new(metadata, *states, heuristic, budget);
         Some(Box::new(search) as Box<dyn Attempt>)
     });
-    match turns::decide(metadata, &mut attempts, refute) {
+    let mut attempts = attempts.chain(shortcut.map(|last| Box::new(last) as Box<dyn Attempt>));
+    let outcome = turns::decide(metadata, &mut attempts, refute, budget);
+    drop(attempts);
+    match outcome {
         // The attempts shared the memory, so one alone may still fit.
         exhausted @ Outcome::Exhausted { resource: Resource::Memory(_), .. } => {
             match search::decide(metadata, tables[0], None, budget) {
@@ -131,35 +147,19 @@ fn decide_in_turns(
     }
 }
 
-/// A state that an object can be in at some point of its history, together with the pending
-/// operations that have already taken effect.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Reachable<State> {
-    /// The object's state.
-    pub(crate) state: State,
-    /// Indices of the pending operations that have already taken effect and complete later.
-    pub(crate) effective: Vec<u32>,
-    /// One linearization of the earlier operations that leads to this state, as operation indices.
-    pub(crate) order: Vec<u32>,
-}
-
-/// Returns the possible states just before the history position `position`, each with the pending
-/// operations that have taken effect. Operations are linearized as late as possible. No option is
-/// lost, because a postponed operation can still take effect after `position`.
+/// Returns the possible states just before each of the descending history positions `positions`, each
+/// with the pending operations that have taken effect. Operations are linearized as late as possible.
+/// No option is lost, because a postponed operation can still take effect after the position.
 pub(crate) fn configurations<S: Specification>(
     problem: &Problem<'_, S>,
-    position: u32,
+    positions: &[u32],
     budget: &Budget,
-) -> Result<Vec<Reachable<S::State>>, Resource> {
-    let calls = &problem.calls[..problem.calls.partition_point(|call| call.call < position)];
+) -> Result<Cuts<S::State>, Resource> {
+    let last = positions.first().copied().unwrap_or(0);
+    let calls = &problem.calls[..problem.calls.partition_point(|call| call.call < last)];
     let problem = Problem { calls, ..*problem };
     let (metadata, operations) = OperationMetadata::of(&problem, false);
     let mut states = InternedStates::new(&problem, &operations);
-    let ends = search::configurations_before(&metadata, &mut states, position, budget)?;
-    let resolve_state = |Reachable { state, effective, order }| Reachable {
-        state: states.get(state),
-        effective,
-        order,
-    };
-    Ok(ends.into_iter().map(resolve_state).collect())
+    let cuts = search::cuts::configurations_before(&metadata, &mut states, positions, budget)?;
+    Ok(cuts.map_states(|state| states.get(state)))
 }

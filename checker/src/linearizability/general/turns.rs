@@ -4,14 +4,17 @@
 //! turns of equal length, the check takes at most a constant factor longer than the best one.
 
 use super::metadata::OperationMetadata;
-use crate::linearizability::{Outcome, Resource};
+use crate::linearizability::{Budget, Outcome, Resource};
 
-/// Length of the first turns in steps: a base amount, plus an amount per operation. It doubles with
-/// each round.
+/// Length of the first turns in steps: a base amount, plus an amount for each operation that the
+/// attempt gets past. It doubles with each round.
 const FIRST_TURN_STEPS: (u64, u64) = (1_000, 5);
 /// The attempt that has got furthest is the most likely to finish, so its turns are longer by this
 /// factor.
 const LEADER_FACTOR: u64 = 4;
+/// A turn is extended only if the attempt's progress has earned more than this fraction of the steps
+/// that it has had.
+const MIN_EXTENSION_DIVISOR: u64 = 8;
 
 /// A search for a linearization that can be paused and resumed.
 pub(super) trait Attempt {
@@ -39,7 +42,7 @@ pub(super) enum Progress {
 }
 
 /// Runs `attempts` in turns. Each is created just before its first turn, because the first one
-/// decides most histories.
+/// decides most histories. Gives up when the [patience](Budget::with_patience) of `budget` runs out.
 ///
 /// `refute(op, steps)` tries to prove within `steps` steps that the history stops being linearizable
 /// when `op` completes. It gets a turn for the operation at which the attempts are stuck.
@@ -47,17 +50,27 @@ pub(super) fn decide<'a>(
     metadata: &OperationMetadata,
     attempts: &mut dyn Iterator<Item = Box<dyn Attempt + 'a>>,
     refute: &mut dyn FnMut(u32, u64) -> bool,
+    budget: &Budget,
 ) -> Outcome<u32> {
     let position = |reached: Option<u32>| reached.map(|op| metadata.ret(op));
-    let mut steps = FIRST_TURN_STEPS.0 + FIRST_TURN_STEPS.1 * metadata.len() as u64;
+    let first_turn = |reached: Option<u32>| {
+        FIRST_TURN_STEPS.0 + FIRST_TURN_STEPS.1 * metadata.invoked_before_completion(reached) as u64
+    };
+    let patience = |reached| budget.patience_after(metadata.invoked_before_completion(reached));
+    let (mut steps, mut spent) = (0, 0_u64);
     let (mut waiting, mut furthest, mut limit) = (Vec::new(), None, None);
     loop {
         let (mut has_leader, mut is_refutation_due) = (false, true);
         for mut attempt in std::mem::take(&mut waiting).into_iter().chain(&mut *attempts) {
             let is_leader = !has_leader && attempt.reached() == furthest;
             has_leader |= is_leader;
-            let progress = attempt.run(if is_leader { LEADER_FACTOR * steps } else { steps });
-            let reached = attempt.reached();
+            let factor = if is_leader { LEADER_FACTOR } else { 1 };
+            let length = |reached| {
+                let left = patience(reached).max(patience(furthest)).saturating_sub(spent);
+                left.min(factor * steps.max(first_turn(reached)))
+            };
+            let Turn { progress, reached, granted } = take_turn(&mut *attempt, &length);
+            spent = spent.saturating_add(granted).min(u64::MAX / 2);
             // If the attempt has given up, the history is short enough to find the first violation.
             let suspect = attempt.suspect().filter(|_| matches!(progress, Ok(Progress::Paused)));
             match progress {
@@ -72,7 +85,12 @@ pub(super) fn decide<'a>(
             if position(reached) > position(furthest) {
                 (furthest, is_refutation_due) = (reached, true);
             }
+            let left = patience(furthest).saturating_sub(spent);
+            if left <= spent / MIN_EXTENSION_DIVISOR {
+                return Outcome::Exhausted { resource: budget.exhausted(), reached: furthest };
+            }
             let stuck = furthest.filter(|_| std::mem::take(&mut is_refutation_due));
+            let steps = steps.max(first_turn(furthest));
             if let Some(stuck) = stuck.into_iter().chain(suspect).find(|&op| refute(op, steps)) {
                 return Outcome::Violation { stuck, states: Vec::new() };
             }
@@ -81,6 +99,31 @@ pub(super) fn decide<'a>(
             let resource = limit.expect("an exhaustive search ends only at a verdict or a limit");
             return Outcome::Exhausted { resource, reached: furthest };
         }
-        steps = steps.saturating_mul(2).min(u64::MAX / LEADER_FACTOR);
+        steps = steps.max(first_turn(furthest)).saturating_mul(2).min(u64::MAX / LEADER_FACTOR);
+    }
+}
+
+/// A finished turn.
+struct Turn {
+    progress: Result<Progress, Resource>,
+    /// See [`Attempt::reached`].
+    reached: Option<u32>,
+    /// The number of steps that the attempt was allowed, apart from a last stretch that it ended early.
+    granted: u64,
+}
+
+/// Runs `attempt` for `length(reached)` steps, a number that grows while the attempt gets further.
+fn take_turn(attempt: &mut dyn Attempt, length: &dyn Fn(Option<u32>) -> u64) -> Turn {
+    let (mut granted, mut extension) = (0, length(attempt.reached()));
+    loop {
+        let (progress, reached) = (attempt.run(extension), attempt.reached());
+        if !matches!(progress, Ok(Progress::Paused)) {
+            return Turn { progress, reached, granted };
+        }
+        granted += extension;
+        extension = length(reached).saturating_sub(granted);
+        if extension <= granted / MIN_EXTENSION_DIVISOR {
+            return Turn { progress, reached, granted };
+        }
     }
 }

@@ -1,10 +1,11 @@
 //! The depth-first search for a linearization that works for any model.
 
+pub(super) mod cuts;
 mod shortcuts;
 
+use cuts::CutRecorder;
 use shortcuts::Shortcuts;
 
-use super::Reachable;
 use super::independence::{ALL_GROUPS, GroupSet};
 use super::memo::{InsertOutcome, MemoTable, SearchConfiguration};
 use super::metadata::OperationMetadata;
@@ -25,21 +26,6 @@ pub(super) fn decide(
     let mut search = DepthFirstSearch::new(metadata, states, heuristic, budget);
     let outcome = search.run_to_the_end(budget);
     outcome.unwrap_or_else(|resource| Outcome::Exhausted { resource, reached: search.furthest })
-}
-
-/// Returns the possible states just before the history position `position`, each with the pending
-/// operations that have taken effect.
-pub(super) fn configurations_before(
-    metadata: &OperationMetadata,
-    states: &mut dyn InternedModel,
-    position: u32,
-    budget: &Budget,
-) -> Result<Vec<Reachable<u32>>, Resource> {
-    let mut search = DepthFirstSearch::new(metadata, states, None, budget);
-    search.end = search.timeline.first_event_index_from(position, metadata);
-    search.collect = true;
-    search.run_to_the_end(budget)?;
-    Ok(search.ends)
 }
 
 /// Steps that a search for all states may take at any pace: a base amount, plus an amount per
@@ -116,10 +102,9 @@ pub(super) struct DepthFirstSearch<'a> {
     furthest_at: u32,
     /// Index of the event at which the search stops.
     end: usize,
-    /// Whether to collect all states that are possible at the last event into `ends`, instead of
-    /// stopping at the first valid order.
-    collect: bool,
-    ends: Vec<Reachable<u32>>,
+    /// Set if the search records all configurations at some events, instead of stopping at the first
+    /// valid order.
+    recorder: Option<CutRecorder>,
     scratch: [Vec<u64>; 2],
     /// Scratch space for the pending operations that the order heuristic chooses from.
     open: Vec<u32>,
@@ -198,8 +183,7 @@ impl<'a> DepthFirstSearch<'a> {
             furthest: None,
             furthest_at: 0,
             end: timeline.len(),
-            collect: false,
-            ends: Vec::new(),
+            recorder: None,
             scratch: [vec![0; words], vec![0; words]],
             open: Vec::new(),
             last_positions: vec![NONE; metadata.places.as_ref().map_or(0, |_| metadata.len())],
@@ -252,26 +236,9 @@ impl<'a> DepthFirstSearch<'a> {
                 }
             }
             via = NONE;
+            self.record_configuration_at_cut()?;
         }
-        if self.collect {
-            self.record_final_configuration();
-        }
-        Ok(!self.collect)
-    }
-
-    /// Adds the current state and its linearized pending operations to `ends`, unless they are
-    /// already there.
-    fn record_final_configuration(&mut self) {
-        let mut effective = Vec::new();
-        for (word, &mask) in self.mask.iter().enumerate() {
-            let slots = set_bit_indices(mask & !self.window.indeterminate[word], word);
-            effective.extend(slots.map(|slot| self.window.operation_in_slot(slot)));
-        }
-        effective.sort_unstable();
-        let is_known = |end: &Reachable<u32>| end.state == self.state && end.effective == effective;
-        if !self.ends.iter().any(is_known) {
-            self.ends.push(Reachable { state: self.state, effective, order: self.order.clone() });
-        }
+        Ok(self.recorder.is_none())
     }
 
     /// Linearizes the pending read `op` if it matches the current state, and returns whether it
@@ -452,6 +419,9 @@ impl<'a> DepthFirstSearch<'a> {
             self.window.rewind(frame.at as usize, &self.timeline, self.metadata);
             self.state = frame.state;
             self.order.truncate(frame.order as usize);
+            if let Some(recorder) = &mut self.recorder {
+                recorder.backtrack(self.order.len());
+            }
             let masks = self.masks.len() - self.mask.len();
             self.mask.copy_from_slice(&self.masks[masks..]);
         }

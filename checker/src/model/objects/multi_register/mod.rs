@@ -5,11 +5,15 @@
 //! ones see the effects of earlier ones. `[expect x 1]` is a condition: unlike a read, it also holds
 //! if an indeterminate transaction takes effect.
 
+mod serial_order;
+mod sources;
+
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use crate::explain::{self, Case, ProvenCause};
 use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
+use crate::linearizability::{self, Budget, Problem};
 use crate::model::{
     Accesses, Call, ModelError, NilRead, Part, RegisterOperation, Specification, decode_part,
     group_by_key, malformed_argument_error, malformed_result_error, unknown_function_error,
@@ -40,6 +44,8 @@ use MicroOperation::{Read, Write};
 /// The content of a register that satisfies every read. It is the last id of an interned value, which
 /// no history that fits in memory reaches.
 const ANY_VALUE: ValueId = ValueId(i32::MAX as u32);
+
+type Transaction = Call<Vec<MicroOperation>>;
 
 type RegisterIndices = IndexMap<ValueId, (), FxBuildHasher>;
 
@@ -156,6 +162,15 @@ fn last_written_value(transaction: &[MicroOperation], register: u32) -> Option<V
     })
 }
 
+/// Returns the reads in `steps` that see earlier transactions, and the writes that later ones can see.
+fn external_accesses(steps: &[MicroOperation]) -> impl Iterator<Item = MicroOperation> {
+    let is_external = |&(index, micro): &(usize, MicroOperation)| match micro {
+        Read(register, _) => last_written_value(&steps[..index], register).is_none(),
+        Write(register, _) => last_written_value(&steps[index + 1..], register).is_none(),
+    };
+    steps.iter().copied().enumerate().filter(is_external).map(|(_, micro)| micro)
+}
+
 impl Specification for MultiRegister {
     type Operation = Vec<MicroOperation>;
     /// The value of each register, by register number.
@@ -233,23 +248,31 @@ impl Specification for MultiRegister {
         let number = |register: u32, value: ValueId| u64::from(register) << 32 | u64::from(value.0);
         let Accesses { reads, writes, overwrites } = accesses;
         [&mut *reads, writes, overwrites].into_iter().for_each(Vec::clear);
-        for (index, micro) in steps.iter().enumerate() {
-            match *micro {
-                Read(register, value)
-                    if last_written_value(&steps[..index], register).is_none() =>
-                {
-                    reads.push(number(register, value));
-                }
-                Write(register, value)
-                    if last_written_value(&steps[index + 1..], register).is_none() =>
-                {
+        for access in external_accesses(steps) {
+            match access {
+                Read(register, value) => reads.push(number(register, value)),
+                Write(register, value) => {
                     let old = state[register as usize];
                     writes.push(number(register, value));
                     overwrites.extend((old != value).then(|| number(register, old)));
                 }
-                Read(..) | Write(..) => {}
             }
         }
+    }
+
+    fn erase(&self, calls: &[Transaction], removed: &[bool]) -> Option<Vec<Transaction>> {
+        Some(sources::erase(calls, removed))
+    }
+
+    fn decide_hard_history(
+        &Problem { start, calls, .. }: &Problem<'_, Self>,
+        budget: &Budget,
+    ) -> Option<linearizability::Outcome<Box<[ValueId]>>> {
+        let Some(stuck) = sources::first_stale_read(start, calls) else {
+            let order = serial_order::suggest(start, calls, budget);
+            return order.map(linearizability::Outcome::Linearizable);
+        };
+        Some(linearizability::Outcome::Violation { stuck: stuck as u32, states: Vec::new() })
     }
 
     fn any_state(&self) -> Option<Box<[ValueId]>> {
@@ -278,9 +301,9 @@ impl Specification for MultiRegister {
         (0..self.registers.len()).find_map(|register| {
             let project =
                 |call: &Call<Vec<MicroOperation>>| project_onto_register(call, register as u32);
+            let stuck = project(case.stuck)?;
             let all = |calls: &[Call<_>]| calls.iter().filter_map(project).collect::<Vec<_>>();
             let (calls, every, failed) = (all(case.calls), all(case.all), all(case.failed));
-            let stuck = project(case.stuck)?;
             let whole = case.whole;
             let case = Case { calls: &calls, all: &every, failed: &failed, stuck: &stuck, whole };
             explain::diagnose_register(self.initial[register], &case)
