@@ -89,7 +89,7 @@ fn a_stale_read_is_found_even_with_zero_time_and_memory_limits() {
 }
 
 #[test]
-fn comparing_every_watch_with_every_change_stops_at_the_deadline() {
+fn watches_are_compared_with_changes_in_linear_time() {
     let watch = |key: usize| {
         let request = format!("{{:process 0 :f :watch :key \"k{key}\"");
         let event = format!("[{} \"k{key}\" 1]", key + 1);
@@ -99,6 +99,17 @@ fn comparing_every_watch_with_every_change_stops_at_the_deadline() {
         )
     };
     let history: String = (0..600).flat_map(|key| [watch(key), watch(key)]).collect();
+    assert_eq!(check(Spec::new(), zero_time_limit(), &history).verdict(), VerdictKind::Valid);
+
+    // Each length of a prefix takes one more lookup per change, and that stops at the deadline.
+    let prefix = |length: usize| {
+        let request = format!("{{:prefix \"{}\" :revision 1}}", "x".repeat(length));
+        format!(
+            "{{:process 0 :f :watch :type :invoke :value {request}}}\n\
+             {{:process 0 :f :watch :type :ok :value [{{:revision 1000}}]}}\n"
+        )
+    };
+    let history = history + &String::from_iter((1..200).map(prefix));
     assert_undecided(&check(Spec::new(), zero_time_limit(), &history), "--time-limit");
     assert_eq!(check(Spec::new(), Options::default(), &history).verdict(), VerdictKind::Valid);
 }

@@ -19,7 +19,7 @@ mod monotonic;
 mod queue;
 mod set;
 mod unique_ids;
-mod watch;
+pub(crate) mod watch;
 
 use std::fmt;
 use std::str::FromStr;

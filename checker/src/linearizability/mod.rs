@@ -36,7 +36,7 @@ pub use engine::{Engine, UnknownEngine};
 pub use verdict::{Bound, Examined, Options, Verdict};
 pub use witness::{CertificateError, Witness, certify};
 
-pub(crate) use budget::Budget;
+pub(crate) use budget::{Budget, BudgetMeter};
 pub(crate) use elements::{
     Items, decide_container, decide_counter, decide_fencing_token, decide_grow_only_set,
     decide_mutex, decide_owner_lock, decide_set, order_priority_queue, order_queue, order_stack,

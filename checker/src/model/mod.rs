@@ -11,7 +11,7 @@
 
 mod built_in;
 mod deprecated;
-mod etcd;
+pub(crate) mod etcd;
 mod inference;
 mod interned;
 pub(crate) mod objects;
@@ -35,7 +35,6 @@ use crate::linearizability::{self, Budget, Engine, Problem};
 pub use built_in::{Model, NilRead, ParseModelError};
 #[doc(hidden)]
 pub use deprecated::*;
-pub(crate) use etcd::{EtcdWrite, etcd_writes};
 pub(crate) use inference::FunctionUsage;
 pub(crate) use interned::{InternedObject, InternedSpecification};
 pub(crate) use objects::cas_register::RegisterDecoder;

@@ -285,8 +285,8 @@ impl Spec {
         let name = if let [path] = paths { path.as_ref().display().to_string() } else { name };
         let mut report = self.check_loaded(name, loaded, began)?;
         if !watches.is_empty() {
-            let (operations, budget) = ((&*report.file, &report.history), self.new_budget());
-            let rows = etcd_report::watch_rows(operations, watches, (&self.required(), &budget))?;
+            let budget = self.new_budget();
+            let rows = etcd_report::watch_rows(&report, watches, &self.required(), &budget)?;
             report.guarantees.extend(rows);
             report.update_verdict();
         }

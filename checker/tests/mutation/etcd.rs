@@ -14,7 +14,7 @@ const COMPACTED: &str = "mvcc: required revision has been compacted";
 const FUTURE: &str = "mvcc: required revision is a future revision";
 
 /// For each key: the value, the revision of the last change, the version and the lease.
-type Keys = BTreeMap<String, (String, i64, i64, i64)>;
+pub(crate) type Keys = BTreeMap<String, (String, i64, i64, i64)>;
 
 #[derive(Clone, Default)]
 pub(crate) struct Server {
@@ -36,7 +36,7 @@ pub(crate) fn to_value(json: &Json) -> Value {
     }
 }
 
-fn int(json: &Json) -> i64 {
+pub(crate) fn int(json: &Json) -> i64 {
     json.as_i64().unwrap_or(0)
 }
 
@@ -44,7 +44,7 @@ fn text(json: &Json) -> String {
     json.as_str().unwrap_or("").to_owned()
 }
 
-fn list(json: &Json) -> &[Json] {
+pub(crate) fn list(json: &Json) -> &[Json] {
     json.as_array().map_or(&[], Vec::as_slice)
 }
 
@@ -62,11 +62,11 @@ pub(crate) fn is_covered(op: &Op) -> bool {
 }
 
 impl Server {
-    fn revision(&self) -> i64 {
+    pub(crate) fn revision(&self) -> i64 {
         self.revisions.len() as i64 + 1
     }
 
-    fn keys_at(&self, revision: i64) -> Keys {
+    pub(crate) fn keys_at(&self, revision: i64) -> Keys {
         if revision < 2 { Keys::new() } else { self.revisions[revision as usize - 2].clone() }
     }
 
@@ -99,24 +99,32 @@ impl Server {
     }
 
     pub(crate) fn execute(&mut self, op: &Op) -> Option<Value> {
-        let request = serde_json::to_value(&op.input).ok()?;
+        let response = self.respond(op.f, &serde_json::to_value(&op.input).ok()?);
+        // Any response but an error acknowledges a compaction or a defragmentation.
+        let is_error = crate::collections::support::field(&op.output, "ClientError").is_some();
+        let is_echo = op.output == op.input && op.call == 0;
+        let is_acknowledged = response == json!({}) && !is_error && !is_echo;
+        Some(if is_acknowledged { op.output.clone() } else { to_value(&response) })
+    }
+
+    pub(crate) fn respond(&mut self, f: &str, request: &Json) -> Json {
         let (now, at, lease) =
             (self.revision(), int(&request["Revision"]), int(&request["LeaseID"]));
-        let rejection = match op.f {
+        let rejection = match f {
             "range" | "compact" if at > now => Some(FUTURE),
             "range" if at > 0 && Some(at) < self.compacted => Some(COMPACTED),
             "compact" if Some(at) <= self.compacted => Some(COMPACTED),
             _ => None,
         };
         if let Some(error) = rejection {
-            return Some(to_value(&json!({"ClientError": error})));
+            return json!({"ClientError": error});
         }
         let mut keys = self.keys_at(now);
-        let mut response = match op.f {
+        let mut response = match f {
             "range" => {
-                json!({"Range": read(&self.keys_at(if at > 0 { at } else { now }), &request)})
+                json!({"Range": read(&self.keys_at(if at > 0 { at } else { now }), request)})
             }
-            "txn" => json!({"Txn": self.transact(&mut keys, &request)}),
+            "txn" => json!({"Txn": self.transact(&mut keys, request)}),
             "leasegrant" => {
                 self.leases.insert(lease);
                 json!({})
@@ -126,20 +134,37 @@ impl Server {
                 keys.retain(|_, it| lease == 0 || it.3 != lease);
                 json!({})
             }
-            // Any response but an error acknowledges a compaction or a defragmentation.
             f => {
                 self.compacted = if f == "compact" { Some(at) } else { self.compacted };
-                let is_error =
-                    crate::collections::support::field(&op.output, "ClientError").is_some();
-                let is_echo = op.output == op.input && op.call == 0;
-                return Some(if is_error || is_echo { Value::map([]) } else { op.output.clone() });
+                return json!({});
             }
         };
         if keys != self.keys_at(now) {
             self.revisions.push(keys);
         }
         response["Revision"] = json!(self.revision());
-        Some(to_value(&response))
+        response
+    }
+
+    /// Returns the watch events of `revision`, in the order of their keys.
+    pub(crate) fn events(&self, revision: i64) -> Vec<Json> {
+        let (before, after) = (self.keys_at(revision - 1), self.keys_at(revision));
+        let keys = BTreeSet::from_iter(before.keys().chain(after.keys()));
+        let changed = keys.into_iter().filter(|key| before.get(*key) != after.get(*key));
+        let event = |key: &String| {
+            let mut event = json!({"Type": "delete-operation", "Key": key, "Revision": revision});
+            if let Some((value, ..)) = after.get(key) {
+                event["Type"] = json!("put-operation");
+                event["Value"] = json!({"Value": value});
+                event["IsCreate"] = json!(!before.contains_key(key));
+            }
+            if let Some((value, revision, version, _)) = before.get(key) {
+                event["PrevValue"] =
+                    json!({"Value": {"Value": value}, "ModRevision": revision, "Version": version});
+            }
+            event
+        };
+        changed.map(event).collect()
     }
 
     fn transact(&self, keys: &mut Keys, request: &Json) -> Json {

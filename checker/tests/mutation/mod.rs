@@ -7,6 +7,7 @@ mod collections;
 mod detection;
 mod equivalence;
 mod etcd;
+mod etcd_reports;
 mod guarantees;
 mod hints;
 mod logs;

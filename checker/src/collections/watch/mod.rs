@@ -8,6 +8,7 @@
 //! Each operation is one whole watch, however it ended, and its result is the list of messages
 //! received. An event consists of the revision, the key and the new value (`null` for a deletion).
 //! A fourth element may describe the key's earlier state: `{"is_create":false,"previous":[2,5]}`.
+//! etcd's reports add the `previous_version`, which only the model can check.
 //! A message without events is a progress notification: all changes up to its `revision` have been
 //! sent.
 //!
@@ -29,25 +30,35 @@
 //! whichever is lower. The range ends at the highest revision in any message, because etcd sets no
 //! deadline for delivery. A `put` explains a change only if it did not fail, was invoked before the
 //! watch ended, and returned no other revision.
+//!
+//! In a report of etcd's robustness tests, [`etcd_model`] also compares the watches with the changes
+//! that the requests make.
 
+mod coverage;
+mod decode;
+pub(crate) mod etcd_model;
 mod previous_values;
 mod put_matching;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 
+use indexmap::IndexMap;
+use rustc_hash::{FxBuildHasher, FxHashSet};
+
+use self::coverage::Coverage;
 use super::{
     CollectionError, Property, PropertyTally, describe_operation, invalid_operation, succeeded,
 };
+use crate::common::text::one_line;
 use crate::history::{History, Operation, Value};
 use crate::linearizability::Budget;
-
-/// The fields allowed in a watch request, separated by spaces. The checker uses the first four; the
-/// others do not affect which events are sent.
-const REQUEST_FIELDS: &str =
-    "key prefix revision start_revision id watch_id node timeout prev_kv progress_notify";
+use crate::model::etcd::VersionedValue;
 
 /// A change to a key in the store, identified by (revision, key).
-type ChangeId = (i64, String);
+type ChangeId = (i64, Arc<str>);
+
+type KnownChanges<'a> = IndexMap<&'a ChangeId, KnownChange<'a>, FxBuildHasher>;
 
 /// A change to a key that is known to have happened, because a put was acknowledged or a watch
 /// received it.
@@ -55,8 +66,8 @@ struct KnownChange<'a> {
     value: &'a Value,
     /// The first operation that reported the change.
     first: Operation<'a>,
-    /// A second operation that reported the change, if there is one.
-    second: Option<Operation<'a>>,
+    /// Whether a second operation reported the change.
+    is_confirmed: bool,
 }
 
 /// A completed watch: its request and the messages it received.
@@ -71,10 +82,16 @@ struct CompletedWatch<'a> {
 
 struct WatchResponse {
     events: Vec<(ChangeId, Value)>,
-    /// The fourth element of each event, or nil.
-    details: Vec<Value>,
+    /// The fourth element of each event.
+    details: Vec<Option<EventDetails>>,
     /// For a progress notification, the revision up to which all changes have been sent.
     revision: i64,
+}
+
+/// What an event says about the earlier state of its key.
+struct EventDetails {
+    is_create: Option<bool>,
+    previous: Option<VersionedValue>,
 }
 
 pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>, CollectionError> {
@@ -92,12 +109,13 @@ pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>,
         .collect::<Result<_, _>>()?;
     let seen = watches.iter().flat_map(|watch| watch.events().map(|it| (it, watch.operation)));
     let mut tallies = PropertyTallies::new();
-    let mut known: BTreeMap<&ChangeId, KnownChange<'_>> = BTreeMap::new();
+    let mut known = KnownChanges::with_capacity_and_hasher(put_events.len(), FxBuildHasher);
     for ((change, value), by) in put_events.iter().map(|(event, put)| (event, *put)).chain(seen) {
-        let entry = known.entry(change).or_insert(KnownChange { value, first: by, second: None });
+        let entry =
+            known.entry(change).or_insert(KnownChange { value, first: by, is_confirmed: false });
         let (before, other) = (entry.value, entry.first);
         if other.id() != by.id() {
-            entry.second.get_or_insert(by);
+            entry.is_confirmed = true;
             tallies.same.tested += 1;
         }
         if before != value {
@@ -114,17 +132,56 @@ pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>,
     for watch in &watches {
         watch.check_single_watch_properties(&mut tallies);
     }
-    for watch in &watches {
-        watch.check_completeness(&known, &mut tallies.complete, budget);
-        if tallies.complete.unknown.is_some() {
-            break;
-        }
-    }
+    check_completeness(&watches, &known, &mut tallies.complete, budget);
     let PropertyTallies { ordered, unique, atomic, bookmarks, requested, complete, same } = tallies;
     let sources = (!puts.is_empty()).then(|| put_matching::check(&puts, &put_events, &watches));
     let all = [ordered, unique, atomic, bookmarks, requested, complete, same].into_iter();
     let all = all.chain(sources).chain(previous_values::check(&watches, &known));
     Ok(all.map(PropertyTally::into_property).collect())
+}
+
+/// Checks that each watch received every change to its keys, within its range of revisions, that a
+/// put or another watch reported.
+fn check_completeness(
+    watches: &[CompletedWatch<'_>],
+    known: &KnownChanges<'_>,
+    tally: &mut PropertyTally,
+    budget: &Budget,
+) {
+    let coverage = Coverage::of(watches);
+    let (mut skips, mut earliest) = (0, None);
+    for (&change, KnownChange { first, is_confirmed, .. }) in known {
+        if !tally.charge_work(coverage.lookup_cost(), budget) {
+            break;
+        }
+        let (revision, key) = change;
+        let (covering, missing) =
+            (coverage.count(key, *revision), coverage.missing(key, *revision));
+        // A watch cannot be compared with a change that only it reported.
+        tally.tested += if *is_confirmed || is_put(first) { covering } else { missing };
+        skips += missing;
+        if missing > 0 && earliest.is_none_or(|earliest| change < earliest) {
+            earliest = Some(change);
+        }
+    }
+    if let Some(change @ (revision, key)) = earliest
+        && let Some(watch) = coverage.first_missing(key, *revision)
+    {
+        let KnownChange { value, first, .. } = known[change];
+        let action = format!("never got {}", describe_change(*revision, key, value));
+        let action = describe_operation(watch.operation, &action);
+        let source = describe_operation(first, if is_put(&first) { "made" } else { "got" });
+        tally.record_violation(None, || {
+            (format!("{action}, which {source}"), vec![first.id(), watch.operation.id()])
+        });
+        tally.violations = skips;
+    }
+}
+
+/// Describes a change to `value`, in the form `the deletion of k at revision 3`.
+fn describe_change(revision: i64, key: &str, value: &Value) -> String {
+    let kind = if value.is_nil() { "deletion" } else { "change" };
+    format!("the {kind} of {} at revision {revision}", one_line(key))
 }
 
 fn is_put(operation: &Operation<'_>) -> bool {
@@ -137,7 +194,7 @@ fn expected_event_for_put(
 ) -> Result<((ChangeId, Value), Operation<'_>), CollectionError> {
     match (put.key(), put.output().as_list()) {
         (Some(key), Some([Value::Int(revision), _])) => {
-            Ok((((*revision, key.name()), put.input()), put))
+            Ok((((*revision, decode::key_text(&key)), put.input()), put))
         }
         _ => Err(invalid_operation(
             put,
@@ -171,55 +228,28 @@ impl PropertyTallies {
     }
 }
 
-impl<'a> CompletedWatch<'a> {
-    fn from_operation(operation: Operation<'a>) -> Result<Self, CollectionError> {
-        let request = operation.input();
-        let may_select = |value: &Value| !matches!(value, Value::Nil | Value::Bool(false));
-        if let Some(name) = find_unknown_field(&request, REQUEST_FIELDS, may_select) {
-            let what = format!(
-                "unknown field {name:?} in a watch request; rename it to `key`, `prefix` or \
-                 `revision`, or remove it"
-            );
-            return Err(invalid_operation(operation, what));
-        }
-        let text = |name| map_field(&request, name).map(Value::name);
-        let start =
-            ["revision", "start_revision"].iter().find_map(|name| map_field(&request, name));
-        let from = start.unwrap_or(&request).as_int().filter(|from| *from > 0);
-        let (key, prefix) = match (text("key"), text("prefix")) {
-            (None, None) => (operation.key().map(|key| key.name()), String::new()),
-            (key, prefix) => (key, prefix.unwrap_or_default()),
-        };
-        let output = operation.output();
-        // A message without an `events` field is treated as a progress notification. If such a
-        // message has a non-empty list in another field, that list is probably misnamed events, so
-        // return an error rather than ignore it.
-        let is_non_empty_list =
-            |value: &Value| value.as_list().is_some_and(|items| !items.is_empty());
-        let messages = output.as_list().unwrap_or_default().iter();
-        let mut without_events = messages.filter(|message| map_field(message, "events").is_none());
-        if let Some(name) = without_events
-            .find_map(|message| find_unknown_field(message, "events", is_non_empty_list))
-        {
-            let what = format!(
-                "a watch response has a list in the unknown field {name:?}; rename that field to \
-                 `events`, or remove it"
-            );
-            return Err(invalid_operation(operation, what));
-        }
-        let messages =
-            output.as_list().map(|messages| messages.iter().map(parse_response).collect());
-        let messages: Option<Vec<WatchResponse>> = messages.flatten();
-        let messages = messages.ok_or_else(|| {
-            let what = "a watch must return a list of messages whose events have the form \
-                        [revision, key, value], but the value is";
-            invalid_operation(operation, format!("{what} {output}"))
-        })?;
-        Ok(CompletedWatch { operation, key, prefix, from, messages })
-    }
-
+impl CompletedWatch<'_> {
     fn events(&self) -> impl Iterator<Item = &(ChangeId, Value)> {
         self.messages.iter().flat_map(|message| &message.events)
+    }
+
+    fn events_with_details(
+        &self,
+    ) -> impl Iterator<Item = (&(ChangeId, Value), Option<&EventDetails>)> {
+        let details = self.messages.iter().flat_map(|message| &message.details);
+        self.events().zip(details.map(Option::as_ref))
+    }
+
+    /// Returns the revisions whose changes the watch must have received, unless it got no message.
+    fn revisions(&self) -> Option<RangeInclusive<i64>> {
+        let events = || self.events().map(|((revision, _), _)| *revision);
+        let notifications = self.messages.iter().filter(|message| message.events.is_empty());
+        let progress = notifications.map(|message| message.revision).filter(|&sent| sent > 0);
+        // Without a start revision, the watch covers changes from its first event, or from just
+        // after its first progress notification.
+        let after_progress = progress.clone().map(|revision| revision.saturating_add(1));
+        let start = self.from.or_else(|| events().chain(after_progress).min())?;
+        Some(start..=events().chain(progress).max()?)
     }
 
     fn covers_key(&self, key: &str) -> bool {
@@ -234,7 +264,7 @@ impl<'a> CompletedWatch<'a> {
             (describe_operation(self.operation, &action), vec![self.operation.id()])
         };
         let (mut last, mut sent) = (i64::MIN, 0);
-        let mut seen: BTreeSet<&ChangeId> = BTreeSet::new();
+        let mut seen: FxHashSet<&ChangeId> = FxHashSet::default();
         for message in &self.messages {
             let first = message.events.first().map(|((revision, _), _)| *revision);
             if let Some(first) = first {
@@ -248,33 +278,33 @@ impl<'a> CompletedWatch<'a> {
             }
             for (change, _) in &message.events {
                 let (revision, key) = change;
-                let event = format!(
-                    "got the change of {} at revision {revision}",
-                    crate::common::text::one_line(key)
-                );
+                let event =
+                    || format!("got the change of {} at revision {revision}", one_line(key));
                 tallies.requested.tested += 1;
                 if !self.covers_key(key) {
-                    let what = format!("{event}, although it did not watch that key");
+                    let what = format!("{}, although it did not watch that key", event());
                     tallies.requested.record_violation(None, || proof(what));
                 } else if let Some(from) = self.from.filter(|from| revision < from) {
-                    let what = format!("{event}, although it watched from revision {from}");
+                    let what = format!("{}, although it watched from revision {from}", event());
                     tallies.requested.record_violation(None, || proof(what));
                 }
                 tallies.ordered.tested += 1;
                 if *revision < last {
-                    tallies
-                        .ordered
-                        .record_violation(None, || proof(format!("{event} after revision {last}")));
+                    tallies.ordered.record_violation(None, || {
+                        proof(format!("{} after revision {last}", event()))
+                    });
                 }
                 tallies.unique.tested += 1;
                 if !seen.insert(change) {
-                    tallies.unique.record_violation(None, || proof(format!("{event} twice")));
+                    tallies.unique.record_violation(None, || proof(format!("{} twice", event())));
                 }
                 if sent > 0 {
                     tallies.bookmarks.tested += 1;
                     if *revision <= sent {
-                        let what =
-                            format!("{event}, after a progress notification for revision {sent}");
+                        let what = format!(
+                            "{}, after a progress notification for revision {sent}",
+                            event()
+                        );
                         tallies.bookmarks.record_violation(None, || proof(what));
                     }
                 }
@@ -294,93 +324,6 @@ impl<'a> CompletedWatch<'a> {
             }
         }
     }
-
-    /// Checks that the watch received every change to its keys, within its range of revisions, that
-    /// a put or another watch reported.
-    fn check_completeness(
-        &self,
-        known: &BTreeMap<&ChangeId, KnownChange<'_>>,
-        tally: &mut PropertyTally,
-        budget: &Budget,
-    ) {
-        let own: BTreeSet<&ChangeId> = self.events().map(|(change, _)| change).collect();
-        let progress = self.messages.iter().filter(|it| it.events.is_empty() && it.revision > 0);
-        let progress = progress.map(|message| message.revision);
-        // Without a start revision, the watch covers changes from its first event, or from just
-        // after its first progress notification.
-        let after_progress = progress.clone().map(|revision| revision.saturating_add(1));
-        let start = own.first().map(|change| change.0).into_iter().chain(after_progress).min();
-        let to = own.last().map(|change| change.0).into_iter().chain(progress).max();
-        let Some((from, to)) = self.from.or(start).zip(to) else { return };
-        for (change, KnownChange { value, first, second }) in
-            known.range::<ChangeId, _>((from, String::new())..)
-        {
-            if change.0 > to || !tally.charge_work(1, budget) {
-                break;
-            }
-            // Skip changes that only this watch reported: there is no other operation to compare it
-            // with.
-            let other =
-                if first.id() == self.operation.id() { second.as_ref() } else { Some(first) };
-            let Some(other) = other.filter(|_| self.covers_key(&change.1)) else { continue };
-            tally.tested += 1;
-            if !own.contains(change) {
-                tally.record_violation(None, || {
-                    let (revision, key) = change;
-                    let kind = if **value == Value::Nil { "deletion" } else { "change" };
-                    let action = format!(
-                        "never got the {kind} of {} at revision {revision}",
-                        crate::common::text::one_line(key)
-                    );
-                    let action = describe_operation(self.operation, &action);
-                    let ids = vec![other.id(), self.operation.id()];
-                    (
-                        format!(
-                            "{action}, which {}",
-                            describe_operation(*other, if is_put(other) { "made" } else { "got" })
-                        ),
-                        ids,
-                    )
-                });
-            }
-        }
-    }
-}
-
-fn map_field<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
-    let Value::Map(pairs) = value else { return None };
-    let found = pairs
-        .iter()
-        .find(|(key, _)| key.as_text().is_some_and(|key| key.eq_ignore_ascii_case(name)));
-    found.map(|(_, value)| value).filter(|value| !value.is_nil())
-}
-
-/// Returns the name of a field of the map `value` that is not in the space-separated list `known`.
-/// Fields for whose value `matters` returns false are ignored.
-fn find_unknown_field(
-    value: &Value,
-    known: &str,
-    matters: impl Fn(&Value) -> bool,
-) -> Option<String> {
-    let Value::Map(pairs) = value else { return None };
-    let mut names = pairs.iter().filter(|(_, value)| matters(value)).map(|(name, _)| name.name());
-    names.find(|name| !known.split(' ').any(|known| known.eq_ignore_ascii_case(name)))
-}
-
-fn parse_response(value: &Value) -> Option<WatchResponse> {
-    let Value::Map(_) = value else { return None };
-    let events = map_field(value, "events").map_or(Some(&[][..]), Value::as_list)?;
-    let event = |event: &Value| match event.as_list() {
-        Some([revision, key, value] | [revision, key, value, Value::Map(_)]) => {
-            Some(((revision.as_int()?, key.name()), value.clone()))
-        }
-        _ => None,
-    };
-    let details = events.iter().map(|event| event.as_list()?.get(3).cloned());
-    let details = details.map(Option::unwrap_or_default).collect();
-    let events: Option<Vec<_>> = events.iter().map(event).collect();
-    let revision = map_field(value, "revision").map_or(Some(0), Value::as_int)?;
-    Some(WatchResponse { events: events?, details, revision })
 }
 
 #[cfg(test)]

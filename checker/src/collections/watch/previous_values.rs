@@ -3,7 +3,9 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use super::{ChangeId, CompletedWatch, KnownChange, map_field};
+use rustc_hash::FxHashMap;
+
+use super::{ChangeId, CompletedWatch, EventDetails, KnownChanges};
 use crate::collections::{PropertyTally, describe_operation};
 use crate::common::text::one_line;
 use crate::history::Value;
@@ -14,20 +16,18 @@ type ChangesByKey<'a> = BTreeMap<(&'a str, i64), &'a Value>;
 /// Checks the `is_create` and `previous` fields of each event. Returns `None` if no event has them.
 pub(super) fn check(
     watches: &[CompletedWatch<'_>],
-    known: &BTreeMap<&ChangeId, KnownChange<'_>>,
+    known: &KnownChanges<'_>,
 ) -> Option<PropertyTally> {
     let mut tally = PropertyTally::new("right-previous-values", true);
     let changes = known.iter().map(|((revision, key), it)| ((&**key, *revision), it.value));
     let by_key: OnceCell<ChangesByKey<'_>> = OnceCell::new();
     for watch in watches {
-        let mut latest: BTreeMap<&str, (i64, &Value)> = BTreeMap::new();
-        let details = watch.messages.iter().flat_map(|message| &message.details);
-        for ((change, value), details) in watch.events().zip(details) {
+        let mut latest: FxHashMap<&str, (i64, &Value)> = FxHashMap::default();
+        for ((change, value), details) in watch.events_with_details() {
             let last = latest.insert(&change.1, (change.0, value));
             // A repeated or reordered event violates another property.
-            if details.is_nil() || last.is_some_and(|(revision, _)| revision >= change.0) {
-                continue;
-            }
+            let is_in_order = last.is_none_or(|(revision, _)| revision < change.0);
+            let Some(details) = details.filter(|_| is_in_order) else { continue };
             tally.tested += 1;
             let Some(why) = contradiction(
                 change,
@@ -52,14 +52,11 @@ pub(super) fn check(
 /// value of the same watch's previous event for that key.
 fn contradiction(
     (revision, key): &ChangeId,
-    details: &Value,
+    details: &EventDetails,
     last: Option<(i64, &Value)>,
     known: &ChangesByKey<'_>,
 ) -> Option<String> {
-    let previous = map_field(details, "previous").and_then(|it| match it.as_list()? {
-        [revision, value] => Some((revision.as_int()?, value)),
-        _ => None,
-    });
+    let previous = details.previous.as_ref().map(|previous| (previous.revision, &previous.value));
     if let Some((at, value)) = previous {
         let since = known.range((&**key, at.min(*revision))..(&**key, *revision));
         let actual = last.or_else(|| since.map(|((_, at), value)| (*at, *value)).next_back());
@@ -73,13 +70,14 @@ fn contradiction(
         }
     }
     // Deletions need not be recorded, so another known change counts only if none can lie between.
-    let just_before = revision.checked_sub(1).and_then(|at| Some((at, *known.get(&(&**key, at))?)));
-    let (at, value) = last.or(previous).or(just_before)?;
-    match (map_field(details, "is_create")?, value.is_nil()) {
-        (Value::Bool(true), false) => {
+    let just_before =
+        || revision.checked_sub(1).and_then(|at| Some((at, *known.get(&(&**key, at))?)));
+    let (at, value) = last.or(previous).or_else(just_before)?;
+    match (details.is_create?, value.is_nil()) {
+        (true, false) => {
             Some(format!("claims to create the key, but that got {value} at revision {at}"))
         }
-        (Value::Bool(false), true) => {
+        (false, true) => {
             Some(format!("claims to update the key, but that was deleted at revision {at}"))
         }
         _ => None,

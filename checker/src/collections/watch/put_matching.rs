@@ -1,7 +1,11 @@
 //! Matches the events that watches received with the puts that caused them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use rustc_hash::FxHashMap;
+
+use super::decode::key_text;
 use super::{ChangeId, CompletedWatch};
 use crate::collections::{PropertyTally, describe_operation};
 use crate::history::{Operation, Outcome, Value};
@@ -28,7 +32,7 @@ pub(super) fn check<'h>(
     put_events: &[((ChangeId, Value), Operation<'h>)],
     watches: &[CompletedWatch<'h>],
 ) -> PropertyTally {
-    let mut sources: BTreeMap<(String, Value), PutsOfValue<'h>> = BTreeMap::new();
+    let mut sources: FxHashMap<(Arc<str>, Value), PutsOfValue<'h>> = FxHashMap::default();
     for (((revision, key), value), put) in put_events {
         let source = sources.entry((key.clone(), value.clone())).or_default();
         let first = source.by_revision.entry(*revision).or_insert(*put);
@@ -42,7 +46,7 @@ pub(super) fn check<'h>(
     crate::common::sort::by_key(&mut indeterminate, |put| put.call());
     for put in indeterminate.into_iter().rev() {
         if let Some(key) = put.key() {
-            sources.entry((key.name(), put.input())).or_default().unused.push(*put);
+            sources.entry((key_text(&key), put.input())).or_default().unused.push(*put);
         }
     }
 

@@ -82,8 +82,7 @@ fn without_empty_fields(value: &Value) -> Value {
 pub(crate) fn read_watches(text: &str) -> Result<EventBatch, ParseError> {
     let records = parse_records(text)?;
     let mut batch = EventBatch::with_capacity(2 * records.len());
-    // Current reports omit a false `IsCreate`, and early ones do not have that field.
-    let has_is_create = text.contains(r#""IsCreate""#);
+    let has_is_create = has_is_create(text, &records);
     for (process, ParsedRecord { value, at, line }) in (0..).zip(&records) {
         let responses = find_member(value, "Responses").unwrap_or(&Value::Nil);
         let messages: Option<Vec<Value>> = responses
@@ -119,6 +118,17 @@ pub(crate) fn read_watches(text: &str) -> Result<EventBatch, ParseError> {
         }
     }
     Ok(batch)
+}
+
+/// Returns whether an event without `IsCreate` means that the key existed. Early reports do not have
+/// that field. Current ones omit it if it is false, as they do with the other fields of responses.
+fn has_is_create(text: &str, records: &[ParsedRecord]) -> bool {
+    let responses = records.iter().filter_map(|watch| find_member(&watch.value, "Responses"));
+    let mut responses = responses.filter_map(Value::as_list).flatten();
+    let has_false_field =
+        |response| find_member(response, "IsProgressNotify") == Some(&Value::Bool(false));
+    text.contains(r#""IsCreate""#)
+        || text.contains(r#""WithPrevKV""#) && !responses.any(has_false_field)
 }
 
 fn map_entry(name: &str, value: Value) -> (Value, Value) {
@@ -160,7 +170,9 @@ fn convert_watch_response(response: &Value, has_is_create: bool) -> Option<Optio
             let pair = [find_member(it, "ModRevision")?.clone(), value_or_hash(it)];
             Some(map_entry("previous", Value::list(pair)))
         });
-        let details = Vec::from_iter(is_create.into_iter().chain(previous));
+        let version = find_member(event, "PrevValue").and_then(|old| find_member(old, "Version"));
+        let version = version.map(|version| map_entry("previous_version", version.clone()));
+        let details = Vec::from_iter(is_create.into_iter().chain(previous).chain(version));
         let details = (!details.is_empty()).then(|| Value::map(details));
         Some(Value::list([revision.clone(), key.clone(), value].into_iter().chain(details)))
     };

@@ -9,23 +9,34 @@
 //! {"process":1,"type":"ok","f":"range","value":{"Range":{"KVs":[],"Count":0},"Revision":1}}
 //! ```
 //!
-//! Every change increments the revision and every response includes it, so few orders need to be
-//! tried, even in long histories.
+//! Every change increments the revision and every response includes it, which nearly fixes the
+//! order. The engine in [`revisions`] therefore searches only among the indeterminate requests.
 //!
 //! States do not keep old revisions. Instead, each read of an old revision is evaluated when the
 //! server reaches that revision, and the state keeps the right result only if the read differs.
 
 mod decode;
+mod display;
+mod revisions;
+mod run;
+mod server;
+mod shared_map;
+#[cfg(test)]
+mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use self::decode::decode_operation;
+use self::server::{Change, ServerState};
 use super::{ModelError, Part, Specification, decode_part};
 use crate::explain::OperationRecord;
 use crate::history::{History, OpId, Operation, Value};
+use crate::linearizability::{Budget, Engine, Outcome, Problem};
+
+pub(crate) use self::revisions::{Observations, ObservedChange, Revision, first_failure};
+pub(crate) use self::run::{EtcdRun, EtcdWrite, Replay};
 
 /// Specification of an etcd server, covering all keys.
 #[derive(Clone, Debug, Default)]
@@ -126,65 +137,10 @@ type KeyValue = (Arc<str>, VersionedValue);
 
 /// A value with its modification revision and version. The version is 0 if it was not recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct VersionedValue {
-    value: Value,
-    revision: i64,
-    version: i64,
-}
-
-/// Server state: the revision, the keys with their leases, and the granted leases.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ServerState {
-    revision: i64,
-    keys: Arc<BTreeMap<Arc<str>, (VersionedValue, i64)>>,
-    leases: Arc<BTreeSet<i64>>,
-    /// The revision of the latest compaction.
-    compacted: Option<i64>,
-    /// The right result of each read of an old revision whose recorded result differs.
-    corrections: Arc<BTreeMap<(i64, KeyRange), TxnOperationResult>>,
-}
-
-/// A change that a request made, or may have made, to a key.
-#[derive(Debug)]
-pub(crate) struct EtcdWrite {
-    pub(crate) by: OpId,
-    pub(crate) key: Arc<str>,
-    /// The new value, or nil for a deletion.
+pub(crate) struct VersionedValue {
     pub(crate) value: Value,
-    /// The revision of the change, or `None` if the change may not have happened.
-    pub(crate) revision: Option<i64>,
-}
-
-/// Returns the puts in `history` that may have taken effect, and the deletions that did.
-pub(crate) fn etcd_writes(history: &History) -> Result<Vec<EtcdWrite>, ModelError> {
-    let mut writes = Vec::new();
-    for call in decode_parts(history)?.iter().flat_map(|part| &part.calls) {
-        let EtcdOperation { request, response, .. } = &call.operation;
-        let Request::Txn { then, otherwise, .. } = request else { continue };
-        let known = response.as_ref().and_then(|it| Some((it.revision, it.body.as_ref()?)));
-        let steps = match known {
-            Some((_, body)) => {
-                if body.has_failed {
-                    otherwise.clone()
-                } else {
-                    then.clone()
-                }
-            }
-            None => [&then[..], otherwise].concat(),
-        };
-        for (index, step) in steps.into_iter().enumerate() {
-            let result = known.and_then(|(_, body)| body.results.get(index));
-            let (key, value) = match step {
-                TxnOperation::Put { key, value, .. } => (key, value),
-                TxnOperation::Delete(key) if result.is_some_and(|it| it.deleted > 0) => {
-                    (key, Value::Nil)
-                }
-                TxnOperation::Delete(_) | TxnOperation::Range(_) => continue,
-            };
-            writes.push(EtcdWrite { by: call.id, key, value, revision: known.map(|it| it.0) });
-        }
-    }
-    Ok(writes)
+    pub(crate) revision: i64,
+    pub(crate) version: i64,
 }
 
 impl super::Model {
@@ -203,6 +159,10 @@ impl super::Model {
 }
 
 pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<EtcdSpecification>>, ModelError> {
+    Ok(vec![decode_requests(history)?])
+}
+
+fn decode_requests(history: &History) -> Result<Part<EtcdSpecification>, ModelError> {
     let ids: Vec<OpId> = history.operations().map(|operation| operation.id()).collect();
     let mut part =
         decode_part(history, None, &ids, EtcdSpecification::default(), |_, operation| {
@@ -218,7 +178,7 @@ pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<EtcdSpecificati
             reads.push((range.clone(), result.clone()));
         }
     }
-    Ok(vec![part])
+    Ok(part)
 }
 
 impl EtcdOperation {
@@ -235,6 +195,59 @@ impl EtcdOperation {
         let has_deleted = body.results.iter().any(|result| result.deleted > 0);
         (has_put || has_deleted).then_some(response.revision)
     }
+
+    fn body(&self) -> Option<&ResponseBody> {
+        self.response.as_ref()?.body.as_ref()
+    }
+
+    /// Returns the steps of each branch that a transaction may have taken, given its response.
+    fn branches(&self) -> impl Iterator<Item = &[TxnOperation]> {
+        let branches = match (&self.request, self.body()) {
+            (Request::Txn { otherwise, .. }, Some(body)) if body.has_failed => {
+                [Some(otherwise), None]
+            }
+            (Request::Txn { conditions, then, otherwise }, None) if !conditions.is_empty() => {
+                [Some(then), Some(otherwise)]
+            }
+            (Request::Txn { then, .. }, _) => [Some(then), None],
+            _ => [None, None],
+        };
+        branches.into_iter().flatten().map(Vec::as_slice)
+    }
+
+    /// Returns the leases that the operation grants, revokes or may attach keys to.
+    fn leases(&self) -> impl Iterator<Item = i64> {
+        let own = match self.request {
+            Request::Grant(lease) | Request::Revoke(lease) => Some(lease),
+            _ => None,
+        };
+        own.into_iter().chain(self.branches().flatten().filter_map(TxnOperation::lease))
+    }
+}
+
+impl TxnOperation {
+    /// Returns the key of a put or a deletion.
+    fn written_key(&self) -> Option<&Arc<str>> {
+        match self {
+            TxnOperation::Put { key, .. } | TxnOperation::Delete(key) => Some(key),
+            TxnOperation::Range(_) => None,
+        }
+    }
+
+    /// Returns the lease of a put, if it has one.
+    fn lease(&self) -> Option<i64> {
+        match self {
+            TxnOperation::Put { lease, .. } if *lease != 0 => Some(*lease),
+            _ => None,
+        }
+    }
+}
+
+impl KeyRange {
+    /// Returns whether the range reaches up to `key`, which must not be less than its start.
+    fn reaches(&self, key: &str) -> bool {
+        if self.end.is_empty() { *key == *self.start } else { *key < *self.end }
+    }
 }
 
 impl Request {
@@ -249,132 +262,76 @@ impl Request {
     }
 }
 
-impl ServerState {
-    /// Returns the reason why the server would reject `request`, if it would.
-    fn rejection(&self, request: &Request) -> Option<Rejection> {
-        match *request {
-            Request::Range(_, at) | Request::Compact(at) if at > self.revision => {
-                Some(Rejection::Future)
-            }
-            Request::Range(_, at @ 1..) if Some(at) < self.compacted => Some(Rejection::Compacted),
-            Request::Compact(at) if Some(at) <= self.compacted => Some(Rejection::Compacted),
-            _ => None,
-        }
-    }
-
-    fn execute_request(&mut self, request: &Request) -> Response {
-        let mut body = ResponseBody::default();
-        match request {
-            Request::Range(range, revision) => {
-                let result = match (1..self.revision).contains(revision) {
-                    true => self.corrections.get(&(*revision, range.clone())).cloned(),
-                    false => Some(self.read_range(range)),
-                };
-                // Without a correction, the recorded result is right.
-                let Some(result) = result else {
-                    return Response { revision: self.revision, body: None };
-                };
-                body.results.push(result);
-            }
-            Request::Compact(revision) => self.compacted = Some(*revision),
-            Request::Txn { conditions, then, otherwise } => {
-                body.has_failed =
-                    !conditions.iter().all(|condition| self.condition_holds(condition));
-                let steps = if body.has_failed { otherwise } else { then };
-                let revision = self.revision;
-                body.results =
-                    steps.iter().map(|step| self.execute_step(step, revision + 1)).collect();
-            }
-            Request::Grant(lease) => {
-                Arc::make_mut(&mut self.leases).insert(*lease);
-            }
-            Request::Revoke(lease) => {
-                Arc::make_mut(&mut self.leases).remove(lease);
-                let before = self.keys.len();
-                // The lease 0 means that a key has none.
-                Arc::make_mut(&mut self.keys).retain(|_, (_, own)| *own == 0 || own != lease);
-                self.revision += i64::from(self.keys.len() < before);
-            }
-        }
-        Response { revision: self.revision, body: Some(body) }
-    }
-
-    fn condition_holds(&self, condition: &TxnCondition) -> bool {
-        let stored = self.keys.get(&condition.key).map(|(stored, _)| stored);
-        match condition.version {
-            0 => stored.map_or(0, |stored| stored.revision) == condition.revision,
-            version => stored.is_some_and(|stored| stored.version == version),
-        }
-    }
-
-    /// Executes one get, put or delete of a transaction. Any change gets the modification revision
-    /// `revision`.
-    fn execute_step(&mut self, step: &TxnOperation, revision: i64) -> TxnOperationResult {
-        match step {
-            TxnOperation::Range(range) => return self.read_range(range),
-            // A put with an unknown lease is skipped, and the rest of the transaction continues.
-            TxnOperation::Put { lease, .. } if *lease != 0 && !self.leases.contains(lease) => {}
-            TxnOperation::Put { key, value, lease } => {
-                let version = self.keys.get(key).map_or(0, |(stored, _)| stored.version) + 1;
-                let stored = VersionedValue { value: value.clone(), revision, version };
-                Arc::make_mut(&mut self.keys).insert(Arc::clone(key), (stored, *lease));
-                self.revision = revision;
-            }
-            TxnOperation::Delete(key) => {
-                if self.keys.contains_key(key) {
-                    Arc::make_mut(&mut self.keys).remove(key);
-                    self.revision = revision;
-                    return TxnOperationResult { deleted: 1, ..TxnOperationResult::default() };
-                }
-            }
-        }
-        TxnOperationResult::default()
-    }
-
-    fn read_range(&self, range: &KeyRange) -> TxnOperationResult {
-        let KeyRange { start, end, limit, keys_only } = range;
-        let is_in_range = |key: &Arc<str>| if end.is_empty() { key == start } else { key < end };
-        let entries = self.keys.range(Arc::clone(start)..).take_while(|(key, _)| is_in_range(key));
-        let mut keys: Vec<KeyValue> =
-            entries.map(|(key, (stored, _))| (Arc::clone(key), stored.clone())).collect();
-        let count = keys.len() as i64;
-        if *limit != 0 {
-            keys.truncate(*limit as usize);
-        }
-        if *keys_only {
-            keys.iter_mut().for_each(|(_, stored)| stored.value = Value::text(""));
-        }
-        TxnOperationResult { keys, count, deleted: 0 }
+impl VersionedValue {
+    /// Returns whether this recorded value matches the model's. Older recordings have no versions.
+    pub(crate) fn matches(&self, model: &VersionedValue) -> bool {
+        (&self.value, self.revision) == (&model.value, model.revision)
+            && (self.version == 0 || self.version == model.version)
     }
 }
 
 impl TxnOperationResult {
     /// Returns whether this recorded result matches the model's.
     fn matches(&self, model: &TxnOperationResult) -> bool {
-        let is_same = |(one, other): (&KeyValue, &KeyValue)| {
-            let (VersionedValue { value, revision, version }, expected) = (&one.1, &other.1);
-            // Older recordings have no versions.
-            one.0 == other.0
-                && (value, revision) == (&expected.value, &expected.revision)
-                && (*version == 0 || *version == expected.version)
-        };
+        let mut pairs = self.keys.iter().zip(&model.keys);
         (self.count, self.deleted, self.keys.len())
             == (model.count, model.deleted, model.keys.len())
-            && self.keys.iter().zip(&model.keys).all(is_same)
+            && pairs.all(|((key, own), (other, expected))| key == other && own.matches(expected))
     }
 }
 
 impl EtcdSpecification {
     /// Evaluates the reads that ask for the revision that `server` has just reached.
-    fn with_corrections(&self, mut server: ServerState) -> ServerState {
+    fn add_corrections(&self, server: &mut ServerState) {
         for (range, recorded) in self.reads_at.get(&server.revision).into_iter().flatten() {
             let right = server.read_range(range);
             if !recorded.matches(&right) {
-                Arc::make_mut(&mut server.corrections)
-                    .insert((server.revision, range.clone()), right);
+                server.add_correction(range, right);
             }
         }
-        server
+    }
+
+    /// Returns `true` if revisions alone rule out `operation`, which is cheaper than applying it.
+    fn has_wrong_revision(&self, server: &ServerState, operation: &EtcdOperation) -> bool {
+        let next = server.revision + 1;
+        if let Some(response) = &operation.response {
+            let may_write = !operation.request.is_read();
+            return response.revision != server.revision
+                && !(may_write && response.revision == next);
+        }
+        let has_put = |steps: &[TxnOperation]| {
+            steps.iter().any(|step| matches!(step, TxnOperation::Put { lease: 0, .. }))
+        };
+        matches!(operation.request, Request::Txn { .. })
+            && operation.branches().all(has_put)
+            && self.acknowledged_revisions.contains(&next)
+    }
+
+    /// Applies `operation` to `server`, and appends its changes to `changes`. Returns `false`, and
+    /// leaves both in an unspecified state, if the operation's result is impossible.
+    fn apply(
+        &self,
+        server: &mut ServerState,
+        EtcdOperation { request, response, rejection }: &EtcdOperation,
+        changes: &mut Vec<Change>,
+    ) -> bool {
+        if server.rejection(request) != *rejection {
+            return false;
+        }
+        if rejection.is_some() {
+            return true;
+        }
+        let before = server.revision;
+        let expected = server.execute_request(request, changes);
+        let is_new_revision = server.revision != before;
+        let is_possible = match response {
+            Some(response) => response.matches(&expected),
+            None => !is_new_revision || !self.acknowledged_revisions.contains(&server.revision),
+        };
+        if is_possible && is_new_revision {
+            self.add_corrections(server);
+        }
+        is_possible
     }
 }
 
@@ -396,36 +353,17 @@ impl Specification for EtcdSpecification {
     type State = ServerState;
 
     fn init(&self) -> ServerState {
-        let (keys, leases, corrections) = Default::default();
-        self.with_corrections(ServerState {
-            revision: 1,
-            keys,
-            leases,
-            compacted: None,
-            corrections,
-        })
+        let mut server = ServerState::new();
+        self.add_corrections(&mut server);
+        server
     }
 
-    fn step(
-        &self,
-        server: &ServerState,
-        EtcdOperation { request, response, rejection }: &EtcdOperation,
-    ) -> Option<ServerState> {
-        let mut next = (server.rejection(request) == *rejection).then(|| server.clone())?;
-        if rejection.is_some() {
-            return Some(next);
+    fn step(&self, server: &ServerState, operation: &EtcdOperation) -> Option<ServerState> {
+        if self.has_wrong_revision(server, operation) {
+            return None;
         }
-        let expected = next.execute_request(request);
-        let is_possible = match response {
-            Some(response) => response.matches(&expected),
-            None => {
-                next.revision == server.revision
-                    || !self.acknowledged_revisions.contains(&next.revision)
-            }
-        };
-        is_possible.then(|| {
-            if next.revision == server.revision { next } else { self.with_corrections(next) }
-        })
+        let mut next = server.clone();
+        self.apply(&mut next, operation, &mut Vec::new()).then_some(next)
     }
 
     fn is_read(&self, operation: &EtcdOperation) -> bool {
@@ -438,21 +376,22 @@ impl Specification for EtcdSpecification {
         operation.response.as_ref().is_some_and(|response| response.revision < server.revision)
     }
 
+    const ENGINES: &'static [Engine] = &[Engine::Elements];
+
+    fn decide_with(
+        _engine: Engine,
+        problem: &Problem<'_, Self>,
+        budget: &Budget,
+    ) -> Option<Outcome<ServerState>> {
+        revisions::decide(problem, budget)
+    }
+
     fn size(&self, server: &ServerState) -> usize {
-        // This is a rough estimate, because states share most of their keys and values.
-        size_of::<ServerState>() + server.keys.len() * size_of::<(Arc<str>, VersionedValue, i64)>()
+        server.unshared_bytes()
     }
 
     fn describe(&self, _history: &History, server: &ServerState) -> String {
-        let key = |(key, (stored, _)): (&Arc<str>, &(VersionedValue, i64))| {
-            format!("{key} = {} at {}", stored.value, stored.revision)
-        };
-        let keys: Vec<String> = server.keys.iter().map(key).collect();
-        format!(
-            "revision {}: {}",
-            server.revision,
-            if keys.is_empty() { "no keys".into() } else { keys.join(", ") }
-        )
+        server.to_string()
     }
 
     fn alternatives(
@@ -463,7 +402,7 @@ impl Specification for EtcdSpecification {
     ) -> (Vec<String>, Vec<String>) {
         let legal = |server: &ServerState| match server.rejection(&operation.request) {
             Some(rejection) => rejection.as_str().to_owned(),
-            None => server.clone().execute_request(&operation.request).to_string(),
+            None => server.clone().execute_request(&operation.request, &mut Vec::new()).to_string(),
         };
         let describe = |server: &ServerState| self.describe(history, server);
         (states.iter().map(describe).collect(), states.iter().map(legal).collect())
@@ -474,267 +413,5 @@ impl Specification for EtcdSpecification {
         let rejection = operation.rejection.map_or("", Rejection::as_str);
         record.output =
             operation.response.as_ref().map_or(rejection.to_owned(), Response::to_string);
-    }
-}
-
-/// Displays a slice as a comma-separated list.
-struct CommaSeparated<'a, T>(&'a [T]);
-
-impl<T: std::fmt::Display> std::fmt::Display for CommaSeparated<'_, T> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        for (index, item) in self.0.iter().enumerate() {
-            write!(f, "{}{item}", if index > 0 { ", " } else { "" })?;
-        }
-        Ok(())
-    }
-}
-
-impl std::fmt::Display for Request {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Request::Range(range, 0) => write!(f, "{range}"),
-            Request::Range(range, revision) => write!(f, "{range} at revision {revision}"),
-            Request::Txn { conditions, then, otherwise } => {
-                if !conditions.is_empty() {
-                    write!(f, "if {}: ", CommaSeparated(conditions))?;
-                }
-                write!(f, "{}", CommaSeparated(then))?;
-                if otherwise.is_empty() {
-                    Ok(())
-                } else {
-                    write!(f, ", else {}", CommaSeparated(otherwise))
-                }
-            }
-            Request::Grant(lease) | Request::Revoke(lease) => write!(f, "{lease}"),
-            Request::Compact(revision) => write!(f, "{revision}"),
-        }
-    }
-}
-
-impl std::fmt::Display for KeyRange {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &*self.end {
-            "" => write!(f, "{}", self.start.escape_debug()),
-            end => write!(f, "{}..{}", self.start.escape_debug(), end.escape_debug()),
-        }
-    }
-}
-
-impl std::fmt::Display for TxnCondition {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let key = self.key.escape_debug();
-        match self.version {
-            0 => write!(f, "{key} at revision {}", self.revision),
-            version => write!(f, "{key} at version {version}"),
-        }
-    }
-}
-
-impl std::fmt::Display for TxnOperation {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            TxnOperation::Range(range) => write!(f, "get {range}"),
-            TxnOperation::Put { key, value, .. } => write!(f, "put {} {value}", key.escape_debug()),
-            TxnOperation::Delete(key) => write!(f, "delete {}", key.escape_debug()),
-        }
-    }
-}
-
-impl std::fmt::Display for Response {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "revision {}", self.revision)?;
-        let Some(body) = &self.body else { return Ok(()) };
-        if body.has_failed {
-            f.write_str(", conditions failed")?;
-        }
-        for result in &body.results {
-            for (key, stored) in &result.keys {
-                write!(f, ", {} = {} at {}", key.escape_debug(), stored.value, stored.revision)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use rand::{Rng, RngExt, SeedableRng};
-    use rand_chacha::ChaCha8Rng;
-    use serde_json::{Value as Json, json};
-
-    use super::*;
-    use crate::history::read_bytes;
-    use crate::{Model, Options, Verdict, check};
-
-    fn random_request(rng: &mut impl Rng, number: i64) -> Request {
-        let key: Arc<str> = format!("key{}", rng.random_range(0..3)).into();
-        let range = |end: &str| KeyRange {
-            start: if end.is_empty() { Arc::clone(&key) } else { "key".into() },
-            end: end.into(),
-            limit: 0,
-            keys_only: false,
-        };
-        let value = Value::text(number.to_string());
-        let put = || TxnOperation::Put { key: Arc::clone(&key), value: value.clone(), lease: 0 };
-        let txn = |then| Request::Txn { conditions: Vec::new(), then, otherwise: Vec::new() };
-        match rng.random_range(0..6) {
-            0 => Request::Range(range("kez"), 0),
-            1 | 2 => Request::Range(range(""), 0),
-            3 => txn(vec![TxnOperation::Delete(key)]),
-            4 => txn(vec![put()]),
-            _ => Request::Txn {
-                conditions: vec![TxnCondition {
-                    key: Arc::clone(&key),
-                    revision: rng.random_range(0..6),
-                    version: 0,
-                }],
-                then: vec![put(), TxnOperation::Range(range(""))],
-                otherwise: vec![TxnOperation::Range(range(""))],
-            },
-        }
-    }
-
-    /// Serialises `request` as Go does.
-    fn request_json(request: &Request) -> Json {
-        let range = |KeyRange { start, end, limit, .. }: &KeyRange| json!({"Start": **start, "End": **end, "Limit": limit});
-        let step = |step: &TxnOperation| match step {
-            TxnOperation::Range(it) => json!({"Type": "range-operation", "Range": range(it)}),
-            TxnOperation::Put { key, value, lease } => {
-                let put = json!({"Key": **key, "Value": {"Value": value.name(), "Hash": 0}, "LeaseID": lease});
-                json!({"Type": "put-operation", "Put": put})
-            }
-            TxnOperation::Delete(key) => {
-                json!({"Type": "delete-operation", "Delete": {"Key": **key}})
-            }
-        };
-        let steps = |steps: &[TxnOperation]| steps.iter().map(step).collect::<Vec<Json>>();
-        let (kind, range, txn) = match request {
-            Request::Range(it, _) => ("range", range(it), Json::Null),
-            Request::Txn { conditions, then, otherwise } => {
-                let condition =
-                    |it: &TxnCondition| json!({"Key": *it.key, "ExpectedRevision": it.revision});
-                let conditions: Vec<Json> = conditions.iter().map(condition).collect();
-                let txn = json!({
-                    "Conditions": conditions,
-                    "OperationsOnSuccess": steps(then),
-                    "OperationsOnFailure": steps(otherwise),
-                });
-                ("txn", Json::Null, txn)
-            }
-            _ => unreachable!("leases are never generated"),
-        };
-        json!({"Type": kind, "LeaseGrant": null, "Defragment": null, "Range": range, "Txn": txn})
-    }
-
-    fn response_json(response: &Response, request: &Request) -> Json {
-        let body = response.body.clone().unwrap_or_default();
-        let result = |result: &TxnOperationResult| {
-            let stored = |(key, VersionedValue { value, revision, version }): &KeyValue| {
-                let value = json!({"Value": value.name()});
-                json!({"Key": **key, "Value": value, "ModRevision": revision, "Version": version})
-            };
-            let keys: Vec<Json> = result.keys.iter().map(stored).collect();
-            json!({"KVs": keys, "Count": result.count, "Deleted": result.deleted})
-        };
-        let results: Vec<Json> = body.results.iter().map(result).collect();
-        match request {
-            Request::Range(..) => {
-                json!({"Range": results[0], "Txn": null, "Revision": response.revision})
-            }
-            _ => {
-                json!({"Txn": {"Failure": body.has_failed, "Results": results}, "Revision": response.revision})
-            }
-        }
-    }
-
-    /// Generates the `operations.json` of a correct server, with some requests timing out.
-    fn generate_recording(seed: u64) -> Vec<Json> {
-        let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let mut server = EtcdSpecification::default().init();
-        let mut line = |number: i64| {
-            // Operations take effect 100 time units apart, with three or four in flight at a time.
-            let at = 1_000 + 100 * number;
-            let (call, ret) = (at - rng.random_range(1..200), at + rng.random_range(1..200));
-            let request = random_request(&mut rng, number);
-            let is_lost = rng.random_ratio(1, 10);
-            let mut output_json = json!({"Error": "timed out", "Revision": 0});
-            if !is_lost || rng.random() {
-                let response = server.execute_request(&request);
-                output_json =
-                    if is_lost { output_json } else { response_json(&response, &request) };
-            }
-            let input_json = request_json(&request);
-            json!({"ClientId": number % 7, "Input": input_json, "Call": call, "Output": output_json, "Return": ret})
-        };
-        (0..60).map(&mut line).collect()
-    }
-
-    fn check_lines(lines: &[Json]) -> Verdict {
-        let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
-        let recording = read_bytes(text.as_bytes(), "operations.json", None).expect("operations");
-        let history = History::from_events(&recording.events).expect("a history");
-        assert_eq!(Model::suggest(&history), Some(Model::Etcd));
-        check(&history, &Model::Etcd, &Options::default()).expect("requests")
-    }
-
-    /// Puts create the revisions 2 to 5, each with its revision as the value. Every revision is then
-    /// read with every result, after every compaction.
-    #[test]
-    fn a_read_at_a_revision_has_exactly_one_legal_result() {
-        let line = |time: i64, input: Json, output: Json| json!({"ClientId": 0, "Input": input, "Call": 10 * time, "Output": output, "Return": 10 * time + 5});
-        let range = KeyRange { start: "k".into(), end: "".into(), limit: 0, keys_only: false };
-        let put = |at: i64| {
-            let then = vec![TxnOperation::Put {
-                key: "k".into(),
-                value: Value::text(at.to_string()),
-                lease: 0,
-            }];
-            let request = Request::Txn { conditions: Vec::new(), then, otherwise: Vec::new() };
-            line(at, request_json(&request), json!({"Txn": {"Results": [{}]}, "Revision": at}))
-        };
-        let found = |at: i64| {
-            let keys = (at > 1).then(
-                || json!([{"Key": "k", "Value": {"Value": at.to_string()}, "ModRevision": at}]),
-            );
-            json!({"Range": {"KVs": keys, "Count": i64::from(at > 1)}, "Revision": 5})
-        };
-        let error = |why: &str| json!({"ClientError": format!("mvcc: required revision {why}")});
-        let (compacted, future) = (error("has been compacted"), error("is a future revision"));
-        for (compaction, at) in (1..=5).flat_map(|one| (1..=6).map(move |other| (one, other))) {
-            let compact = json!({"Type": "compact", "Compact": {"Revision": compaction}});
-            let mut read = request_json(&Request::Range(range.clone(), at));
-            read["Range"]["Revision"] = json!(at);
-            let right = match at {
-                6 => future.clone(),
-                _ if at < compaction => compacted.clone(),
-                _ => found(at),
-            };
-            for output in (1..=5).map(found).chain([compacted.clone(), future.clone()]) {
-                let mut lines = Vec::from_iter((2..=5).map(put));
-                lines.push(line(6, compact.clone(), json!({"Compact": {}, "Revision": -1})));
-                lines.push(line(7, read.clone(), output.clone()));
-                let is_valid = matches!(check_lines(&lines), Verdict::Valid(_));
-                assert_eq!(is_valid, output == right, "{compaction}, {at}, {output}");
-            }
-        }
-    }
-
-    #[test]
-    fn robustness_test_recordings_are_checked() {
-        for seed in 0..50 {
-            let mut lines = generate_recording(seed);
-            let verdict = check_lines(&lines);
-            assert!(matches!(verdict, Verdict::Valid(_)), "seed {seed}: {verdict:?}");
-            // Append a stale read: a copy of an early read, moved to the end.
-            let is_read =
-                |line: &&Json| line["Input"]["Type"] == "range" && line["Output"]["Revision"] != 0;
-            let mut stale = lines[..30].iter().find(is_read).expect("a read").clone();
-            (stale["Call"], stale["Return"], stale["ClientId"]) =
-                (json!(90_000), json!(90_001), json!(9));
-            lines.push(stale);
-            let verdict = check_lines(&lines);
-            let Verdict::Invalid(why) = verdict else { panic!("seed {seed}: {verdict:?}") };
-            assert!(why.legal.iter().all(|legal| legal.starts_with("revision")), "{:?}", why.legal);
-        }
     }
 }

@@ -1,15 +1,17 @@
 //! Checks a report of etcd's robustness tests as one run: the operations of all clients against the
-//! `etcd` model, and their watches against each other and the writes.
+//! `etcd` model, and their watches against each other and the changes that the model computes.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::collections::Collection;
+use crate::collections::watch::etcd_model;
+use crate::consistency::GuaranteeResult;
 use crate::history::{Event, EventType, History, LoadError, Process, Value};
 use crate::linearizability::Budget;
-use crate::model::{EtcdWrite, etcd_writes};
-use crate::verdict::guarantees::{Guarantees, Row, collection_rows_within};
-use crate::verdict::{CheckError, EvaluationError};
+use crate::model::etcd::{EtcdRun, EtcdWrite};
+use crate::verdict::guarantees::{Guarantees, Row, Status, collection_rows_within};
+use crate::verdict::{CheckError, EvaluationError, Report};
 
 /// Returns the `operations.json` and `watch.json` of each `client-*` directory in `report`. The list
 /// is empty unless `report` is a report of etcd's robustness tests.
@@ -71,17 +73,32 @@ pub(crate) fn watch_history(
     Ok(history)
 }
 
-/// Checks the watches of `files` against the writes in `operations`, the history called `name`.
+/// Checks the watches of `files` against the requests that `report` has checked.
 pub(crate) fn watch_rows(
-    (name, operations): (&str, &History),
+    report: &Report,
     files: Vec<WatchFile>,
-    (required, budget): (&Guarantees, &Budget),
+    required: &Guarantees,
+    budget: &Budget,
 ) -> Result<Vec<Row>, CheckError> {
-    let failed = |error: EvaluationError| CheckError::of(name.to_owned(), error);
-    let writes = etcd_writes(operations).map_err(|error| failed(error.into()))?;
-    let history = watch_history(operations, writes, files)?;
+    let failed = |error: EvaluationError| CheckError::of(report.file.clone(), error);
+    let requests = &report.history;
+    let run = EtcdRun::decode(requests).map_err(|error| failed(error.into()))?;
+    let history = watch_history(requests, run.writes(), files)?;
     let rows = collection_rows_within(&history, &Collection::Watch, required, budget);
     let mut rows = rows.map_err(|error| failed(error.into()))?;
+    let violated = rows.iter().filter(|row| row.verdict == Status::Violated);
+    let violated = Vec::from_iter(violated.map(|row| &*row.guarantee));
+    let run = report.witness.as_ref().map(|_| &run);
+    let properties = etcd_model::compare(&history, requests, run, &violated, budget);
+    for property in properties.map_err(|error| failed(error.into()))? {
+        let is_untested = property.finding == GuaranteeResult::Held { tested: 0 };
+        let row = Row::of(property.name, !required.is_empty(), property.finding, &history);
+        match rows.iter_mut().find(|own| own.guarantee == row.guarantee) {
+            Some(own) => *own = row,
+            None if is_untested => {}
+            None => rows.push(row),
+        }
+    }
     // Their ids do not refer to the report's history.
     rows.iter_mut().for_each(|row| row.operations.clear());
     Ok(rows)
