@@ -206,6 +206,19 @@ pub trait Specification: Debug + Send + Sync + Sized {
         None
     }
 
+    /// Returns a smaller violation than `calls`, whose last completion is the violation. It must be
+    /// linearizable whenever `calls` is, but its operations may be simplified, such as a read of a set
+    /// without the irrelevant elements. `proof` lists operations that it should preferably consist of.
+    #[doc(hidden)]
+    fn narrow(
+        &self,
+        _calls: &[Call<Self::Operation>],
+        _proof: &[OpId],
+        _budget: &Budget,
+    ) -> Option<Vec<Call<Self::Operation>>> {
+        None
+    }
+
     /// Tries a method that pays off only once the general search has stalled. An order that it returns is
     /// replayed, and may be wrong. A violation must be certain, but need not be the earliest.
     #[doc(hidden)]

@@ -2,6 +2,7 @@
 //! every model.
 
 mod checking;
+mod choices;
 mod corpus;
 mod explanations;
 mod graph;

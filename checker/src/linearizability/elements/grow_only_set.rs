@@ -9,12 +9,13 @@
 
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::narrowing::{Selection, select_groups};
 use super::run_engine;
-use crate::history::{NEVER, ValueId};
+use crate::history::{NEVER, OpId, ValueId};
 use crate::linearizability::{Budget, Outcome, Problem};
-use crate::model::{GrowOnlySet, GrowOnlySetOperation};
+use crate::model::{Call, GrowOnlySet, GrowOnlySetOperation, Specification};
 
 use GrowOnlySetOperation::{Add, Read};
 
@@ -46,6 +47,73 @@ pub(crate) fn decide(
         }
         Ok(Some(Err(returns[last].1)))
     })
+}
+
+/// Narrows a violation down to few reads and elements, preferring those of the operations `proof`.
+/// The last completion of `calls` must be the violation.
+///
+/// A history stays linearizable without a read, and without an element if the reads lose it too. Of
+/// the additions of one element, only the first to be invoked and the first to complete matter.
+pub(crate) fn narrow(
+    calls: &[Call<GrowOnlySetOperation>],
+    proof: &[OpId],
+    budget: &Budget,
+) -> Vec<Call<GrowOnlySetOperation>> {
+    let mut by_completion = Vec::from_iter(calls);
+    crate::common::sort::by_key(&mut by_completion, |call| call.ret);
+    let mut essential = FxHashSet::default();
+    let added = [Vec::from_iter(calls), by_completion.clone()].map(|calls| {
+        let mut added = FxHashSet::default();
+        let is_essential =
+            |call: &&Call<_>| !matches!(call.operation, Add(element) if !added.insert(element));
+        essential.extend(calls.into_iter().filter(is_essential).map(|call| call.id));
+        added
+    });
+    let group_of = |call: &Call<_>| match call.operation {
+        Add(element) => Group::Element(element),
+        Read(_) => Group::Read(call.id),
+    };
+    let last = by_completion.iter().rfind(|call| call.ret != NEVER);
+    let returned = last.map_or(&[][..], |last| match &last.operation {
+        Read(elements) => elements,
+        Add(_) => &[],
+    });
+    let never_added = returned.iter().filter(|element| !added[0].contains(element));
+    let by_relevance = (last.map(|last| group_of(last)).into_iter())
+        .chain(calls.iter().filter(|call| proof.contains(&call.id)).map(group_of))
+        .chain(never_added.map(|&element| Group::Element(element)))
+        .chain(calls.iter().rev().map(group_of));
+    let mut numbers = FxHashMap::default();
+    for group in by_relevance {
+        let number = numbers.len() as u32;
+        numbers.entry(group).or_insert(number);
+    }
+    let selected = |selection: &Selection| {
+        let is_selected =
+            |group| numbers.get(&group).is_some_and(|&number| selection.contains(number));
+        let project = |call: &Call<GrowOnlySetOperation>| match &call.operation {
+            Add(_) => call.clone(),
+            Read(elements) => {
+                let kept = elements.iter().filter(|&&element| is_selected(Group::Element(element)));
+                call.with_operation(Read(kept.copied().collect()))
+            }
+        };
+        let is_kept = |call: &&Call<_>| is_selected(group_of(call)) && essential.contains(&call.id);
+        Vec::from_iter(calls.iter().filter(is_kept).map(project))
+    };
+    let start = &GrowOnlySet.init();
+    let mut is_violation = |selection: &Selection| {
+        let problem = Problem { specification: &GrowOnlySet, start, calls: &selected(selection) };
+        !budget.is_exhausted() && linearize_prefix(&problem, NEVER).is_none()
+    };
+    selected(&select_groups(numbers.len() as u32, &mut is_violation))
+}
+
+/// A part of a history that can be left out.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Group {
+    Element(ValueId),
+    Read(OpId),
 }
 
 /// Summary of the additions of one element.

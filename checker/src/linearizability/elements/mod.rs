@@ -1,4 +1,4 @@
-//! Specialised linearizability checks, each for one data type and without a search.
+//! Specialised linearizability checks, each for one data type.
 //!
 //! Checking linearizability is NP-complete in general, but not for the most commonly tested
 //! objects. Each of these engines scans the events once or a few times:
@@ -7,38 +7,41 @@
 //! |---|---|---|
 //! | mutex, set element | flip between two states as late as possible, earliest deadline first ([`two_state`]) | n log n |
 //! | counter with equal increments | increment as late as possible, earliest deadline first ([`counter`]) | n log n |
-//! | queue | scan the enqueues and the dequeues in lockstep ([`queue`]) | n |
-//! | stack | repeatedly find an item that can be at the bottom ([`stack`]) | n log n |
-//! | priority queue | dequeue each item as early as possible, highest priority first ([`priority_queue`]) | n log n |
+//! | queue | scan the enqueues and the dequeues in lockstep ([`container::queue`]) | n |
+//! | stack | repeatedly find an item that can be at the bottom ([`container::stack`]) | n log n |
+//! | priority queue | dequeue each item as early as possible, highest priority first ([`container::priority_queue`]) | n log n |
 //! | lock with owner, lease | check that the intervals of definite ownership do not overlap ([`owner_lock`]) | n |
 //! | fencing tokens | order by token ([`fencing_token`]) | n log n |
 //! | grow-only set | order reads by inclusion ([`grow_only_set`]) | n log n + size of all reads |
 //!
+//! Repeated items, timed-out removals and additions of different amounts leave choices that these
+//! methods cannot make. One [`search`] makes them, and branches only at the operations concerned.
+//!
 //! Each engine is tested against the brute-force check on small random histories.
 
-mod container_history;
+mod container;
 mod counter;
 mod fencing_token;
 mod grow_only_set;
-mod interval_coverage;
+mod narrowing;
 mod owner_lock;
-mod priority_queue;
-mod queue;
-mod stack;
+mod search;
 mod timeline;
 mod two_state;
 
 use super::Outcome;
 use super::budget::{Budget, BudgetMeter, Resource};
 
-pub(crate) use container_history::{Items, decide as decide_container};
-pub(crate) use counter::decide as decide_counter;
+pub(crate) use container::priority_queue::order as order_priority_queue;
+pub(crate) use container::queue::order as order_queue;
+pub(crate) use container::stack::order as order_stack;
+pub(crate) use container::{
+    Items, RemovalOrder, decide as decide_container, narrow as narrow_container,
+};
+pub(crate) use counter::{decide as decide_counter, narrow as narrow_counter};
 pub(crate) use fencing_token::decide as decide_fencing_token;
-pub(crate) use grow_only_set::decide as decide_grow_only_set;
+pub(crate) use grow_only_set::{decide as decide_grow_only_set, narrow as narrow_grow_only_set};
 pub(crate) use owner_lock::decide as decide_owner_lock;
-pub(crate) use priority_queue::order as order_priority_queue;
-pub(crate) use queue::order as order_queue;
-pub(crate) use stack::order as order_stack;
 pub(crate) use two_state::{decide_mutex, decide_set};
 
 /// A linearization as a list of operation indices, or else the index of the operation whose
@@ -209,9 +212,7 @@ mod tests {
 
     #[test]
     fn counters_agree_with_brute_force() {
-        // In half of the histories, additions return the sum. This engine does not support those,
-        // hence the high percentage.
-        assert_agrees_with_oracle(Structure::Counter, 75);
+        assert_agrees_with_oracle(Structure::Counter, 10);
     }
 
     #[test]

@@ -9,8 +9,10 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashSet;
 
-use crate::history::{History, NEVER, Operation, Outcome, ValueId};
-use crate::linearizability::{self, Budget, Engine, Items, Problem, decide_container};
+use crate::history::{History, NEVER, OpId, Operation, Outcome, ValueId};
+use crate::linearizability::{
+    self, Budget, Engine, Items, Problem, RemovalOrder, decide_container, narrow_container,
+};
 use crate::model::{
     Call, ModelError, Part, Specification, malformed_argument_error, malformed_result_error,
     split_by_key, unknown_function_error,
@@ -45,6 +47,12 @@ pub trait Discipline: Clone + Debug + Send + Sync + Sized + 'static {
     /// Finds a linearization for a history in which every item is inserted at most once, and passes
     /// its operations to `emit` in order. Returns `false` if there is none.
     fn order(&self, items: &Items<Self::Item>, emit: impl FnMut(u32)) -> bool;
+
+    /// Describes the removal order to the search that matches removals with insertions. Without
+    /// it, histories with repeated items are left to the general engine.
+    fn removal_order(&self) -> Option<RemovalOrder<Self::Item>> {
+        None
+    }
 }
 
 /// Sequential specification of a queue, stack or priority queue, whose removal order is `D`.
@@ -181,6 +189,15 @@ impl<D: Discipline> Specification for Container<D> {
             _ => false,
         };
         calls.iter().map(unneeded).collect()
+    }
+
+    fn narrow(
+        &self,
+        calls: &[Call<Self::Operation>],
+        _proof: &[OpId],
+        budget: &Budget,
+    ) -> Option<Vec<Call<Self::Operation>>> {
+        Some(narrow_container(&self.0, calls, budget))
     }
 
     const ENGINES: &'static [Engine] = &[Engine::Elements];

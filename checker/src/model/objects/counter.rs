@@ -17,8 +17,8 @@
 
 use rustc_hash::FxHashSet;
 
-use crate::history::{History, NEVER, Operation, Outcome, Value};
-use crate::linearizability::{self, Budget, Engine, Problem, decide_counter};
+use crate::history::{History, NEVER, OpId, Operation, Outcome, Value};
+use crate::linearizability::{self, Budget, Engine, Problem, decide_counter, narrow_counter};
 use crate::model::{
     Call, IsPast, ModelError, Part, Specification, decode_part, group_by_key,
     malformed_argument_error, malformed_result_error, unknown_function_error,
@@ -208,6 +208,15 @@ impl Specification for Counter {
             let bounds = low + possible.0..=high + possible.1;
             matches!(call.operation, Read(sum) if !bounds.contains(&sum)).then_some(index)
         })
+    }
+
+    fn narrow(
+        &self,
+        calls: &[Call<Self::Operation>],
+        _proof: &[OpId],
+        budget: &Budget,
+    ) -> Option<Vec<Call<Self::Operation>>> {
+        narrow_counter(calls, budget)
     }
 
     const ENGINES: &'static [Engine] = &[Engine::Elements];

@@ -12,9 +12,13 @@
 
 use std::sync::Arc;
 
+use rustc_hash::FxHashSet;
+
 use crate::explain::{self, Case, ProvenCause};
-use crate::history::{History, NEVER, Operation, Outcome, ValueId};
-use crate::linearizability::{self, Budget, Engine, Problem, decide_grow_only_set};
+use crate::history::{History, NEVER, OpId, Operation, Outcome, ValueId};
+use crate::linearizability::{
+    self, Budget, Engine, Problem, decide_grow_only_set, narrow_grow_only_set,
+};
 use crate::model::{
     Call, ModelError, Part, Specification, decode_part, group_by_key, malformed_result_error,
     unknown_function_error,
@@ -109,10 +113,25 @@ impl Specification for GrowOnlySet {
 
     /// An indeterminate `add` can be dropped if no read returned its element.
     fn unneeded(&self, calls: &[Call<Self::Operation>]) -> Vec<bool> {
-        let seen =
-            |add: &Self::Operation| calls.iter().any(|call| self.observes(&call.operation, add));
-        let unneeded = |call: &Call<_>| call.ret == NEVER && !seen(&call.operation);
+        let mut seen = FxHashSet::default();
+        for call in calls {
+            if let Read(elements) = &call.operation {
+                seen.extend(elements.iter().copied());
+            }
+        }
+        let is_seen =
+            |call: &Call<_>| matches!(call.operation, Add(element) if seen.contains(&element));
+        let unneeded = |call: &Call<_>| call.ret == NEVER && !is_seen(call);
         calls.iter().map(unneeded).collect()
+    }
+
+    fn narrow(
+        &self,
+        calls: &[Call<Self::Operation>],
+        proof: &[OpId],
+        budget: &Budget,
+    ) -> Option<Vec<Call<Self::Operation>>> {
+        Some(narrow_grow_only_set(calls, proof, budget))
     }
 
     const ENGINES: &'static [Engine] = &[Engine::Elements];

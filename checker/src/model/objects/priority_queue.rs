@@ -15,7 +15,7 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 use crate::history::{History, ValueId};
-use crate::linearizability::{Items, order_priority_queue};
+use crate::linearizability::{Items, RemovalOrder, order_priority_queue};
 use crate::model::Discipline;
 
 /// The removal order of a priority queue.
@@ -57,6 +57,13 @@ impl Discipline for Priority {
     fn put(&self, items: &mut VecDeque<i64>, item: i64) {
         let index = items.partition_point(|&other| self.compare(other, item) != Ordering::Greater);
         items.insert(index, item);
+    }
+
+    fn removal_order(&self) -> Option<RemovalOrder<i64>> {
+        Some(RemovalOrder::Smallest(match self {
+            Priority::Min => |item| item,
+            Priority::Max => |item| !item,
+        }))
     }
 
     fn order(&self, items: &Items<i64>, emit: impl FnMut(u32)) -> bool {

@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 
 use crate::history::{History, ValueId};
-use crate::linearizability::{Items, order_queue};
+use crate::linearizability::{Items, RemovalOrder, order_queue};
 use crate::model::Discipline;
 
 /// First-in, first-out [`Discipline`] of a queue.
@@ -39,6 +39,10 @@ impl Discipline for Fifo {
 
     fn put(&self, items: &mut VecDeque<ValueId>, item: ValueId) {
         items.push_back(item);
+    }
+
+    fn removal_order(&self) -> Option<RemovalOrder<ValueId>> {
+        Some(RemovalOrder::Oldest)
     }
 
     fn order(&self, items: &Items<ValueId>, emit: impl FnMut(u32)) -> bool {

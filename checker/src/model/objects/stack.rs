@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 
 use crate::history::{History, ValueId};
-use crate::linearizability::{Items, order_stack};
+use crate::linearizability::{Items, RemovalOrder, order_stack};
 use crate::model::Discipline;
 
 /// Last-in, first-out [`Discipline`] of a stack.
@@ -37,6 +37,10 @@ impl Discipline for Lifo {
 
     fn put(&self, items: &mut VecDeque<ValueId>, item: ValueId) {
         items.push_front(item);
+    }
+
+    fn removal_order(&self) -> Option<RemovalOrder<ValueId>> {
+        Some(RemovalOrder::Newest)
     }
 
     fn order(&self, items: &Items<ValueId>, emit: impl FnMut(u32)) -> bool {

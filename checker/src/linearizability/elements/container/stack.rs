@@ -14,8 +14,8 @@
 //! The result that the spans alone decide linearizability is due to Lee & Mathur, "Efficient
 //! decrease-and-conquer linearizability monitoring", OOPSLA 2025.
 
-use super::container_history::{EmptyRemoval, Items, NONE};
 use super::interval_coverage::IntervalCoverage;
+use super::{EmptyRemoval, Items, NONE};
 use crate::history::NEVER;
 
 /// Finds a linearization of a stack's history, and calls `emit` with each operation's index in that

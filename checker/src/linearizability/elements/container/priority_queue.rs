@@ -10,7 +10,7 @@
 //! Processing items one at a time by priority is due to Lee & Mathur, "Efficient
 //! decrease-and-conquer linearizability monitoring", OOPSLA 2025.
 
-use super::container_history::{Items, NONE};
+use super::{Items, NONE};
 use crate::history::NEVER;
 use crate::model::Priority;
 
@@ -19,7 +19,11 @@ use crate::model::Priority;
 pub(crate) fn order(priority: Priority, items: &Items<i64>, mut emit: impl FnMut(u32)) -> bool {
     let mut by_priority: Vec<u32> = (0..items.list.len() as u32).collect();
     let value = |index: u32| items.list[index as usize].value;
-    by_priority.sort_unstable_by(|&one, &other| priority.compare(value(one), value(other)));
+    let put_ret = |index: u32| items.list[index as usize].put_ret;
+    // Equal items can be dequeued in any order, so take them in the order of their arrival.
+    by_priority.sort_unstable_by(|&one, &other| {
+        priority.compare(value(one), value(other)).then_with(|| put_ret(one).cmp(&put_ret(other)))
+    });
     let Some(points) = LinearizationPoints::new(items, &by_priority) else { return false };
     let mut empties = items.empties.iter().zip(&points.empty_at).peekable();
     for instant in 0..items.places {
