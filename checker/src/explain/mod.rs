@@ -14,6 +14,7 @@ mod kv;
 mod longest_order;
 mod minimise;
 mod mutex;
+mod narrowed;
 mod possible_states;
 mod record;
 mod register;
@@ -157,8 +158,6 @@ pub(crate) fn explain<S: Specification>(
     let (history, part) = (subject.history, subject.part);
     let stuck = &part.calls[stuck as usize];
     let mut calls = history_prefix(&part.calls, stuck.ret, &part.specification);
-    let budget = &Budget::new(limit.quarters(1), memory);
-    let states = possible_states::list(&part.specification, &mut calls, stuck, states, budget);
     // A failed write that began after the operation had ended explains nothing.
     let failed = Vec::from_iter(part.failed.iter().filter(|it| it.call < stuck.ret).cloned());
     let (all, failed) = (&part.calls, &failed);
@@ -166,22 +165,32 @@ pub(crate) fn explain<S: Specification>(
     let finding = part.specification.diagnose(&case);
     let seed = finding.as_ref().map_or(&[][..], |finding| &finding.proof);
     let seed: Vec<OpId> = seed.iter().map(|evidence| evidence.operation).collect();
+    let narrowed = narrowed::counterexample(&part.specification, &calls, &seed, limit, memory);
+    let listing_memory = if narrowed.is_some() { narrowed::LISTING_MEMORY } else { memory };
+    let budget = &Budget::new(limit.quarters(1), listing_memory.min(memory));
+    let states = possible_states::list(&part.specification, &mut calls, stuck, states, budget);
     let budgets = &minimise::ShrinkBudgets::new(limit.quarters(3), memory, calls.len());
     let budget = &Budget::new(limit.quarters(1), memory);
-    let excerpt = excerpt_of_long_history(&part.specification, &calls, stuck, &seed, budget);
+    let excerpt = match narrowed {
+        Some(_) => None,
+        None => excerpt_of_long_history(&part.specification, &calls, stuck, &seed, budget),
+    };
     let calls = excerpt.as_ref().unwrap_or(&calls);
     let focused = part.specification.focus(calls);
     let specification = focused.as_ref().unwrap_or(&part.specification);
     let is_unwritten = finding.as_ref().is_some_and(|it| it.cause == Cause::ValueFromNowhere);
     let impossible = || specification.first_impossible_call(&specification.init(), calls);
-    let smallest = match is_unwritten && impossible().is_some_and(|it| calls[it].id == stuck.id) {
-        true => minimise::MinimisedHistory::of_one(stuck.clone()),
-        false => minimise::minimise(specification, calls, stuck.id, &seed, budgets),
+    let smallest = match narrowed {
+        Some(narrowed) => narrowed,
+        None if is_unwritten && impossible().is_some_and(|it| calls[it].id == stuck.id) => {
+            minimise::MinimisedHistory::of_one(stuck.clone())
+        }
+        None => minimise::minimise(specification, calls, stuck.id, &seed, budgets),
     };
     let finding = finding
         .or_else(|| {
             let calls = &ops_after_truncation(smallest.truncated_at, &smallest.calls, calls);
-            part.specification.diagnose(&Case { calls, whole: false, ..case })
+            part.specification.diagnose(&Case { calls, all, failed, stuck, whole: false })
         })
         .unwrap_or(ProvenCause { cause: Cause::NoOrder, proof: Vec::new() });
     let states = &states[..states.len().min(MAX_LISTED_STATES)];

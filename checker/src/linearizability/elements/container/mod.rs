@@ -37,7 +37,7 @@ use crate::model::{Call, Container, ContainerOperation, Discipline};
 use matching::{Matcher, Pair};
 use recorded::RecordedHistory;
 
-pub use matching::RemovalOrder;
+pub(crate) use matching::RemovalOrder;
 pub(crate) use narrowing::narrow;
 
 use ContainerOperation::{Put, Take, TakeUnknown};

@@ -126,7 +126,7 @@ impl Stack<'_> {
     fn pop(
         &self,
         layer: usize,
-        mut node: Exposed,
+        node: Exposed,
         candidates: &[Item],
         successors: &mut Successors<StackNode>,
     ) {
