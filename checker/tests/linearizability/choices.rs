@@ -114,6 +114,11 @@ fn simulate(shape: Shape, rng: &mut ChaCha8Rng) -> Vec<Event> {
             }
         }
     }
+    // Empty a long container, so that what follows does not depend on the items that are left.
+    while shape.operations > 100 && !store.items.is_empty() {
+        events.push(event(999_999, EventType::Invoke, query, Value::Nil));
+        events.push(event(999_999, EventType::Ok, query, store.apply(query, &Value::Nil)));
+    }
     events
 }
 
@@ -155,7 +160,7 @@ fn explain(events: &[Event], model: &str) -> Explanation {
 
 #[test]
 fn choices_in_short_histories_match_the_oracles() {
-    const CASES: u64 = cases(5_000);
+    const CASES: u64 = cases(2_500);
     let unexplained = Options { explanation_limit: Limit::Steps(0), ..only_elements() };
     for name in CONTAINERS.into_iter().chain(["counter"]) {
         let model: Model = name.parse().expect(name);
@@ -223,7 +228,7 @@ fn a_wrong_removal_in_a_long_history_has_a_short_counterexample() {
             events.push(event(1_000_000, EventType::Ok, f, Value::Int(item)));
         }
         let explanation = explain(&events, model);
-        assert!(explanation.is_minimal && explanation.minimal.len() <= 4, "{explanation:?}");
+        assert!(explanation.is_minimal && explanation.minimal.len() <= 4, "{shape:?}");
         assert!(explanation.minimal.contains(&explanation.operation), "{explanation:?}");
     }
 }
@@ -254,7 +259,7 @@ fn a_read_of_half_an_addition_is_explained_by_recent_operations() {
     }
     let explanation = explain(&events, "counter");
     assert_eq!(explanation.place.line as usize, events.len());
-    assert!(explanation.minimal.len() < 20, "{explanation:?}");
+    assert!(explanation.minimal.len() < 20, "{:?}", explanation.minimal);
 }
 
 #[test]

@@ -212,7 +212,8 @@ mod tests {
 
     #[test]
     fn counters_agree_with_brute_force() {
-        assert_agrees_with_oracle(Structure::Counter, 10);
+        // If additions return the sum, the engine can be unsure which violation is the first.
+        assert_agrees_with_oracle(Structure::Counter, 30);
     }
 
     #[test]

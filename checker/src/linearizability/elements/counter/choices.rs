@@ -20,6 +20,7 @@ use crate::linearizability::budget::BudgetMeter;
 use crate::linearizability::elements::search::{
     Node, RankSet, Rating, Reserve, Reserved, Space, Successors, Trail,
 };
+use crate::linearizability::elements::timeline::timeline;
 use crate::model::{Call, CounterOperation, ReturnedSum};
 
 /// Fuel for enumerating the additions before one observer, per unit of breadth, and the
@@ -49,6 +50,8 @@ pub(super) struct Choices<'a> {
     observers: Vec<u32>,
     /// The observers in their only possible order, for each convention, if there is one.
     orders: Option<[Vec<u32>; 2]>,
+    /// For each layer, the most that indeterminate additions may have moved the counter by then.
+    allowances: Vec<i64>,
     /// The indeterminate additions, whose classes are their amounts.
     reserve: Reserve,
     /// Their distinct amounts, largest magnitude first.
@@ -66,6 +69,8 @@ pub(super) struct State {
     unused: RankSet,
     /// The sum of the positions at which the used indeterminate additions were invoked.
     used_invocations: i64,
+    /// The sum of the magnitudes of their amounts.
+    used_amounts: i64,
     penalty: i64,
 }
 
@@ -114,7 +119,8 @@ impl<'a> Choices<'a> {
         let mut amounts = Vec::from_iter(reserved.iter().map(|addition| addition.class));
         amounts.sort_unstable_by_key(|&amount| (Reverse(amount.abs()), amount));
         amounts.dedup();
-        Choices {
+        let mut choices = Choices {
+            allowances: Vec::new(),
             check,
             calls,
             reuses_additions,
@@ -124,7 +130,34 @@ impl<'a> Choices<'a> {
             observers,
             reserve: Reserve::new(reserved),
             amounts,
+        };
+        choices.allowances = choices.allowances();
+        choices
+    }
+
+    /// If all additions go in one direction, each observer's sum includes the additions that completed
+    /// before it was invoked. That limits the indeterminate ones in its layer and all earlier ones.
+    fn allowances(&self) -> Vec<i64> {
+        let mut allowances = vec![i64::MAX; self.observers.len()];
+        let (Some(orders), Some(unit)) = (&self.orders, self.check.unit) else { return allowances };
+        let (mut certain, mut certain_at_call) = (self.check.start.sum, vec![0; self.calls.len()]);
+        for event in timeline(self.calls) {
+            match event.is_return() {
+                true => certain += amount(self.calls[event.call() as usize].operation),
+                false => certain_at_call[event.call() as usize] = certain,
+            }
         }
+        let mut least = [i64::MAX; 2];
+        for (layer, allowance) in allowances.iter_mut().enumerate().rev() {
+            for convention in [ReturnedSum::Before, ReturnedSum::After] {
+                let observer = orders[convention as usize][layer] as usize;
+                let sum = observed_sum(self.calls[observer].operation, convention).unwrap_or(0);
+                let room = (sum - certain_at_call[observer]) * unit.signum();
+                least[convention as usize] = least[convention as usize].min(room as i64);
+            }
+            *allowance = least[0].max(least[1]);
+        }
+        allowances
     }
 
     /// Returns the linearization that `solution` stands for.
@@ -173,6 +206,7 @@ impl<'a> Choices<'a> {
         let Reserved { class: amount, call, index } = self.reserve.get(rank);
         state.penalty += INDETERMINATE_PENALTY;
         state.used_invocations += i64::from(call);
+        state.used_amounts += amount.abs();
         state.sum += amount;
         state.unused.toggle(rank);
         past.push(index);
@@ -195,7 +229,7 @@ impl<'a> Choices<'a> {
             };
             let mut observers = node.state.open.iter().rev().copied().filter(is_next);
             for observer in observers.by_ref().take(successors.breadth()) {
-                self.observe(&node, observer, indeterminate, successors);
+                self.observe(layer, &node, observer, indeterminate, successors);
             }
             successors.is_partial |= observers.next().is_some();
             if self.observed_sum(&node.state, first).is_some() {
@@ -209,6 +243,7 @@ impl<'a> Choices<'a> {
     /// Adds the successors in which `observer` takes effect before the addition that completes first.
     fn observe(
         &self,
+        layer: usize,
         node: &CounterNode,
         observer: u32,
         indeterminate: Indeterminate,
@@ -239,6 +274,8 @@ impl<'a> Choices<'a> {
             Indeterminate::One => self.range_of_one(),
             Indeterminate::None | Indeterminate::Several => reach(&spare),
         };
+        let allowed = (self.allowances[layer] - state.used_amounts).max(0);
+        let tolerance = (-allowed).max(*tolerance.start())..=allowed.min(*tolerance.end());
         let mut fuel = FUEL_PER_BREADTH * successors.breadth() + 2 * (groups.len() + spare.len());
         let mut visit = |counts: &[u32], rest: i64, fuel: &mut usize| {
             let mut add_successor = |reserved: &[Group], fuel: &mut usize| {
@@ -327,6 +364,7 @@ impl Space for Choices<'_> {
                 admitted: 0,
                 unused,
                 used_invocations: 0,
+                used_amounts: 0,
                 penalty: 0,
             };
             self.admit(&mut state);
@@ -354,7 +392,7 @@ impl Space for Choices<'_> {
             self.admit(&mut node.state);
             return successors.next.push(node);
         }
-        if self.amounts.is_empty() {
+        if self.amounts.is_empty() || self.allowances[layer] <= node.state.used_amounts {
             return self.expand_with(layer, node, Indeterminate::None, successors);
         }
         if !successors.is_exhaustive {
@@ -369,7 +407,10 @@ impl Space for Choices<'_> {
             self.expand_with(layer, node.clone(), Indeterminate::One, successors);
             // If the additions go in both directions, countless sets of them cancel out.
             let is_done = match is_thorough {
-                true => successors.next.len() > before && self.orders.is_none(),
+                true => {
+                    let is_last_resort = self.orders.is_some() && successors.width > THOROUGH_WIDTH;
+                    successors.next.len() > before && !is_last_resort
+                }
                 false => !successors.next.is_empty(),
             };
             if is_done {

@@ -28,6 +28,9 @@ type CounterCall = Call<CounterOperation>;
 /// Estimated memory use per operation, in bytes, for the scan and for the search.
 const SCAN_BYTES_PER_OP: usize = 80;
 const SEARCH_BYTES_PER_OP: usize = 160;
+/// Limit on the steps of one search, after which the general engine gets its turn: a fixed amount, and
+/// an amount per operation.
+const SEARCH_STEPS: (u64, u64) = (2_000_000, 100);
 /// The search supports histories whose amounts together, and whose sums, are below this magnitude.
 const MAX_MAGNITUDE: i128 = 1 << 56;
 /// A proof of a violation tries to start this many reads before it.
@@ -183,7 +186,8 @@ impl<'a> CounterCheck<'a> {
         if !self.is_searchable(calls) {
             return Ok(Answer::Undecided);
         }
-        let mut meter = budget.meter();
+        let own_budget = budget.capped(SEARCH_STEPS.0 + SEARCH_STEPS.1 * calls.len() as u64);
+        let mut meter = own_budget.meter();
         meter.reserve(calls.len() * SEARCH_BYTES_PER_OP)?;
         let choices = Choices::new(self, calls, false);
         // The search ignores the results of indeterminate additions, which those of a prefix have.
@@ -194,7 +198,7 @@ impl<'a> CounterCheck<'a> {
         };
         let has_ignored_result =
             |call: &CounterCall| call.ret == NEVER && matches!(call.operation, AddAndTell { .. });
-        Ok(match search::solve(&choices, effort, &mut meter)? {
+        Ok(match search::solve(&choices, effort, &mut meter).unwrap_or(Answer::Undecided) {
             Answer::Refuted { proved, .. } if calls.iter().any(has_ignored_result) => {
                 Answer::Refuted { reached: 0, proved }
             }

@@ -27,7 +27,8 @@ pub(super) use reserve::{Reserve, Reserved};
 const NARROW: usize = 4;
 /// Factor by which a failure widens the beam.
 const WIDENING: usize = 4;
-/// If the search fails at this width, it tries to refute the history before it widens further.
+/// Before the search widens to this, it tries to refute the history locally. If it fails at this
+/// width, it tries an exhaustive search.
 const WIDE: usize = 256;
 /// The greatest width. An exhaustive search also gives up at a layer with more states.
 const WIDEST: usize = 4096;
@@ -161,15 +162,15 @@ pub(super) fn solve<S: Space>(
             end => return Ok(search.answer(end)),
         };
         let width = search.widths[layer];
-        if width == WIDE {
-            if let Some(proved) = space.refute_near(search.reached, search.meter) {
-                return Ok(Answer::Refuted { reached: search.reached, proved: Some(proved) });
-            }
-            if !std::mem::replace(&mut has_tried_exhaustively, true) {
-                match solve_exhaustively(space, search.meter)? {
-                    Answer::Undecided => {}
-                    answer => return Ok(answer),
-                }
+        if width * WIDENING == WIDE
+            && let Some(proved) = space.refute_near(search.reached, search.meter)
+        {
+            return Ok(Answer::Refuted { reached: search.reached, proved: Some(proved) });
+        }
+        if width == WIDE && !std::mem::replace(&mut has_tried_exhaustively, true) {
+            match solve_exhaustively(space, search.meter)? {
+                Answer::Undecided => {}
+                answer => return Ok(answer),
             }
         }
         if width >= if effort == Effort::Full { WIDEST } else { WIDE } {
