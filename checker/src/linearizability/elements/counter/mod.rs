@@ -34,7 +34,7 @@ const SEARCH_STEPS: (u64, u64) = (2_000_000, 100);
 /// The search supports histories whose amounts together, and whose sums, are below this magnitude.
 const MAX_MAGNITUDE: i128 = 1 << 56;
 /// A proof of a violation tries to start this many reads before it.
-const READS_TO_GO_BACK: [usize; 5] = [1, 4, 16, 64, 256];
+const READS_TO_GO_BACK: [usize; 6] = [1, 2, 4, 16, 64, 256];
 /// Number of completions after the point at which the search is stuck that such a proof may use.
 const COMPLETIONS_TO_LOOK_AHEAD: usize = 128;
 /// Shorter violations are not narrowed, because the general shrinker can name their starting state.
