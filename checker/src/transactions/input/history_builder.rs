@@ -23,6 +23,8 @@ pub(crate) struct HistoryBuilder {
     times: Vec<u64>,
     lacks_time: bool,
     is_out_of_order: bool,
+    /// The time of the latest completion.
+    completed_at: Option<u64>,
     /// Lookup table from small non-negative integer keys to their IDs, which is faster than
     /// hashing.
     small_keys: Vec<u32>,
@@ -190,6 +192,8 @@ impl HistoryBuilder {
     pub(crate) fn record_invocation(&mut self, process: u64, time: Option<u64>, line: u32) {
         let id = self.session_id(process);
         let call = self.allocate_event_number(time);
+        // Equal times do not order transactions, whatever the order of their lines.
+        self.is_out_of_order |= time.is_some() && time == self.completed_at;
         if self.sessions[id as usize].is_pending {
             self.mark_pending_indeterminate(id);
         }
@@ -222,6 +226,7 @@ impl HistoryBuilder {
     ) -> Result<(), InvalidHistory> {
         let id = self.session_id(process);
         let event = self.allocate_event_number(time);
+        self.completed_at = time;
         let session = &mut self.sessions[id as usize];
         session.is_pending = false;
         if outcome == Outcome::Ok {

@@ -219,22 +219,32 @@ fn infer_read_atomic_edges(
     match dependencies.layout.level.order {
         Order::Free => {}
         Order::Session => infer_edges_from_session_order(indexed, dependencies),
-        Order::RealTime => infer_edges_from_real_time(indexed, dependencies, limits)?,
+        Order::RealTime => {
+            infer_edges_from_real_time(indexed, dependencies, limits)?;
+            infer_edges_from_session_order(indexed, dependencies);
+        }
     }
     Ok(())
 }
 
 /// Adds the edges implied by session order: each transaction must see the earlier writes of its
-/// session.
+/// session. If the level has real-time order, only equal times need such an edge.
 fn infer_edges_from_session_order(
     indexed: &IndexedHistory<'_>,
     dependencies: &mut DependencyGraph,
 ) {
+    let is_timed = dependencies.layout.level.order == Order::RealTime;
     let mut last: FxHashMap<(u32, u32), u32> = FxHashMap::default();
     for txn in 0..indexed.txn_count() as u32 {
         let session = indexed.session(txn);
         for read in indexed.reads.row(txn) {
-            if let Some(seen) = last.get(&(session, indexed.key[*read as usize])) {
+            let is_ordered_by_time = |seen: u32| {
+                is_timed
+                    && indexed.completed_at(indexed.writer[seen as usize]) < indexed.invoked_at(txn)
+            };
+            if let Some(seen) = last.get(&(session, indexed.key[*read as usize]))
+                && !is_ordered_by_time(*seen)
+            {
                 add_visibility_edge(indexed, dependencies, *seen, *read, txn);
             }
         }
