@@ -114,6 +114,10 @@ pub struct Start {
 }
 
 impl Explanation {
+    pub(crate) fn sentence_mut(&mut self) -> &mut String {
+        &mut self.sentence
+    }
+
     /// Returns a description of the violation in prose.
     pub fn sentence(&self) -> &str {
         &self.sentence

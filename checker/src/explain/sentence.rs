@@ -234,6 +234,7 @@ pub(super) fn describe_action(record: &OperationRecord) -> String {
         "get" => format!("got {output}"),
         "write" | "w" => format!("wrote {input}"),
         "put" => format!("put {input}"),
+        "delete" => "deleted the value".to_owned(),
         "append" => format!("appended {input}"),
         "acquire" if has_result => format!("acquired the lock and got {output}"),
         "acquire" => "acquired the lock".to_owned(),

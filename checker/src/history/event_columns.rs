@@ -162,15 +162,17 @@ impl RealTimeOrder {
         position + self.excluded.partition_point(|before| *before <= position) as u32
     }
 
-    /// Sorts the real-time order by `key`, breaking ties by file order, and returns the new
-    /// position for each old one. `key` receives the old positions, which follow file order.
+    /// Sorts the real-time order by `key`, and returns the new position for each old one. `key`
+    /// receives the old positions, which also break ties.
     pub(super) fn sort_by_key<K: Ord>(&mut self, key: impl Fn(u32) -> K + Sync) -> Vec<u32> {
-        self.order = (0..self.len()).collect();
-        threads::sort_by_key(&mut self.order, |&position| (key(position), position));
-        let mut ranks = vec![0; self.order.len()];
-        for (rank, &position) in (0..).zip(&self.order) {
-            ranks[position as usize] = rank;
+        let mut order: Vec<u32> = (0..self.len()).collect();
+        threads::sort_by_key(&mut order, |&position| (key(position), position));
+        let mut ranks = vec![0; order.len()];
+        for (rank, position) in (0..).zip(&mut order) {
+            ranks[*position as usize] = rank;
+            *position = self.order.get(*position as usize).copied().unwrap_or(*position);
         }
+        self.order = order;
         ranks
     }
 }

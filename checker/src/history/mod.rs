@@ -11,6 +11,8 @@ mod outline;
 mod pairing;
 pub(crate) mod parsing;
 mod read;
+pub(crate) mod records;
+mod ties;
 mod value;
 mod write;
 
@@ -35,13 +37,15 @@ pub(crate) use operation::FINAL_READS;
 pub use operation::{History, NEVER, OpId, Operation, Outcome, Place};
 pub(crate) use outline::{ClientEvent, MAX_OUTLINED_LINE, OutlineBuilder};
 pub use pairing::HistoryError;
+pub(crate) use parsing::whole_text::Interpretation;
 #[doc(hidden)]
 pub use read::read_timed_events;
 pub use read::{
     LoadError, Loaded, ReadOptions, Recording, Visited, load_file, load_mapped, load_reader,
     read_bytes, read_bytes_with, read_file, read_file_with, visit_file,
 };
-pub(crate) use read::{Part, read_part};
+pub(crate) use read::{Part, load_interpreted, read_part};
+pub(crate) use ties::Tie;
 pub use value::Value;
 pub use value::intern::ValueId;
 pub use write::Writer;

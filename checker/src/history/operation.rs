@@ -17,6 +17,7 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use super::event_columns::{EventLineNumbers, EventTimestamps, RealTimeOrder};
+use super::formats::unused_fields::UnusedFields;
 use super::loading::batch::InternTables;
 use super::pairing::{HistoryBuilder, HistoryError};
 use super::value::intern::{ValueId, ValueTable};
@@ -103,6 +104,14 @@ pub struct History {
     pub(super) is_share: bool,
     /// Client names, by process number, if the recording uses names.
     pub(crate) clients: FxHashMap<u64, Arc<str>>,
+    /// The first process of each named client, by the numbers of all its processes.
+    first_processes: FxHashMap<u64, u64>,
+    /// Whether `ranks` leaves out the order of some [`Tie`](super::Tie).
+    pub(crate) has_unordered_ties: bool,
+    /// Whether the file is one line, so that each line number is the number of a record instead.
+    pub(crate) numbers_records: bool,
+    /// The fields of the file that were not read.
+    pub(crate) unused: UnusedFields,
     /// Positions of the [flagged](Operation::is_flagged) invocations and of the completions that
     /// [report a rebalance](Operation::was_rebalanced), in ascending order.
     pub(crate) flagged: Vec<usize>,
@@ -233,6 +242,16 @@ impl History {
         self.clients.get(&process).map(|name| &**name)
     }
 
+    /// Sets the client name of each of the given processes.
+    pub(crate) fn name_clients(&mut self, mut names: Vec<(u64, Arc<str>)>) {
+        crate::common::sort::by_key(&mut names, |(process, _)| *process);
+        let mut first: FxHashMap<&str, u64> = FxHashMap::default();
+        for (process, name) in &names {
+            self.first_processes.insert(*process, *first.entry(name).or_insert(*process));
+        }
+        self.clients = names.into_iter().collect();
+    }
+
     /// Returns the events of non-client processes, such as the nemesis, in file order.
     pub fn named_events(&self) -> &[Event] {
         &self.named
@@ -325,6 +344,13 @@ impl<'a> Operation<'a> {
     /// Returns the client process number.
     pub fn process(self) -> u64 {
         self.history.processes[self.history.columns.process[self.row_index()] as usize]
+    }
+
+    /// Returns the number of the client's first process. It identifies a client that the reader had
+    /// to split into several processes.
+    pub(crate) fn client_number(self) -> u64 {
+        let process = self.process();
+        self.history.first_processes.get(&process).copied().unwrap_or(process)
     }
 
     /// Returns the client's display name; see [`History::client`].

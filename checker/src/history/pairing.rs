@@ -50,7 +50,7 @@ pub enum HistoryError {
     /// A process is reused after an indeterminate operation.
     #[error(
         "{place}: process {process} is used again after an indeterminate operation (info, {since}); \
-         later operations need a new process number"
+         later operations need a new process number; to have one assigned, add --map process=process"
     )]
     UsedAfterInfo {
         /// Location of the new invocation.
@@ -370,6 +370,7 @@ impl HistoryBuilder {
     pub(super) fn finish(mut self, tables: InternTables) -> History {
         if self.timestamps.is_complete && !self.timestamps.is_in_order {
             self.sort_events_by_time();
+            self.history.has_unordered_ties = self.timestamps.has_competing_ties;
         }
         self.history.values = tables.values;
         self.history.columns.shrink_to_fit();
@@ -413,11 +414,7 @@ impl HistoryBuilder {
             };
             (time, place)
         };
-        let ranks = history.ranks.sort_by_key(key);
-        for rank in history.columns.call.iter_mut().chain(&mut history.columns.ret) {
-            // Indeterminate operations keep `NEVER` as their completion position.
-            *rank = ranks.get(*rank as usize).copied().unwrap_or(NEVER);
-        }
+        history.sort_events(key);
     }
 }
 
@@ -440,6 +437,8 @@ struct TimestampTracker {
     /// For each timestamp, the first process that both completed an operation and invoked the next
     /// one at that time.
     back_to_back: FxHashMap<u64, u32>,
+    /// Whether a second process did so at the same time.
+    has_competing_ties: bool,
 }
 
 impl Default for TimestampTracker {
@@ -449,6 +448,7 @@ impl Default for TimestampTracker {
             is_in_order: true,
             last: (0, false),
             back_to_back: FxHashMap::default(),
+            has_competing_ties: false,
         }
     }
 }
@@ -463,7 +463,7 @@ impl TimestampTracker {
         now: Option<u64>,
     ) {
         if let Some(now) = now.filter(|_| now == returned) {
-            self.back_to_back.entry(now).or_insert(process);
+            self.has_competing_ties |= *self.back_to_back.entry(now).or_insert(process) != process;
         }
     }
 

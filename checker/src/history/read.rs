@@ -6,25 +6,25 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::error::{LocatedProblem, Position, Problem, ReadError, Warning};
-use super::event::Event;
+use super::event::{Event, EventType};
 use super::formats::completion_only::CompletionOnlyDetector;
 use super::formats::detect::{Format, HEAD_BYTES};
 use super::formats::independent_keys::KeyAndErrorExtractor;
 use super::formats::mapping::{Mapping, RecordField};
-use super::formats::{etcd, jepsen, jepsen_log, jsonl, mapped_reader, rash};
+use super::formats::{jsonl, rash};
 use super::key_shard::Share;
-use super::loading::batch::EventBatch;
 use super::loading::batch_assembler::{
     AssembledFile, BatchAssembler, CallbackSink, EventSink, MissingIndexDetector, PairingSink,
 };
-use super::loading::blocks::FileBlock;
 use super::loading::decode::{TruncationFlags, decode_stream, read_into_memory};
 use super::loading::rotated::Rotated;
 use super::operation::History;
 use super::pairing::HistoryError;
-use super::parsing::csv_table::CsvLayout;
 use super::parsing::records::{self, ParsedRecord, RecordSyntax};
-use super::parsing::syntax::{Cursor, ParseError, ParseErrorKind};
+use super::parsing::whole_text::{Interpretation, parse_text};
+use super::records::numbering::{
+    in_records, is_one_line, problem_in_record, record_at, with_record_number,
+};
 use super::value::Value;
 
 /// The raw events that were read from a history file, with the file's format and any warnings.
@@ -95,7 +95,7 @@ impl ReadOptions {
 /// histories, and whenever the events are not needed.
 ///
 /// JSON Lines and the binary format are streamed. Other formats need memory for the whole file,
-/// plus half as much again for the parsed rows.
+/// and for one compact row per event.
 ///
 /// # Errors
 ///
@@ -118,7 +118,7 @@ pub fn load_reader(
     name: &str,
     options: ReadOptions,
 ) -> Result<Loaded, LoadError> {
-    load_with_optional_mapping(&mut stream, name, options, None)
+    load_interpreted(&mut stream, name, options, Interpretation::default())
 }
 
 /// Reads the operations of a stream, translating its field names with `map`.
@@ -133,22 +133,25 @@ pub fn load_mapped(
     options: ReadOptions,
     map: &Mapping,
 ) -> Result<Loaded, LoadError> {
-    load_with_optional_mapping(&mut stream, name, options, Some(map))
+    load_interpreted(&mut stream, name, options, Interpretation::of(Some(map)))
 }
 
-fn load_with_optional_mapping(
+/// Reads the operations of a stream, as [`load_reader`] or [`load_mapped`] does.
+pub(crate) fn load_interpreted(
     stream: &mut (dyn Read + Send),
     name: &str,
     options: ReadOptions,
-    map: Option<&Mapping>,
+    interpretation: Interpretation<'_>,
 ) -> Result<Loaded, LoadError> {
     let operations = PairingSink::for_shard(options.share);
-    let (assembled, format) = read_into_sink(stream, name, options, map, operations)?;
-    assembled.unused.reject_misnamed_fields().map_err(|problem| with_file_name(name, problem))?;
-    let history = assembled.output;
-    let mut history =
-        history.map_err(|error| LoadError::History { file: name.to_owned(), error })?;
-    history.clients = assembled.clients.into_iter().collect();
+    let (assembled, format) = read_into_sink(stream, name, options, interpretation, operations)?;
+    reject_misnamed_fields(&assembled, name)?;
+    let mut history = assembled.output.map_err(|error| match assembled.numbers_records {
+        true => with_file_name(name, (None, Problem::Event(in_records(&error.to_string())))).into(),
+        false => LoadError::History { file: name.to_owned(), error },
+    })?;
+    history.name_clients(assembled.clients);
+    (history.unused, history.numbers_records) = (assembled.unused, assembled.numbers_records);
     history.file_warnings = [assembled.damage, assembled.notes].concat();
     history.first_skipped = assembled.first_skipped;
     history.flagged = assembled.flagged;
@@ -202,14 +205,19 @@ fn visit_events(
         &mut open_history_file(path, &name)?,
         &name,
         options,
-        None,
+        Interpretation::default(),
         MissingIndexDetector,
     )?;
-    probed.unused.reject_misnamed_fields().map_err(|problem| with_file_name(&name, problem))?;
+    reject_misnamed_fields(&probed, &name)?;
     let renumber = probed.output;
     let visit = CallbackSink { take, renumber, events: 0, is_stopped: false };
-    let (assembled, format) =
-        read_into_sink(&mut open_history_file(path, &name)?, &name, options, None, visit)?;
+    let (assembled, format) = read_into_sink(
+        &mut open_history_file(path, &name)?,
+        &name,
+        options,
+        Interpretation::default(),
+        visit,
+    )?;
     Ok(Visited { format, warnings: assembled.all_warnings() })
 }
 
@@ -280,12 +288,17 @@ pub(crate) struct Part {
 pub(crate) fn read_part(
     path: &Path,
     options: ReadOptions,
-    map: Option<&Mapping>,
+    interpretation: Interpretation<'_>,
 ) -> Result<Part, ReadError> {
     let name = path.display().to_string();
-    let (assembled, format) =
-        read_into_sink(&mut open_history_file(path, &name)?, &name, options, map, Vec::new())?;
-    assembled.unused.reject_misnamed_fields().map_err(|problem| with_file_name(&name, problem))?;
+    let (assembled, format) = read_into_sink(
+        &mut open_history_file(path, &name)?,
+        &name,
+        options,
+        interpretation,
+        Vec::new(),
+    )?;
+    reject_misnamed_fields(&assembled, &name)?;
     let AssembledFile {
         output,
         warnings,
@@ -308,10 +321,15 @@ pub(crate) fn read_part(
 /// Fails if the bytes are not a history, or any part of them would be skipped.
 #[doc(hidden)]
 pub fn read_timed_events(bytes: &[u8], name: &str) -> Result<(Vec<Event>, i128), String> {
-    let read = read_into_sink(&mut &*bytes, name, ReadOptions::default(), None, Vec::new());
+    let read = read_into_sink(
+        &mut &*bytes,
+        name,
+        ReadOptions::default(),
+        Interpretation::default(),
+        Vec::new(),
+    );
     let (file, _) = read.map_err(|error| error.to_string())?;
-    let misnamed = file.unused.reject_misnamed_fields();
-    misnamed.map_err(|problem| with_file_name(name, problem).to_string())?;
+    reject_misnamed_fields(&file, name).map_err(|error| error.to_string())?;
     let is_loss = |it: &&Warning| matches!(it, Warning::Skipped { .. } | Warning::CutOff { .. });
     match file.warnings.iter().find(is_loss) {
         Some(loss) => Err(format!("{name}: {}", loss.message_with_excerpt(&file.first_skipped))),
@@ -332,16 +350,24 @@ fn read_recording(
     name: &str,
     options: ReadOptions,
 ) -> Result<Recording, ReadError> {
-    let (assembled, format) = read_into_sink(stream, name, options, None, Vec::new())?;
+    let (assembled, format) =
+        read_into_sink(stream, name, options, Interpretation::default(), Vec::new())?;
     // Skip the check for misnamed fields if the file is still being written. Such a file is read in
     // chunks, and one chunk may legitimately have no values.
     if !options.is_for_growing_file() {
-        assembled
-            .unused
-            .reject_misnamed_fields()
-            .map_err(|problem| with_file_name(name, problem))?;
+        reject_misnamed_fields(&assembled, name)?;
     }
     Ok(Recording { warnings: assembled.all_warnings(), events: assembled.output, format })
+}
+
+fn reject_misnamed_fields<W>(file: &AssembledFile<W>, name: &str) -> Result<(), ReadError> {
+    let rejected = file.unused.reject_misnamed_fields();
+    rejected.map_err(|problem| locate(name, problem, file.numbers_records))
+}
+
+/// Attaches the file's name to a problem with an event, whose line may be the number of its record.
+fn locate(name: &str, problem: LocatedProblem, numbers_records: bool) -> ReadError {
+    with_file_name(name, if numbers_records { with_record_number(problem) } else { problem })
 }
 
 fn with_file_name(name: &str, (position, problem): LocatedProblem) -> ReadError {
@@ -353,14 +379,14 @@ fn read_into_sink<S: EventSink>(
     stream: &mut (dyn Read + Send),
     name: &str,
     options: ReadOptions,
-    map: Option<&Mapping>,
+    interpretation: Interpretation<'_>,
     sink: S,
 ) -> Result<(AssembledFile<S::Output>, Format), ReadError> {
     let with_file_name = |problem| with_file_name(name, problem);
     let damage = TruncationFlags::default();
     let decoded = decode_stream(stream, &damage).and_then(read_first_bytes);
     let (head, rest) = decoded.map_err(|error| with_file_name((None, Problem::Io(error))))?;
-    let default_mapping = Mapping::default();
+    let (map, default_mapping) = (interpretation.map, Mapping::default());
     let mapping = map.unwrap_or(&default_mapping);
     let format = match options.format {
         Some(format) => format,
@@ -368,19 +394,21 @@ fn read_into_sink<S: EventSink>(
     };
     let is_streamed = format == Format::Jsonl
         && map.is_none()
-        && can_stream_by_line(&String::from_utf8_lossy(&head));
+        && can_stream_by_line(&String::from_utf8_lossy(&head))
+        && (options.is_for_growing_file() || !has_outcome_fields(&head));
     let stream = head.as_slice().chain(rest);
     let completions = CompletionOnlyDetector::new(S::PAIRS_EVENTS && options.keyed != Some(true));
     let mut assembly =
         BatchAssembler::new(KeyAndErrorExtractor::new(format, options.keyed), completions, sink);
     let parsed = if is_streamed {
-        jsonl::read_stream(stream, |batch| assembly.add_batch(batch)).map(|()| Vec::new())
+        jsonl::read_stream(stream, |batch| assembly.add_batch(batch)).map(|()| Parsed::default())
     } else {
-        parse_stream(stream, format, map, &mut assembly)
+        parse_stream(stream, format, interpretation, &mut assembly)
     };
-    let mut warnings = parsed.map_err(with_file_name)?;
-    let mut assembled = assembly.finish().map_err(with_file_name)?;
-    assembled.damage = damage.warnings();
+    let Parsed { mut warnings, numbers_records } = parsed.map_err(with_file_name)?;
+    let mut assembled =
+        assembly.finish().map_err(|problem| locate(name, problem, numbers_records))?;
+    (assembled.damage, assembled.numbers_records) = (damage.warnings(), numbers_records);
     if map.is_some() && format == Format::Rash {
         let note = "--map does not apply to the binary format; convert it to JSON lines first";
         assembled.notes.push(note.to_owned());
@@ -410,7 +438,13 @@ pub(super) fn can_stream_by_line(head: &str) -> bool {
             Some(Value::Number(spelling)) => spelling.parse::<u64>().is_ok(),
             time => !matches!(time, Some(Value::Text(_))),
         };
-        in_nanoseconds && (get(RecordField::Type).is_some() || get(RecordField::Call).is_none())
+        let has_other_type = get(RecordField::Type).is_some_and(|word| {
+            EventType::from_any_case(&word.name()).is_none()
+                && mapping.event_type(&record.value).is_some()
+        });
+        in_nanoseconds
+            && !has_other_type
+            && (get(RecordField::Type).is_some() || get(RecordField::Call).is_none())
     };
     let has_process =
         |record: &ParsedRecord| mapping.get(&record.value, RecordField::Process).is_some();
@@ -422,9 +456,17 @@ pub(super) fn can_stream_by_line(head: &str) -> bool {
     };
     !sample.spans_lines
         && !sample.all.iter().all(is_whole)
-        && !sample.is_probably_not_a_history(&mapping)
+        && !sample.is_probably_not_a_history()
         && sample.all.iter().all(is_plain)
         && sample.all.iter().any(has_process)
+}
+
+/// Returns whether the JSON lines in `head` have outcome fields, which need the general reader.
+fn has_outcome_fields(head: &[u8]) -> bool {
+    let mut has_outcomes = false;
+    let read = jsonl::read_stream(head, |batch| has_outcomes |= batch.unused.has_outcomes());
+    // An error is reported when the whole file is read.
+    read.is_ok() && has_outcomes
 }
 
 /// Reads the first bytes of `stream` for format detection, and returns them with the rest of the
@@ -435,102 +477,38 @@ fn read_first_bytes<R: Read>(mut stream: R) -> io::Result<(Vec<u8>, R)> {
     Ok((head, stream))
 }
 
-/// Parses `stream` as `format` into `assembly`, and returns any warnings.
+/// What parsing a file has shown, apart from its events.
+#[derive(Default)]
+struct Parsed {
+    warnings: Vec<Warning>,
+    /// Whether each event has the number of its record in place of a line.
+    numbers_records: bool,
+}
+
+/// Parses `stream` as `format` into `assembly`.
 fn parse_stream<S: EventSink>(
     stream: impl Read + Send,
     format: Format,
-    map: Option<&Mapping>,
+    interpretation: Interpretation<'_>,
     assembly: &mut BatchAssembler<S>,
-) -> Result<Vec<Warning>, LocatedProblem> {
+) -> Result<Parsed, LocatedProblem> {
     let take = |batch| assembly.add_batch(batch);
-    match format {
-        Format::Rash => rash::read_stream(stream, take).map(Vec::from_iter),
-        Format::Jsonl
-        | Format::Operations
-        | Format::EtcdWatch
-        | Format::Json
-        | Format::Edn
-        | Format::PorcupineKv
-        | Format::PorcupineEtcd
-        | Format::JepsenLog => {
-            let bytes = read_into_memory(stream).map_err(|error| (None, Problem::Io(error)))?;
-            let (batches, warnings) = parse_in_memory(&bytes, format, map).map_err(|error| {
-                (Some(Position::of(&bytes, error.at)), error.into_problem(format))
-            })?;
-            batches.into_iter().for_each(take);
-            Ok(warnings)
-        }
+    if format == Format::Rash {
+        let warnings = Vec::from_iter(rash::read_stream(stream, take)?);
+        return Ok(Parsed { warnings, numbers_records: false });
     }
-}
-
-/// Parses a text file that is held in memory as a whole.
-fn parse_in_memory(
-    bytes: &[u8],
-    format: Format,
-    map: Option<&Mapping>,
-) -> Result<(Vec<EventBatch>, Vec<Warning>), ParseError> {
-    let text = || FileBlock::rest_of_file(bytes, 0).text(bytes);
-    let single_batch = |(batch, warnings)| (vec![batch], warnings);
-    let general =
-        |mapping: &Mapping| read_records(text()?, format, mapping, map.is_some()).map(single_batch);
-    let fast = match (format, map) {
-        (Format::PorcupineEtcd | Format::JepsenLog, None) => {
-            return jepsen_log::read_log(text()?).map(single_batch);
-        }
-        (Format::PorcupineEtcd | Format::JepsenLog, Some(map)) => {
-            return jepsen_log::read_mapped(text()?, map).map(single_batch);
-        }
-        (_, Some(map)) => return general(map),
-        (Format::Operations, _) if etcd::is_operations_file(text()?) => {
-            return etcd::read_operations(text()?).map(single_batch);
-        }
-        (Format::Operations, _) => return general(&Mapping::of_porcupine()),
-        (Format::EtcdWatch, _) => return Ok((vec![etcd::read_watches(text()?)?], Vec::new())),
-        (Format::Jsonl, _) => return general(&Mapping::default()),
-        (Format::Json, _) => jsonl::read_array(text()?).map(|batch| vec![batch]),
-        _ => jepsen::read_history(bytes),
-    };
-    // The fast parsers accept only files without irregularities, so fall back to the general
-    // parser. If both fail, report the error of the parser that got further.
-    fast.map(|batches| (batches, Vec::new())).or_else(|error| {
-        general(&Mapping::default()).map_err(|later| {
-            let is_further = bytes.get(error.at..later.at).is_some_and(|it| it.contains(&b'\n'));
-            // Both parsers hit the same syntax error, and the fast parser locates it better.
-            let is_same = error.kind == ParseErrorKind::Syntax && later.kind == ParseErrorKind::End;
-            if is_further && !is_same { later } else { error }
-        })
-    })
-}
-
-/// Splits `text` into records, and converts them to events with `mapping`. This is slower than the
-/// format-specific parsers, but accepts more.
-fn read_records(
-    text: &str,
-    format: Format,
-    mapping: &Mapping,
-    is_user_mapping: bool,
-) -> Result<(EventBatch, Vec<Warning>), ParseError> {
-    let is_edn = matches!(format, Format::Edn | Format::PorcupineKv);
-    let table = CsvLayout::detect(text, mapping).filter(|_| format == Format::Jsonl);
-    let mut records = match table {
-        Some(table) => table.parse_records(text, mapping)?,
-        None if is_edn => records::split_records(text, RecordSyntax::Edn, Some(mapping))?,
-        None => records::split_records(text, RecordSyntax::Json, Some(mapping))?,
-    };
-    let has_none = records.all.is_empty() && records.first_skipped_record.is_none();
-    if has_none && records.skipped.warning().is_some() {
-        let at = text.len() - text.trim_ascii_start().len();
-        return Err(Cursor { text, at }.expected_error("`{`"));
-    }
-    // Without its newline, the last cell of a table may have lost characters.
-    let is_unterminated = table.is_some() && !text.ends_with('\n') && records.cut_off.is_none();
-    let last = records.all.last().filter(|_| is_unterminated).map(|record| record.line);
-    let is_porcupine = format == Format::Operations && !is_user_mapping;
-    let versioned =
-        is_porcupine.then(|| super::formats::versioned_kv::rewrite(&mut records.all)).flatten();
-    let mapping = versioned.as_ref().unwrap_or(mapping);
-    let (batch, mut warnings) =
-        mapped_reader::convert_with_mapping(records, mapping, is_user_mapping)?;
-    warnings.extend(last.map(|line| Warning::Unterminated { line }));
-    Ok((batch, warnings))
+    let bytes = read_into_memory(stream).map_err(|error| (None, Problem::Io(error)))?;
+    let has_many_records = || is_one_line(&bytes) && record_at(&bytes, bytes.len()) > 1;
+    let (batches, warnings) = parse_text(&bytes, format, interpretation).map_err(|error| {
+        let (at, problem) = (error.at, error.into_problem(format));
+        let problem = match record_at(&bytes, at) {
+            record @ 1.. if has_many_records() => problem_in_record(problem, record),
+            _ => problem,
+        };
+        (Some(Position::of(&bytes, at)), problem)
+    })?;
+    drop(bytes);
+    let numbers_records = batches.iter().any(|batch| batch.numbers_records && batch.rows.len() > 1);
+    batches.into_iter().for_each(take);
+    Ok(Parsed { warnings, numbers_records })
 }

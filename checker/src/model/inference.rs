@@ -205,7 +205,7 @@ pub(super) fn supported_functions(model: &str) -> &'static [&'static str] {
     match model {
         "register" => &["read", "r", "write", "w"],
         "cas-register" => &["read", "r", "write", "w", "cas"],
-        "kv" => &["get", "read", "r", "put", "write", "w", "append"],
+        "kv" => &["get", "read", "r", "put", "write", "w", "append", "delete"],
         _ => Model::operations(model),
     }
 }
@@ -260,7 +260,7 @@ impl Model {
                 returns_sum(operation)
             }
             "read" | "r" | "get" => is_observation(operation.output_id()),
-            "write" | "w" | "put" | "append" | "enqueue" | "push" | "insert" => false,
+            "write" | "w" | "put" | "append" | "delete" | "enqueue" | "push" | "insert" => false,
             // A boolean result reveals whether the element was present.
             "add" | "remove" => {
                 matches!(self, Model::Set)

@@ -446,7 +446,7 @@ impl<'a> ProgramCheck<'a> {
                 }
             }
             if init.needs_process {
-                fields["process"] = operation.process().into();
+                fields["process"] = operation.client_number().into();
             }
             let number = distinct.insert_full((fields.to_string()[1..].into(), is_read)).0 as u32;
             let overwrites = init.overwrites.iter().any(|f| f == operation.f());

@@ -5,6 +5,7 @@ use std::error::Error as _;
 use super::advice::{hints, unknown_functions};
 use super::input::subject::{ParseSubjectError, Subject};
 use crate::collections::CollectionError;
+use crate::history::records::numbering::in_records;
 use crate::history::{HistoryError, LoadError, Problem, ReadError};
 use crate::linearizability::{CertificateError, Engine};
 use crate::model::ModelError;
@@ -100,9 +101,35 @@ pub enum CheckError {
         /// Why the file cannot be merged, and what the user can do about it.
         why: String,
     },
+    /// An error in a file that is one line. Its line numbers are the numbers of records.
+    #[error("{}", reworded(.0))]
+    #[doc(hidden)]
+    InRecords(Box<CheckError>),
+}
+
+/// Returns the message of `error`, with records in place of lines.
+fn reworded(error: &CheckError) -> String {
+    let message = in_records(&error.to_string());
+    match error {
+        CheckError::NamedClient { line, .. } => {
+            message.replacen(&format!(":{line}: "), &format!(": record {line}: "), 1)
+        }
+        _ => message,
+    }
 }
 
 impl CheckError {
+    /// Makes an error about the operations of a file that is one line refer to its records.
+    pub(super) fn in_records(self) -> Self {
+        let is_about_operations = match &self {
+            CheckError::Operations { error, .. } => {
+                !matches!(**error, EvaluationError::Model(ModelError::Program(_)))
+            }
+            other => matches!(other, CheckError::NamedClient { .. }),
+        };
+        if is_about_operations { CheckError::InRecords(Box::new(self)) } else { self }
+    }
+
     pub(super) fn of(file: String, error: EvaluationError) -> Self {
         let error = Box::new(error);
         match *error {
@@ -116,11 +143,14 @@ impl CheckError {
     /// Returns a suggestion for fixing the error, if its message does not already include one.
     pub fn hint(&self) -> Option<String> {
         match self {
-            CheckError::Load(LoadError::Read(ReadError { problem: Problem::Event(_), .. })) => {
-                Some(
-                    "if your recorder uses other field names, map them: --map process=client,f=op"
-                        .into(),
-                )
+            CheckError::InRecords(error) => error.hint(),
+            CheckError::Load(LoadError::Read(ReadError {
+                problem: Problem::Event(message),
+                ..
+            })) => {
+                let hint = "if your recorder uses other field names, describe them with --map; see \
+                            docs/history.md";
+                (!message.contains("--map")).then(|| hint.to_owned())
             }
             CheckError::Operations { error, .. } => match &**error {
                 EvaluationError::Model(ModelError::UnknownFunction { f, .. }) => {

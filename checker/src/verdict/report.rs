@@ -11,6 +11,7 @@ use super::guarantees::{self, LINEARIZABLE, Row, Status};
 use super::input::subject::Subject;
 use super::{Counterexample, Finding, FindingKind, Findings, Outcomes, SELF_CHECKED, VerdictKind};
 use crate::history::History;
+use crate::history::records::numbering::in_records;
 use crate::linearizability::{Bound, Engine, Witness};
 
 /// The result of checking one history.
@@ -239,6 +240,17 @@ impl Report {
             guarantees::first_violated(&self.guarantees).is_some(),
             self.bound.is_some(),
         )
+    }
+
+    /// Makes the messages refer to records instead of lines, for a file that is one line.
+    pub(super) fn reword_lines_as_records(&mut self) {
+        let reasons = self.guarantees.iter_mut().filter_map(|row| row.why.as_mut());
+        let sentence = self.counterexample.iter_mut().map(|found| found.explanation.sentence_mut());
+        let others = self.hint.iter_mut().chain(&mut self.warnings).chain([&mut self.proof]);
+        for message in reasons.chain(sentence).chain(others) {
+            *message = in_records(message);
+        }
+        self.update_verdict();
     }
 
     /// Adds the history's outcome counts and recorded findings, and computes the verdict.

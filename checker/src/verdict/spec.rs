@@ -12,8 +12,8 @@ use super::input::{detect, merge};
 use super::{CheckError, ModelChoice, Report};
 use crate::consistency::{self, Clocks};
 use crate::history::{
-    Format, History, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions, Rotated, Share,
-    load_mapped, load_reader, read_into_memory,
+    Format, History, Interpretation, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions,
+    Rotated, Share, load_interpreted, read_into_memory,
 };
 use crate::linearizability::Options;
 use crate::model::Model;
@@ -237,17 +237,23 @@ impl Spec {
             return Ok(report);
         }
         let opened = Rotated::open(path).map_err(|error| unreadable(&file, error))?;
-        self.check_reader(opened, &file)
+        self.check_stream(opened, &file, Some(path).filter(|path| path.is_file()))
     }
 
     /// Reads `reader` to its end and checks it. Messages refer to it as `name`.
     ///
     /// # Errors
     /// As [`Self::check_file`].
-    pub fn check_reader(
+    pub fn check_reader(&self, reader: impl Read + Send, name: &str) -> Result<Report, CheckError> {
+        self.check_stream(reader, name, None)
+    }
+
+    /// Like [`Self::check_reader`]. `path` is the file that `reader` reads, if it can be read again.
+    fn check_stream(
         &self,
         mut reader: impl Read + Send,
         name: &str,
+        path: Option<&Path>,
     ) -> Result<Report, CheckError> {
         let (began, mut bytes) = (Instant::now(), Vec::new());
         let peeked = reader.by_ref().take(PEEKED_BYTES).read_to_end(&mut bytes);
@@ -261,12 +267,24 @@ impl Spec {
             let text = text.map_err(|error| unreadable(name, error))?;
             return self.check_compact_text(name.to_owned(), &text, began);
         }
-        let reader = bytes.as_slice().chain(reader);
-        let loaded = match &self.map {
-            Some(map) => load_mapped(reader, name, self.read, map),
-            None => load_reader(reader, name, self.read),
-        };
-        self.check_loaded(name.to_owned(), loaded?, began)
+        let mut reader = bytes.as_slice().chain(reader);
+        let mut loaded = load_interpreted(&mut reader, name, self.read, self.interpretation())?;
+        // The reader of JSON Lines has streamed past outcome fields if they first appear late.
+        let was_streamed = loaded.format == Format::Jsonl && self.map.is_none();
+        if let Some(path) = path.filter(|_| was_streamed && loaded.history.unused.has_outcomes()) {
+            let mut file = Rotated::open(path).map_err(|error| unreadable(name, error))?;
+            let mapping = Mapping::default();
+            let general = Interpretation { map: Some(&mapping), ..self.interpretation() };
+            loaded = load_interpreted(&mut file, name, self.read, general)?;
+        }
+        let numbers_records = loaded.history.numbers_records;
+        let checked = self.check_loaded(name.to_owned(), loaded, began);
+        checked.map_err(|error| if numbers_records { error.in_records() } else { error })
+    }
+
+    /// Returns the settings that affect what the fields of a record mean.
+    pub(super) fn interpretation(&self) -> Interpretation<'_> {
+        Interpretation { map: self.map.as_ref(), is_for_own_model: self.has_model_program() }
     }
 
     /// Reads several files as one history, such as one file for each client, and checks it. The

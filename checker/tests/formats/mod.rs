@@ -1,6 +1,7 @@
 //! Tests of all history file formats. They share one test binary, so that it is linked only once.
 
 mod examples;
+mod foreign;
 mod large;
 mod loading;
 mod nesting;

@@ -6,12 +6,14 @@ use std::io::Read;
 use std::path::Path;
 use std::str::FromStr;
 
-use super::mapping::{Mapping, RecordField};
+use super::mapping::{Mapping, RecordField, find_member};
 use super::{etcd, jepsen, jepsen_log, rash};
+use crate::common::text::prefix_within;
 use crate::history::error::{LocatedProblem, Position, Problem, excerpt};
 use crate::history::loading::compression::decompressed_name;
 use crate::history::parsing::csv_table::CsvLayout;
 use crate::history::parsing::records::{self, RecordSyntax};
+use crate::history::value::Value;
 
 /// A history file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -85,10 +87,13 @@ impl Format {
                 let [kind, call, f, process] =
                     [RecordField::Type, RecordField::Call, RecordField::F, RecordField::Process]
                         .map(|field| mapping.field_name(field));
+                let head = String::from_utf8_lossy(head);
+                let advice = CsvLayout::suggest_mapping(&head, mapping);
+                let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
                 let message = format!(
                     "a table needs a header with the columns `{kind}` (or `{call}`) and `{f}` (or \
-                     `{process}`), but this file begins with {:?}",
-                    excerpt(&String::from_utf8_lossy(head))
+                     `{process}`), but this file begins with {:?}{advice}",
+                    excerpt(&head)
                 );
                 (Some(Position { line: 1, column: None }), Problem::Event(message))
             }
@@ -126,6 +131,9 @@ impl Format {
         };
         match opening.as_bytes() {
             [b'{', b'"', ..] | [b'[', b'{', b'"'] if has_porcupine_fields(&head) => {
+                Some(Format::Operations)
+            }
+            [b'{', b'"', ..] | [b'[', b'{', b'"'] if has_porcupine_events(&head) => {
                 Some(Format::Operations)
             }
             [b'{', b'"', ..] if etcd::is_watch_file(&head) => Some(Format::EtcdWatch),
@@ -167,6 +175,16 @@ impl Format {
 /// struct.
 fn has_porcupine_fields(head: &str) -> bool {
     [r#""ClientId""#, r#""Call""#, r#""Return""#].iter().all(|name| head.contains(name))
+}
+
+/// Returns whether `text` begins with a call in the form of Porcupine's `Event` struct.
+pub(crate) fn has_porcupine_events(text: &str) -> bool {
+    let head = prefix_within(text, HEAD_BYTES);
+    let is_event = |record: Value| {
+        ["Kind", "Value", "Id"].iter().all(|name| find_member(&record, name).is_some())
+            && find_member(&record, "type").is_none()
+    };
+    head.contains(r#""Kind""#) && records::first_json_record(head).is_some_and(is_event)
 }
 
 /// Number of bytes at the start of a file that are used to detect its format.

@@ -78,9 +78,10 @@ impl KeyAndErrorExtractor {
             KeyMode::Undecided { detector, buffered } => {
                 let may_be_keyed =
                     rows.iter().all(|row| detector.fits_key_value_pair_form(row, tables));
-                buffered.append(rows);
-                if !may_be_keyed {
-                    std::mem::swap(rows, buffered);
+                if may_be_keyed {
+                    buffered.append(rows);
+                } else {
+                    rows.splice(..0, buffered.drain(..));
                     self.mode = KeyMode::Never;
                 }
             }

@@ -8,6 +8,7 @@ use crate::history::loading::batch::EventBatch;
 use crate::history::loading::blocks::{self, FileBlock};
 use crate::history::parsing::edn::{EdnParser, is_space};
 use crate::history::parsing::syntax::{Cursor, ParseError, ParserBuffers};
+use crate::history::records::numbering::is_one_line;
 
 /// Returns the characters of `text` without white space and comments, for format detection.
 pub(crate) fn chars_without_space_or_comments(text: &str) -> impl Iterator<Item = char> + '_ {
@@ -60,6 +61,7 @@ fn read_block(
     let text = block.text(file)?;
     let shifted = |error: ParseError| error.offset_by(block.range.start);
     let mut batch = EventBatch::with_capacity(block.newlines as usize + 1);
+    batch.numbers_records = block.line == 1 && block.is_last && is_one_line(file);
     let mut scratch = ParserBuffers::new();
     let mut edn = EdnParser::new(text, &mut scratch);
     let (mut line, mut counted) = (block.line, 0);

@@ -5,7 +5,7 @@
 //! Porcupine's etcd recordings are such logs from 2014, with the prefix `INFO  jepsen.util - `.
 //! Events have no time or index, so line order is event order.
 
-use super::mapped_reader::{self, integer_value};
+use super::mapped_reader::{RecordReader, integer_value};
 use super::mapping::Mapping;
 use crate::history::error::Warning;
 use crate::history::event::{Event, EventType, Process};
@@ -182,9 +182,10 @@ pub(crate) fn read_mapped(
         let value = Value::map(fields.map(|(name, value)| (Value::text(name), value)));
         ParsedRecord { value, at: starts[event.line as usize - 1], line: event.line }
     };
-    let all = rows.iter().map(|row| record(tables.resolve_event(row))).collect();
-    let records = ParsedRecords { all, skipped, cut_off, ..ParsedRecords::default() };
-    let (batch, more) = mapped_reader::convert_with_mapping(records, mapping, true)?;
+    let mut reader = RecordReader::new(mapping);
+    rows.iter().for_each(|row| reader.read_parsed(&record(tables.resolve_event(row))));
+    let (batch, more) =
+        reader.finish(ParsedRecords { skipped, cut_off, ..ParsedRecords::default() })?;
     warnings.extend(more);
     Ok((batch, warnings))
 }

@@ -22,6 +22,7 @@ use crate::history::parsing::records::{self, RecordSyntax};
 use crate::history::parsing::syntax::{
     MAX_DEPTH, ParseError, ParseErrorKind, ParserBuffers, decode_utf8,
 };
+use crate::history::records::numbering::is_one_line;
 use crate::history::value::value_serde;
 
 /// Writes an event as one line, in a single write.
@@ -134,6 +135,7 @@ fn read_line(
 /// Parses a file that is one JSON array of events, however it is split into lines.
 pub(crate) fn read_array(text: &str) -> Result<EventBatch, ParseError> {
     let mut batch = EventBatch::with_capacity(0);
+    batch.numbers_records = is_one_line(text.as_bytes());
     let mut scratch = ParserBuffers::new();
     let mut json = JsonParser::new(text, &mut scratch);
     let (mut line, mut counted) = (1u32, 0);

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use super::mapping::RecordField;
+use super::unused_fields::is_jepsen_field;
 use crate::history::event::EventType;
 use crate::history::loading::batch::{EventBatch, EventRow, InternTables, InternedProcess};
 use crate::history::loading::event_builder::lowercase_built_in_name;
@@ -30,7 +31,7 @@ enum LineField {
     Value,
     Node,
     Error,
-    /// An unknown field. The flag states whether the field was already reported as unused.
+    /// An unknown field. The flag states whether it is one of Jepsen's, which are not reported.
     Other(bool),
     /// End of the line.
     End,
@@ -99,7 +100,7 @@ impl FieldNamePrefix {
             _ if RecordField::from_event_field_name(str::from_utf8(name).ok()?).is_some() => {
                 return None;
             }
-            _ => (LineField::Other(false), 0),
+            _ => (LineField::Other(is_jepsen_field(str::from_utf8(name).ok()?)), 0),
         };
         Some((slot, bit | opens))
     }
@@ -277,10 +278,11 @@ impl FastLineParser {
                 }
                 LineField::Error => error = self.consume_value(rest, tables, 0)?,
                 LineField::Other(_) | LineField::End => {
-                    if slot == LineField::Other(false) && !rest.starts_with(b"null") {
-                        unreported.push(at);
-                    }
+                    let start = *rest;
                     skip_scalar(rest)?;
+                    if slot == LineField::Other(false) && !start.starts_with(b"null") {
+                        unreported.push((at, &start[..start.len() - rest.len()]));
+                    }
                 }
             }
             let following = self.consume_prefix(rest, next)?;
@@ -304,9 +306,9 @@ impl FastLineParser {
             line: number,
         });
         batch.lacks_index |= index.is_none();
-        for at in unreported {
-            batch.unused.record_unused_field(&to_shared_str(self.prefixes[at].name()), number);
-            self.prefixes[at].slot = LineField::Other(true);
+        for (at, value) in unreported {
+            let [name, value] = [self.prefixes[at].name(), value].map(String::from_utf8_lossy);
+            batch.unused.record_unused_field(&name, value.trim_matches('"'), number);
         }
         Some(lines.len() - rest.len())
     }

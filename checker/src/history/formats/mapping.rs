@@ -6,11 +6,13 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
 
 use crate::history::event::EventType;
 use crate::history::parsing::time::TimeUnit;
+use crate::history::records::flat_record::Datum;
+use crate::history::records::outcome_words::{Status, parse_phase};
 use crate::history::value::Value;
+use crate::history::value::number::with_canonical_numbers;
 
 /// A field of an event or operation record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,10 +32,19 @@ pub(crate) enum RecordField {
     Return,
     /// The operation's result, in records whose `value` field holds only the argument.
     Output,
+    /// The ID that pairs a return with its call.
+    CallId,
+    /// A word or code for the outcome.
+    Outcome,
+    /// Flags for an unknown outcome, a success, and a read that found a value.
+    IsUnknown,
+    IsOk,
+    IsFound,
 }
 
 impl RecordField {
-    const ALL: [(RecordField, &'static str); 12] = [
+    pub(crate) const COUNT: usize = 17;
+    const ALL: [(RecordField, &'static str); Self::COUNT] = [
         (RecordField::Index, "index"),
         (RecordField::Time, "time"),
         (RecordField::Process, "process"),
@@ -46,7 +57,21 @@ impl RecordField {
         (RecordField::Call, "call"),
         (RecordField::Return, "return"),
         (RecordField::Output, "output"),
+        (RecordField::CallId, "call-id"),
+        (RecordField::Outcome, "outcome"),
+        (RecordField::IsUnknown, "is-unknown"),
+        (RecordField::IsOk, "is-ok"),
+        (RecordField::IsFound, "is-found"),
     ];
+
+    pub(crate) fn all() -> [RecordField; Self::COUNT] {
+        Self::ALL.map(|(field, _)| field)
+    }
+
+    /// Returns this field's bit in a set of fields.
+    pub(crate) fn bit(self) -> u32 {
+        1 << self as u32
+    }
 
     pub(crate) fn name(self) -> &'static str {
         Self::ALL[self as usize].1
@@ -70,14 +95,23 @@ impl RecordField {
 /// | `key=id\|name` | the first of these fields that is present |
 /// | `value=old+new` | a list of both fields, as needed for `cas` |
 /// | `get=0`, `invoke=start` | an alias for a function or type |
+/// | `outcome=reply`, `is-unknown=lost`, `is-ok=good`, `is-found=hit` | the fields that give the outcome |
+/// | `call-id=request` | the field that pairs a return with its call |
 /// | `time-unit=ms` | numeric times are in `s`, `ms`, `us` or `ns` |
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Mapping {
     text: String,
     fields: Vec<(RecordField, Vec<FieldSource>)>,
-    /// Aliases of functions and types, as pairs of standard name and recorded name.
-    aliases: Vec<(Arc<str>, String)>,
+    /// The [bits](RecordField::bit) of those `fields` that come from a built-in mapping. Their
+    /// paths are guesses, and need not exist.
+    detected: u32,
+    /// Aliases of functions, as pairs of standard name and recorded name.
+    functions: Vec<(String, String)>,
+    /// Aliases of event types and outcomes, with their recorded names.
+    types: Vec<(EventType, String)>,
+    /// Whether the user's own model gets the results, which must then stay as they were recorded.
+    pub(crate) is_for_own_model: bool,
     /// The unit of numeric times, if it is given.
     pub(crate) unit: Option<TimeUnit>,
 }
@@ -108,11 +142,18 @@ impl FromStr for Mapping {
                 return Err(invalid());
             }
             match RecordField::ALL.iter().find(|(_, name)| *name == standard) {
-                Some((field, _)) => mapping.fields.push((*field, parse_sources(recorded))),
+                Some((field, _)) => {
+                    // The last entry applies, so that advice can be appended to a mapping.
+                    mapping.fields.retain(|(earlier, _)| earlier != field);
+                    mapping.fields.push((*field, parse_sources(recorded)));
+                }
                 None if standard == "time-unit" => {
                     mapping.unit = Some(TimeUnit::from_name(recorded).ok_or_else(invalid)?);
                 }
-                None => mapping.aliases.push((Arc::from(standard), recorded.to_owned())),
+                None => match EventType::from_any_case(standard) {
+                    Some(kind) => mapping.types.push((kind, recorded.to_owned())),
+                    None => mapping.functions.push((standard.to_owned(), recorded.to_owned())),
+                },
             }
         }
         Ok(mapping)
@@ -131,15 +172,40 @@ impl fmt::Display for Mapping {
 }
 
 impl Mapping {
+    /// Parses a built-in mapping.
+    pub(crate) fn built_in(text: &str) -> Self {
+        let mapping: Mapping = text.parse().expect("the built-in mapping is valid");
+        let detected = mapping.fields.iter().fold(0, |bits, (field, _)| bits | field.bit());
+        Mapping { detected, ..mapping }
+    }
+
     /// Returns the mapping for Porcupine's `Operation` serialised to JSON by Go. `Input` and
     /// `Output` are user-defined, so the most common field names are tried.
     pub(crate) fn of_porcupine() -> Self {
-        let text = "process=ClientId,call=Call,return=Return,\
-                    f=Input.Op|Input.op|Input.F|Input.f|Input.Type|Input.type|Input.Kind|Input.kind,\
-                    key=Input.Key|Input.key,value=Input.Value|Input.value|Input.Val|Input.val,\
-                    output=Output.Value|Output.value|Output.Val|Output.val|Output,\
-                    error=Output.Err|Output.err|Output.Error|Output.error";
-        text.parse().expect("the built-in mapping is valid")
+        Mapping::built_in(
+            "process=ClientId,call=Call,return=Return,f=Input.Op|Input.F|Input.Type|Input.Kind,\
+             key=Input.Key,value=Input.Value|Input.Val,output=Output.Value|Output.Val|Output",
+        )
+    }
+
+    /// Returns the mapping for Porcupine's `Event`, whose `Value` is the input or the output.
+    pub(crate) fn of_porcupine_events() -> Self {
+        Mapping::built_in(
+            "process=ClientId,type=Kind,call-id=Id,f=Value.Op|Value.F|Value.Type|Value.Kind,\
+             key=Value.Key,value=Value.Value|Value.Val,output=Value.Value|Value.Val|Value",
+        )
+    }
+
+    /// Returns this mapping, with the entries of `built_in` for the fields that it leaves out.
+    pub(crate) fn adding_to(&self, built_in: Mapping) -> Self {
+        let mut mapping = self.clone();
+        for (field, sources) in built_in.fields {
+            if !self.has_entry_for(field) {
+                mapping.detected |= field.bit();
+                mapping.fields.push((field, sources));
+            }
+        }
+        mapping
     }
 
     /// Returns the mapping for etcd's robustness tests. The `etcd` model interprets the requests
@@ -147,7 +213,7 @@ impl Mapping {
     pub(crate) fn of_etcd() -> Self {
         let text = "process=ClientId,call=Call,return=Return,f=Input.Type,key=none,output=Output,error=Output.Error,\
                     value=Input.Range|Input.Txn|Input.LeaseGrant|Input.LeaseRevoke|Input.Defragment|Input.Compact";
-        text.parse().expect("the built-in mapping is valid")
+        Mapping::built_in(text)
     }
 
     fn field_sources(&self, field: RecordField) -> Option<&[FieldSource]> {
@@ -157,6 +223,36 @@ impl Mapping {
     /// Returns whether the mapping mentions `field`, either with a path or as `none`.
     pub(crate) fn has_entry_for(&self, field: RecordField) -> bool {
         self.field_sources(field).is_some()
+    }
+
+    /// Returns whether the entry for `field` comes from a built-in mapping.
+    pub(crate) fn is_detected(&self, field: RecordField) -> bool {
+        self.detected & field.bit() != 0
+    }
+
+    /// Returns whether the user has given an entry for `field`.
+    pub(crate) fn is_given(&self, field: RecordField) -> bool {
+        self.has_entry_for(field) && !self.is_detected(field)
+    }
+
+    /// Returns whether `field` is mapped to `none`.
+    pub(crate) fn is_disabled(&self, field: RecordField) -> bool {
+        self.field_sources(field).is_some_and(|sources| sources == [[["none"]]])
+    }
+
+    /// Returns whether `field` is looked up under its standard name if it has no entry.
+    fn has_standard_path(&self, field: RecordField) -> bool {
+        field as usize <= RecordField::Output as usize && !self.holds_operation_name(field)
+    }
+
+    /// Returns the alternative sources of `field`. Each is one or more paths with dots.
+    pub(crate) fn paths(&self, field: RecordField) -> Vec<Vec<String>> {
+        let joined = |source: &FieldSource| source.iter().map(|path| path.join(".")).collect();
+        match self.field_sources(field) {
+            Some(sources) => sources.iter().map(joined).collect(),
+            None if self.has_standard_path(field) => vec![vec![field.name().to_owned()]],
+            None => Vec::new(),
+        }
     }
 
     /// Returns whether the mapping gives the unit of times.
@@ -173,7 +269,7 @@ impl Mapping {
 
     /// Returns whether the mapping has no fields and no aliases.
     pub(crate) fn is_empty(&self) -> bool {
-        self.fields.is_empty() && self.aliases.is_empty()
+        self.fields.is_empty() && self.functions.is_empty() && self.types.is_empty()
     }
 
     /// Returns the name under which `field` is recorded: the last component of its first mapped
@@ -183,100 +279,55 @@ impl Mapping {
         step.map_or(field.name(), String::as_str)
     }
 
-    /// Fails if a field is mapped to a path that none of `records` has. The path `none` is always
-    /// accepted.
-    pub(crate) fn check_paths<'v>(
-        &self,
-        records: &(impl Iterator<Item = &'v Value> + Clone),
-    ) -> Result<(), String> {
-        let exists = |path: &FieldPath| {
-            let has =
-                |record| path.iter().try_fold(record, |it, step| find_member(it, step)).is_some();
-            path == &["none"] || records.clone().any(has)
+    /// Returns the event type that the `type` field of `record` denotes. Words other than the
+    /// standard ones count only beside an operation name, because log messages have them too.
+    pub(crate) fn event_type(&self, record: &Value) -> Option<EventType> {
+        let word = self.get(record, RecordField::Type)?;
+        let other = |word| {
+            self.get(record, RecordField::F)?;
+            parse_phase(word).or_else(|| Status::of_word(word)?.event_type())
         };
-        for (field, sources) in &self.fields {
-            if !sources.iter().any(|source| source.iter().all(exists)) {
-                let missing = sources.iter().flatten().filter(|path| !exists(path));
-                let missing: Vec<_> = missing.map(|path| path.join(".")).collect();
-                let (field, missing) = (field.name(), missing.join("` or `"));
-                return Err(format!(
-                    "--map takes the {field} from `{missing}`, but no record has `{missing}`; \
-                     correct the path, or leave it out"
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    /// Calls `visit` with the path of each non-nil field of `value` that the mapping does not use.
-    /// `outer` is the path of `value` in its record.
-    pub(crate) fn visit_unused_fields(
-        &self,
-        value: &Value,
-        outer: &[&str],
-        visit: &mut dyn FnMut(&str),
-    ) {
-        let Value::Map(pairs) = value else { return };
-        for (name, value) in pairs.iter().filter(|(_, value)| !value.is_nil()) {
-            let Some(name) = name.as_text() else { continue };
-            let is_standard =
-                |(_, standard): &(RecordField, &str)| standard.eq_ignore_ascii_case(name);
-            if outer.is_empty() && RecordField::ALL.iter().any(is_standard) {
-                continue;
-            }
-            let here = [outer, &[name]].concat();
-            let paths = self.fields.iter().flat_map(|(_, sources)| sources.iter().flatten());
-            let leads_here =
-                |path: &&FieldPath| path.iter().zip(&here).all(|(a, b)| a.eq_ignore_ascii_case(b));
-            match paths.filter(leads_here).map(Vec::len).min() {
-                None => visit(&here.join(".")),
-                Some(length) if length > here.len() => {
-                    self.visit_unused_fields(value, &here, visit);
-                }
-                Some(_) => {}
-            }
-        }
-    }
-
-    /// Returns the event type that the value `recorded` denotes, after resolving aliases.
-    pub(crate) fn event_type(&self, recorded: Value) -> Option<EventType> {
-        self.resolve_alias(recorded).as_text().and_then(EventType::from_any_case)
+        let standard = |word| EventType::from_any_case(word).or_else(|| other(word));
+        find_alias(&self.types, &word).copied().or_else(|| standard(word.as_text()?))
     }
 
     /// Returns the value of `field` in `record`, or `None` if it is missing or nil.
     pub(crate) fn get(&self, record: &Value, field: RecordField) -> Option<Value> {
         match self.field_sources(field) {
             Some(sources) => sources.iter().find_map(|source| value_at(record, source)),
-            None if self.holds_operation_name(field) => None,
-            // Ignoring the error in one of Porcupine's operations would count it as successful.
-            None if field == RecordField::Error => {
-                find_member(record, field.name()).or_else(|| self.unmapped_error(record)).cloned()
-            }
-            None => find_member(record, field.name()).cloned(),
+            None if self.has_standard_path(field) => find_member(record, field.name()).cloned(),
+            None => None,
         }
         .filter(|value| !value.is_nil())
     }
 
-    /// Returns the `Output.Err` of `record`, unless the model gets it as the result or a part of that.
-    fn unmapped_error<'r>(&self, record: &'r Value) -> Option<&'r Value> {
-        let output = find_member(record, "Output")?;
-        let error = find_member(output, "Err")?;
-        let result = self.get(record, RecordField::Output);
-        result.is_none_or(|it| it != *output && it != *error).then_some(error)
+    /// Returns the event type or outcome for which `recorded` is an alias.
+    #[inline]
+    pub(crate) fn type_alias(&self, recorded: &Datum<'_>) -> Option<EventType> {
+        match recorded {
+            _ if self.types.is_empty() => None,
+            Datum::Text(name) => find_alias_by_name(&self.types, name).copied(),
+            other => find_alias(&self.types, &other.to_value()).copied(),
+        }
     }
 
-    /// Translates a recorded function or type to its standard name. Values without an alias are
-    /// unchanged.
-    pub(crate) fn resolve_alias(&self, recorded: Value) -> Value {
-        if self.aliases.is_empty() {
-            return recorded;
-        }
-        let name = recorded.name();
-        let known = self.aliases.iter().find(|(_, alias)| *alias == name);
-        let known =
-            known.or_else(|| self.aliases.iter().find(|(_, it)| it.eq_ignore_ascii_case(&name)));
-        known.map_or(recorded, |(standard, _)| Value::Text(Arc::clone(standard)))
+    /// Returns the function for which `recorded` is an alias.
+    pub(crate) fn function_alias(&self, recorded: &Datum<'_>) -> Option<&str> {
+        find_alias(&self.functions, &recorded.to_value()).map(String::as_str)
     }
+}
+
+fn find_alias<'a, T>(aliases: &'a [(T, String)], recorded: &Value) -> Option<&'a T> {
+    find_alias_by_name(aliases, &recorded.name())
+        .or_else(|| find_alias_by_name(aliases, &with_canonical_numbers(recorded).name()))
+}
+
+/// Looks up an alias, preferring an exact match to a case-insensitive one.
+fn find_alias_by_name<'a, T>(aliases: &'a [(T, String)], name: &str) -> Option<&'a T> {
+    let exact = aliases.iter().find(|(_, alias)| alias == name);
+    let known =
+        exact.or_else(|| aliases.iter().find(|(_, alias)| alias.eq_ignore_ascii_case(name)));
+    known.map(|(standard, _)| standard)
 }
 
 fn value_at(record: &Value, source: &FieldSource) -> Option<Value> {
@@ -326,8 +377,8 @@ mod tests {
         assert_eq!(get(RecordField::Key), Some(3.into()));
         assert_eq!(get(RecordField::F), Some("read".into()));
         assert_eq!(get(RecordField::Node), None);
-        assert_eq!(mapping.resolve_alias(3.into()), Value::text("cas"));
-        assert_eq!(mapping.resolve_alias("put".into()), Value::text("put"));
+        assert_eq!(mapping.function_alias(&Datum::Int(3)), Some("cas"));
+        assert_eq!(mapping.function_alias(&Datum::Text("put")), None);
     }
 
     #[test]

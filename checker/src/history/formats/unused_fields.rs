@@ -1,33 +1,55 @@
-//! Detects unknown fields that could change the verdict if they were ignored.
+//! Tracks the fields that were not read, because they could change the verdict.
 //!
 //! Extra fields are normal. They are an error only if the history has no value, key or time at all,
-//! and an extra field may hold it under another name.
+//! and an extra field may hold it under another name. Otherwise, each one that varies is named in
+//! a warning, and its values are kept, to be shown with a violation.
 
 use super::mapping::RecordField;
+use crate::common::text::{one_line, prefix_within, quote};
 use crate::history::error::{LocatedProblem, Position, Problem};
+use crate::history::event::EventType;
 use crate::history::loading::batch::{EventRow, InternTables};
+use crate::history::records::outcome_words::Signal;
+use crate::history::records::vocabulary::is_named;
 use crate::history::value::intern::ValueId;
 
-/// Fields that Jepsen, Maelstrom and loggers add, and that never hold the value.
-const IGNORED_FIELDS: &str = "exception debug sub-index op-index link trial latency duration \
-                        thread host level logger msg message";
+/// Fields that loggers add, and that never hold the value.
+const LOGGER_FIELDS: &str = "latency duration thread host level logger msg message";
 const KEY_ALIASES: &str = "k keys keyid keyname register reg object obj objectid";
 const TIME_ALIASES: &str = "t ts at timestamp timens timeus timems timenanos timestampns timestampus \
                      timestampms nanos datetime walltime";
 /// Names under which other recorders store the result of a read.
-const RESULT_ALIASES: &str = "result results res response returned ret out";
+const RESULT_ALIASES: &str = "result results res response returned ret out output";
 /// Operation names that take no argument and return no result.
 const FUNCTIONS_WITHOUT_VALUE: [&str; 4] = ["acquire", "release", "lock", "unlock"];
-/// Maximum number of unknown field names to remember. Twice as many are allowed for names that may
-/// denote a key or a time.
-const MAX_UNKNOWN_FIELDS: usize = 8;
+/// Maximum number of unknown fields to remember. Twice as many are allowed for names that may
+/// denote a key, a time or an outcome.
+const MAX_UNKNOWN_FIELDS: usize = 32;
+/// Number of bytes that are kept of each value.
+pub(crate) const MAX_VALUE_BYTES: usize = 48;
+
+/// Returns whether `name` is a field that Jepsen or Maelstrom adds to events.
+pub(crate) fn is_jepsen_field(name: &str) -> bool {
+    matches!(
+        name,
+        "exception"
+            | "debug"
+            | "sub-index"
+            | "op-index"
+            | "link"
+            | "trial"
+            | "sub-via"
+            | "txn?"
+            | "final?"
+            | "seek-to-beginning?"
+            | "rebalance-log"
+    )
+}
 
 /// Returns the key or time field if `name` is a common synonym for it, ignoring case and
 /// punctuation.
-fn standard_field_for_synonym(name: &str) -> Option<RecordField> {
-    let last = name.rsplit('.').next().unwrap_or(name);
-    let letters = || last.bytes().filter(u8::is_ascii_alphanumeric).map(|b| b.to_ascii_lowercase());
-    let is_in = |names: &str| names.split(' ').any(|known| letters().eq(known.bytes()));
+pub(crate) fn standard_field_for_synonym(name: &str) -> Option<RecordField> {
+    let is_in = |names: &str| is_named(name, names);
     if is_in(KEY_ALIASES) || is_in("key") {
         Some(RecordField::Key)
     } else {
@@ -36,19 +58,39 @@ fn standard_field_for_synonym(name: &str) -> Option<RecordField> {
 }
 
 /// Returns whether a fast parser that meets the unknown field `name` must fall back to the general
-/// parser, because the field may be a standard one under another spelling.
+/// parser, because the field may be a standard one under another spelling, or must be reported.
 pub(crate) fn needs_general_parser(name: &str) -> bool {
     match RecordField::from_event_field_name(name) {
         Some(field) => field.name() != name,
-        None => standard_field_for_synonym(name).is_some(),
+        None => !is_jepsen_field(name),
+    }
+}
+
+/// A field that was not read, with its values.
+#[derive(Clone, Debug)]
+pub(crate) struct UnusedField {
+    pub(crate) name: String,
+    /// The line of each value.
+    lines: Vec<u32>,
+    /// The start of each value as text, followed by a newline.
+    values: String,
+}
+
+impl UnusedField {
+    /// Returns each line that has the field, with the start of its value.
+    pub(crate) fn values(&self) -> impl Iterator<Item = (u32, &str)> {
+        self.lines.iter().copied().zip(self.values.split('\n'))
     }
 }
 
 /// Tracks the unknown fields of client events, and which standard fields are present.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct UnusedFields {
-    /// Each unknown field name, with the line of its first occurrence.
-    names: Vec<(String, u32)>,
+    fields: Vec<UnusedField>,
+    invocations: usize,
+    completions: usize,
+    /// Whether each record holds a whole operation.
+    pub(crate) has_whole_operations: bool,
     /// For each of the value, key and time fields, whether some event has it or `--map` mentions
     /// it.
     pub(crate) present: [bool; 3],
@@ -62,27 +104,78 @@ impl UnusedFields {
     pub(crate) const TRACKED_FIELDS: [RecordField; 3] =
         [RecordField::Value, RecordField::Key, RecordField::Time];
 
-    /// Records that the event on `line` has the unused field `name`.
-    pub(crate) fn record_unused_field(&mut self, name: &str, line: u32) {
-        if self.names.iter().any(|(known, _)| known == name)
-            || IGNORED_FIELDS.split(' ').any(|ordinary| ordinary == name)
-        {
-            return;
-        }
-        let limit = if standard_field_for_synonym(name).is_some() {
-            2 * MAX_UNKNOWN_FIELDS
-        } else {
-            MAX_UNKNOWN_FIELDS
-        };
-        if self.names.len() < limit {
-            self.names.push((name.to_owned(), line));
+    /// Records that the event on `line` has the unused field `name`, whose value is `value`.
+    pub(crate) fn record_unused_field(&mut self, name: &str, value: &str, line: u32) {
+        if let Some(field) = self.field_named(name) {
+            let start = prefix_within(value, MAX_VALUE_BYTES).split('\n').next();
+            field.values.extend([start.unwrap_or_default(), "\n"]);
+            field.lines.push(line);
         }
     }
 
+    /// Returns the entry for the field `name`, unless it is not to be remembered.
+    fn field_named(&mut self, name: &str) -> Option<&mut UnusedField> {
+        if let Some(known) = self.fields.iter().position(|field| field.name == name) {
+            return Some(&mut self.fields[known]);
+        }
+        let is_important =
+            || standard_field_for_synonym(name).is_some() || Signal::of_field(name).is_some();
+        let has_room = self.fields.len() < MAX_UNKNOWN_FIELDS
+            || self.fields.len() < 2 * MAX_UNKNOWN_FIELDS && is_important();
+        if !has_room || is_jepsen_field(name) {
+            return None;
+        }
+        let name = name.to_owned();
+        self.fields.push(UnusedField { name, lines: Vec::new(), values: String::new() });
+        self.fields.last_mut()
+    }
+
     /// Merges the fields recorded for a later part of the file.
-    pub(crate) fn merge(&mut self, later: &UnusedFields) {
-        later.names.iter().for_each(|(name, line)| self.record_unused_field(name, *line));
+    pub(crate) fn merge(&mut self, later: UnusedFields) {
+        for UnusedField { name, lines, values } in later.fields {
+            if let Some(field) = self.field_named(&name) {
+                field.lines.extend(lines);
+                field.values += &values;
+            }
+        }
+        self.has_whole_operations |= later.has_whole_operations;
         self.mark_present(later.present);
+    }
+
+    /// Returns the fields that have several values, or that only some operations have.
+    pub(crate) fn varying(&self) -> impl Iterator<Item = &UnusedField> {
+        let everywhere = [self.invocations, self.completions, self.invocations + self.completions];
+        self.fields.iter().filter(move |field| {
+            let first = field.values().next().map(|(_, value)| value);
+            let everywhere = if self.has_whole_operations {
+                &[everywhere[0], everywhere[2]][..]
+            } else {
+                &everywhere
+            };
+            !everywhere.contains(&field.lines.len())
+                || field.values().any(|(_, value)| Some(value) != first)
+        })
+    }
+
+    /// Returns a warning that names the [varying](Self::varying) fields.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let names =
+            Vec::from_iter(self.varying().map(|field| format!("`{}`", one_line(&field.name))));
+        match &names[..] {
+            [] => None,
+            [name] => Some(format!("the field {name} varies, but was not read")),
+            names => Some(format!("the fields {} vary, but were not read", names.join(", "))),
+        }
+    }
+
+    /// Returns whether some field says that an operation was no plain success. Only the general
+    /// reader interprets such fields.
+    pub(crate) fn has_outcomes(&self) -> bool {
+        self.fields.iter().any(|field| {
+            Signal::of_field(&field.name).is_some_and(|signal| {
+                field.values().any(|(_, value)| signal.contradicts_success(value))
+            })
+        })
     }
 
     fn mark_present(&mut self, fields: [bool; 3]) {
@@ -92,6 +185,8 @@ impl UnusedFields {
     /// Records whether the client events among `rows` have a value, a key and a time.
     pub(crate) fn record_present_fields(&mut self, rows: &[EventRow], tables: &InternTables) {
         for row in rows.iter().filter(|row| row.client().is_some()) {
+            self.invocations += usize::from(row.kind == EventType::Invoke);
+            self.completions += usize::from(row.kind != EventType::Invoke);
             self.mark_present([
                 row.value != ValueId::NIL,
                 row.key != ValueId::NIL,
@@ -113,29 +208,45 @@ impl UnusedFields {
         for (field, _) in Self::TRACKED_FIELDS.into_iter().zip(self.present).filter(|(_, is)| !is) {
             let is_suspect = |name: &str| match standard_field_for_synonym(name) {
                 Some(resembled) => resembled == field,
-                None => field == RecordField::Value && self.needs_value,
+                None => {
+                    field == RecordField::Value
+                        && self.needs_value
+                        && !is_named(name, LOGGER_FIELDS)
+                }
             };
-            let suspects: Vec<_> = self.names.iter().filter(|(name, _)| is_suspect(name)).collect();
-            let Some((first, line)) = suspects.first() else { continue };
-            let names: Vec<_> = suspects.iter().map(|(name, _)| format!("{name:?}")).collect();
-            let (field, names, first) = (field.name(), names.join(", "), first.escape_debug());
+            let suspects =
+                Vec::from_iter(self.fields.iter().filter(|field| is_suspect(&field.name)));
+            let Some(first) = suspects.first() else { continue };
+            let names = Vec::from_iter(suspects.iter().map(|field| format!("{:?}", field.name)));
+            let (field, names) = (field.name(), names.join(", "));
+            let entry = quote(format!("{field}={}", first.name));
             let message = format!(
                 "no event has a {field}, and {names} would be ignored; specify which field holds \
-                 the {field}, as in --map {field}={first}, or confirm that there is none: \
+                 the {field}, as in --map {entry}, or confirm that there is none: \
                  --map {field}=none"
             );
-            return Err((Some(Position { line: *line, column: None }), Problem::Event(message)));
+            return Err(problem_at_first_value(first, message));
         }
         let is_result =
             |name: &str| RESULT_ALIASES.split(' ').any(|it| it.eq_ignore_ascii_case(name));
-        let result = self.names.iter().find(|(name, _)| is_result(name));
-        if let (Some((name, line)), Some(false)) = (result, self.has_read_value) {
+        let result = self.fields.iter().find(|field| is_result(&field.name));
+        if let (Some(field), Some(false)) = (result, self.has_read_value) {
+            let name = &field.name;
+            let entry = match self.has_whole_operations {
+                true => format!("output={name}"),
+                false => format!("'value={name}|value'"),
+            };
             let message = format!(
                 "no read has a value, and {name:?} would be ignored; if that field holds the \
-                 result, add --map 'value={name}|value'"
+                 result, add --map {entry}"
             );
-            return Err((Some(Position { line: *line, column: None }), Problem::Event(message)));
+            return Err(problem_at_first_value(field, message));
         }
         Ok(())
     }
+}
+
+fn problem_at_first_value(field: &UnusedField, message: String) -> LocatedProblem {
+    let position = field.lines.first().map(|line| Position { line: *line, column: None });
+    (position, Problem::Event(message))
 }

@@ -13,7 +13,12 @@ pub(crate) fn rewrite(records: &mut [ParsedRecord]) -> Option<Mapping> {
     let rewritten = records.iter().map(|record| transaction(&record.value));
     let rewritten: Vec<Value> = rewritten.collect::<Option<_>>()?;
     records.iter_mut().zip(rewritten).for_each(|(record, value)| record.value = value);
-    Some("process=ClientId".parse().expect("the built-in mapping is valid"))
+    Some(Mapping::built_in("process=ClientId"))
+}
+
+/// Returns whether `record` has the labs' form.
+pub(crate) fn is_versioned(record: &Value) -> bool {
+    transaction(record).is_some()
 }
 
 fn transaction(record: &Value) -> Option<Value> {

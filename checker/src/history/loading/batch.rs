@@ -138,6 +138,10 @@ pub(crate) struct EventBatch {
     pub(crate) unused: UnusedFields,
     /// Timestamp in the file that corresponds to event time 0, in nanoseconds.
     pub(crate) origin: i128,
+    /// Warnings about how the records were interpreted.
+    pub(crate) notes: Vec<String>,
+    /// Whether the file is one line, so that each event has the number of its record instead.
+    pub(crate) numbers_records: bool,
 }
 
 impl EventBatch {
@@ -152,6 +156,8 @@ impl EventBatch {
             skipped: SkippedLines::default(),
             unused: UnusedFields::default(),
             origin: 0,
+            notes: Vec::new(),
+            numbers_records: false,
         }
     }
 
@@ -162,6 +168,8 @@ impl EventBatch {
         mut draft: EventBuilder,
         line: u32,
     ) -> Result<(), String> {
+        let record = || u32::try_from(self.rows.len() + 1).unwrap_or(u32::MAX);
+        let line = if self.numbers_records { record() } else { line };
         let unused = std::mem::take(&mut draft.unused);
         let EventBuilder { is_final, seeks, was_rebalanced, .. } = draft;
         let event = draft.finish(line)?;
@@ -172,7 +180,9 @@ impl EventBatch {
         };
         self.flagged.extend(is_flagged.then_some(self.rows.len()));
         if matches!(event.0.process, Process::Client(_)) {
-            unused.iter().for_each(|name| self.unused.record_unused_field(name, line));
+            for (name, value) in unused {
+                self.unused.record_unused_field(&name, &value.name(), line);
+            }
         }
         self.push(event);
         Ok(())

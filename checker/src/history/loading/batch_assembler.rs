@@ -156,6 +156,7 @@ pub(crate) struct BatchAssembler<S> {
     /// Number of events read so far.
     events: usize,
     flagged: Vec<usize>,
+    notes: Vec<String>,
 }
 
 /// The sink's output and the metadata of a fully read file.
@@ -182,6 +183,8 @@ pub(crate) struct AssembledFile<W> {
     pub(crate) first_skipped: String,
     /// Timestamp in the file that corresponds to event time 0, in nanoseconds.
     pub(crate) origin: i128,
+    /// Whether each event has the number of its record in place of a line.
+    pub(crate) numbers_records: bool,
     last_line: u32,
 }
 
@@ -220,6 +223,7 @@ impl<S: EventSink> BatchAssembler<S> {
             clients: Vec::new(),
             events: 0,
             flagged: Vec::new(),
+            notes: Vec::new(),
         }
     }
 
@@ -235,14 +239,21 @@ impl<S: EventSink> BatchAssembler<S> {
             skipped,
             unused,
             origin,
+            notes,
+            numbers_records: _,
         } = batch;
+        self.notes.extend(notes);
         self.origin = origin;
         self.flagged.extend(flagged.iter().map(|position| self.events + position));
         self.events += rows.len();
         self.skipped.merge(skipped);
-        self.unused.merge(&unused);
+        self.unused.merge(unused);
         self.clients.extend(clients);
-        self.tables.merge(tables, &mut rows);
+        if self.is_empty {
+            self.tables = tables;
+        } else {
+            self.tables.merge(tables, &mut rows);
+        }
         rows.iter().for_each(|row| self.update_metadata(row));
         self.lacks_index |= lacks_index;
         self.cut_off = cut_off;
@@ -274,7 +285,7 @@ impl<S: EventSink> BatchAssembler<S> {
             return Err((None, Problem::Empty));
         }
         let (completed, recorded_processes) = self.completions.finish(&mut self.tables);
-        let mut notes = Vec::new();
+        let mut notes = std::mem::take(&mut self.notes);
         let lacks_invocations = !completed.is_empty();
         if lacks_invocations {
             notes.push(completion_only::NO_INVOCATIONS_WARNING.to_owned());
@@ -289,6 +300,7 @@ impl<S: EventSink> BatchAssembler<S> {
         })?;
         self.unused.record_present_fields(&buffered, &self.tables);
         self.sink.consume_rows(&buffered, &self.tables);
+        notes.extend(self.unused.warning());
         let cut_off = self.cut_off.map(|line| Warning::CutOff { line });
         let first_named_event = self.first_named_event.filter(|_| !self.has_clients).map(|row| {
             Warning::NoClients { line: row.line, process: self.tables.resolve_process(row.actor) }
@@ -309,6 +321,7 @@ impl<S: EventSink> BatchAssembler<S> {
             recorded_processes,
             first_skipped: self.skipped.text,
             origin: self.origin,
+            numbers_records: false,
             last_line: self.last_line,
         })
     }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use crate::history::event::{Event, EventType, Process};
 use crate::history::formats::mapping::RecordField;
+use crate::history::formats::unused_fields::is_jepsen_field;
+use crate::history::records::outcome_words::{Status, parse_phase};
 use crate::history::value::Value;
 use crate::history::value::number::with_canonical_numbers;
 
@@ -39,8 +41,8 @@ pub(crate) struct EventBuilder {
     /// Standard fields that were spelled with capitals, such as `Type`. Each is used only if the
     /// lower-case field is missing.
     capitalised_fields: Vec<(RecordField, Value)>,
-    /// Names of unknown fields with a non-nil value.
-    pub(crate) unused: Vec<String>,
+    /// The unknown fields with a non-nil value, except Jepsen's.
+    pub(crate) unused: Vec<(String, Value)>,
     /// Whether the event has Jepsen's flags `:final?` and `:seek-to-beginning?`.
     pub(crate) is_final: bool,
     pub(crate) seeks: bool,
@@ -70,8 +72,8 @@ impl EventBuilder {
             _ => {
                 match RecordField::from_event_field_name(name) {
                     Some(field) => self.capitalised_fields.push((field, value)),
-                    None if value.is_nil() => {}
-                    None => self.unused.push(name.to_owned()),
+                    None if value.is_nil() || is_jepsen_field(name) => {}
+                    None => self.unused.push((name.to_owned(), value)),
                 }
                 false
             }
@@ -93,7 +95,7 @@ impl EventBuilder {
             RecordField::Value => self.value.is_some(),
             RecordField::Node => self.node.is_some(),
             RecordField::Error => self.error.is_some(),
-            RecordField::Call | RecordField::Return | RecordField::Output => false,
+            _ => false,
         }
     }
 
@@ -146,7 +148,7 @@ fn non_nil(value: Value) -> Option<Value> {
 }
 
 /// Parses an index or a time. Jepsen writes -1 for a missing one.
-fn parse_unsigned(name: &str, value: &Value) -> Result<Option<u64>, String> {
+pub(crate) fn parse_unsigned(name: &str, value: &Value) -> Result<Option<u64>, String> {
     match value {
         Value::Nil => Ok(None),
         Value::Int(number) => Ok(u64::try_from(*number).ok()),
@@ -165,7 +167,7 @@ fn not_an_integer_error(name: &str, value: &Value) -> String {
     format!("the field {name} is {value}, which is not a non-negative integer{advice}")
 }
 
-fn parse_process(value: &Value) -> Result<Process, String> {
+pub(crate) fn parse_process(value: &Value) -> Result<Process, String> {
     let number = match value {
         Value::Text(name) => return Ok(Process::Named(Arc::clone(name))),
         Value::Int(number) => u64::try_from(*number).ok(),
@@ -178,7 +180,10 @@ fn parse_process(value: &Value) -> Result<Process, String> {
 }
 
 fn parse_event_type(value: &Value) -> Result<EventType, String> {
-    let known = value.as_text().and_then(EventType::from_any_case);
+    // A word such as `done` does not state the outcome, so it needs the general reader.
+    let stated = |word| Status::of_word(word).filter(|_| parse_phase(word).is_none())?.event_type();
+    let known =
+        value.as_text().and_then(|word| EventType::from_any_case(word).or_else(|| stated(word)));
     known.ok_or_else(|| {
         format!("the event type is {value}, which is not one of invoke, ok, fail, info")
     })

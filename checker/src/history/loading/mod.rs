@@ -8,5 +8,4 @@ pub(crate) mod compression;
 pub(crate) mod decode;
 pub(crate) mod decompression_limits;
 pub(crate) mod event_builder;
-pub(crate) mod process_allocator;
 pub(crate) mod rotated;

@@ -111,7 +111,8 @@ impl<'a, 's> JsonParser<'a, 's> {
         Ok(is_integer)
     }
 
-    fn parse_string(&mut self) -> Result<Cow<'a, str>, ParseError> {
+    #[inline]
+    pub(crate) fn parse_string(&mut self) -> Result<Cow<'a, str>, ParseError> {
         let start = self.cursor.at;
         if !self.cursor.eat(b'"') {
             return Err(self.cursor.expected_error("a string"));
@@ -190,7 +191,7 @@ impl<'a, 's> JsonParser<'a, 's> {
     }
 
     /// Parses an object, calling `field` with each name to consume its value.
-    fn parse_object(
+    pub(crate) fn parse_object(
         &mut self,
         mut field: impl FnMut(&mut Self, &str) -> Result<(), ParseError>,
     ) -> Result<(), ParseError> {

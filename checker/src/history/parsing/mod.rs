@@ -6,3 +6,4 @@ pub(crate) mod json;
 pub(crate) mod records;
 pub(crate) mod syntax;
 pub(crate) mod time;
+pub(crate) mod whole_text;

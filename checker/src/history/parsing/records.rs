@@ -9,6 +9,7 @@ use super::json::JsonParser;
 use super::syntax::{Cursor, ParseError, ParseErrorKind, ParserBuffers};
 use crate::history::error::{SkippedLines, count_newlines};
 use crate::history::event::EventType;
+use crate::history::formats::mapped_reader::RecordReader;
 use crate::history::formats::mapping::{Mapping, RecordField, find_member};
 use crate::history::value::Value;
 
@@ -29,7 +30,11 @@ pub(crate) struct ParsedRecord {
 /// The records that were parsed from a text, and what was skipped.
 #[derive(Default)]
 pub(crate) struct ParsedRecords {
+    /// The records, unless they were passed to a reader.
     pub(crate) all: Vec<ParsedRecord>,
+    /// Whether any record was kept, and whether any is clearly an event.
+    pub(crate) has_record: bool,
+    pub(crate) has_event: bool,
     pub(crate) skipped: SkippedLines,
     /// The first record that was skipped because it is not an event.
     pub(crate) first_skipped_record: Option<ParsedRecord>,
@@ -44,9 +49,8 @@ pub(crate) struct ParsedRecords {
 impl ParsedRecords {
     /// Returns whether the file is probably not a history: some record was skipped, and none is
     /// clearly an event.
-    pub(crate) fn is_probably_not_a_history(&self, mapping: &Mapping) -> bool {
-        self.first_skipped_record.is_some()
-            && !self.all.iter().any(|it| is_event(&it.value, mapping))
+    pub(crate) fn is_probably_not_a_history(&self) -> bool {
+        self.first_skipped_record.is_some() && !self.has_event
     }
 }
 
@@ -57,20 +61,23 @@ pub(crate) fn split_records(
     notation: RecordSyntax,
     mapping: Option<&Mapping>,
 ) -> Result<ParsedRecords, ParseError> {
-    let mut splitter = RecordSplitter::new(text, notation, mapping);
-    let result = splitter.parse_records(usize::MAX);
-    let records = splitter.records;
-    match result {
-        Err(error) if error.kind != ParseErrorKind::Event => Err(error),
-        // If no record is an event, ignore this parse error. The caller then reports why the first
-        // record is not an event, which is more helpful.
-        Err(error)
-            if !mapping.is_some_and(|mapping| records.is_probably_not_a_history(mapping)) =>
-        {
-            Err(error)
-        }
-        _ => Ok(records),
-    }
+    RecordSplitter::new(text, notation, mapping).parse_all()
+}
+
+/// Passes each record of `text` to `reader` as soon as it is parsed, and returns what was skipped.
+pub(crate) fn stream_records(
+    text: &str,
+    notation: RecordSyntax,
+    reader: &mut RecordReader<'_>,
+) -> Result<ParsedRecords, ParseError> {
+    let splitter = RecordSplitter::new(text, notation, Some(reader.mapping));
+    RecordSplitter { reader: Some(reader), ..splitter }.parse_all()
+}
+
+/// Returns the JSON object that begins at the first brace of `text`, if there is one.
+pub(crate) fn first_json_record(text: &str) -> Option<Value> {
+    let mut splitter = RecordSplitter::new(text, RecordSyntax::Json, None);
+    splitter.parse_value_at(text.find('{')?, text.len()).0.ok()
 }
 
 /// Returns the first few records of `head`, the start of a file, for format detection. Parsing
@@ -89,14 +96,13 @@ pub(crate) fn sample_records(
 /// Returns whether `record` has fields that identify it as an event or an operation.
 pub(crate) fn is_event(record: &Value, mapping: &Mapping) -> bool {
     let has = |field| mapping.get(record, field).is_some();
-    let kind = mapping.get(record, RecordField::Type).and_then(|kind| mapping.event_type(kind));
-    let is_typed = match kind {
+    let is_typed = match mapping.event_type(record) {
         Some(EventType::Invoke) => true,
         Some(EventType::Info) => has(RecordField::F),
         Some(_) => has(RecordField::F) || has(RecordField::Process) || has(RecordField::Value),
         None => false,
     };
-    is_typed || has(RecordField::Call) && has(RecordField::F)
+    is_typed || (has(RecordField::Call) || has(RecordField::CallId)) && has(RecordField::F)
 }
 
 /// Returns whether `record` was probably meant as an event, so that it must not be skipped.
@@ -134,20 +140,49 @@ fn looks_like_event(text: &str, mapping: &Mapping) -> bool {
             && (names(RecordField::F) || has_type())
 }
 
-struct RecordSplitter<'a> {
+struct RecordSplitter<'a, 'm> {
     text: &'a str,
     notation: RecordSyntax,
     mapping: Option<&'a Mapping>,
+    /// The reader that takes the records. Without one, they are collected.
+    reader: Option<&'a mut RecordReader<'m>>,
     scratch: ParserBuffers,
     /// Byte offset up to which lines have been counted, and the line number there.
     counted: (usize, u32),
     records: ParsedRecords,
 }
 
-impl<'a> RecordSplitter<'a> {
+impl<'a> RecordSplitter<'a, '_> {
     fn new(text: &'a str, notation: RecordSyntax, mapping: Option<&'a Mapping>) -> Self {
         let (scratch, records) = (ParserBuffers::new(), ParsedRecords::default());
-        RecordSplitter { text, notation, mapping, scratch, counted: (0, 1), records }
+        RecordSplitter { text, notation, mapping, reader: None, scratch, counted: (0, 1), records }
+    }
+
+    fn parse_all(mut self) -> Result<ParsedRecords, ParseError> {
+        match self.parse_records(usize::MAX) {
+            // If no record is an event, ignore this parse error. The caller then reports why the
+            // first record is not an event, which is more helpful.
+            Err(error)
+                if error.kind != ParseErrorKind::Event
+                    || !self.records.is_probably_not_a_history() =>
+            {
+                Err(error)
+            }
+            _ => Ok(self.records),
+        }
+    }
+
+    /// Lets the reader take the JSON record at `at` without building its value, and returns its end.
+    /// That is possible once the text is known to hold events.
+    fn stream_record(&mut self, at: usize) -> Option<usize> {
+        if self.notation != RecordSyntax::Json || !self.records.has_event {
+            return None;
+        }
+        let line = self.line_number_at(at);
+        self.scratch.items.clear();
+        let mut json = JsonParser::new(self.text, &mut self.scratch);
+        json.cursor.at = at;
+        self.reader.as_mut()?.try_read_json(&mut json, line).then_some(json.cursor.at)
     }
 
     /// Parses until the text ends or `limit` records have been found.
@@ -209,6 +244,9 @@ impl<'a> RecordSplitter<'a> {
     }
 
     fn parse_record(&mut self, at: usize) -> Result<usize, ParseError> {
+        if let Some(end) = self.stream_record(at) {
+            return Ok(end);
+        }
         let rest = &self.text[at..];
         match self.parse_value_at(at, self.text.len()) {
             (Ok(value), end) => self.keep_or_skip_record(value, at, end).map(|()| end),
@@ -247,7 +285,15 @@ impl<'a> RecordSplitter<'a> {
                 self.records.skipped.record_line(record.line, text);
                 self.records.first_skipped_record.get_or_insert(record);
             }
-            _ => self.records.all.push(record),
+            mapping => {
+                self.records.has_record = true;
+                self.records.has_event = self.records.has_event
+                    || mapping.is_some_and(|mapping| is_event(&record.value, mapping));
+                match &mut self.reader {
+                    Some(reader) => reader.read_parsed(&record),
+                    None => self.records.all.push(record),
+                }
+            }
         }
         Ok(())
     }
@@ -258,8 +304,13 @@ impl<'a> RecordSplitter<'a> {
         (self.records.spans_lines, self.records.has_list) = (true, true);
         let mut at = self.skip_space(open + 1)?;
         while !self.text[at..].starts_with(close) {
-            let (value, end) = self.parse_value_at(at, self.text.len());
-            self.keep_or_skip_record(value?, at, end)?;
+            let end = if let Some(end) = self.stream_record(at) {
+                end
+            } else {
+                let (value, end) = self.parse_value_at(at, self.text.len());
+                self.keep_or_skip_record(value?, at, end)?;
+                end
+            };
             if self.records.all.len() >= limit {
                 return Ok(self.text.len());
             }

@@ -19,6 +19,12 @@ impl TimeUnit {
     pub(crate) const NANOSECONDS: TimeUnit = TimeUnit(0);
     pub(crate) const SECONDS: TimeUnit = TimeUnit(9);
 
+    /// Returns the number of nanoseconds in this unit.
+    #[inline]
+    pub(crate) fn nanoseconds(self) -> i128 {
+        i128::from(10u32.pow(self.0.into()))
+    }
+
     pub(crate) fn from_name(name: &str) -> Option<Self> {
         match name {
             "ns" => Some(TimeUnit::NANOSECONDS),
@@ -45,12 +51,30 @@ pub(crate) fn has_fraction(time: &Value) -> bool {
     })
 }
 
+/// Returns whether `time` stands for no time: it is empty, infinite or Go's zero `time.Time`.
+pub(crate) fn is_unset(time: &str) -> bool {
+    ["", "inf", "infinity", "nan"].iter().any(|word| word.eq_ignore_ascii_case(time))
+        || time.starts_with("0001-01-01T")
+}
+
+/// Converts a time such as `1766656801.25` to nanoseconds, without the allocations of [`Decimal`].
+fn parse_plain_fraction(spelling: &str, power: u8) -> Option<i128> {
+    let (whole, fraction) = spelling.split_once('.')?;
+    let is_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+    let whole = whole.parse::<u64>().ok().filter(|_| is_digits(whole) && is_digits(fraction))?;
+    let digits = fraction.bytes().chain(std::iter::repeat(b'0')).take(power.into());
+    Some(digits.fold(i128::from(whole), |time, digit| 10 * time + i128::from(digit - b'0')))
+}
+
 /// Converts a time, which may be written as text, to nanoseconds.
 pub(crate) fn to_nanoseconds(time: &Value, TimeUnit(power): TimeUnit) -> Result<i128, String> {
     let parsed = match time {
         Value::Int(number) => Some(i128::from(*number) * 10i128.pow(power.into())),
         Value::Number(spelling) | Value::Text(spelling) => {
             let spelling = spelling.trim();
+            if let Some(time) = parse_plain_fraction(spelling, power) {
+                return Ok(time);
+            }
             reject_spreadsheet_formatting(spelling)?;
             match Decimal::parse(spelling).or_else(|| parse_space_separated_number(spelling)) {
                 Some(number) => number.scaled_by_power_of_ten(power.into()),

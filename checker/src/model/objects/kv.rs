@@ -1,5 +1,5 @@
-//! Key-value store model with `get`, `put` and `append`, checked one key at a time. It covers the
-//! MIT 6.824 labs and append-only lists.
+//! Key-value store model with `get`, `put`, `append` and `delete`, checked one key at a time. It
+//! covers the MIT 6.824 labs and append-only lists.
 //!
 //! Stores differ in what `append` does to an empty key, so this is inferred per key. If a get
 //! returned a list or a put wrote one, the key holds lists, and a single value `x` means `[x]`.
@@ -71,6 +71,7 @@ enum KvFunction {
     Get,
     Put,
     Append,
+    Delete,
     Unknown,
 }
 
@@ -80,6 +81,7 @@ impl KvFunction {
             "get" | "read" | "r" => KvFunction::Get,
             "put" | "write" | "w" => KvFunction::Put,
             "append" => KvFunction::Append,
+            "delete" => KvFunction::Delete,
             _ => KvFunction::Unknown,
         }
     }
@@ -113,7 +115,7 @@ pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<Kv>>, ModelErro
             KvFunction::Get => usage.has_list |= is_list(operation.output_id()),
             KvFunction::Put => usage.has_list |= is_list(operation.input_id()),
             KvFunction::Append => usage.has_append = true,
-            KvFunction::Unknown => {}
+            KvFunction::Delete | KvFunction::Unknown => {}
         }
     }
     let mut parts = split_by_key(history, &KeyUsage::default().specification(), |operation| {
@@ -144,6 +146,7 @@ impl Kv {
                 Append(Content::List(Arc::from([input])))
             }
             KvFunction::Append => Append(self.decode_content(history, input)),
+            KvFunction::Delete => Put(self.init()),
             KvFunction::Unknown => return Err(unknown_function_error(operation, "kv")),
         }))
     }

@@ -59,7 +59,7 @@ pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<OwnerLock>>, Mo
 }
 
 fn decode_operation(operation: Operation<'_>) -> Result<Option<OwnerLockOperation>, ModelError> {
-    let owner = operation.process();
+    let owner = operation.client_number();
     match operation.f() {
         "acquire" => Ok(Some(Acquire(owner))),
         "renew" => Ok((operation.outcome() == Outcome::Ok).then_some(Renew(owner))),

@@ -334,7 +334,7 @@ fn is_read(f: &str) -> bool {
 }
 
 fn is_overwrite(operation: Operation<'_>) -> bool {
-    matches!(operation.f(), "write" | "w" | "put")
+    matches!(operation.f(), "write" | "w" | "put" | "delete")
 }
 
 /// Returns the value that a read returned, or that a compare-and-set expected.

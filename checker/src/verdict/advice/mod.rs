@@ -3,3 +3,4 @@
 pub(crate) mod caveats;
 pub(crate) mod hints;
 pub(crate) mod unknown_functions;
+pub(crate) mod unread_fields;

@@ -1,7 +1,9 @@
 //! Error messages and spelling suggestions for operation names (the `f` field) that no model
 //! supports.
 
+use crate::common::text::quote;
 use crate::history::History;
+use crate::history::records::vocabulary::is_named;
 use crate::model::known_functions;
 
 /// Minimum normalised Damerau-Levenshtein similarity for a name to count as a typo.
@@ -30,10 +32,37 @@ pub(crate) fn why_no_model(history: &History) -> Option<String> {
             format!("no model has the operations {}", names.join(", "))
         }
     };
+    let renaming = match suggest_aliases(&unknown, &functions) {
+        Some(entries) => format!("to use the standard names, add --map {}", quote(entries)),
+        None => {
+            "if your recorder uses other names, translate each, as in --map read=NAME".to_owned()
+        }
+    };
     Some(format!(
-        "{why}; see `rashomon list models`; if your recorder uses other names, map them: \
-         --map read=fetch; for custom operations, use --model-program"
+        "{why}; see `rashomon list models`; {renaming}; for custom operations, use --model-program"
     ))
+}
+
+/// Returns the entries of a `--map` that renames all `unknown` functions, if each is a common
+/// synonym or a misspelling. `functions` holds all those of the history.
+fn suggest_aliases(unknown: &[&str], functions: &[&str]) -> Option<String> {
+    let is_register = functions.iter().any(|f| matches!(*f, "read" | "write" | "cas"));
+    let [read, write] = if is_register { ["read", "write"] } else { ["get", "put"] };
+    let synonyms = [
+        (read, "fetch load lookup select query"),
+        (write, "set store update save upsert"),
+        ("delete", "del erase unset"),
+        ("cas", "compareandset compareandswap"),
+        ("acquire", "lock trylock"),
+        ("release", "unlock"),
+    ];
+    let entry = |f: &&str| {
+        let synonym = synonyms.iter().find(|(_, names)| is_named(f, names));
+        let standard = synonym.map(|(standard, _)| *standard).or_else(|| closest_known_function(f));
+        Some(format!("{}={f}", standard?))
+    };
+    let entries: Vec<String> = unknown.iter().map(entry).collect::<Option<_>>()?;
+    (!entries.is_empty()).then(|| entries.join(","))
 }
 
 /// Returns the known operation name that `f` is most likely a misspelling of, if any. A known

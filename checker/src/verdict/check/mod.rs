@@ -1,5 +1,6 @@
 //! Runs the checks that a [`Spec`] asks for, and collects their results in a report.
 
+mod client_order;
 pub(crate) mod durability;
 pub(crate) mod etcd_report;
 #[doc(hidden)]
@@ -14,7 +15,7 @@ use std::io::BufReader;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::advice::{caveats, hints};
+use super::advice::{caveats, hints, unread_fields};
 use super::guarantees::{
     GuaranteeCheck, Guarantees, LINEARIZABLE, Row, Status, collection_rows_within,
 };
@@ -392,7 +393,7 @@ impl Spec {
         clock: Option<Instant>,
     ) -> Result<Verdict, EvaluationError> {
         let Examined { verdict, parts, engines, memory } =
-            linearizability::examine(history, model, &self.limits)?;
+            client_order::examine(history, model, &self.limits, &mut report.warnings)?;
         (report.keys, report.engines, report.memory.engines) = (parts, engines, memory);
         match &verdict {
             Verdict::Invalid(explanation) => {
@@ -413,11 +414,17 @@ impl Spec {
 impl Report {
     /// Attaches the checked history to the report, with warnings about its `file`.
     fn attach_history(&mut self, file: String, Loaded { history, format, warnings }: Loaded) {
-        self.warnings =
-            warnings.iter().map(|it| it.message_with_excerpt(&history.first_skipped)).collect();
-        self.warnings.extend_from_slice(&history.file_warnings);
+        let of_file = warnings.iter().map(|it| it.message_with_excerpt(&history.first_skipped));
+        self.warnings.splice(..0, of_file.chain(history.file_warnings.iter().cloned()));
         if self.verdict() == VerdictKind::Valid {
             self.warnings.extend(caveats::coarse_clock_warning(&history));
+        }
+        if let Some(unread) = unread_fields::hint(self, &history) {
+            let earlier = self.hint.take().map(|hint| hint + "; ");
+            self.hint = Some(earlier.unwrap_or_default() + &unread);
+        }
+        if history.numbers_records {
+            self.reword_lines_as_records();
         }
         (self.file, self.format, self.history) = (file, format.to_string(), history);
     }

@@ -31,7 +31,7 @@ pub(crate) fn load(
     let (mut parts, mut names, mut watches) = (Vec::new(), Vec::new(), Vec::new());
     for (path, file) in paths.iter().zip(&all_names) {
         let options = ReadOptions { share: None, ..spec.read };
-        let part = read_part(path, options, spec.map.as_ref()).map_err(LoadError::from)?;
+        let part = read_part(path, options, spec.interpretation()).map_err(LoadError::from)?;
         if part.format == Format::EtcdWatch {
             watches.push((file.clone(), part.events));
             continue;
@@ -135,7 +135,8 @@ pub(crate) fn load(
     });
     let history = History::from_events(&events.collect::<Vec<_>>());
     let mut history = history.map_err(|error| LoadError::History { file: name.clone(), error })?;
-    history.clients = client_names.into_iter().map(|(it, name)| (renumbered(it), name)).collect();
+    history
+        .name_clients(client_names.into_iter().map(|(it, name)| (renumbered(it), name)).collect());
     (history.file_warnings, history.flagged) = (warnings, flagged);
     Ok((name, Loaded { history, format, warnings: Vec::new() }, watches))
 }

@@ -1,0 +1,141 @@
+//! Chooses the reader and the field mapping for a text file that is held in memory as a whole.
+
+use super::csv_table::CsvLayout;
+use super::records::{self, RecordSyntax};
+use super::syntax::{Cursor, ParseError, ParseErrorKind};
+use crate::history::error::Warning;
+use crate::history::formats::detect::{Format, has_porcupine_events};
+use crate::history::formats::mapped_reader::RecordReader;
+use crate::history::formats::mapping::{Mapping, RecordField, find_member};
+use crate::history::formats::{etcd, jepsen, jepsen_log, jsonl, versioned_kv};
+use crate::history::loading::batch::EventBatch;
+use crate::history::loading::blocks::FileBlock;
+use crate::history::records::numbering::is_one_line;
+
+/// The user's choices that affect what the fields of a record mean.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Interpretation<'m> {
+    pub(crate) map: Option<&'m Mapping>,
+    /// Whether the user's own model gets the results, which must then stay as they were recorded.
+    pub(crate) is_for_own_model: bool,
+}
+
+impl<'m> Interpretation<'m> {
+    pub(crate) fn of(map: Option<&'m Mapping>) -> Self {
+        Interpretation { map, is_for_own_model: false }
+    }
+}
+
+/// Parses the file `bytes`, and returns its events and any warnings.
+pub(crate) fn parse_text(
+    bytes: &[u8],
+    format: Format,
+    interpretation: Interpretation<'_>,
+) -> Result<(Vec<EventBatch>, Vec<Warning>), ParseError> {
+    let text = || FileBlock::rest_of_file(bytes, 0).text(bytes);
+    let single_batch = |(batch, warnings)| (vec![batch], warnings);
+    let general = |mapping: &Mapping| read_records(text()?, format, mapping).map(single_batch);
+    let fast = match (format, interpretation.map) {
+        (Format::PorcupineEtcd | Format::JepsenLog, None) => {
+            return jepsen_log::read_log(text()?).map(single_batch);
+        }
+        (Format::PorcupineEtcd | Format::JepsenLog, Some(map)) => {
+            return jepsen_log::read_mapped(text()?, map).map(single_batch);
+        }
+        (Format::Operations, _) => {
+            return read_porcupine(text()?, interpretation).map(single_batch);
+        }
+        (_, Some(map)) => return general(map),
+        (Format::EtcdWatch, _) => return Ok((vec![etcd::read_watches(text()?)?], Vec::new())),
+        (Format::Jsonl, _) => return general(&Mapping::default()),
+        (Format::Json, _) => match jsonl::read_array(text()?) {
+            Ok(batch) if batch.unused.has_outcomes() => return general(&Mapping::default()),
+            read => read.map(|batch| vec![batch]),
+        },
+        _ => jepsen::read_history(bytes),
+    };
+    // The fast parsers accept only files without irregularities, so fall back to the general
+    // parser. If both fail, report the error of the parser that got further.
+    fast.map(|batches| (batches, Vec::new())).or_else(|error| {
+        general(&Mapping::default()).map_err(|later| {
+            let between = bytes.get(error.at..later.at).unwrap_or_default();
+            let is_further =
+                between.contains(&b'\n') || between.contains(&b'}') && is_one_line(bytes);
+            // Both parsers hit the same syntax error, and the fast parser locates it better.
+            let is_same = error.kind == ParseErrorKind::Syntax && later.kind == ParseErrorKind::End;
+            // Only the general parser can suggest a mapping.
+            let has_advice = later.kind == ParseErrorKind::Event && later.message.contains("--map");
+            if is_further && !is_same || has_advice { later } else { error }
+        })
+    })
+}
+
+/// Reads Porcupine's operations or events. The user's mapping adds to their usual field names.
+fn read_porcupine(
+    text: &str,
+    Interpretation { map, is_for_own_model }: Interpretation<'_>,
+) -> Result<(EventBatch, Vec<Warning>), ParseError> {
+    let given = map.cloned().unwrap_or_default();
+    let first = records::first_json_record(text).unwrap_or_default();
+    let is_etcd = etcd::is_operations_file(text);
+    if is_etcd && map.is_none() {
+        return etcd::read_operations(text);
+    }
+    let names_fields = RecordField::all().into_iter().any(|field| given.has_entry_for(field));
+    if !names_fields && versioned_kv::is_versioned(&first) {
+        let mut parsed =
+            records::split_records(text, RecordSyntax::Json, Some(&Mapping::of_porcupine()))?;
+        if let Some(built_in) = versioned_kv::rewrite(&mut parsed.all) {
+            let mapping = given.adding_to(built_in);
+            let mut reader = RecordReader::new(&mapping);
+            reader.numbers_records = is_one_line(text.as_bytes());
+            parsed.all.iter().for_each(|record| reader.read_parsed(record));
+            return reader.finish(parsed);
+        }
+    }
+    // An own model may want all of `Input` and `Output`, and no keys.
+    let is_complete = (is_for_own_model || is_etcd)
+        && [RecordField::Process, RecordField::F]
+            .into_iter()
+            .all(|field| given.has_entry_for(field));
+    let mut mapping = if is_complete {
+        given
+    } else if has_porcupine_events(text) {
+        given.adding_to(Mapping::of_porcupine_events())
+    } else if find_member(&first, "Input").is_some() || find_member(&first, "Call").is_none() {
+        given.adding_to(Mapping::of_porcupine())
+    } else {
+        given.adding_to(Mapping::built_in("process=ClientId"))
+    };
+    mapping.is_for_own_model = is_for_own_model;
+    read_records(text, Format::Operations, &mapping)
+}
+
+/// Splits `text` into records, and converts them to events with `mapping`. This accepts more than
+/// the format-specific parsers.
+fn read_records(
+    text: &str,
+    format: Format,
+    mapping: &Mapping,
+) -> Result<(EventBatch, Vec<Warning>), ParseError> {
+    let mut reader = RecordReader::new(mapping);
+    reader.numbers_records = is_one_line(text.as_bytes());
+    let table = CsvLayout::detect(text, mapping).filter(|_| format == Format::Jsonl);
+    let (rest, last_row) = match (table, format) {
+        (Some(table), _) => table.stream_records(text, &mut reader)?,
+        (None, Format::Edn | Format::PorcupineKv) => {
+            (records::stream_records(text, RecordSyntax::Edn, &mut reader)?, None)
+        }
+        (None, _) => (records::stream_records(text, RecordSyntax::Json, &mut reader)?, None),
+    };
+    let has_none = !rest.has_record && rest.first_skipped_record.is_none();
+    if has_none && rest.skipped.warning().is_some() {
+        let at = text.len() - text.trim_ascii_start().len();
+        return Err(Cursor { text, at }.expected_error("`{`"));
+    }
+    // Without its newline, the last cell of a table may have lost characters.
+    let unterminated = last_row.filter(|_| !text.ends_with('\n') && rest.cut_off.is_none());
+    let (batch, mut warnings) = reader.finish(rest)?;
+    warnings.extend(unterminated.map(|line| Warning::Unterminated { line }));
+    Ok((batch, warnings))
+}

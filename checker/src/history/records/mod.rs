@@ -1,0 +1,12 @@
+//! The steps by which the general reader turns other programs' records into events. They are the
+//! same for JSON, EDN and CSV, and [`mapped_reader`](super::formats::mapped_reader) runs them.
+
+pub(crate) mod flat_record;
+pub(crate) mod numbering;
+pub(crate) mod outcome_words;
+pub(crate) mod outcomes;
+pub(crate) mod process_allocator;
+pub(crate) mod row_builder;
+pub(crate) mod row_collector;
+pub(crate) mod timeline;
+pub(crate) mod vocabulary;

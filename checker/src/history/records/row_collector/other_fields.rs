@@ -1,0 +1,88 @@
+//! Reads a record's result and outcome fields, and notes the fields that remain unread.
+
+use super::{Fields, RowCollector};
+use crate::history::event::EventType;
+use crate::history::formats::mapping::RecordField;
+use crate::history::records::flat_record::FlatRecord;
+use crate::history::records::outcome_words::Signal;
+use crate::history::records::outcomes::Signals;
+use crate::history::records::row_builder::RecordType;
+use crate::history::records::vocabulary::FunctionKind;
+use crate::history::value::intern::ValueId;
+
+impl RowCollector<'_> {
+    /// Returns the column of Porcupine's `Output`, if it is a map that has no member for the result.
+    fn whole_output(&self, record: &FlatRecord<'_>) -> Option<usize> {
+        let is_detected = self.mapping.is_detected(RecordField::Output);
+        let column = record.column_of(RecordField::Output).filter(|_| is_detected)?;
+        (record.is_map(column) && record.column(column).is_fallback()).then_some(column)
+    }
+
+    /// Returns the result. An `Output` that has only outcome fields is no result for a built-in model.
+    pub(super) fn output(&mut self, fields: Fields<'_>) -> ValueId {
+        let record = fields.record;
+        if let Some(output) = self.whole_output(record).filter(|_| !self.mapping.is_for_own_model) {
+            let present = record.filled().iter().filter(|column| record.has_value(**column));
+            let members = present.map(|column| record.column(*column));
+            if members
+                .filter(|member| member.parent == output)
+                .all(|member| member.signal.is_some())
+            {
+                return ValueId::NIL;
+            }
+        }
+        self.builder.value(fields.get(RecordField::Output))
+    }
+
+    /// Reads the outcome fields for the row at `position`, and records the fields that remain
+    /// unread. `unread` has the bits of the standard fields that this kind of record does not use.
+    #[inline]
+    pub(super) fn read_other_fields(
+        &mut self,
+        fields: Fields<'_>,
+        position: usize,
+        record_type: RecordType,
+        unread: u32,
+    ) {
+        let Fields { record, text, place } = fields;
+        let mut signals = Signals::new(record_type.is_stated);
+        for &id in record.filled() {
+            let column = record.column(id);
+            let is_read = column.is_accounted_for || column.used_by & !unread != 0;
+            if is_read
+                && (column.signal.is_none()
+                    || column.signal == Some(Signal::Output) && record.is_map(id))
+            {
+                continue;
+            }
+            let Some(datum) = record.datum(id, text) else { continue };
+            let row = self.rows[position];
+            let function = self.builder.function_kind(row.f);
+            let is_in_result = self.whole_output(record) == Some(column.parent);
+            let is_for_model = is_in_result && self.mapping.is_for_own_model;
+            let is_signal = match column.signal {
+                None => false,
+                Some(Signal::Error | Signal::Unknown) => true,
+                // An update may echo its argument, whatever that is.
+                Some(Signal::Output) => {
+                    function == FunctionKind::Update
+                        && self.builder.value(fields.get(RecordField::Value)) != row.value
+                }
+                Some(_) => !is_for_model,
+            };
+            let is_understood = is_signal
+                && (record_type.kind == EventType::Invoke
+                    || signals.add(
+                        (column, &datum),
+                        function,
+                        self.mapping,
+                        &mut self.builder.tables,
+                    ));
+            let is_checked = is_for_model || is_in_result && function != FunctionKind::Update;
+            if !is_understood && !is_read && !is_checked {
+                self.unused.record_unused_field(&column.name, &datum.name(), place.line);
+            }
+        }
+        self.signals[position] = signals;
+    }
+}

@@ -1,0 +1,108 @@
+//! Tests that messages speak in the file's terms, and that their advice works when it is followed.
+
+use rashomon_checker::Spec;
+use rashomon_checker::VerdictKind::{Valid, Violation};
+use serde_json::json;
+
+use super::{check, marshalled, try_check};
+
+/// Returns everything that a check prints.
+fn messages(text: &str) -> String {
+    match try_check(&Spec::new(), text, "") {
+        Ok(report) => format!(
+            "{} {} {}",
+            report.why(),
+            report.warnings.join(" "),
+            report.hint.as_deref().unwrap_or_default()
+        ),
+        Err(error) => format!("{error} {}", error.hint().unwrap_or_default()),
+    }
+}
+
+/// Returns the argument of each `--map` in `message`.
+fn advised_mappings(message: &str) -> Vec<&str> {
+    let arguments = message.split("--map ").skip(1).filter_map(|rest| rest.split(' ').next());
+    arguments.map(|word| word.trim_end_matches([';', ',', ')']).trim_matches('\'')).collect()
+}
+
+/// Returns a table whose read is stale unless the second write had no effect.
+fn table_with(field: &str, usual: &str, odd: &str) -> String {
+    format!(
+        "process,f,value,call,return,{field}\n0,write,1,1,2,{usual}\n1,write,2,3,4,{odd}\n2,read,1,5,6,{usual}\n"
+    )
+}
+
+#[test]
+fn each_advised_mapping_can_be_used_and_one_makes_the_history_valid() {
+    let (empty, read) = (json!({"Value": ""}), json!({"Value": "a"}));
+    let renamed =
+        marshalled(&[("store", json!("a"), empty.clone()), ("fetch", json!(""), read.clone())]);
+    let usual = marshalled(&[("put", json!("a"), empty), ("get", json!(""), read)]);
+    let event = |kind: &str, f: &str| {
+        format!("{}\n", json!({"process": 0, "type": kind, "f": f, "value": 1}))
+    };
+    let reused = [("invoke", "write"), ("info", "write"), ("invoke", "read"), ("ok", "read")];
+    for text in [
+        renamed,
+        usual.replace("\"Op\"", "\"Method\""),
+        "client,op,value,start,end\na,write,1,1,2\nb,read,1,3,4\n".to_owned(),
+        "process,f,value,result,call,return\n0,write,1,,1,2\n1,read,,1,3,4\n".to_owned(),
+        reused.map(|(kind, f)| event(kind, f)).concat(),
+        table_with("lost", "False", "True"),
+        table_with("reply", "fine", "hung up"),
+        table_with("problem", "", "reset"),
+        table_with("status", "ok", "wobbly"),
+        table_with("ok", "1", "0"),
+    ] {
+        let message = messages(&text);
+        let verdicts = Vec::from_iter(
+            advised_mappings(&message).iter().map(|map| check(&text, map).verdict()),
+        );
+        assert!(verdicts.contains(&Valid), "{message}\n{text}");
+    }
+}
+
+#[test]
+fn an_unread_field_is_named_with_any_verdict_if_it_varies() {
+    let stale = table_with("shard", "left", "right");
+    for (text, verdict) in [(stale.replace("read,1", "read,2"), Valid), (stale, Violation)] {
+        let report = check(&text, "");
+        assert_eq!(report.verdict(), verdict);
+        assert_eq!(report.warnings, ["the field `shard` varies, but was not read"]);
+        let is_shown = report.hint.is_some_and(|hint| hint.contains("right on line 3"));
+        assert_eq!(is_shown, verdict == Violation);
+        assert_eq!(check(&text.replace("right", "left"), "").warnings, [""; 0]);
+    }
+    let event = |kind: &str, extra: &str| {
+        format!("{{\"process\":0,\"type\":\"{kind}\",\"f\":\"push\",\"value\":1,{extra}}}\n")
+    };
+    let events = |field: &str| {
+        event("invoke", &format!("\"{field}\":1")) + &event("ok", &format!("\"{field}\":2"))
+    };
+    assert!(messages(&events("attempt")).contains("`attempt` varies"));
+    assert!(!messages(&events("op-index")).contains("op-index"));
+}
+
+#[test]
+fn a_file_of_one_line_is_described_by_its_records() {
+    let output = |value: &str| json!({"Value": value});
+    let stale = marshalled(&[
+        ("put", json!("line 1"), output("")),
+        ("put", json!("b"), output("")),
+        ("get", json!(""), output("line 1")),
+    ]);
+    let events = json!([{"process": 0, "type": "invoke", "f": "read"}, {"process": 1, "type": "ok", "f": "read"}]);
+    for (text, words) in [
+        (stale.clone(), r#"got "line 1" (record 3)"#),
+        (
+            stale.replace("\"Return\":25", "\"Return\":19"),
+            "record 2: the operation's return time, 19, is before",
+        ),
+        (stale.replace("\"Return\":25", "\"Return\":0"), "on record 2 counts as indeterminate"),
+        (stale.replace("\"Return\":25", "\"Return\":?"), "record 2: expected a value"),
+        (events.to_string(), "record 2: process 1 completes"),
+    ] {
+        let message = messages(&text);
+        assert!(message.contains(words), "{message}");
+    }
+}

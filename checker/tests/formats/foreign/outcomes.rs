@@ -1,0 +1,145 @@
+//! Tests each spelling of an outcome, and the values that Go, Python and spreadsheets write.
+
+use rashomon_checker::Spec;
+use rashomon_checker::VerdictKind::{Valid, Violation};
+use rashomon_checker::history::Outcome::{self, Fail, Info, Ok as Succeeded};
+use serde_json::{Value as Json, json};
+
+use super::{check, marshalled};
+
+/// Returns files in each form in which a write of 2 has `value` in `field`, between two operations
+/// that have `success` there.
+fn files_with(field: &str, success: &Json, value: &Json) -> [String; 3] {
+    let operations = [("write", 1, success), ("write", 2, value), ("read", 1, success)];
+    let nested = operations
+        .map(|(f, number, flag)| (f, json!(number), json!({"Value": number, field: flag})));
+    let (mut table, mut events) =
+        (format!("process;f;value;call;return;{field}\r\n"), String::new());
+    for (process, (f, number, flag)) in (1..).zip(operations) {
+        let cell = flag.as_str().map_or_else(|| flag.to_string().to_uppercase(), str::to_owned);
+        table += &format!("{process};{f};{number}.0;{process}0;{process}5;{cell}\r\n");
+        let call = json!({"process": process, "type": "call", "f": f, "value": number});
+        let ret =
+            json!({"process": process, "type": "return", "f": f, "value": number, field: flag});
+        events += &format!("{call}\n{ret}\n");
+    }
+    [marshalled(&nested), table, events]
+}
+
+#[test]
+fn each_spelling_gives_its_outcome_and_only_a_doubt_gives_a_warning() {
+    let spellings: [(&str, Json, Json, Outcome, bool); 18] = [
+        ("Unknown", json!(false), json!(true), Info, false),
+        ("timed_out", json!(0), json!(1), Info, false),
+        ("INDETERMINATE", json!("no"), json!("yes"), Info, false),
+        ("Err", json!(""), json!("connection refused"), Info, false),
+        ("Status", json!("OK"), json!("Timed out"), Info, false),
+        ("status", json!("success"), json!("error"), Info, false),
+        ("status", json!("ok"), json!("Success"), Succeeded, false),
+        ("outcome", json!("ok"), json!("FAIL"), Fail, false),
+        ("Result", json!("ok"), json!("unknown"), Info, false),
+        ("StatusCode", json!(200), json!(503), Info, false),
+        ("status", json!(200), json!(412), Fail, false),
+        ("code", json!(0), json!(4), Info, false),
+        ("status", json!(200), json!(0), Info, true),
+        ("status", json!(1), json!(0), Info, true),
+        ("status", json!("ok"), json!("wobbly"), Info, true),
+        ("result", json!("ok"), json!("wobbly"), Info, true),
+        ("status", json!("ok"), json!(""), Info, true),
+        ("Success", json!(true), json!(false), Info, true),
+    ];
+    for (field, success, value, outcome, warns) in spellings {
+        for text in files_with(field, &success, &value) {
+            let report = check(&text, "");
+            assert_eq!(report.history.operations().nth(1).unwrap().outcome(), outcome, "{text}");
+            assert_eq!(report.verdict() == Violation, outcome == Succeeded, "{text}");
+            let is_named = report.warnings.iter().any(|warning| warning.contains(field));
+            assert_eq!(is_named, warns, "{text}\n{:?}", report.warnings);
+        }
+    }
+}
+
+#[test]
+fn a_read_that_finds_nothing_returns_nil() {
+    for (absent, present) in [
+        (json!({"Value": 0, "Found": false}), json!({"Value": 7, "Found": true})),
+        (json!({"Value": 0}), json!({"Value": 7, "Exists": true})),
+        (json!({"Value": 0, "Status": 404}), json!({"Value": 7})),
+        (json!({"Value": null}), json!({"Value": 7})),
+    ] {
+        let write = ("write", json!(7), json!({"Value": 0}));
+        let [absent, present] = [absent, present].map(|output| ("read", json!(0), output));
+        let valid = check(&marshalled(&[absent.clone(), write.clone(), present.clone()]), "");
+        assert_eq!((valid.verdict(), &valid.warnings[..]), (Valid, &[][..]), "{absent:?}");
+        assert_eq!(check(&marshalled(&[write, present, absent]), "").verdict(), Violation);
+    }
+}
+
+#[test]
+fn an_ok_that_only_cas_sets_is_its_result() {
+    let output = |value: u8, ok: bool| json!({"Value": value, "Ok": ok, "Unknown": false});
+    for (has_swapped, read, verdict) in
+        [(true, 2, Valid), (true, 1, Violation), (false, 2, Violation)]
+    {
+        let text = marshalled(&[
+            ("write", json!(1), output(0, false)),
+            ("cas", json!([1, 2]), output(0, has_swapped)),
+            ("read", json!(0), output(read, false)),
+        ]);
+        assert_eq!(check(&text, "").verdict(), verdict, "{text}");
+    }
+}
+
+#[test]
+fn an_outcome_field_may_first_appear_late_in_a_file() {
+    let operation = |process: u32, f: &str, value: u8, more: &str| {
+        let event =
+            |kind| format!(r#"{{"process":{process},"type":"{kind}","f":"{f}","value":{value}"#);
+        format!("{}}}\n{}{more}}}\n", event("invoke"), event("ok"))
+    };
+    let text = operation(0, "write", 1, "").repeat(800)
+        + &operation(0, "write", 2, r#","timeout":true"#)
+        + &operation(0, "read", 1, "");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), &text).unwrap();
+    assert_eq!(Spec::new().check_file(file.path()).unwrap().verdict(), Valid);
+    // A stream cannot be read again.
+    assert!(check(&text, "").hint.unwrap().contains("--map is-unknown=timeout"));
+}
+
+#[test]
+fn cells_may_be_spelled_as_in_python_or_a_spreadsheet() {
+    for (cell, value) in [
+        ("FALSE", "false"),
+        ("True", "true"),
+        ("\"(1, None)\"", "[1 nil]"),
+        ("\"['it\\'s', 'None', False]\"", r#"["it's" "None" false]"#),
+        ("007", "\"007\""),
+        (" 7 ", "7"),
+    ] {
+        let text = format!("process,type,f,value\n0,invoke,enqueue,{cell}\n0,ok,enqueue,\n");
+        let report = check(&text, "");
+        assert_eq!(report.history.operations().next().unwrap().input().to_string(), value);
+    }
+}
+
+#[test]
+fn porcupine_events_are_paired_by_their_id() {
+    let call = |id: u8, f: &str| json!({"ClientId": 0, "Kind": false, "Value": {"Op": f, "Key": "k", "Value": "a"}, "Id": id});
+    let ret = |id: u8| json!({"ClientId": 0, "Kind": true, "Value": {"Value": ""}, "Id": id});
+    let concurrent = json!([call(0, "put"), call(1, "get"), ret(0), ret(1)]);
+    assert_eq!(check(&concurrent.to_string(), "").verdict(), Valid);
+    let stale = json!([call(0, "store"), ret(0), call(1, "get"), ret(1)]);
+    assert_eq!(check(&stale.to_string(), "put=store").verdict(), Violation);
+}
+
+#[test]
+fn a_deleted_key_is_empty() {
+    for (read, verdict) in [("", Valid), ("a", Violation)] {
+        let operations = [("put", "a", ""), ("delete", "a", ""), ("get", "", read)];
+        let text = marshalled(
+            &operations.map(|(f, value, result)| (f, json!(value), json!({"Value": result}))),
+        );
+        assert_eq!(check(&text, "").verdict(), verdict, "{text}");
+    }
+}

@@ -1,0 +1,179 @@
+//! Tests that equal times order the operations of one client, and no others.
+
+use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rashomon_checker::Spec;
+use rashomon_checker::VerdictKind::{Valid, Violation};
+use serde_json::json;
+
+use super::{check, try_check};
+use crate::thorough::cases;
+
+const HEADER: &str = "process,f,value,call,return\n";
+
+#[derive(Clone, Copy, Debug)]
+struct Access {
+    client: u8,
+    is_write: bool,
+    value: u8,
+    call: u8,
+    ret: u8,
+}
+
+/// Returns each client's accesses to a register, in order, with many equal times.
+fn random_accesses(rng: &mut ChaCha8Rng) -> Vec<Access> {
+    let mut accesses = vec![Access { client: 9, is_write: true, value: 0, call: 0, ret: 0 }];
+    for client in 0..rng.random_range(2..4) {
+        let mut now = 1;
+        for _ in 0..rng.random_range(2..4) {
+            let call = now + u8::from(rng.random_bool(0.1));
+            now = call + u8::from(rng.random_bool(0.3));
+            let (is_write, value) = (rng.random(), rng.random_range(0..3));
+            accesses.push(Access { client, is_write, value, call, ret: now });
+        }
+    }
+    accesses.push(Access {
+        client: 9,
+        is_write: false,
+        value: rng.random_range(0..3),
+        call: 9,
+        ret: 9,
+    });
+    accesses
+}
+
+/// Tries every order of `accesses` that keeps strictly ordered times, and optionally each client's order.
+fn is_linearizable(accesses: &[Access], state: Option<u8>, keeps_clients: bool) -> bool {
+    let can_be_first = |(position, access): (usize, &Access)| {
+        let follows_own = accesses[..position].iter().any(|other| other.client == access.client);
+        let must_wait =
+            keeps_clients && follows_own || accesses.iter().any(|other| other.ret < access.call);
+        if must_wait || !access.is_write && state != Some(access.value) {
+            return false;
+        }
+        let rest = [&accesses[..position], &accesses[position + 1..]].concat();
+        is_linearizable(&rest, Some(access.value), keeps_clients)
+    };
+    accesses.is_empty() || accesses.iter().enumerate().any(can_be_first)
+}
+
+fn function(access: &Access) -> &'static str {
+    if access.is_write { "write" } else { "read" }
+}
+
+fn as_table(accesses: &[Access]) -> String {
+    let row = |access: &Access| {
+        let Access { client, value, call, ret, .. } = access;
+        format!("{client},{},{value},{call},{ret}\n", function(access))
+    };
+    HEADER.to_owned() + &String::from_iter(accesses.iter().map(row))
+}
+
+fn as_events(accesses: &[Access]) -> String {
+    let events = accesses.iter().flat_map(|access| {
+        [("invoke", access.call), ("ok", access.ret)].map(|(kind, time)| {
+            let (process, f, value) = (access.client, function(access), access.value);
+            format!(
+                "{}\n",
+                json!({"process": process, "type": kind, "f": f, "value": value, "time": time})
+            )
+        })
+    });
+    events.collect()
+}
+
+#[test]
+fn the_verdict_with_equal_times_is_that_of_brute_force() {
+    let mut by_client_order = 0;
+    for seed in 0..cases(10_000) {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut accesses = random_accesses(rng);
+        let is_valid = is_linearizable(&accesses, None, true);
+        by_client_order += u32::from(!is_valid && is_linearizable(&accesses, None, false));
+        for text in [as_table(&accesses), as_events(&accesses)] {
+            let report = check(&text, "");
+            assert_eq!(report.verdict(), if is_valid { Valid } else { Violation }, "{text}");
+            assert!(report.warnings.iter().all(|warning| !warning.contains("split")), "{text}");
+        }
+        // A shuffled file loses any order that the times do not show. Its last read comes first, so
+        // that it cannot look sorted by chance.
+        accesses.shuffle(rng);
+        accesses.sort_by_key(|access| access.call != 9);
+        let text = as_table(&accesses);
+        assert!(!is_valid || check(&text, "").verdict() == Valid, "{text}");
+    }
+    assert!(by_client_order > 10, "{by_client_order}");
+}
+
+#[test]
+fn a_violation_may_need_the_order_of_two_clients_at_one_time() {
+    let rows = "1,write,1,0,5\n1,read,2,5,9\n2,write,2,0,5\n2,read,1,5,9\n";
+    let report = check(&format!("{HEADER}{rows}"), "");
+    assert_eq!(report.verdict(), Violation);
+    assert!(report.warnings[0].contains("one of the orders"), "{:?}", report.warnings);
+}
+
+#[test]
+fn every_client_has_a_session_when_times_touch() {
+    let spec = Spec::new().guarantees(Some("read-your-writes".parse().unwrap()));
+    for (read, verdict) in [(1, Violation), (2, Valid)] {
+        let rows = format!(
+            "2,write,7,0,5\n2,write,8,5,5\n1,write,1,5,5\n1,write,2,5,5\n1,read,{read},5,5\n"
+        );
+        let report = try_check(&spec, &format!("{HEADER}{rows}"), "").unwrap();
+        assert_eq!(report.verdict(), verdict, "{}", report.why());
+    }
+}
+
+#[test]
+fn a_client_with_overlapping_operations_is_split_with_one_warning() {
+    let rows =
+        "0,write,1,0,1\n0,read,1,2,4\n0,read,1,3,4\n0,write,2,5,6\n0,read,1,6,7\n0,read,1,6,7\n";
+    let report = check(&format!("{HEADER}{rows}"), "");
+    assert_eq!(report.verdict(), Valid, "{}", report.why());
+    let [warning] = &report.warnings[..] else { panic!("{:?}", report.warnings) };
+    assert!(warning.contains("2 times, first on line 4, where process 0 has several"), "{warning}");
+}
+
+#[test]
+fn a_client_still_owns_its_lock_after_a_timeout() {
+    let operations =
+        "process,f,call,return,status\n1,acquire,1,2,ok\n1,renew,2,3,timeout\n@,release,3,4,ok\n";
+    let events = "process,type,f\n1,invoke,acquire\n1,ok,acquire\n1,invoke,renew\n1,timeout,renew\n\
+                  @,invoke,release\n@,ok,release\n";
+    for text in [operations, events] {
+        let report = check(&text.replace('@', "1"), "");
+        assert_eq!(report.verdict(), Valid, "{}", report.why());
+        assert!(report.warnings[0].contains("process 1 continues after"), "{:?}", report.warnings);
+        assert_eq!(check(&text.replace('@', "2"), "").verdict(), Violation);
+    }
+}
+
+#[test]
+fn equal_times_order_transactions_only_within_a_client() {
+    for (reader, verdict) in [(1, Violation), (2, Valid)] {
+        let (append, read) = (json!([["append", "x", 1]]), json!([["r", "x", []]]));
+        let transactions =
+            [(1, append, 1, 5), (reader, read, 5, 8), (3, json!([["r", "x", [1]]]), 9, 9)];
+        let (mut operations, mut events) = (String::new(), String::new());
+        for (process, value, call, ret) in transactions {
+            let record = json!({"process": process, "f": "txn", "value": value, "call": call, "return": ret});
+            operations += &format!("{record}\n");
+            for (kind, time) in [("invoke", call), ("ok", ret)] {
+                let event = json!({"process": process, "type": kind, "f": "txn", "value": value, "time": time});
+                events += &format!("{event}\n");
+            }
+        }
+        for text in [operations, events] {
+            for level in ["strict-serializable", "strict-causal", "strict-read-atomic"] {
+                let spec = Spec::new().levels([level.parse().unwrap()]).certify(true);
+                assert_eq!(
+                    try_check(&spec, &text, "").unwrap().verdict(),
+                    verdict,
+                    "{level}: {text}"
+                );
+            }
+        }
+    }
+}
