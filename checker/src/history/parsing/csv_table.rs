@@ -57,12 +57,12 @@ impl CsvLayout {
         for name in header_names(line, separator) {
             record.member(ROOT, name);
         }
-        record.suggest_mapping(&[
-            RecordField::Type,
-            RecordField::Call,
-            RecordField::F,
-            RecordField::Process,
-        ])
+        let timing = RecordField::Type.bit() | RecordField::Call.bit();
+        if record.columns().iter().any(|column| column.used_by & timing != 0) {
+            record.suggest_mapping(&[RecordField::F, RecordField::Process])
+        } else {
+            record.suggest_mapping(&[RecordField::Type, RecordField::Call])
+        }
     }
 
     /// Passes each row of `text` to `reader`. Returns what was skipped, and the line of the last row.

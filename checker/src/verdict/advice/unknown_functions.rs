@@ -49,7 +49,7 @@ fn suggest_aliases(unknown: &[&str], functions: &[&str]) -> Option<String> {
     let is_register = functions.iter().any(|f| matches!(*f, "read" | "write" | "cas"));
     let [read, write] = if is_register { ["read", "write"] } else { ["get", "put"] };
     let synonyms = [
-        (read, "fetch load lookup select query"),
+        (read, "load lookup select query"),
         (write, "set store update save upsert"),
         ("delete", "del erase unset"),
         ("cas", "compareandset compareandswap"),

@@ -36,7 +36,7 @@ fn table_with(field: &str, usual: &str, odd: &str) -> String {
 fn each_advised_mapping_can_be_used_and_one_makes_the_history_valid() {
     let (empty, read) = (json!({"Value": ""}), json!({"Value": "a"}));
     let renamed =
-        marshalled(&[("store", json!("a"), empty.clone()), ("fetch", json!(""), read.clone())]);
+        marshalled(&[("store", json!("a"), empty.clone()), ("load", json!(""), read.clone())]);
     let usual = marshalled(&[("put", json!("a"), empty), ("get", json!(""), read)]);
     let event = |kind: &str, f: &str| {
         format!("{}\n", json!({"process": 0, "type": kind, "f": f, "value": 1}))

@@ -119,7 +119,7 @@ fn every_client_has_a_session_when_times_touch() {
     let spec = Spec::new().guarantees(Some("read-your-writes".parse().unwrap()));
     for (read, verdict) in [(1, Violation), (2, Valid)] {
         let rows = format!(
-            "2,write,7,0,5\n2,write,8,5,5\n1,write,1,5,5\n1,write,2,5,5\n1,read,{read},5,5\n"
+            "2,write,7,0,5\n2,write,8,5,5\n1,write,1,1,2\n1,write,2,5,5\n1,read,{read},5,5\n"
         );
         let report = try_check(&spec, &format!("{HEADER}{rows}"), "").unwrap();
         assert_eq!(report.verdict(), verdict, "{}", report.why());
