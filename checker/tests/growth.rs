@@ -18,6 +18,7 @@ mod isolation;
 mod models;
 #[path = "../benches/growth/script.rs"]
 pub(crate) mod script;
+mod weak_guarantees;
 
 use rashomon_checker::Spec;
 use rashomon_checker::explain::Cause;

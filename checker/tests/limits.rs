@@ -116,11 +116,8 @@ fn watches_are_compared_with_changes_in_linear_time() {
 
 /// Returns a sequentially consistent history of many sessions that is not linearizable.
 fn many_sessions() -> String {
-    let session = |process: usize| {
-        let value = process.to_string();
-        operation(process, "write", &value) + &operation(process, "read", &value)
-    };
-    (1..600).map(session).collect::<String>() + &operation(600, "read", "1")
+    let each = |f| (1..600).map(move |process: usize| operation(process, f, &process.to_string()));
+    each("write").chain(each("read")).collect()
 }
 
 fn guarantees(names: &str) -> Spec {

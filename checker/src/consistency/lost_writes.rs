@@ -197,9 +197,8 @@ impl LostWriteCheck<'_, '_> {
 
     fn check_siblings(&self, causality: &PossibleReplacements) -> Option<Violation> {
         let lost = self.object.writes.iter().enumerate().find(|(at, write)| {
-            let covers = |read: &&&Read<'_>| {
-                causality.read_reflects_write(self.object, &read.seen, read.span.ret, *at)
-            };
+            let covers =
+                |read: &&&Read<'_>| causality.read_reflects_write(&read.seen, read.span.ret, *at);
             self.must_appear_in_final_reads(write)
                 && !self.final_reads.iter().any(|read| covers(&read))
         });

@@ -11,7 +11,8 @@
 //! |---|---|
 //! | `objects` | the writes, reads and final reads of each key |
 //! | `version_graph` | the known part of a register's version order |
-//! | `sibling_causality` | the causal order of the siblings of a key |
+//! | `sibling_causality`, `shared_clock` | the causal order of the siblings of a key |
+//! | `orders` | the search for a sequential order of register operations |
 //! | `convergence`, `thin_air_reads`, `lost_writes`, `sessions`, `false_concurrency` | the individual guarantees |
 //! | `hierarchy` | sequential, causal, PRAM, coherence, regular and safe registers |
 //! | [`mod@staleness`], [`atomicity`] | staleness of reads; k-atomicity and Δ-atomicity |
@@ -26,8 +27,10 @@ mod false_concurrency;
 mod hierarchy;
 mod lost_writes;
 mod objects;
+mod orders;
 mod register_sessions;
 mod sessions;
+mod shared_clock;
 mod sibling_causality;
 #[doc(hidden)]
 pub mod staleness;

@@ -12,16 +12,20 @@
 //! the value of the final reads, which is the only evidence of how the writes were ordered.
 //!
 //! A read of a value that was written more than once has several possible sources. Such a read is
-//! checked on its own, and is a violation if every source is certainly too old.
+//! checked on its own, and is a violation if every source is certainly too old. Otherwise the
+//! check guesses one source for each such read. If the constraints then have no cycle, a store with
+//! the guarantee could have produced the history. A cycle proves nothing.
 
 use petgraph::graph::NodeIndex;
 use rustc_hash::FxHashMap;
 
 use super::objects::{Object, ObjectsByKey, OperationSpan, Read};
+use super::orders::{self, GuessedSources};
 use super::sessions::SessionGuarantee;
 use super::version_graph::{CycleStep, OrderReason, VersionGraph, VersionNode};
-use super::{Clocks, ResultAccumulator, Violation};
+use super::{Clocks, Options, ResultAccumulator, Violation};
 use crate::history::{OpId, ValueId};
+use crate::linearizability::Budget;
 
 /// The write that a read returned, as far as the read's value identifies it.
 #[derive(Clone, Debug)]
@@ -83,49 +87,45 @@ pub(super) fn check(
     objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
     guarantee: SessionGuarantee,
-    clocks: Clocks,
+    options: &Options,
     tally: &mut ResultAccumulator,
+    budget: &Budget,
 ) -> Option<Violation> {
-    let mut checker = SessionChecker {
-        objects,
-        object,
-        versions: VersionGraph::new(object),
-        clocks,
-        tested: 0,
-        ambiguous: None,
-        stale_read: None,
-    };
-    match guarantee {
-        SessionGuarantee::ReadYourWrites | SessionGuarantee::MonotonicReads => {
-            checker.versions.order_by_clock(objects, clocks);
-        }
-        SessionGuarantee::MonotonicWrites | SessionGuarantee::WritesFollowReads => {
-            checker.order_final_value_last();
-        }
-    }
+    let mut checker = SessionChecker::new(objects, object, guarantee, options.clocks, None);
     if checker.versions.is_cyclic() {
         // The version order is cyclic even without session constraints, so a different guarantee is
         // violated.
         return None;
     }
-    for accesses in operations_by_session(object) {
-        checker.add_session_constraints(guarantee, &accesses);
-    }
-    tally.tested += checker.tested;
+    checker.add_session_constraints(guarantee);
     if checker.stale_read.is_some() {
         return checker.stale_read;
     }
     if let Some(cycle) = checker.versions.find_violating_cycle() {
         return Some(checker.cycle_violation(&cycle));
     }
-    if let Some(read) = checker.ambiguous {
-        let reader = objects.describe(read);
-        tally.mark_unknown(|| {
+    let Some(read) = checker.ambiguous else {
+        tally.tested += checker.tested;
+        return None;
+    };
+    let tested_if_holds = |guesses: GuessedSources| {
+        let mut checker =
+            SessionChecker::new(objects, object, guarantee, options.clocks, Some(guesses));
+        checker.add_session_constraints(guarantee);
+        (!checker.versions.is_cyclic()).then_some(checker.tested)
+    };
+    let initial = objects.history.values().find(&options.initial);
+    let tested = tested_if_holds(GuessedSources::default())
+        .or_else(|| orders::guess_sources(object, initial, budget).find_map(tested_if_holds));
+    match tested {
+        Some(tested) => tally.tested += tested,
+        None => tally.mark_unknown(|| {
             format!(
-                "{}{reader}, which is ambiguous: that value was written more than once",
-                objects.key_prefix(object)
+                "{}{}, which is ambiguous: that value was written more than once",
+                objects.key_prefix(object),
+                objects.describe(read)
             )
-        });
+        }),
     }
     None
 }
@@ -135,6 +135,9 @@ struct SessionChecker<'a, 'h> {
     object: &'a Object<'h>,
     versions: VersionGraph<'a, 'h>,
     clocks: Clocks,
+    /// If set, no read is ambiguous: it returned the write that is guessed here, or else the last
+    /// write that it may have returned.
+    guesses: Option<GuessedSources>,
     tested: u64,
     /// The first read that cannot be matched to one write, because its value was written more than
     /// once.
@@ -144,17 +147,46 @@ struct SessionChecker<'a, 'h> {
     stale_read: Option<Violation>,
 }
 
-impl<'a> SessionChecker<'a, '_> {
-    fn add_session_constraints(
-        &mut self,
+impl<'a, 'h> SessionChecker<'a, 'h> {
+    /// Returns a checker with the constraints that `guarantee` assumes, but not those of sessions.
+    fn new(
+        objects: &'a ObjectsByKey<'h>,
+        object: &'a Object<'h>,
         guarantee: SessionGuarantee,
-        accesses: &[SessionOperation],
-    ) {
+        clocks: Clocks,
+        guesses: Option<GuessedSources>,
+    ) -> Self {
+        let mut checker = SessionChecker {
+            objects,
+            object,
+            versions: VersionGraph::new(object),
+            clocks,
+            guesses,
+            tested: 0,
+            ambiguous: None,
+            stale_read: None,
+        };
         match guarantee {
-            SessionGuarantee::ReadYourWrites => self.constrain_read_your_writes(accesses),
-            SessionGuarantee::MonotonicReads => self.constrain_monotonic_reads(accesses),
-            SessionGuarantee::MonotonicWrites => self.constrain_session_writes(accesses, true),
-            SessionGuarantee::WritesFollowReads => self.constrain_session_writes(accesses, false),
+            SessionGuarantee::ReadYourWrites | SessionGuarantee::MonotonicReads => {
+                checker.versions.order_by_clock(objects, clocks);
+            }
+            SessionGuarantee::MonotonicWrites | SessionGuarantee::WritesFollowReads => {
+                checker.order_final_value_last();
+            }
+        }
+        checker
+    }
+
+    fn add_session_constraints(&mut self, guarantee: SessionGuarantee) {
+        for accesses in &operations_by_session(self.object) {
+            match guarantee {
+                SessionGuarantee::ReadYourWrites => self.constrain_read_your_writes(accesses),
+                SessionGuarantee::MonotonicReads => self.constrain_monotonic_reads(accesses),
+                SessionGuarantee::MonotonicWrites => self.constrain_session_writes(accesses, true),
+                SessionGuarantee::WritesFollowReads => {
+                    self.constrain_session_writes(accesses, false)
+                }
+            }
         }
     }
 
@@ -318,6 +350,15 @@ impl<'a> SessionChecker<'a, '_> {
 
     fn identify_write_read(&mut self, read: &Read<'_>) -> ReadSource<'a> {
         let source = find_read_source(self.object, &self.versions, read);
+        if let (ReadSource::OneOf(writes), Some(guesses)) = (&source, &self.guesses) {
+            let write = match guesses.get(&read.span.id) {
+                Some(None) => None,
+                Some(Some(write)) if writes.binary_search(write).is_ok() => Some(write),
+                _ => writes.last(),
+            };
+            let node = write.map(|write| self.versions.node_of_write(*write));
+            return ReadSource::Known(node.unwrap_or(self.versions.initial_node()));
+        }
         if let (ReadSource::OneOf(_), true) = (&source, read.value() != ValueId::NIL) {
             self.ambiguous.get_or_insert(read.span.id);
         }

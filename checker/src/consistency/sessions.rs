@@ -33,7 +33,7 @@ pub(super) fn check(
     for object in &objects.all {
         let violation = match object.kind {
             DataType::Register => {
-                register_sessions::check(objects, object, guarantee, options.clocks, &mut tally)
+                register_sessions::check(objects, object, guarantee, options, &mut tally, budget)
             }
             DataType::Siblings | DataType::Collection { .. } => match guarantee {
                 SessionGuarantee::ReadYourWrites => {
@@ -173,9 +173,8 @@ impl VisibilityRule {
                 let seen: FxHashSet<ValueId> = read.seen.iter().copied().collect();
                 writes.find(|write| !seen.contains(&object.writes[*write].value))
             }
-            VisibilityRule::Values(causality) => writes.find(|write| {
-                !causality.read_reflects_write(object, &read.seen, read.span.ret, *write)
-            }),
+            VisibilityRule::Values(causality) => writes
+                .find(|write| !causality.read_reflects_write(&read.seen, read.span.ret, *write)),
         }
     }
 }

@@ -15,6 +15,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::objects::{FailedCas, Object, Read};
+use super::shared_clock::{ClockMemory, SharedClock};
 use crate::history::ValueId;
 use crate::linearizability::{Budget, Resource};
 
@@ -29,16 +30,16 @@ enum SessionEvent<'a> {
 /// that it may therefore have replaced.
 #[derive(Debug)]
 pub(super) struct PossibleReplacements {
-    /// Vector clock of each write: for each session, the number of writes that it may have seen,
-    /// including itself.
-    clocks: Vec<Vec<u32>>,
+    /// For each value, the merged vector clocks of its writes. The clock of a write counts, for
+    /// each session, the writes that it may have seen, including itself.
+    clocks: FxHashMap<ValueId, SharedClock>,
     /// Session of each write, and its 1-based position among that session's writes.
     positions: Vec<(usize, u32)>,
     /// The deletes and compare-and-sets, in invocation order. Unlike a plain write, these can
     /// remove a value without storing one that supersedes it. Each entry holds the position of the
     /// invocation in the history, and a vector clock of all writes that may have been removed up to
     /// that entry.
-    removals: Vec<(u32, Vec<u32>)>,
+    removals: Vec<(u32, SharedClock)>,
 }
 
 impl PossibleReplacements {
@@ -59,21 +60,26 @@ impl PossibleReplacements {
         let mut steps: Vec<(u32, SessionEvent<'_>)> =
             writes.chain(reads).chain(failed_cas).collect();
         steps.sort_unstable_by_key(|(position, _)| *position);
-        let width = sessions.len();
-        budget.fits((width + 2 * object.writes.len()) * width * size_of::<u32>())?;
-        let mut current = vec![vec![0; width]; width];
-        let mut clocks = vec![Vec::new(); object.writes.len()];
+        let memory = ClockMemory::default();
+        let mut current = vec![SharedClock::default(); sessions.len()];
+        let mut clocks: FxHashMap<ValueId, SharedClock> = FxHashMap::default();
+        let mut delete_clocks: FxHashMap<usize, SharedClock> = FxHashMap::default();
         let mut positions = vec![(0, 0); object.writes.len()];
-        let mut everything = vec![0; width];
+        let mut everything = SharedClock::default();
         for (_, step) in steps {
-            budget.work(width)?;
+            budget.fits(memory.bytes())?;
             let (process, seen) = match &step {
                 SessionEvent::Write(at) => {
-                    let session = sessions[&object.writes[*at].span.process];
-                    current[session][session] += 1;
-                    positions[*at] = (session, current[session][session]);
-                    clocks[*at].clone_from(&current[session]);
-                    everything[session] = current[session][session];
+                    let write = &object.writes[*at];
+                    let session = sessions[&write.span.process];
+                    let number = current[session].get(session) + 1;
+                    positions[*at] = (session, number);
+                    current[session].set(session, number, &memory);
+                    everything.set(session, number, &memory);
+                    clocks.entry(write.value).or_default().merge(&current[session]);
+                    if write.is_delete() {
+                        delete_clocks.insert(*at, current[session].clone());
+                    }
                     continue;
                 }
                 SessionEvent::Read(read) => (read.span.process, &*read.seen),
@@ -83,21 +89,19 @@ impl PossibleReplacements {
             };
             let known = &mut current[sessions[&process]];
             if matches!(step, SessionEvent::FailedCas(FailedCas { seen: None, .. })) {
-                merge_clock(known, &everything);
+                known.merge(&everything);
             }
-            for writer in seen.iter().flat_map(|value| object.writers(*value)) {
-                merge_clock(known, &clocks[*writer]);
-            }
+            budget.work(1 + seen.len())?;
+            seen.iter().filter_map(|value| clocks.get(value)).for_each(|clock| known.merge(clock));
         }
         let mut removals = Vec::new();
-        let mut covered = vec![0; width];
+        let mut covered = SharedClock::default();
         for (at, write) in object.writes.iter().enumerate() {
-            let own = write.is_delete().then_some(&at);
+            let own = delete_clocks.get(&at);
             let found = write.found.filter(|found| *found != ValueId::NIL);
-            let found = found.map_or(&[][..], |found| object.writers(found));
-            if own.is_some() || !found.is_empty() {
-                let removed = own.into_iter().chain(found);
-                removed.for_each(|removed| merge_clock(&mut covered, &clocks[*removed]));
+            let found = found.and_then(|found| clocks.get(&found));
+            if own.is_some() || found.is_some() {
+                own.into_iter().chain(found).for_each(|removed| covered.merge(removed));
                 removals.push((write.span.call, covered.clone()));
             }
         }
@@ -107,18 +111,11 @@ impl PossibleReplacements {
     /// Returns whether a read that returned the values `seen` accounts for `write`. It does if
     /// `write` is among them, or may have been replaced by one of them, or may have been removed by
     /// a delete or compare-and-set invoked before history position `before`.
-    pub(super) fn read_reflects_write(
-        &self,
-        object: &Object<'_>,
-        seen: &[ValueId],
-        before: u32,
-        write: usize,
-    ) -> bool {
+    pub(super) fn read_reflects_write(&self, seen: &[ValueId], before: u32, write: usize) -> bool {
         let (session, number) = self.positions[write];
-        let covers = |clock: &[u32]| clock.get(session).is_some_and(|seen| *seen >= number);
-        let writers = seen.iter().flat_map(|value| object.writers(*value));
+        let covers = |clock: &SharedClock| clock.get(session) >= number;
         let invoked = self.removals.partition_point(|(call, _)| *call < before);
-        writers.into_iter().any(|writer| covers(&self.clocks[*writer]))
+        seen.iter().filter_map(|value| self.clocks.get(value)).any(covers)
             || invoked.checked_sub(1).is_some_and(|last| covers(&self.removals[last].1))
     }
 }
@@ -128,12 +125,6 @@ fn operation_processes(object: &Object<'_>) -> impl Iterator<Item = u64> {
     let writes = object.writes.iter().map(|write| write.span.process);
     let reads = object.reads.iter().map(|read| read.span.process);
     writes.chain(reads).chain(object.failed_cas.iter().map(|cas| cas.span.process))
-}
-
-fn merge_clock(into: &mut [u32], other: &[u32]) {
-    for (mine, theirs) in into.iter_mut().zip(other) {
-        *mine = (*mine).max(*theirs);
-    }
 }
 
 /// For each write to a key with siblings, the earlier writes that it has certainly replaced.

@@ -17,7 +17,7 @@ use std::time::Duration;
 use petgraph::algo::{kosaraju_scc, toposort};
 use petgraph::graph::{DiGraph, EdgeIndex, NodeIndex};
 use petgraph::visit::EdgeRef;
-use rustc_hash::FxHashMap;
+use rustc_hash::FxHashSet;
 
 use super::Clocks;
 use super::objects::{Object, ObjectsByKey, OperationSpan, Write};
@@ -238,42 +238,76 @@ impl<'a, 'h> VersionGraph<'a, 'h> {
             let (from, to) = ends(*edge);
             component[from.index()] == component[to.index()]
         });
-        let cycles = on_cycle.take(MAX_CYCLES_COMPARED).filter_map(|edge| {
-            let (from, to) = ends(edge);
-            let mut edges = vec![edge];
-            edges.extend(self.shortest_path(to, from, &component)?);
-            Some(self.edges_to_steps(&edges))
-        });
-        cycles.min_by_key(Vec::len)
+        let mut cycle = self.shortest_cycle_through(on_cycle, &component, PathLength::Edges)?;
+        // If an old value is read, the clock's long path of auxiliary nodes is a single step, but a
+        // search that counts edges avoids it. The first pass brings the edge of that read into a
+        // short cycle, and the second starts from it.
+        if self.edges_to_steps(&cycle).len() > MAX_READABLE_STEPS {
+            let required: FxHashSet<EdgeIndex> = self.required_edges.iter().copied().collect();
+            for starts in [1, MAX_READABLE_STEPS] {
+                let edges = cycle.iter().copied().filter(|edge| required.contains(edge));
+                cycle =
+                    self.shortest_cycle_through(edges.take(starts), &component, PathLength::Steps)?;
+            }
+        }
+        Some(self.edges_to_steps(&cycle))
     }
 
-    /// Returns a shortest path from `from` to `to` within their strongly connected component.
+    /// Returns the edges of the cycle with the fewest steps, among those that close one of the
+    /// first `edges` by a shortest path.
+    fn shortest_cycle_through(
+        &self,
+        edges: impl Iterator<Item = EdgeIndex>,
+        component: &[usize],
+        length: PathLength,
+    ) -> Option<Vec<EdgeIndex>> {
+        let (mut cycles, mut visits) = (Vec::new(), 0);
+        for edge in edges.take(MAX_CYCLES_COMPARED) {
+            let (from, to) = self.graph.edge_endpoints(edge)?;
+            let path = self.shortest_path(to, from, component, length, &mut visits)?;
+            cycles.push([vec![edge], path].concat());
+            if visits > MAX_VISITS {
+                break;
+            }
+        }
+        cycles.into_iter().min_by_key(|cycle| self.edges_to_steps(cycle).len())
+    }
+
+    /// Returns a shortest path from `from` to `to` within their strongly connected component. Adds
+    /// the number of nodes that it visits to `visits`.
     fn shortest_path(
         &self,
         from: NodeIndex,
         to: NodeIndex,
         component: &[usize],
+        length: PathLength,
+        visits: &mut usize,
     ) -> Option<Vec<EdgeIndex>> {
-        let mut parent_edge: FxHashMap<NodeIndex, Option<EdgeIndex>> = FxHashMap::default();
-        parent_edge.insert(from, None);
+        // For each node that was reached, the index of the edge that reached it, plus one. All
+        // edges into a node have the same length, so the first to reach it ends a shortest path.
+        let mut reached_by = vec![0; self.graph.node_count()];
         let mut next = VecDeque::from([from]);
-        while let Some(node) = next.pop_front() {
-            if node == to {
-                break;
-            }
+        while let Some(node) = next.pop_front()
+            && node != to
+        {
+            *visits += 1;
             for edge in self.graph.edges(node) {
                 let target = edge.target();
-                if component[target.index()] == component[from.index()]
-                    && !parent_edge.contains_key(&target)
-                {
-                    parent_edge.insert(target, Some(edge.id()));
-                    next.push_back(target);
+                let is_new = target != from && reached_by[target.index()] == 0;
+                if !is_new || component[target.index()] != component[from.index()] {
+                    continue;
+                }
+                reached_by[target.index()] = edge.id().index() + 1;
+                match (length, self.graph[target]) {
+                    (PathLength::Steps, VersionNode::Auxiliary) => next.push_front(target),
+                    _ => next.push_back(target),
                 }
             }
         }
         let mut path = Vec::new();
         let mut node = to;
-        while let Some(edge) = *parent_edge.get(&node)? {
+        while node != from {
+            let edge = EdgeIndex::new(reached_by[node.index()].checked_sub(1)?);
             path.push(edge);
             node = self.graph.edge_endpoints(edge)?.0;
         }
@@ -315,6 +349,19 @@ impl<'a, 'h> VersionGraph<'a, 'h> {
 
 /// Maximum number of cycles to compare when looking for the shortest.
 const MAX_CYCLES_COMPARED: usize = 256;
+/// The number of visited nodes after which no further cycle is compared.
+const MAX_VISITS: usize = 300_000;
+/// The number of steps above which a cycle is worth more searches for a shorter one.
+const MAX_READABLE_STEPS: usize = 8;
+
+/// How the length of a path is measured.
+#[derive(Clone, Copy)]
+enum PathLength {
+    /// Every edge counts, which favours writes that are close in time.
+    Edges,
+    /// Only the steps from one version to the next count.
+    Steps,
+}
 
 /// One step of a cycle in the version order: two versions, and the reason why the first precedes
 /// the second.

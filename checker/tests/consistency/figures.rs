@@ -345,11 +345,17 @@ fn a_hybrid_clock_orders_the_operations_of_one_node() {
 }
 
 #[test]
-fn ambiguous_repeated_values_are_undecided() {
-    let (ops, end) = parse("1 n1 write 1\n 2 n2 write 1\n 1 n1 read 1");
-    let rows = check(&history(&ops, end), &[Guarantee::ReadYourWrites], &Options::default());
-    let GuaranteeResult::Unknown { why } = &rows[0].finding else { panic!("{rows:?}") };
-    assert!(why.contains("written more than once") && why.contains("line 6"), "{why}");
+fn a_repeated_value_is_undecided_only_if_no_guess_explains_it() {
+    let finding = |text, guarantee| {
+        let (ops, end) = parse(text);
+        check(&history(&ops, end), &[guarantee], &Options::default()).remove(0).finding
+    };
+    let explained = finding("1 n1 write 1\n 2 n2 write 1\n 1 n1 read 1", Guarantee::ReadYourWrites);
+    assert_eq!(explained, GuaranteeResult::Held { tested: 1 });
+    let text = "1 n1 write 1\n 1 n1 write 1\n 1 n1 write 2\n 1 n1 read 1";
+    let unexplained = finding(text, Guarantee::Causal);
+    let GuaranteeResult::Unknown { why } = &unexplained else { panic!("{unexplained:?}") };
+    assert!(why.contains("written more than once") && why.contains("line 8"), "{why}");
 }
 
 #[test]

@@ -6,6 +6,7 @@ pub(crate) mod brute;
 mod collections;
 mod figures;
 pub(crate) mod hierarchy;
+mod orders;
 pub(crate) mod scribe;
 mod staleness;
 mod stores;

@@ -74,12 +74,7 @@ fn a_tiny_history_of_each_cell_has_the_expected_verdict() {
             let name = case.cell_name(requirement);
             let report = requirement.spec().check_reader(history.as_bytes(), &name).unwrap();
             let (verdict, why) = requirement.verdict(&report, case.expected);
-            // Most weaker guarantees need to know which write each read saw, as the manual says.
-            let is_ambiguous = matches!(requirement, Requirement::Guarantee(_))
-                && matches!(case.variation, Variation::OneRepeat | Variation::ManyRepeats)
-                && (case.expected, verdict) == (VerdictKind::Valid, VerdictKind::Unknown)
-                && why.contains("more than once");
-            if verdict != case.expected && !is_ambiguous {
+            if verdict != case.expected {
                 mismatches.push(format!("{name}: {why}"));
             }
             assert!(cells.insert(name.clone()), "two cells are named {name}");

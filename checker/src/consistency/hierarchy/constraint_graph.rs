@@ -85,13 +85,14 @@ pub(super) struct PathStep {
 }
 
 /// The graph of ordering constraints between the reads and writes of a history.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct ConstraintGraph {
     graph: DiGraph<(), EdgeLabel>,
 }
 
 /// Maximum number of nodes to visit while looking for a shorter cycle.
 const MAX_VISITS: usize = 2_000_000;
+const MIN_CYCLE_STEPS: usize = 2;
 
 impl ConstraintGraph {
     /// Builds the graph from session order, reads-from and the `inferred` edges. `is_in`
@@ -183,8 +184,43 @@ impl ConstraintGraph {
             }
         }
         crate::common::sort::by(&mut closing, |edge| std::cmp::Reverse(self.graph[*edge].stage));
+        // No cycle is shorter than two steps, and the edges that may close one are cheap to find.
+        let pairs = self.edges_with_a_way_back(&closing);
+        let pair = self.shortest_cycle_through(&pairs, &component, &size);
+        pair.filter(|cycle| cycle.len() == MIN_CYCLE_STEPS)
+            .or_else(|| self.shortest_cycle_through(&closing, &component, &size))
+    }
+
+    /// Returns those of `edges` whose target leads back to their source by session order, or by
+    /// another of `edges`.
+    fn edges_with_a_way_back(&self, edges: &[EdgeIndex]) -> Vec<EdgeIndex> {
+        // For each node, the first node that leads to it by session order.
+        let mut session_starts: Vec<u32> = (0..self.graph.node_count() as u32).collect();
+        for edge in self.graph.node_indices().flat_map(|node| self.graph.edges(node)) {
+            if edge.weight().reason == Reason::SessionOrder {
+                session_starts[edge.target().index()] = session_starts[edge.source().index()];
+            }
+        }
+        let steps = edges.iter().map(|edge| self.step_for_edge(*edge));
+        let ends: FxHashSet<(u32, u32)> = steps.map(|step| (step.from, step.to)).collect();
+        let has_way_back = |edge: &EdgeIndex| {
+            let PathStep { from, to, .. } = self.step_for_edge(*edge);
+            let is_same_session = session_starts[from as usize] == session_starts[to as usize];
+            (is_same_session && to < from) || ends.contains(&(to, from))
+        };
+        edges.iter().copied().filter(has_way_back).collect()
+    }
+
+    /// Returns the first of the shortest cycles that start with one of `edges`. `component` holds
+    /// the strongly connected component of each node, and `size` the size of each component.
+    fn shortest_cycle_through(
+        &self,
+        edges: &[EdgeIndex],
+        component: &[usize],
+        size: &[usize],
+    ) -> Option<Vec<PathStep>> {
         let (mut best, mut visits): (Option<Vec<PathStep>>, usize) = (None, 0);
-        for edge in closing {
+        for &edge in edges {
             let (from, to) = self.graph.edge_endpoints(edge)?;
             visits += size[component[from.index()]];
             let path = self
@@ -196,7 +232,8 @@ impl ConstraintGraph {
             {
                 best = Some(cycle);
             }
-            if visits > MAX_VISITS {
+            let is_shortest = best.as_ref().is_some_and(|best| best.len() == MIN_CYCLE_STEPS);
+            if is_shortest || visits > MAX_VISITS {
                 break;
             }
         }

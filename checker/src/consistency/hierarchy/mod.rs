@@ -19,8 +19,8 @@
 //! | `constraint_graph`, `clocks` | ordering constraints, as a graph and as vector clocks |
 //! | `linearizable` | linearizability, which implies all the other models |
 //! | [`atomicity`] | k-atomicity and Δ-atomicity |
-//! | `sequential_inference`, `sequential_search` | sequential |
-//! | `causal` | causal, causal-convergence |
+//! | `sequential_inference` | violations of sequential consistency; [`orders`] finds the orders |
+//! | `causal`, `stale_reads` | causal, causal-convergence |
 //! | `session_views` | causal-memory, pram |
 //! | `coherence`, `regular` | coherence; regular, safe |
 //! | `describe` | descriptions of operations and cycles |
@@ -32,12 +32,11 @@ mod coherence;
 mod constraint_graph;
 mod describe;
 mod linearizable;
+mod reads_from;
 pub(super) mod regular;
 mod sequential_inference;
-mod sequential_search;
-
-mod reads_from;
 mod session_views;
+mod stale_reads;
 
 use std::cell::OnceCell;
 
@@ -45,6 +44,7 @@ use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
 use super::objects::ObjectsByKey;
+use super::orders::{self, RealTime, SearchResult};
 use super::{Edge, GuaranteeResult, Violation};
 use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Limit, Resource};
@@ -52,7 +52,6 @@ use causal::CausalOrder;
 use constraint_graph::{ConstraintGraph, EdgeLabel, PathStep};
 use describe::ViolationFormatter;
 use reads_from::{AmbiguousReads, ReadsFromHistory};
-use sequential_search::SearchResult;
 
 pub use constraint_graph::Reason;
 
@@ -177,6 +176,8 @@ pub(super) struct HierarchyChecker<'a, 'h> {
     /// A checker that matches each read of a repeatedly written value to the most likely write. If
     /// a consistency model holds with these guesses, it holds for the history.
     guessed: OnceCell<CachedModelChecker>,
+    /// Whether a sequential order was found that also explains the reads of repeated values.
+    has_order: OnceCell<bool>,
 }
 
 /// Checks consistency models on one matching of reads to writes, and caches the results that
@@ -185,16 +186,17 @@ pub(super) struct HierarchyChecker<'a, 'h> {
 struct CachedModelChecker {
     reads_from: ReadsFromHistory,
     linearizable: OnceCell<bool>,
+    has_quick_order: OnceCell<bool>,
     causality: OnceCell<CausalOrder>,
     convergence: OnceCell<CheckResult>,
     memory: OnceCell<CheckResult>,
 }
 
-/// Maximum number of steps in the search for a sequential order.
-const MAX_SEARCH_STEPS: usize = 2_000_000;
+/// Maximum effort in the search for a sequential order, beyond what is linear in the history.
+const MAX_SEARCH_EFFORT: usize = 20_000_000;
 /// Limits for minimising a counterexample: the largest history to minimise, in operations, and the
-/// search steps allowed for each attempt to remove an operation.
-const SHRINK_LIMITS: (usize, usize) = (256, 20_000);
+/// effort allowed for each attempt to remove an operation.
+const SHRINK_LIMITS: (usize, usize) = (256, 200_000);
 
 impl<'a, 'h> HierarchyChecker<'a, 'h> {
     pub(super) fn new(objects: &'a ObjectsByKey<'h>, initial: Option<ValueId>) -> Self {
@@ -203,7 +205,13 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             initial,
             AmbiguousReads::Omitted,
         ));
-        HierarchyChecker { objects, initial, certain, guessed: OnceCell::new() }
+        HierarchyChecker {
+            objects,
+            initial,
+            certain,
+            guessed: OnceCell::new(),
+            has_order: OnceCell::new(),
+        }
     }
 
     pub(super) fn check(&self, model: ConsistencyModel, budget: &Budget) -> GuaranteeResult {
@@ -232,14 +240,24 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             (CheckResult::Unknown(why), None, _) => GuaranteeResult::Unknown { why },
             (CheckResult::Holds, None, None) => GuaranteeResult::Held { tested: reads_from.reads },
             (CheckResult::Holds, None, Some(why)) => {
-                match self.checker_with_guessed_reads().check(model, budget) {
-                    CheckResult::Holds => GuaranteeResult::Held {
-                        tested: self.checker_with_guessed_reads().reads_from.reads,
-                    },
-                    _ => GuaranteeResult::Unknown { why: why.clone() },
+                let guessed = self.checker_with_guessed_reads();
+                let holds = self.has_order_for(model, budget)
+                    || matches!(guessed.check(model, budget), CheckResult::Holds);
+                match holds {
+                    true => GuaranteeResult::Held { tested: guessed.reads_from.reads },
+                    false => GuaranteeResult::Unknown { why: why.clone() },
                 }
             }
         }
+    }
+
+    /// Returns whether an order of all operations, including the reads of repeated values, proves
+    /// that `model` holds.
+    fn has_order_for(&self, model: ConsistencyModel, budget: &Budget) -> bool {
+        let registers = &self.objects.all;
+        let are_sequential = |registers| orders::are_sequential(registers, self.initial, budget);
+        *self.has_order.get_or_init(|| are_sequential(registers.as_slice()))
+            || (model == ConsistencyModel::Coherence && registers.chunks(1).all(are_sequential))
     }
 
     fn checker_with_guessed_reads(&self) -> &CachedModelChecker {
@@ -296,6 +314,7 @@ impl CachedModelChecker {
         CachedModelChecker {
             reads_from,
             linearizable: OnceCell::new(),
+            has_quick_order: OnceCell::new(),
             causality: OnceCell::new(),
             convergence: OnceCell::new(),
             memory: OnceCell::new(),
@@ -303,7 +322,10 @@ impl CachedModelChecker {
     }
 
     fn check(&self, model: ConsistencyModel, budget: &Budget) -> CheckResult {
-        if self.is_linearizable() { CheckResult::Holds } else { self.check_model(model, budget) }
+        // The check of coherence takes linear time, so it needs no shortcut.
+        let is_costly = model != ConsistencyModel::Coherence;
+        let is_implied = self.is_linearizable() || (is_costly && self.has_quick_order(budget));
+        if is_implied { CheckResult::Holds } else { self.check_model(model, budget) }
     }
 
     fn check_model(&self, model: ConsistencyModel, budget: &Budget) -> CheckResult {
@@ -346,6 +368,12 @@ impl CachedModelChecker {
         })
     }
 
+    /// Returns whether a quick search finds a sequential order, which implies every model.
+    fn has_quick_order(&self, budget: &Budget) -> bool {
+        let search = || orders::has_quick_order(&self.reads_from.steps(), budget);
+        *self.has_quick_order.get_or_init(search)
+    }
+
     fn causal_order(&self, budget: &Budget) -> &CausalOrder {
         self.causality.get_or_init(|| CausalOrder::new(&self.reads_from, budget))
     }
@@ -357,7 +385,10 @@ impl CachedModelChecker {
                 Some(counterexample) => {
                     CheckResult::from_counterexample(Some(counterexample.clone()))
                 }
-                None => CheckResult::from_limited_check(causal.convergence(), causal.limit),
+                None => causal.convergence(
+                    &self.reads_from,
+                    &budget.for_object(super::GRACE_WORK_FACTOR * self.reads_from.len()),
+                ),
             }
         })
     }
@@ -380,35 +411,16 @@ impl CachedModelChecker {
     /// Checks sequential consistency, given that all weaker models hold.
     fn check_sequential(&self, budget: &Budget) -> CheckResult {
         let reads_from = &self.reads_from;
-        // Try a short search first: if a sequential order exists, this usually finds it.
-        let conflicts = &self.causal_order(budget).conflicts;
-        if sequential_search::find_sequential_order(
-            reads_from,
-            conflicts,
-            2 * reads_from.len(),
-            budget,
-        ) == SearchResult::OrderFound
-        {
-            return CheckResult::Holds;
+        let sorted = &self.causal_order(budget).sorted;
+        if let Err(result) = sequential_inference::check_constraints(reads_from, sorted, budget) {
+            return result;
         }
-        let inferred = match sequential_inference::infer_constraints(
-            reads_from,
-            &self.causal_order(budget).sorted,
-            budget,
-        ) {
-            Ok(inferred) => inferred,
-            Err(result) => return result,
-        };
-        match sequential_search::find_sequential_order(
-            reads_from,
-            &inferred,
-            MAX_SEARCH_STEPS,
-            budget,
-        ) {
+        match orders::find_order(&reads_from.steps(), RealTime::Ignored, MAX_SEARCH_EFFORT, budget)
+        {
             SearchResult::Stopped(limit) => CheckResult::Unknown(limit.undecided()),
-            SearchResult::OrderFound => CheckResult::Holds,
-            SearchResult::StepLimit => CheckResult::Unknown(format!(
-                "the search for a sequential order was undecided after {MAX_SEARCH_STEPS} steps"
+            SearchResult::OrderFound(_) => CheckResult::Holds,
+            SearchResult::GaveUp => CheckResult::Unknown(format!(
+                "the search for a sequential order was undecided after {MAX_SEARCH_EFFORT} steps"
             )),
             SearchResult::NoOrder => CheckResult::Violated(Box::new(Counterexample {
                 cycle: Vec::new(),
@@ -430,15 +442,11 @@ impl CachedModelChecker {
             for id in ids {
                 let mut candidate = removed.clone();
                 reads_from.remove_with_readers(id, &mut candidate);
-                match sequential_search::find_sequential_order(
-                    &reads_from.without_operations(&candidate),
-                    &[],
-                    SHRINK_LIMITS.1,
-                    budget,
-                ) {
+                let steps = reads_from.without_operations(&candidate).steps();
+                match orders::find_order(&steps, RealTime::Ignored, SHRINK_LIMITS.1, budget) {
                     SearchResult::NoOrder => removed = candidate,
                     SearchResult::Stopped(_) => break,
-                    SearchResult::OrderFound | SearchResult::StepLimit => {}
+                    SearchResult::OrderFound(_) | SearchResult::GaveUp => {}
                 }
             }
         }

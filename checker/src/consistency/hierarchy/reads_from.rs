@@ -19,6 +19,7 @@ use std::ops::Range;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::objects::{DataType, Object, ObjectsByKey, OperationSpan, Write};
+use super::super::orders::{INITIAL, Step};
 use crate::history::{OpId, ValueId};
 
 /// The origin of the value that a read returned: a write, or the initial state.
@@ -322,6 +323,33 @@ impl ReadsFromHistory {
                 next.extend(readers.map(|read| self.node(*read).id));
             }
         }
+    }
+
+    /// Returns the operations as steps of a sequential order. Each value is named by the index of
+    /// its write, so none repeats.
+    pub(super) fn steps(&self) -> Vec<Step> {
+        let nodes = (0u32..).zip(&self.nodes).filter(|(node, _)| self.cas_read(*node).is_none());
+        let step = |(node, own): (u32, &OperationNode)| {
+            let (expects, write) = match own.access {
+                Access::Write => (None, Some(node)),
+                Access::Read(ReadSource::Initial) => (Some(INITIAL), self.cas_write(node)),
+                Access::Read(ReadSource::Write(seen)) => {
+                    (Some(ValueId(seen)), self.cas_write(node))
+                }
+            };
+            Step {
+                id: own.id,
+                process: u64::from(own.session),
+                key: own.object,
+                call: own.call,
+                ret: own.ret,
+                expects,
+                stores: write.map(ValueId),
+                is_required: true,
+                is_final_read: false,
+            }
+        };
+        nodes.map(step).collect()
     }
 
     pub(super) fn len(&self) -> usize {

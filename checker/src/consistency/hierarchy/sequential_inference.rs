@@ -7,9 +7,9 @@
 //!    overwritten w before the read.
 //! 2. Any write to the key that follows w also follows the read, for the same reason.
 //!
-//! Most violations appear as a cycle. Otherwise the inferred edges prune the search (Zennou et al.,
-//! "Gradual Consistency Checking", CAV 2019). A compare-and-set is treated as one step, so nothing
-//! is ordered between its read and its write.
+//! Most violations appear as a cycle (Zennou et al., "Gradual Consistency Checking", CAV 2019),
+//! which explains them better than a failed search. A compare-and-set is treated as one step, so
+//! nothing is ordered between its read and its write.
 
 use super::clocks::{self, VectorClocks};
 use super::constraint_graph::{ConstraintGraph, InferredEdge};
@@ -23,14 +23,14 @@ const MAX_ROUNDS: u32 = 16;
 /// Maximum number of inferred ordering constraints to keep.
 const MAX_EDGES: usize = 4_000_000;
 
-/// Returns the ordering constraints that sequential consistency implies. The error is either a
-/// violation or the limit that was reached. `sorted` must be a topological sort of the causal
-/// order.
-pub(super) fn infer_constraints(
+/// Checks that the ordering constraints which sequential consistency implies have no cycle. The
+/// error is either a violation or the limit that was reached. `sorted` must be a topological sort
+/// of the causal order.
+pub(super) fn check_constraints(
     reads_from: &ReadsFromHistory,
     sorted: &[u32],
     budget: &Budget,
-) -> Result<Vec<InferredEdge>, CheckResult> {
+) -> Result<(), CheckResult> {
     let mut inferred: Vec<InferredEdge> = Vec::new();
     let mut sorted = sorted.to_vec();
     for round in 1..=MAX_ROUNDS {
@@ -66,7 +66,7 @@ pub(super) fn infer_constraints(
         }
         visited?;
     }
-    Ok(inferred)
+    Ok(())
 }
 
 struct InferenceRound<'a> {

@@ -1,0 +1,186 @@
+//! Finds a sequential order of register operations, even if values repeat.
+//!
+//! One order that respects every session and explains every read proves sequential consistency, and
+//! with it the causal models, PRAM and coherence. It also shows which write each read may have
+//! returned. Every order is replayed before it is used, so a wrong guess of the search can only
+//! leave a guarantee undecided.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `step` | operations as atomic steps |
+//! | `search` | the search for an order |
+//! | `prefix`, `sources` | the state of the search, and its index of reads and writes |
+
+mod prefix;
+mod search;
+mod sources;
+mod step;
+
+use rustc_hash::FxHashMap;
+
+use super::objects::{Object, OperationSpan};
+use crate::history::{OpId, ValueId};
+use crate::linearizability::{self, Budget, Outcome, Problem};
+use crate::model::{Call, CasRegister, RegisterOperation};
+
+pub(super) use search::SearchResult;
+pub(super) use step::{INITIAL, RealTime, Step};
+
+/// The effort allowed for a search whose failure decides nothing.
+const QUICK_EFFORT: usize = 20_000;
+/// The search steps allowed for linearizing a register: a base amount, and an amount per operation.
+const LINEARIZATION_STEPS: (u64, u64) = (100_000, 200);
+
+/// For each read of a register, the index of the write that it returned in some order, or `None`
+/// for the initial value.
+pub(super) type GuessedSources = FxHashMap<OpId, Option<usize>>;
+
+/// Searches for a sequential order of `steps`, with `effort` beyond what is linear in their number.
+pub(super) fn find_order(
+    steps: &[Step],
+    real_time: RealTime,
+    effort: usize,
+    budget: &Budget,
+) -> SearchResult {
+    match search::run(steps, real_time, effort, budget) {
+        SearchResult::OrderFound(order) if !is_valid_order(steps, &order) => SearchResult::GaveUp,
+        result => result,
+    }
+}
+
+/// Returns whether a search of linear cost finds a sequential order of `steps`. Most stores apply
+/// writes in real time, which leaves few choices, so it tries such orders first.
+pub(super) fn has_quick_order(steps: &[Step], budget: &Budget) -> bool {
+    let mut attempts = [RealTime::Writes, RealTime::Ignored].into_iter();
+    attempts.any(|real_time| quick_order(steps, real_time, budget).is_some())
+}
+
+/// Returns whether `registers` are shown to be sequentially consistent, whichever values repeat.
+pub(super) fn are_sequential(
+    registers: &[Object<'_>],
+    initial: Option<ValueId>,
+    budget: &Budget,
+) -> bool {
+    // The linearizations of all registers combine into one order (Herlihy & Wing 1990, theorem 1).
+    let is_linearizable = |register: &Object<'_>| {
+        linearization(&steps_of(std::slice::from_ref(register), initial), budget).is_some()
+    };
+    has_quick_order(&steps_of(registers, initial), budget) || registers.iter().all(is_linearizable)
+}
+
+/// Returns guesses of the writes that the reads of `register` returned. Each comes from an order in
+/// which the writes respect real time, and is computed on demand.
+pub(super) fn guess_sources(
+    register: &Object<'_>,
+    initial: Option<ValueId>,
+    budget: &Budget,
+) -> impl Iterator<Item = GuessedSources> {
+    let steps = steps_of(std::slice::from_ref(register), initial);
+    let attempts = [Some(RealTime::WritesAndFinalReads), Some(RealTime::Writes), None];
+    attempts.into_iter().filter_map(move |attempt| {
+        let order = match attempt {
+            Some(real_time) => quick_order(&steps, real_time, budget),
+            None => linearization(&steps, budget),
+        };
+        let (mut sources, mut latest) = (GuessedSources::default(), None);
+        for step in order?.into_iter().map(|step| &steps[step as usize]) {
+            if step.stores.is_some() {
+                let writes = &register.writes;
+                latest = Some(writes.partition_point(|write| write.span.call < step.call));
+            } else {
+                sources.insert(step.id, latest);
+            }
+        }
+        Some(sources)
+    })
+}
+
+fn quick_order(steps: &[Step], real_time: RealTime, budget: &Budget) -> Option<Vec<u32>> {
+    // The little work that is allowed after the deadline goes to finding violations.
+    if budget.is_exhausted() {
+        return None;
+    }
+    match find_order(steps, real_time, QUICK_EFFORT, &budget.for_object(steps.len())) {
+        SearchResult::OrderFound(order) => Some(order),
+        SearchResult::NoOrder | SearchResult::GaveUp | SearchResult::Stopped(_) => None,
+    }
+}
+
+/// Returns a linearization of the `steps` of one register, if the engines find one quickly.
+fn linearization(steps: &[Step], budget: &Budget) -> Option<Vec<u32>> {
+    // The engines expect every written value to have an ordinary ID.
+    let values = steps.iter().flat_map(|step| [step.expects, step.stores]).flatten();
+    let largest = values.filter(|value| *value != INITIAL).map(|value| value.0).max();
+    let start = ValueId(largest.unwrap_or(0) + 1);
+    let ordinary = |value| if value == INITIAL { start } else { value };
+    let mut calls = Vec::with_capacity(steps.len());
+    for (number, step) in (0u32..).zip(steps) {
+        let operation = match (step.expects.map(ordinary), step.stores.map(ordinary)) {
+            (Some(expected), Some(new)) => RegisterOperation::Cas(expected, new),
+            (Some(value), None) => RegisterOperation::Read(value),
+            (None, Some(value)) => RegisterOperation::Write(value),
+            (None, None) => RegisterOperation::ReadUnknown,
+        };
+        calls.push(Call { id: OpId(number), operation, call: step.call, ret: step.ret });
+    }
+    crate::common::sort::by_key(&mut calls, |call| call.call);
+    let problem = Problem { specification: &CasRegister::plain(), start: &start, calls: &calls };
+    let (base, each) = LINEARIZATION_STEPS;
+    let budget = budget.capped(base + each * calls.len() as u64);
+    let Outcome::Linearizable(order) = linearizability::decide(&problem, &budget) else {
+        return None;
+    };
+    let order: Vec<u32> = order.into_iter().map(|call| calls[call as usize].id.0).collect();
+    is_valid_order(steps, &order).then_some(order)
+}
+
+/// Returns whether `order` contains every required step, respects each session, and explains every
+/// value that a step expects.
+fn is_valid_order(steps: &[Step], order: &[u32]) -> bool {
+    let mut values = vec![INITIAL; step::key_count(steps)];
+    let mut latest_of_process: FxHashMap<u64, u32> = FxHashMap::default();
+    let mut required = 0;
+    for &number in order {
+        let step = &steps[number as usize];
+        let value = &mut values[step.key as usize];
+        let is_in_order = latest_of_process.insert(step.process, number) < Some(number);
+        if !is_in_order || step.expects.is_some_and(|expected| expected != *value) {
+            return false;
+        }
+        *value = step.stores.unwrap_or(*value);
+        required += usize::from(step.is_required);
+    }
+    required == steps.iter().filter(|step| step.is_required).count()
+}
+
+/// Returns the reads and writes of `registers`, which start with the value `initial`.
+fn steps_of(registers: &[Object<'_>], initial: Option<ValueId>) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for (key, register) in (0u32..).zip(registers) {
+        // Unless a write stores the initial value, the reads of it are recorded as reads of `NIL`.
+        let start = initial.filter(|initial| !register.writers(*initial).is_empty());
+        let start = start.unwrap_or(ValueId::NIL);
+        let named = |value| if value == start || Some(value) == initial { INITIAL } else { value };
+        let step = |span: OperationSpan, expects: Option<ValueId>, stores: Option<ValueId>| Step {
+            id: span.id,
+            process: span.process,
+            key,
+            call: span.call,
+            ret: span.ret,
+            expects: expects.map(named),
+            stores: stores.map(named),
+            is_required: span.is_acknowledged,
+            is_final_read: false,
+        };
+        for write in &register.writes {
+            steps.push(step(write.span, write.found, Some(write.value)));
+        }
+        for read in &register.reads {
+            let is_final_read = read.is_final;
+            steps.push(Step { is_final_read, ..step(read.span, Some(read.value()), None) });
+        }
+    }
+    crate::common::sort::by_key(&mut steps, |step| step.call);
+    crate::common::sort::by_key(&mut steps, |step| step.process);
+    steps
+}

@@ -1,0 +1,54 @@
+//! Long histories are decided under the weaker guarantees, and explained by a few operations.
+
+use rashomon_checker::linearizability::Options;
+use rashomon_checker::{Report, VerdictKind};
+
+use super::cases::Enumeration;
+
+/// Checks the cells whose names `is_selected` accepts, with histories of `steps` operations and 300
+/// bytes of memory for each. Asserts the verdicts, and returns the reports.
+fn check_cells(steps: usize, is_selected: impl Fn(&str) -> bool) -> Vec<Report> {
+    let mut reports = Vec::new();
+    for case in Enumeration::new().cases {
+        let mut history = None;
+        for requirement in &case.requirements {
+            let name = case.cell_name(requirement);
+            if name.starts_with("guarantee/") && is_selected(&name) {
+                let history = history.get_or_insert_with(|| (case.generate)(steps));
+                let limits = Options { memory: 300 * steps, ..Options::default() };
+                let spec = requirement.spec().limits(limits);
+                let report = spec.check_reader(history.as_bytes(), &name).unwrap();
+                assert_eq!(report.verdict(), case.expected, "{name}: {}", report.why());
+                reports.push(report);
+            }
+        }
+    }
+    assert!(!reports.is_empty());
+    reports
+}
+
+#[test]
+fn stale_reads_of_repeated_values_are_explained() {
+    check_cells(400, |name| name.contains("/registers/") && name.ends_with("-repeats/valid"));
+    check_cells(400, |name| name.contains("/registers/") && name.ends_with("-repeat/valid"));
+}
+
+#[test]
+fn timeouts_do_not_multiply_the_memory() {
+    let cells = ["registers/sequential/", "registers/causal/", "siblings/no-lost-writes/"];
+    check_cells(3_000, |name| {
+        name.contains("/timeouts-10/") && cells.iter().any(|cell| name.contains(cell))
+    });
+}
+
+#[test]
+fn a_read_of_a_very_old_value_has_a_short_proof() {
+    let cells = ["/coherence/", "/monotonic-reads/", "/causal/"];
+    let is_selected =
+        |name: &str| name.ends_with("/late-old") && cells.iter().any(|cell| name.contains(cell));
+    for report in check_cells(4_000, is_selected) {
+        assert_eq!(report.verdict(), VerdictKind::Violation);
+        let operations = report.guarantees.iter().map(|row| row.operations.len()).max();
+        assert!(matches!(operations, Some(3..=4)), "{}", report.why());
+    }
+}
