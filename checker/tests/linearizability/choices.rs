@@ -194,6 +194,61 @@ fn choices_in_short_histories_match_the_oracles() {
     }
 }
 
+/// Inserts an operation with an impossible result before `events[at]`, and asserts that it is
+/// reported. The operations that it overlaps are then indeterminate, but have known results.
+fn assert_blames_impossible_result(model: &str, mut events: Vec<Event>, at: usize, context: &str) {
+    let [_, query] = functions(model);
+    let invocation = event(1_000_000, EventType::Invoke, query, Value::Nil);
+    let completion = event(1_000_000, EventType::Ok, query, Value::Int(9_999));
+    events.splice(at..at, [invocation, completion]);
+    let options = Options { explanation_limit: Limit::Steps(0), ..only_elements() };
+    match check(&history(&events), &model.parse().expect(model), &options).expect(context) {
+        Verdict::Invalid(found) => assert_eq!(found.place.line as usize, at + 2, "{context}"),
+        other => panic!("{context}: {other:?}"),
+    }
+}
+
+#[test]
+fn a_linearizable_prefix_is_never_refuted() {
+    for model in CONTAINERS.into_iter().chain(["counter"]) {
+        for seed in 0..cases(1_000) {
+            let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+            let values = [(1, 3), (1, 20), (1, 1_000)][rng.random_range(0..3)];
+            let shape = Shape { model, operations: 30, clients: 5, values, timeouts: 0.2 };
+            let (events, at) = (simulate(shape, rng), rng.random_range(40..60));
+            assert_blames_impossible_result(model, events, at, &format!("seed {seed} of {model}"));
+        }
+    }
+}
+
+/// Only the timed-out dequeue can remove item 3, so item 1 must wait for the slow dequeue.
+#[test]
+fn a_timed_out_removal_is_saved_for_the_item_that_needs_it() {
+    use EventType::{Info, Invoke, Ok};
+    let events = [
+        (0, Invoke, "dequeue", None),
+        (0, Info, "dequeue", None),
+        (1, Invoke, "enqueue", Some(1)),
+        (1, Ok, "enqueue", Some(1)),
+        (2, Invoke, "dequeue", None),
+        (3, Invoke, "enqueue", Some(2)),
+        (3, Ok, "enqueue", Some(2)),
+        (4, Invoke, "dequeue", None),
+        (3, Invoke, "dequeue", None),
+        (3, Ok, "dequeue", Some(2)),
+        (2, Ok, "dequeue", None),
+        (1, Invoke, "enqueue", Some(3)),
+        (1, Ok, "enqueue", Some(3)),
+        (1, Invoke, "dequeue", None),
+        (1, Ok, "dequeue", None),
+        (4, Ok, "dequeue", Some(1)),
+    ];
+    let events = events.map(|(process, kind, f, value)| {
+        event(process, kind, f, value.map_or(Value::Nil, Value::Int))
+    });
+    assert_blames_impossible_result("queue", events.to_vec(), events.len() - 1, "queue");
+}
+
 #[test]
 fn long_histories_take_few_steps_per_operation() {
     let containers = CONTAINERS.into_iter().flat_map(|model| {

@@ -225,7 +225,7 @@ impl<'a, D: Discipline> ContainerCheck<'a, D> {
         };
         let mut meter = budget.meter();
         meter.reserve(self.calls.len() * MATCHING_BYTES_PER_OP)?;
-        let answer = matcher.solve(end, effort, &mut meter)?;
+        let answer = matcher.solve(end, effort, budget)?;
         Ok(answer.and_then(|pairs| self.order(&self.matched_prefix(matcher, &pairs, end)?)))
     }
 

@@ -20,7 +20,8 @@ use crate::model::{Call, ContainerOperation, Discipline};
 use ContainerOperation::{Put, Take, TakeNothing, TakeUnknown};
 
 /// Limit on the search steps for all tests together: a fixed amount, and an amount per operation.
-const STEPS: (u64, u64) = (100_000, 10);
+const BASE_STEPS: u64 = 100_000;
+const STEPS_PER_OP: u64 = 10;
 
 /// Returns a subset of `calls` that is still a violation. Their last completion must be the violation.
 pub(crate) fn narrow<D: Discipline>(
@@ -28,7 +29,7 @@ pub(crate) fn narrow<D: Discipline>(
     calls: &[Call<ContainerOperation<D::Item>>],
     budget: &Budget,
 ) -> Vec<Call<ContainerOperation<D::Item>>> {
-    let budget = &budget.capped(STEPS.0 + STEPS.1 * calls.len() as u64);
+    let budget = &budget.capped(BASE_STEPS + STEPS_PER_OP * calls.len() as u64);
     let (groups, surpluses) = group_operations(calls);
     let selected = |selection: &Selection| {
         let kept = surpluses.iter().zip(0..).filter(|&(_, group)| selection.contains(group));

@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 use super::subset_sums::{Group, for_each_choice, reach};
 use super::{CounterCheck, amount, conventions, observed_sum};
 use crate::history::NEVER;
-use crate::linearizability::budget::BudgetMeter;
+use crate::linearizability::Budget;
 use crate::linearizability::elements::search::{
     Node, RankSet, Rating, Reserve, Reserved, Space, Successors, Trail,
 };
@@ -430,7 +430,7 @@ impl Space for Choices<'_> {
         self.deadline(state)
     }
 
-    fn refute_near(&self, reached: u32, meter: &mut BudgetMeter<'_>) -> Option<u32> {
-        self.check.refute_near(self.calls, reached, meter)
+    fn refute_near(&self, reached: u32, budget: &Budget) -> Option<u32> {
+        self.check.refute_near(self.calls, reached, budget)
     }
 }

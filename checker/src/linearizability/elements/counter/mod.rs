@@ -16,7 +16,7 @@ use super::narrowing::{Selection, select_groups};
 use super::search::{self, Answer, Effort, order_or_first_violation};
 use super::{OrderOrViolation, run_engine};
 use crate::history::NEVER;
-use crate::linearizability::budget::{BudgetMeter, Resource};
+use crate::linearizability::budget::Resource;
 use crate::linearizability::{Budget, Outcome, Problem};
 use crate::model::{Call, Counter, CounterOperation, ReturnedSum, Specification, Sum};
 use choices::Choices;
@@ -30,7 +30,8 @@ const SCAN_BYTES_PER_OP: usize = 80;
 const SEARCH_BYTES_PER_OP: usize = 160;
 /// Limit on the steps of one search, after which the general engine gets its turn: a fixed amount, and
 /// an amount per operation.
-const SEARCH_STEPS: (u64, u64) = (2_000_000, 100);
+const SEARCH_STEPS: u64 = 2_000_000;
+const SEARCH_STEPS_PER_OP: u64 = 100;
 /// The search supports histories whose amounts together, and whose sums, are below this magnitude.
 const MAX_MAGNITUDE: i128 = 1 << 56;
 /// A proof of a violation tries to start this many reads before it.
@@ -71,11 +72,11 @@ pub(crate) fn narrow(calls: &[CounterCall], budget: &Budget) -> Option<Vec<Count
     if calls.len() < MIN_NARROWED_OPS {
         return None;
     }
-    let (start, budget) = (Sum::default(), budget.capped(NARROWING_STEPS));
-    let (check, meter) = (CounterCheck::new(calls, &start), &mut budget.meter());
+    let (start, budget) = (Sum::default(), &budget.capped(NARROWING_STEPS));
+    let check = CounterCheck::new(calls, &start);
     let stuck = calls.iter().filter(|call| call.ret != NEVER).max_by_key(|call| call.ret)?;
     let recent =
-        check.recent_periods(calls, stuck.call).find(|recent| check.refutes(recent, meter))?;
+        check.recent_periods(calls, stuck.call).find(|recent| check.refutes(recent, budget))?;
     // Each of the other reads is a group of its own.
     let is_other_read =
         |call: &&CounterCall| matches!(call.operation, Read(_)) && call.id != stuck.id;
@@ -86,7 +87,7 @@ pub(crate) fn narrow(calls: &[CounterCall], budget: &Budget) -> Option<Vec<Count
         let kept = recent.iter().filter(|call| selection.contains(group(call) as u32));
         Vec::from_iter(kept.copied())
     };
-    let mut is_violation = |selection: &Selection| check.refutes(&selected(selection), meter);
+    let mut is_violation = |selection: &Selection| check.refutes(&selected(selection), budget);
     Some(selected(&select_groups(reads.len() as u32 + 1, &mut is_violation)))
 }
 
@@ -170,6 +171,7 @@ impl<'a> CounterCheck<'a> {
         furthest.unwrap_or(Ok(Vec::new()))
     }
 
+    /// Returns whether no sum that the search computes can overflow.
     fn is_searchable(&self, calls: &[CounterCall]) -> bool {
         let amounts: i128 = calls.iter().map(|call| amount(call.operation).abs()).sum();
         let sums =
@@ -177,6 +179,7 @@ impl<'a> CounterCheck<'a> {
         sums.chain([amounts, self.start.sum]).all(|number| number.abs() < MAX_MAGNITUDE)
     }
 
+    /// Searches for a linearization of `calls`. Running out of steps, time or memory is undecided.
     fn search(
         &self,
         calls: &[CounterCall],
@@ -186,7 +189,7 @@ impl<'a> CounterCheck<'a> {
         if !self.is_searchable(calls) {
             return Ok(Answer::Undecided);
         }
-        let own_budget = budget.capped(SEARCH_STEPS.0 + SEARCH_STEPS.1 * calls.len() as u64);
+        let own_budget = budget.capped(SEARCH_STEPS + SEARCH_STEPS_PER_OP * calls.len() as u64);
         let mut meter = own_budget.meter();
         meter.reserve(calls.len() * SEARCH_BYTES_PER_OP)?;
         let choices = Choices::new(self, calls, false);
@@ -198,7 +201,7 @@ impl<'a> CounterCheck<'a> {
         };
         let has_ignored_result =
             |call: &CounterCall| call.ret == NEVER && matches!(call.operation, AddAndTell { .. });
-        Ok(match search::solve(&choices, effort, &mut meter).unwrap_or(Answer::Undecided) {
+        Ok(match search::solve(&choices, effort, &own_budget).unwrap_or(Answer::Undecided) {
             Answer::Refuted { proved, .. } if calls.iter().any(has_ignored_result) => {
                 Answer::Refuted { reached: 0, proved }
             }
@@ -207,29 +210,24 @@ impl<'a> CounterCheck<'a> {
     }
 
     /// Returns `true` if `calls` are not linearizable even if indeterminate additions can be reused.
-    fn refutes(&self, calls: &[CounterCall], meter: &mut BudgetMeter<'_>) -> bool {
-        let search = |meter| search::solve_exhaustively(&Choices::new(self, calls, true), meter);
+    fn refutes(&self, calls: &[CounterCall], budget: &Budget) -> bool {
+        let search = || search::solve_exhaustively(&Choices::new(self, calls, true), budget);
         self.scan(calls).is_err()
-            || self.is_searchable(calls) && matches!(search(meter), Ok(Answer::Refuted { .. }))
+            || self.is_searchable(calls) && matches!(search(), Ok(Answer::Refuted { .. }))
     }
 
     /// Returns the position of a completion near `reached` after which `calls` are not linearizable,
     /// if the operations since a recent read prove that.
-    fn refute_near(
-        &self,
-        calls: &[CounterCall],
-        reached: u32,
-        meter: &mut BudgetMeter<'_>,
-    ) -> Option<u32> {
+    fn refute_near(&self, calls: &[CounterCall], reached: u32, budget: &Budget) -> Option<u32> {
         let mut ends = completions(calls);
         ends.retain(|&end| end >= reached);
         ends.truncate(COMPLETIONS_TO_LOOK_AHEAD);
         let calls = prefix(calls, ends.last()? + 1);
         let recent =
-            self.recent_periods(&calls, reached).find(|recent| self.refutes(recent, meter))?;
+            self.recent_periods(&calls, reached).find(|recent| self.refutes(recent, budget))?;
         let later = ends.len() - 1;
         let first =
-            ends[..later].partition_point(|end| !self.refutes(&prefix(&recent, end + 1), meter));
+            ends[..later].partition_point(|end| !self.refutes(&prefix(&recent, end + 1), budget));
         // The binary search only ends before the last completion at one that it has refuted.
         Some(ends[first])
     }

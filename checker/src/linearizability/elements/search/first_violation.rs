@@ -78,7 +78,9 @@ pub(in super::super) fn order_or_first_violation(
                 is_likely_first = proved.is_some();
             }
             Ok(Answer::Undecided) if completions.len() <= MAX_SHORT_HISTORY => return Ok(None),
-            Ok(Answer::Undecided) | Err(_) => break,
+            // A later prefix may still be refuted, and is a better answer than `bad`.
+            Ok(Answer::Undecided) => (good, stride) = (probe + 1, 16 * stride),
+            Err(_) => break,
         }
     }
     Ok(Some(Err(completions[bad])))

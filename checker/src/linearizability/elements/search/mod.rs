@@ -17,7 +17,7 @@ use std::hash::{BuildHasher, Hash};
 
 use rustc_hash::FxBuildHasher;
 
-use crate::linearizability::budget::{BudgetMeter, Resource};
+use crate::linearizability::budget::{Budget, BudgetMeter, Resource};
 
 pub(super) use first_violation::{Answer, Effort, order_or_first_violation};
 pub(super) use persistent::{Link, RankSet, Trail};
@@ -34,8 +34,9 @@ const WIDE: usize = 256;
 const WIDEST: usize = 4096;
 /// No further states of a layer are expanded once it has this many successors.
 const MAX_SUCCESSORS: usize = 8 * WIDEST;
-/// An exhaustive search gives up after a fixed number of states plus a number per finished layer.
-const EXHAUSTIVE_STATES: (u64, u64) = (100_000, 200);
+/// An exhaustive search gives up after this many states, plus a number per finished layer.
+const EXHAUSTIVE_STATES: u64 = 100_000;
+const EXHAUSTIVE_STATES_PER_LAYER: u64 = 200;
 /// States of one [family](Rating::family) may fill at most this fraction of the beam.
 const FAMILY_SHARE: usize = 16;
 /// Distance in layers between the most recent checkpoints. Older ones are thinned out.
@@ -77,7 +78,7 @@ pub(super) trait Space {
 
     /// Tries to refute the history near the position `reached`, at which the search is stuck.
     /// Returns the position of a completion after which the history is not linearizable.
-    fn refute_near(&self, _reached: u32, _meter: &mut BudgetMeter<'_>) -> Option<u32> {
+    fn refute_near(&self, _reached: u32, _budget: &Budget) -> Option<u32> {
         None
     }
 }
@@ -152,9 +153,9 @@ enum Pass<N> {
 pub(super) fn solve<S: Space>(
     space: &S,
     effort: Effort,
-    meter: &mut BudgetMeter<'_>,
+    budget: &Budget,
 ) -> Result<Answer<NodeOf<S>>, Resource> {
-    let mut search = BeamSearch::new(space, meter);
+    let mut search = BeamSearch::new(space, budget);
     let mut has_tried_exhaustively = false;
     loop {
         let (layer, blamed) = match search.pass(false)? {
@@ -163,12 +164,12 @@ pub(super) fn solve<S: Space>(
         };
         let width = search.widths[layer];
         if width * WIDENING == WIDE
-            && let Some(proved) = space.refute_near(search.reached, search.meter)
+            && let Some(proved) = space.refute_near(search.reached, budget)
         {
             return Ok(Answer::Refuted { reached: search.reached, proved: Some(proved) });
         }
         if width == WIDE && !std::mem::replace(&mut has_tried_exhaustively, true) {
-            match solve_exhaustively(space, search.meter)? {
+            match solve_exhaustively(space, budget)? {
                 Answer::Undecided => {}
                 answer => return Ok(answer),
             }
@@ -185,16 +186,16 @@ pub(super) fn solve<S: Space>(
 /// Like [`solve`], but gives up instead of dropping a state.
 pub(super) fn solve_exhaustively<S: Space>(
     space: &S,
-    meter: &mut BudgetMeter<'_>,
+    budget: &Budget,
 ) -> Result<Answer<NodeOf<S>>, Resource> {
-    let mut search = BeamSearch::new(space, meter);
+    let mut search = BeamSearch::new(space, budget);
     let end = search.pass(true)?;
     Ok(search.answer(end))
 }
 
-struct BeamSearch<'a, 'budget, S: Space> {
+struct BeamSearch<'a, S: Space> {
     space: &'a S,
-    meter: &'a mut BudgetMeter<'budget>,
+    meter: BudgetMeter<'a>,
     /// The number of states to keep in each layer.
     widths: Vec<usize>,
     /// In order of layer. The next pass starts at the last one.
@@ -204,10 +205,11 @@ struct BeamSearch<'a, 'budget, S: Space> {
     reserved_bytes: usize,
 }
 
-impl<'a, 'budget, S: Space> BeamSearch<'a, 'budget, S> {
-    fn new(space: &'a S, meter: &'a mut BudgetMeter<'budget>) -> Self {
+impl<'a, S: Space> BeamSearch<'a, S> {
+    fn new(space: &'a S, budget: &'a Budget) -> Self {
         let checkpoints = vec![Checkpoint { layer: 0, nodes: space.start(), is_partial: false }];
         let widths = vec![NARROW; space.layers()];
+        let meter = budget.meter();
         BeamSearch { space, meter, widths, checkpoints, reached: 0, reserved_bytes: 0 }
     }
 
@@ -239,7 +241,6 @@ impl<'a, 'budget, S: Space> BeamSearch<'a, 'budget, S> {
             self.checkpoints[self.checkpoints.len() - 1].clone();
         let (next, blamed) = (Vec::new(), Vec::new());
         let mut successors = Successors { next, width: 0, is_exhaustive, is_partial, blamed };
-        let steps_before = self.meter.used();
         for layer in first..self.widths.len() {
             if !is_exhaustive && layer > first && layer.is_multiple_of(CHECKPOINT_INTERVAL) {
                 let is_partial = successors.is_partial;
@@ -266,8 +267,8 @@ impl<'a, 'budget, S: Space> BeamSearch<'a, 'budget, S> {
             if nodes.is_empty() && !successors.is_partial {
                 return Ok(Pass::Refuted);
             }
-            let allowed_steps = EXHAUSTIVE_STATES.0 + EXHAUSTIVE_STATES.1 * layer as u64;
-            let is_too_slow = is_exhaustive && self.meter.used() - steps_before > allowed_steps;
+            let allowed_steps = EXHAUSTIVE_STATES + EXHAUSTIVE_STATES_PER_LAYER * layer as u64;
+            let is_too_slow = is_exhaustive && self.meter.used() > allowed_steps;
             if nodes.is_empty() || is_too_slow {
                 successors.blamed.sort_unstable();
                 successors.blamed.dedup();

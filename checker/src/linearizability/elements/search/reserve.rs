@@ -34,6 +34,18 @@ impl Reserve {
         all
     }
 
+    /// Returns the first `unused` rank of `class`, if its operation is invoked before `position`.
+    pub(in super::super) fn first(
+        &self,
+        unused: &RankSet,
+        class: i64,
+        position: u32,
+    ) -> Option<u32> {
+        let is_available =
+            |&rank: &u32| self.get(rank).class == class && self.get(rank).call < position;
+        unused.next(self.rank_of(class, 0)).filter(is_available)
+    }
+
     /// Returns the ranks of the operations of `class` that are invoked before `position`, starting
     /// from the first `unused` one.
     pub(in super::super) fn available(
@@ -42,12 +54,12 @@ impl Reserve {
         class: i64,
         position: u32,
     ) -> Range<u32> {
-        let end = self.rank_of(class, position);
-        unused.next(self.rank_of(class, 0)).map_or(end, |first| first.min(end))..end
+        self.first(unused, class, position)
+            .map_or(0..0, |first| first..self.rank_of(class, position))
     }
 
     /// Returns the number of operations that rank before one of `class` invoked at `position`.
-    pub(in super::super) fn rank_of(&self, class: i64, position: u32) -> u32 {
+    fn rank_of(&self, class: i64, position: u32) -> u32 {
         self.0.partition_point(|other| (other.class, other.call) < (class, position)) as u32
     }
 }

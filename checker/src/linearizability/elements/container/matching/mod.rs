@@ -11,12 +11,11 @@ mod stack;
 mod stack_set;
 
 use std::hash::Hash;
-use std::ops::Range;
 
 use rustc_hash::FxHashMap;
 
 use crate::history::NEVER;
-use crate::linearizability::budget::{BudgetMeter, Resource};
+use crate::linearizability::budget::{Budget, Resource};
 use crate::linearizability::elements::search::{Answer, Effort, RankSet, Reserve, Reserved, Trail};
 use crate::linearizability::elements::timeline::Event;
 use crate::model::{Call, ContainerOperation};
@@ -62,7 +61,7 @@ pub(super) struct Operation {
 pub(super) struct Matcher {
     pub(super) operations: Vec<Operation>,
     values: usize,
-    solve: fn(&Prefix, Effort, &mut BudgetMeter<'_>) -> Result<Answer<Vec<Pair>>, Resource>,
+    solve: fn(&Prefix, Effort, &Budget) -> Result<Answer<Vec<Pair>>, Resource>,
 }
 
 impl Matcher {
@@ -112,9 +111,9 @@ impl Matcher {
         &self,
         end: u32,
         effort: Effort,
-        meter: &mut BudgetMeter<'_>,
+        budget: &Budget,
     ) -> Result<Answer<Vec<Pair>>, Resource> {
-        (self.solve)(&Prefix::new(self, end), effort, meter)
+        (self.solve)(&Prefix::new(self, end), effort, budget)
     }
 
     /// Returns the first completion that the numbers of operations rule out, whatever their order:
@@ -171,6 +170,8 @@ struct Prefix {
 struct Usage {
     puts: u32,
     completed_takes: u32,
+    /// Takes that return the value after the end of the prefix.
+    pending_takes: u32,
 }
 
 fn take_class(value: u32) -> i64 {
@@ -214,6 +215,7 @@ impl Prefix {
             if let Some(usage) = usage.get_mut(value as usize) {
                 usage.puts += u32::from(is_put);
                 usage.completed_takes += u32::from(!is_put && ret < end);
+                usage.pending_takes += u32::from(!is_put && ret >= end);
             }
         }
         crate::common::sort::by_key(&mut completions, |&index| operations[index as usize].ret);
@@ -275,26 +277,27 @@ impl Prefix {
 
     /// Returns the first unused indeterminate put of `value`, if it is invoked before `time`.
     fn indeterminate_put(&self, unmatched: &Unmatched, value: u32, time: u32) -> Option<Partner> {
-        self.reserve.available(&unmatched.unused, value.into(), time).next().map(Partner::Reserved)
+        self.reserve.first(&unmatched.unused, value.into(), time).map(Partner::Reserved)
     }
 
-    /// Returns the ranks of the indeterminate takes that are invoked before `time` and may remove an
-    /// item of `value`. There are none if completed takes need all such items. Takes that returned
+    /// Returns the rank of the first indeterminate take that is invoked before `time` and may remove an
+    /// item of `value`. There is none if completed takes need all such items. Takes that returned
     /// `value` after the end of the prefix are used up first, because they can remove nothing else.
-    fn indeterminate_takes(&self, unmatched: &Unmatched, value: u32, time: u32) -> Range<u32> {
-        let Usage { puts, completed_takes } = self.usage(value);
+    fn indeterminate_take(&self, unmatched: &Unmatched, value: u32, time: u32) -> Option<u32> {
+        let Usage { puts, completed_takes, pending_takes } = self.usage(value);
         if puts <= completed_takes {
-            return 0..0;
+            return None;
         }
-        let available = |value| self.reserve.available(&unmatched.unused, take_class(value), time);
-        Some(available(value)).filter(|own| !own.is_empty()).unwrap_or_else(|| available(UNKNOWN))
+        let first = |value| self.reserve.first(&unmatched.unused, take_class(value), time);
+        let own = if pending_takes > 0 { first(value) } else { None };
+        own.or_else(|| first(UNKNOWN))
     }
 
     /// Returns the best take to remove an item of `value` at `time`: the one that completes first.
     /// In any order that uses another one now, the two can swap their items.
     fn next_take(&self, unmatched: &Unmatched, value: u32, time: u32) -> Option<Partner> {
         let open = self.open(unmatched, false, value).min_by_key(|&take| self.get(take).ret);
-        let indeterminate = || self.indeterminate_takes(unmatched, value, time).next();
+        let indeterminate = || self.indeterminate_take(unmatched, value, time);
         open.map(Partner::Completed).or_else(|| indeterminate().map(Partner::Reserved))
     }
 

@@ -11,7 +11,7 @@
 
 use super::{NOTHING, Pair, Partner, Prefix, Unmatched};
 use crate::history::NEVER;
-use crate::linearizability::budget::{BudgetMeter, Resource};
+use crate::linearizability::budget::{Budget, Resource};
 use crate::linearizability::elements::search::{
     self, Answer, Effort, Node, RankSet, Rating, Space, Successors, Trail,
 };
@@ -19,7 +19,7 @@ use crate::linearizability::elements::search::{
 pub(super) fn solve(
     prefix: &Prefix,
     effort: Effort,
-    meter: &mut BudgetMeter<'_>,
+    budget: &Budget,
 ) -> Result<Answer<Vec<Pair>>, Resource> {
     let (mut puts, mut takes): (Vec<u32>, Vec<u32>) =
         prefix.completions.iter().partition(|&&index| prefix.get(index).is_put);
@@ -35,7 +35,7 @@ pub(super) fn solve(
             latest = prefix.get(take).call.max(latest);
         }
     }
-    let answer = search::solve(&PriorityQueue { prefix, puts, ranks, last_rival }, effort, meter)?;
+    let answer = search::solve(&PriorityQueue { prefix, puts, ranks, last_rival }, effort, budget)?;
     Ok(answer.and_then(|node| Some(node.past.to_vec())))
 }
 

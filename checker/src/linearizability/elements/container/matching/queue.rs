@@ -9,7 +9,7 @@
 
 use super::{NOTHING, Pair, Partner, Prefix, Unmatched};
 use crate::history::NEVER;
-use crate::linearizability::budget::{BudgetMeter, Resource};
+use crate::linearizability::budget::{Budget, Resource};
 use crate::linearizability::elements::search::{
     self, Answer, Effort, Node, Rating, Space, Successors, Trail,
 };
@@ -20,14 +20,14 @@ const INVERSION_PENALTY: i64 = 8;
 pub(super) fn solve(
     prefix: &Prefix,
     effort: Effort,
-    meter: &mut BudgetMeter<'_>,
+    budget: &Budget,
 ) -> Result<Answer<Vec<Pair>>, Resource> {
     let mut puts = prefix.completions.clone();
     puts.retain(|&index| prefix.get(index).is_put);
     let mut ranks = vec![0; prefix.operations.len()];
     puts.iter().zip(0..).for_each(|(&put, rank)| ranks[put as usize] = rank);
     puts.sort_unstable();
-    let answer = search::solve(&Queue { prefix, puts, ranks }, effort, meter)?;
+    let answer = search::solve(&Queue { prefix, puts, ranks }, effort, budget)?;
     Ok(answer.and_then(|node| Some(node.past.to_vec())))
 }
 
@@ -97,7 +97,9 @@ impl Queue<'_> {
         while let Some(head) = self.head(&node.state, now) {
             let value = self.prefix.get(head).value;
             let take = self.prefix.next_take(&node.state.unmatched, value, now)?;
-            is_forced &= self.prefix.usage(value).puts == 1;
+            // By waiting for a take of this value, an order may save one with an unknown result.
+            let usage = self.prefix.usage(value);
+            is_forced &= usage.puts == 1 && usage.pending_takes == 0;
             self.pair(&mut node, Partner::Completed(head), take);
         }
         node.state.unmatched.open.retain(|&take| self.prefix.get(take).value != NOTHING);

@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use super::stack_set::{Item, StackSet};
 use super::{NOTHING, Pair, Partner, Prefix, Unmatched};
-use crate::linearizability::budget::{BudgetMeter, Resource};
+use crate::linearizability::budget::{Budget, Resource};
 use crate::linearizability::elements::search::{
     self, Answer, Effort, Node, Rating, Space, Successors,
 };
@@ -28,9 +28,9 @@ const BYTES_PER_ITEM: usize = 256;
 pub(super) fn solve(
     prefix: &Prefix,
     effort: Effort,
-    meter: &mut BudgetMeter<'_>,
+    budget: &Budget,
 ) -> Result<Answer<Vec<Pair>>, Resource> {
-    let answer = search::solve(&Stack { prefix, items: Rc::new(()) }, effort, meter)?;
+    let answer = search::solve(&Stack { prefix, items: Rc::new(()) }, effort, budget)?;
     Ok(answer.and_then(|node| Some(node.past.into_pairs())))
 }
 
@@ -230,17 +230,21 @@ impl Stack<'_> {
             !fitting().any(|other| other > take && prefix.get(other).ret < prefix.get(take).ret)
         };
         let mut takes = Vec::from_iter(open().filter(is_worth_trying).map(Partner::Completed));
-        let ranks = prefix.indeterminate_takes(unmatched, value, prefix.now(layer));
-        if fitting().next().is_none() && !ranks.is_empty() {
+        let now = prefix.now(layer);
+        if fitting().next().is_none()
+            && let Some(first) = prefix.indeterminate_take(unmatched, value, now)
+        {
+            let class = prefix.reserve.get(first).class;
+            let mut ranks = prefix.reserve.available(&unmatched.unused, class, now);
             let fits = |rank: u32| prefix.reserve.get(rank).call <= span.until;
             let is_unused = |rank: u32| unmatched.unused.next(rank) == Some(rank);
             // If there are few, save the early ones for open takes that were invoked earlier.
-            let rank = match ranks.start + PLENTY < ranks.end && fits(ranks.start + PLENTY) {
+            let rank = match first + PLENTY < ranks.end && fits(first + PLENTY) {
                 true => None,
-                false => ranks.clone().rfind(|&rank| fits(rank) && is_unused(rank)),
+                false => ranks.rfind(|&rank| fits(rank) && is_unused(rank)),
             };
-            successors.is_partial |= !fits(ranks.start);
-            takes.push(Partner::Reserved(rank.unwrap_or(ranks.start)));
+            successors.is_partial |= !fits(first);
+            takes.push(Partner::Reserved(rank.unwrap_or(first)));
         }
         takes
     }
@@ -289,7 +293,7 @@ impl Space for Stack<'_> {
                 continue;
             }
             // Expose more items at once the deeper the take looks, unless the stacks differ.
-            for _ in 0..=node.top.len() / 8 {
+            for _ in 0..=node.top.len() / 2 {
                 let mut pops = Vec::from_iter(node.below.pops());
                 successors.is_partial |= pops.len() > tops_left + 1;
                 pops.truncate(tops_left + 1);

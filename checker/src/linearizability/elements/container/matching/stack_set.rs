@@ -4,7 +4,9 @@
 //! as separate states, independent choices would multiply. So one state holds all its possible stacks
 //! as a trie, read from the top, whose equal subtrees are shared.
 //!
-//! Subtrees are compared by 128-bit fingerprints.
+//! Subtrees are compared only by 128-bit fingerprints. A collision would drop a stack unnoticed, and so
+//! could cause a false violation, but the risk is negligible: each comparison has a chance of about
+//! 2⁻¹²⁸, and a day's search makes fewer than 2⁴⁸. A linearization never depends on them.
 
 use std::rc::Rc;
 
