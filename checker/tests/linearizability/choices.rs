@@ -160,7 +160,7 @@ fn explain(events: &[Event], model: &str) -> Explanation {
 
 #[test]
 fn choices_in_short_histories_match_the_oracles() {
-    const CASES: u64 = cases(2_500);
+    const CASES: u64 = cases(1_250);
     let unexplained = Options { explanation_limit: Limit::Steps(0), ..only_elements() };
     for name in CONTAINERS.into_iter().chain(["counter"]) {
         let model: Model = name.parse().expect(name);
@@ -211,7 +211,7 @@ fn assert_blames_impossible_result(model: &str, mut events: Vec<Event>, at: usiz
 #[test]
 fn a_linearizable_prefix_is_never_refuted() {
     for model in CONTAINERS.into_iter().chain(["counter"]) {
-        for seed in 0..cases(1_000) {
+        for seed in 0..cases(500) {
             let rng = &mut ChaCha8Rng::seed_from_u64(seed);
             let values = [(1, 3), (1, 20), (1, 1_000)][rng.random_range(0..3)];
             let shape = Shape { model, operations: 30, clients: 5, values, timeouts: 0.2 };

@@ -61,8 +61,11 @@ pub(super) struct Operation {
 pub(super) struct Matcher {
     pub(super) operations: Vec<Operation>,
     values: usize,
-    solve: fn(&Prefix, Effort, &Budget) -> Result<Answer<Vec<Pair>>, Resource>,
+    solve: Solver,
 }
+
+/// The search for one kind of container.
+type Solver = fn(&Prefix, Effort, &Budget) -> Result<Answer<Vec<Pair>>, Resource>;
 
 impl Matcher {
     pub(super) fn new<T: Copy + Eq + Hash>(
