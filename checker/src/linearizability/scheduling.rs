@@ -49,15 +49,19 @@ pub(super) fn decide_each_object<S: Specification>(
     budget: &Budget,
 ) -> Vec<Decision<S::State>> {
     let (mut open, mut decisions) = (Vec::with_capacity(parts.len()), Vec::new());
-    for (number, part) in parts.iter().enumerate() {
-        let is_slow = part.specification.has_slow_steps();
-        let patience = if is_slow { FIRST_PATIENCE_WITH_SLOW_STEPS } else { FIRST_PATIENCE };
+    let is_slow = parts.iter().any(|part| part.specification.has_slow_steps());
+    let patience = if is_slow { FIRST_PATIENCE_WITH_SLOW_STEPS } else { FIRST_PATIENCE };
+    for number in 0..parts.len() {
         open.push(OpenObject { number, patience, proof_cost: 1 });
         decisions.push(None);
     }
-    let mut is_violated = false;
+    let (mut is_violated, mut is_one_at_a_time) = (false, false);
     while !open.is_empty() {
-        let due = take_due_objects(&mut open, &|number| parts[number].calls.len());
+        let due =
+            take_due_objects(&mut open, is_one_at_a_time, &|number| parts[number].calls.len());
+        // A slow model is an external program that answers one request at a time. Parallel visits
+        // would gain nothing, and would go on after one of them has found a violation.
+        is_one_at_a_time = is_slow;
         let decided = threads::map(&due, |object: &OpenObject| {
             let Part { specification, calls, .. } = &parts[object.number];
             let budget = &budget.for_object(calls.len());
@@ -81,8 +85,12 @@ pub(super) fn decide_each_object<S: Specification>(
 }
 
 /// Removes the objects to visit next from `open`, and returns them. `size` returns the number of
-/// operations on an object.
-fn take_due_objects(open: &mut Vec<OpenObject>, size: &dyn Fn(usize) -> usize) -> Vec<OpenObject> {
+/// operations on an object. Visits without a limit are always due together, because any may not end.
+fn take_due_objects(
+    open: &mut Vec<OpenObject>,
+    is_one_at_a_time: bool,
+    size: &dyn Fn(usize) -> usize,
+) -> Vec<OpenObject> {
     if let [only] = &mut open[..] {
         only.patience = UNLIMITED;
     }
@@ -91,6 +99,12 @@ fn take_due_objects(open: &mut Vec<OpenObject>, size: &dyn Fn(usize) -> usize) -
         object.patience.saturating_mul((object.proof_cost / cheapest).min(MAX_PREFERENCE))
     };
     let lowest = open.iter().map(price).min().unwrap_or(0);
+    if is_one_at_a_time
+        && lowest != UNLIMITED
+        && let Some(index) = open.iter().position(|object| price(object) == lowest)
+    {
+        return vec![open.remove(index)];
+    }
     let is_due = |object: &mut OpenObject| price(object) / 2 < lowest;
     let mut due = Vec::from_iter(open.extract_if(.., is_due));
     // The longest histories start first, so that none of them runs alone at the end.
