@@ -67,7 +67,8 @@ fn decide_with_size<S: Specification>(
                 if prefix.violating_excerpt(&[], &check).is_some() {
                     return Some(Outcome::Violation { stuck, states: Vec::new() });
                 }
-                failed_at = failed_at.max(stuck as usize);
+                // The size stays large until the order is longer than ever, so no failure repeats.
+                failed_at = failed_at.max(stuck as usize).max(order.latest().next);
                 order.go_back_to((stuck as usize).saturating_sub(size / 2));
                 size *= 2;
             }
