@@ -84,7 +84,7 @@ pub(crate) fn decide<S: Specification>(
     let mut tables: [_; 5] = std::array::from_fn(|_| new_table());
     let tables = tables.each_mut().map(|it| it as &mut dyn InternedModel);
     let decide = &|| model_shortcut::decide(problem, &budget.for_object(metadata.len()));
-    let is_shortcut_first = model_shortcut::goes_first(&metadata);
+    let is_shortcut_first = model_shortcut::goes_first(problem, &metadata);
     if is_shortcut_first && let Some(outcome) = decide() {
         return outcome.map_states(|state| states.get(state));
     }

@@ -15,10 +15,18 @@ const MIN_TURN_STEPS: (u64, u64) = (8_000, 1);
 /// more than this many, the model's method does not wait for the searches.
 const MAX_INDETERMINATE_OPS: usize = 256;
 
+/// A search stores a state for each operation. If the starting state is larger than this many bytes, the
+/// model's method does not wait for the searches either.
+const MAX_STATE_BYTES: usize = 1 << 10;
+
 /// Returns `true` if the model's method should run before the searches.
-pub(super) fn goes_first(metadata: &OperationMetadata) -> bool {
+pub(super) fn goes_first<S: Specification>(
+    problem: &Problem<'_, S>,
+    metadata: &OperationMetadata,
+) -> bool {
     let is_optional = |&op: &u32| metadata.is_indeterminate(op) && !metadata.skip[op as usize];
-    (0..metadata.len() as u32).filter(is_optional).count() > MAX_INDETERMINATE_OPS
+    problem.specification.size(problem.start) > MAX_STATE_BYTES
+        || (0..metadata.len() as u32).filter(is_optional).count() > MAX_INDETERMINATE_OPS
 }
 
 /// An attempt that calls the model's method once.
