@@ -14,20 +14,18 @@ mod kv;
 mod longest_order;
 mod minimise;
 mod mutex;
-mod narrowed;
-mod possible_states;
 mod record;
 mod register;
 mod sentence;
 mod set;
-mod visible_states;
+mod states;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{sort, text};
 use crate::history::{History, NEVER, OpId, Place, Value};
-use crate::linearizability::{Budget, Limit, Prefix, Problem, decide};
+use crate::linearizability::{Budget, Limit};
 use crate::model::{Call, Part, Specification};
 
 pub use cause::{Case, Cause, Evidence, ProvenCause, Role};
@@ -37,7 +35,9 @@ pub use graph::{ConflictGraph, Node, Relation, precedence};
 pub use longest_order::{Alternative, Step};
 pub use record::OperationRecord;
 
+use minimise::MinimisedHistory;
 use record::abbreviate_value;
+use sentence::Caveats;
 
 pub(crate) use kv::diagnose as diagnose_kv;
 pub(crate) use mutex::diagnose as diagnose_mutex;
@@ -59,6 +59,10 @@ const MAX_LISTED_STATES: usize = 32;
 /// If more operations than this precede a violation, only a part of them is searched to explain it.
 const LONG_HISTORY: usize = 1_000;
 
+/// The memory limit for listing the possible states if the model has narrowed the violation. Such states
+/// grow with the history, so a longer search would only find some that are too long to read.
+const NARROWED_LISTING_MEMORY: usize = 64 << 20;
+
 /// An explanation of why a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -76,7 +80,8 @@ pub struct Explanation {
     pub place: Place,
     /// The object's possible states just before the non-linearizable operation completed or, for a
     /// read, at any point during it. Long states are abbreviated, and at most a few dozen are
-    /// listed. In a long history, they follow from one valid order of the early operations.
+    /// listed. In a long history, they follow from one valid order of the early operations, so others
+    /// may be possible too.
     pub states: Vec<String>,
     /// The results that the operation could validly have returned. Empty if it could only have
     /// failed, or if they are not known.
@@ -167,38 +172,26 @@ pub(crate) fn explain<S: Specification>(
     let (all, failed) = (&part.calls, &failed);
     let case = Case { calls: &calls, all, failed, stuck, whole: true };
     let finding = part.specification.diagnose(&case);
-    let seed = finding.as_ref().map_or(&[][..], |finding| &finding.proof);
-    let seed: Vec<OpId> = seed.iter().map(|evidence| evidence.operation).collect();
-    let narrowed = narrowed::counterexample(&part.specification, &calls, &seed, limit, memory);
-    let listing_memory = if narrowed.is_some() { narrowed::LISTING_MEMORY } else { memory };
+    let specification = &part.specification;
+    let violation =
+        minimise::Violation { specification, stuck, cause: finding.as_ref(), limit, memory };
+    let narrowed = violation.narrow(&calls);
+    let listing_memory = if narrowed.is_some() { NARROWED_LISTING_MEMORY } else { memory };
     let budget = &Budget::new(limit.quarters(1), listing_memory.min(memory));
-    let states = possible_states::list(&part.specification, &mut calls, stuck, states, budget);
-    let budgets = &minimise::ShrinkBudgets::new(limit.quarters(3), memory, calls.len());
-    let budget = &Budget::new(limit.quarters(1), memory);
-    let excerpt = match narrowed {
-        Some(_) => None,
-        None => excerpt_of_long_history(&part.specification, &calls, stuck, &seed, budget),
-    };
-    let calls = excerpt.as_ref().unwrap_or(&calls);
-    let focused = part.specification.focus(calls);
-    let specification = focused.as_ref().unwrap_or(&part.specification);
-    let is_unwritten = finding.as_ref().is_some_and(|it| it.cause == Cause::ValueFromNowhere);
-    let impossible = || specification.first_impossible_call(&specification.init(), calls);
-    let smallest = match narrowed {
-        Some(narrowed) => narrowed,
-        None if is_unwritten && impossible().is_some_and(|it| calls[it].id == stuck.id) => {
-            minimise::MinimisedHistory::of_one(stuck.clone())
-        }
-        None => minimise::minimise(specification, calls, stuck.id, &seed, budgets),
-    };
+    let listed = states::list(specification, &mut calls, stuck, states, budget);
+    let smallest = violation.counterexample(&calls, narrowed);
+    let omits_observed_updates = is_simplified(&smallest, &calls);
     let finding = finding
         .or_else(|| {
-            let calls = &ops_after_truncation(smallest.truncated_at, &smallest.calls, calls);
-            part.specification.diagnose(&Case { calls, all, failed, stuck, whole: false })
+            (smallest.truncated_at > 0).then_some(())?;
+            let calls = &ops_after_truncation(smallest.truncated_at, &smallest.calls, &calls);
+            specification.diagnose(&Case { calls, all, failed, stuck, whole: false })
         })
         .unwrap_or(ProvenCause { cause: Cause::NoOrder, proof: Vec::new() });
-    let states = &states[..states.len().min(MAX_LISTED_STATES)];
+    let states = &listed.states[..listed.states.len().min(MAX_LISTED_STATES)];
     let (states, legal) = part.specification.alternatives(history, states, &stuck.operation);
+    let longest_list = listed.states.len().max(states.len()).max(legal.len());
+    let has_unlisted_states = !listed.is_complete || longest_list > MAX_LISTED_STATES;
     let seen = part
         .specification
         .is_read(&stuck.operation)
@@ -236,7 +229,8 @@ pub(crate) fn explain<S: Specification>(
         also_violated: also_violated.iter().copied().map(key_name).collect(),
         sentence: String::new(),
     };
-    explanation.sentence = sentence::sentence(&explanation);
+    let caveats = Caveats { has_unlisted_states, omits_observed_updates };
+    explanation.sentence = sentence::sentence(&explanation, caveats);
     explanation
 }
 
@@ -255,28 +249,12 @@ fn format_values(history: &History, seen: Option<&str>, mut values: Vec<String>)
     values.iter().take(MAX_LISTED_STATES).map(abbreviate).collect()
 }
 
-/// Returns a short part of `calls` that is still a violation, if `calls` is long and has such a
-/// part. It includes the operations `proof`.
-fn excerpt_of_long_history<S: Specification>(
-    specification: &S,
-    calls: &[Call<S::Operation>],
-    stuck: &Call<S::Operation>,
-    proof: &[OpId],
-    budget: &Budget,
-) -> Option<Vec<Call<S::Operation>>> {
-    if calls.len() <= LONG_HISTORY {
-        return None;
-    }
-    let prefix = Prefix::new(specification, calls, stuck);
-    let in_proof = (0..calls.len()).filter(|&index| proof.contains(&calls[index].id));
-    // A counterexample is easier to read with a write of the observed value, however old it is.
-    let writer = calls.iter().rposition(|call| {
-        call.id != stuck.id && specification.observes(&stuck.operation, &call.operation)
-    });
-    prefix.violating_excerpt(&Vec::from_iter(in_proof.chain(writer)), &|calls| {
-        let focused = specification.focus(calls);
-        let specification = focused.as_ref().unwrap_or(specification);
-        decide(&Problem { specification, start: &specification.init(), calls }, budget)
+/// Returns whether the model has simplified an operation of `counterexample`, a part of `calls`, because
+/// it left out updates which that operation observed.
+fn is_simplified<O: PartialEq>(counterexample: &MinimisedHistory<O>, calls: &[Call<O>]) -> bool {
+    counterexample.calls.iter().any(|shown| {
+        let recorded = calls.binary_search_by_key(&shown.call, |call| call.call);
+        recorded.is_ok_and(|index| calls[index].operation != shown.operation)
     })
 }
 

@@ -4,16 +4,26 @@ use super::record::abbreviate_value;
 use super::{Cause, Evidence, Explanation, OperationRecord, Role};
 use crate::history::{OpId, Outcome};
 
+/// The limitations of an explanation that its sentence must mention.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Caveats {
+    /// Whether other states or results than the listed ones may be possible.
+    pub(super) has_unlisted_states: bool,
+    /// Whether the counterexample lacks updates that explain parts of its results.
+    pub(super) omits_observed_updates: bool,
+}
+
 /// Describes the operation that cannot be linearized, why its result is impossible, and which
 /// results would have been valid.
-pub(super) fn sentence(explanation: &Explanation) -> String {
+pub(super) fn sentence(explanation: &Explanation, caveats: Caveats) -> String {
     let formatter = SentenceBuilder { explanation };
-    format!(
-        "{}, {}.{}",
-        formatter.describe_failing_operation(),
-        formatter.describe_contradiction(),
-        formatter.describe_expected_results()
-    )
+    let mut sentence = formatter.describe_violation();
+    sentence += &formatter.describe_expected_results(caveats.has_unlisted_states);
+    if caveats.omits_observed_updates && explanation.minimal.len() > 1 {
+        sentence += " The counterexample omits other updates that its operations observed, because \
+                     they do not affect the violation.";
+    }
+    sentence
 }
 
 /// Like [`sentence`], but without the valid results and the details of a stale read.
@@ -36,10 +46,11 @@ impl Explanation {
         let formatter = SentenceBuilder { explanation: self };
         match self.cause {
             Cause::ValueFromNowhere | Cause::ValueFromTheFuture | Cause::ReadOfFailedWrite => {
+                let rest = self.sentence().strip_prefix(&formatter.describe_violation());
                 format!(
                     "{}, but the key could not have held that value at that point.{}",
                     formatter.describe_failing_operation(),
-                    formatter.describe_expected_results()
+                    rest.unwrap_or_default()
                 )
             }
             _ => self.sentence().to_owned(),
@@ -52,6 +63,11 @@ struct SentenceBuilder<'a> {
 }
 
 impl SentenceBuilder<'_> {
+    /// Describes the operation that cannot be linearized, and why its result is impossible.
+    fn describe_violation(&self) -> String {
+        format!("{}, {}.", self.describe_failing_operation(), self.describe_contradiction())
+    }
+
     /// Describes the operation that cannot be linearized, prefixed by its key if it has one.
     fn describe_failing_operation(&self) -> String {
         let Explanation { key, operation, .. } = self.explanation;
@@ -170,20 +186,21 @@ impl SentenceBuilder<'_> {
     }
 
     /// Returns a sentence that lists the states or results that would have been valid, preceded by
-    /// a space. Empty if there is nothing to add.
-    fn describe_expected_results(&self) -> String {
+    /// a space. Empty if there is nothing to add. With `is_partial`, it does not rule out others.
+    fn describe_expected_results(&self, is_partial: bool) -> String {
         let Explanation { legal, states, cause, minimal, .. } = self.explanation;
+        let (must, would) = if is_partial { ("could", "could") } else { ("must", "would") };
         match (join_with_or(states), join_with_or(legal)) {
             (None, _) => String::new(),
             // The first sentence of the explanation has already named the state.
             (_, None) if *cause == Cause::NoOrder && minimal.len() == 1 => String::new(),
-            (Some(states), None) => format!(" At that point the state must have been {states}."),
+            (Some(states), None) => format!(" At that point the state {must} have been {states}."),
             (Some(_), Some(results)) if legal == states => {
-                format!(" A linearizable store would have returned {results}.")
+                format!(" A linearizable store {would} have returned {results}.")
             }
             (Some(states), Some(results)) => format!(
-                " At that point the state must have been {states}, \
-                 so a linearizable store would have returned {results}."
+                " At that point the state {must} have been {states}, \
+                 so a linearizable store {would} have returned {results}."
             ),
         }
     }

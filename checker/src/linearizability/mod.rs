@@ -38,9 +38,10 @@ pub use witness::{CertificateError, Witness, certify};
 
 pub(crate) use budget::{Budget, BudgetMeter};
 pub(crate) use elements::{
-    Items, RemovalOrder, decide_container, decide_counter, decide_fencing_token,
+    Items, RemovalOrder, Selection, decide_container, decide_counter, decide_fencing_token,
     decide_grow_only_set, decide_mutex, decide_owner_lock, decide_set, narrow_container,
     narrow_counter, narrow_grow_only_set, order_priority_queue, order_queue, order_stack,
+    select_groups,
 };
 pub(crate) use engine::{Decision, Outcome, Problem, decide, decide_without_pruning};
 pub(crate) use general::{Cuts, Reachable, configurations};

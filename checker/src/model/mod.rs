@@ -194,18 +194,6 @@ pub trait Specification: Debug + Send + Sync + Sized {
         None
     }
 
-    /// Returns the `calls` that are not `removed`, without anything that they may have observed of the
-    /// others. The result must be linearizable if `calls` is. A model that supports this also reports
-    /// its [`accesses`](Self::accesses).
-    #[doc(hidden)]
-    fn erase(
-        &self,
-        _calls: &[Call<Self::Operation>],
-        _removed: &[bool],
-    ) -> Option<Vec<Call<Self::Operation>>> {
-        None
-    }
-
     /// Returns a smaller violation than `calls`, whose last completion is the violation. It must be
     /// linearizable whenever `calls` is, but its operations may be simplified, such as a read of a set
     /// without the irrelevant elements. `proof` lists operations that it should preferably consist of.

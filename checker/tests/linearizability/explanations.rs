@@ -366,6 +366,64 @@ fn a_long_prefix_is_summarised_as_a_state() {
     assert!(explanation.sentence().len() < 800, "{}", explanation.sentence());
 }
 
+/// Returns the lines of an operation that overlaps no other, and whose result repeats its argument.
+fn isolated(process: usize, outcome: &str, operation: &str) -> String {
+    format!("{process} invoke {operation}\n{process} {outcome} {operation}\n")
+}
+
+/// Every tenth release times out, and the next acquire uses it up.
+#[test]
+fn old_indeterminate_releases_are_left_out_of_a_counterexample() {
+    for model in ["mutex", "owner-lock"] {
+        // The counterexample starts with the last such release if that is recent.
+        for (owners, expected) in [(100, 2), (95, 10), (92, 4)] {
+            let mut lines = String::new();
+            for owner in 0..owners {
+                lines += &isolated(owner, "ok", "acquire");
+                lines += &isolated(owner, if owner % 10 == 1 { "info" } else { "ok" }, "release");
+            }
+            lines += &isolated(1_000, "ok", "acquire");
+            lines += &isolated(1_001, "ok", "acquire");
+            let minimal = explain(model, &lines).minimal;
+            let last = 2 * owners as u32 + 2;
+            let ids = Vec::from_iter(minimal.iter().map(|id| id.0));
+            assert_eq!(ids, Vec::from_iter(last - expected..last), "{model}, {owners} owners");
+        }
+    }
+}
+
+/// Each transaction reads the previous one's write, so a self-contained counterexample needs them all.
+#[test]
+fn the_sentence_mentions_observed_updates_that_are_left_out() {
+    for transactions in [3, 30] {
+        let mut lines = isolated(0, "ok", r#"txn [["write", "x", 0]]"#);
+        for new in 1..=transactions {
+            let old = if new == transactions { new - 2 } else { new - 1 };
+            let steps = format!(r#"txn [["read", "x", {old}], ["write", "x", {new}]]"#);
+            lines += &isolated(0, "ok", &steps);
+        }
+        let explanation = explain("multi-register", &lines);
+        let is_short = transactions == 3;
+        assert_eq!(explanation.minimal.len(), if is_short { 4 } else { 3 }, "{explanation:?}");
+        let sentence = explanation.sentence();
+        assert_eq!(sentence.contains("omits other updates"), !is_short, "{sentence}");
+    }
+}
+
+/// The states of a long history follow from only one order of its early operations.
+#[test]
+fn a_list_of_results_that_may_be_incomplete_does_not_rule_out_others() {
+    for (writes, verb) in [(20, "would"), (1_200, "could")] {
+        let mut lines = isolated(1, "info", r#"put "x""#) + &isolated(0, "ok", r#"append "y""#);
+        for value in 0..writes {
+            lines += &isolated(0, "ok", &format!(r#"put "<{value}>""#));
+        }
+        let explanation = explain("kv", &(lines + &isolated(0, "ok", r#"get "<0>""#)));
+        let expected = format!(r#"store {verb} have returned "x" or "<{}>"."#, writes - 1);
+        assert!(explanation.sentence().ends_with(&expected), "{}", explanation.sentence());
+    }
+}
+
 /// Each case is an update, and then an operation with a wrong result.
 #[test]
 fn an_advised_result_is_accepted_in_place_of_the_wrong_one() {

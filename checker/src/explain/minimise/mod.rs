@@ -17,10 +17,8 @@
 //! For readability, an operation that observed a written value also keeps at least one write of
 //! that value. The search over safe removals is delta debugging (Zeller & Hildebrandt, IEEE TSE
 //! 2002), with the linearizability check as the test.
-//!
-//! Some models allow any operation to be removed alone ([`erasure`]).
 
-mod erasure;
+mod strategy;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -31,6 +29,8 @@ use crate::history::{NEVER, OpId};
 use crate::linearizability::{Budget, Limit};
 use crate::model::{Call, Specification};
 use subject::{ReplaceablePrefix, StartingPoint, Subject, TypedSubject, kept_calls};
+
+pub(super) use strategy::Violation;
 
 /// The shrinker tries to drop the beginning of the history by cutting just before an invocation.
 /// This is the maximum number of such cuts to try, latest first.
@@ -58,7 +58,7 @@ const STATE_SEARCH_BYTES_PER_OP: usize = 1024;
 const MAX_KEPT_CHUNKS: usize = 128;
 
 /// The step, time and memory budgets for shrinking one counterexample.
-pub(super) struct ShrinkBudgets {
+struct ShrinkBudgets {
     shrinking: Budget,
     /// Budget for computing which states the object can be in where the history is cut. That takes
     /// exponential time for some models.
@@ -66,7 +66,7 @@ pub(super) struct ShrinkBudgets {
 }
 
 impl ShrinkBudgets {
-    pub(super) fn new(limit: Limit, memory: usize, calls: usize) -> Self {
+    fn new(limit: Limit, memory: usize, calls: usize) -> Self {
         let configurations_memory = memory.min(memory / 16 + STATE_SEARCH_BYTES_PER_OP * calls);
         ShrinkBudgets {
             shrinking: Budget::new(limit, memory),
@@ -92,18 +92,13 @@ pub(super) struct MinimisedHistory<O> {
 
 /// Shrinks a history that stops being linearizable at the completion of the operation `stuck`.
 /// First tries keeping only the operations in `seed`.
-pub(super) fn minimise<S: Specification>(
+fn minimise<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
     stuck: OpId,
     seed: &[OpId],
     budgets: &ShrinkBudgets,
 ) -> MinimisedHistory<S::Operation> {
-    if calls.len() > MAX_READABLE_LEN
-        && let Some(smallest) = erasure::minimise(specification, calls, stuck, seed, budgets)
-    {
-        return smallest;
-    }
     let outline = outline(specification, calls);
     let new_shrinker = || {
         let subject = Box::new(TypedSubject::new(specification, calls, budgets));
@@ -198,18 +193,6 @@ fn shrink<'a>(
     let smallest = whole.finish();
     let later = (!smallest.is_short_enough_to_read()).then(late).flatten();
     later.filter(|later| later.kept_count() < smallest.kept_count()).cloned().unwrap_or(smallest)
-}
-
-impl<O> MinimisedHistory<O> {
-    /// Returns the counterexample for a `call` that no order of any operations allows.
-    pub(super) fn of_one(call: Call<O>) -> Self {
-        MinimisedHistory {
-            calls: vec![call],
-            truncated_at: 0,
-            before: Vec::new(),
-            is_minimal: true,
-        }
-    }
 }
 
 struct CounterexampleShrinker<'a> {

@@ -87,7 +87,6 @@ pub(super) struct TypedSubject<'a, S: Specification> {
     start: S::State,
     budget: &'a Budget,
     configurations_budget: Budget,
-    erases: bool,
     is_exhausted: Cell<bool>,
     has_untested_removal: Cell<bool>,
 }
@@ -108,9 +107,6 @@ impl<S: Specification> Subject for TypedSubject<'_, S> {
     }
 
     fn possible_sources(&self, observer: usize) -> Vec<u32> {
-        if self.erases {
-            return Vec::new();
-        }
         let Call { operation, ret, .. } = &self.calls[observer];
         let mut sources = Vec::new();
         for (index, other) in self.calls.iter().enumerate() {
@@ -125,9 +121,7 @@ impl<S: Specification> Subject for TypedSubject<'_, S> {
     }
 
     fn is_violation(&self, removed: &[bool]) -> bool {
-        let erased = self.erases.then(|| self.specification.erase(self.calls, removed));
-        let calls = erased.flatten().unwrap_or_else(|| kept_calls(self.calls, removed));
-        self.is_violation_from(&self.start, &calls)
+        self.is_violation_from(&self.start, &kept_calls(self.calls, removed))
     }
 
     fn replaceable_prefixes(
@@ -184,16 +178,9 @@ impl<'a, S: Specification> TypedSubject<'a, S> {
             configurations_budget: budgets
                 .configurations
                 .capped(STATE_SEARCH_BASE_STEPS + STATE_SEARCH_STEPS_PER_OP * calls.len() as u64),
-            erases: false,
             is_exhausted: Cell::new(false),
             has_untested_removal: Cell::new(false),
         }
-    }
-
-    /// Makes the retained operations forget what they observed of removed ones, so that each operation
-    /// can be removed alone. The model must support [`Specification::erase`].
-    pub(super) fn with_erasure(self) -> Self {
-        TypedSubject { erases: true, ..self }
     }
 
     /// Returns `true` if `calls` is proved not to be linearizable from the state `start`.

@@ -7,7 +7,7 @@ use crate::linearizability::brute;
 use crate::machines;
 use crate::model::{Model, Part, Visitor};
 use crate::structures::{STRUCTURES, structure};
-use crate::support::{WORKLOADS, Workload, history};
+use crate::support::{WORKLOADS, history};
 use crate::thorough::cases;
 
 /// Visitor that applies every removal that the shrinker considers safe to each linearizable
@@ -91,41 +91,4 @@ fn safe_removals_preserve_linearizability() {
         }
         assert!(removals > 100, "{of:?}: only {removals} removals were tried");
     }
-}
-
-/// Visitor that erases each subset of the operations of each linearizable history, and asserts that the
-/// rest stays linearizable. Returns the number of subsets whose plain removal would be a false violation.
-struct CheckErasure;
-
-impl Visitor for CheckErasure {
-    type Output = usize;
-
-    fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> usize {
-        let mut count = 0;
-        for Part { specification, calls, .. } in &parts {
-            if brute::linearizable(specification, calls) != Some(true) {
-                continue;
-            }
-            for subset in 0..1 << calls.len() {
-                let removed = Vec::from_iter((0..calls.len()).map(|bit| subset >> bit & 1 == 1));
-                let rest = specification.erase(calls, &removed).expect("the model can erase");
-                let verdict = brute::linearizable(specification, &rest);
-                assert_eq!(verdict, Some(true), "{calls:#?} without {removed:?}");
-                let plain = brute::linearizable(specification, &kept_calls(calls, &removed));
-                count += usize::from(plain == Some(false));
-            }
-        }
-        count
-    }
-}
-
-#[test]
-fn erasure_preserves_linearizability() {
-    let (workload, mut count) = (Workload::MultiRegister, 0);
-    for seed in 0..cases(4_000) {
-        let (history, mut rng) = history(workload, seed, brute::LIMIT);
-        let model: Model = workload.model(&mut rng).parse().expect("a model");
-        count += model.decode(&history, CheckErasure).expect("decodes");
-    }
-    assert!(count > 50, "only {count} removals needed an erased read");
 }

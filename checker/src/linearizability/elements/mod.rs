@@ -41,6 +41,7 @@ pub(crate) use container::{
 pub(crate) use counter::{decide as decide_counter, narrow as narrow_counter};
 pub(crate) use fencing_token::decide as decide_fencing_token;
 pub(crate) use grow_only_set::{decide as decide_grow_only_set, narrow as narrow_grow_only_set};
+pub(crate) use narrowing::{Selection, select_groups};
 pub(crate) use owner_lock::decide as decide_owner_lock;
 pub(crate) use two_state::{decide_mutex, decide_set};
 

@@ -8,20 +8,20 @@
 const MAX_NEEDED_GROUPS: usize = 16;
 
 /// A set of groups: those numbered below `first`, and the `needed` ones.
-pub(super) struct Selection {
+pub(crate) struct Selection {
     first: u32,
     needed: Vec<u32>,
 }
 
 impl Selection {
-    pub(super) fn contains(&self, group: u32) -> bool {
+    pub(crate) fn contains(&self, group: u32) -> bool {
         group < self.first || self.needed.contains(&group)
     }
 }
 
 /// Selects few of `groups` groups that are still a violation, given that all of them together are
 /// one. It prefers low numbers, and always keeps group 0. `is_violation` returns `false` if in doubt.
-pub(super) fn select_groups(
+pub(crate) fn select_groups(
     groups: u32,
     is_violation: &mut dyn FnMut(&Selection) -> bool,
 ) -> Selection {

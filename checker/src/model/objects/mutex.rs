@@ -2,10 +2,10 @@
 //! may release a held mutex.
 
 use crate::explain::{self, Case, ProvenCause};
-use crate::history::History;
+use crate::history::{History, OpId};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_mutex};
 use crate::model::{
-    ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
+    Call, ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
 };
 
 /// Specification of a mutex without an owner.
@@ -59,6 +59,15 @@ impl Specification for Mutex {
     fn observes(&self, observer: &MutexOperation, mutator: &MutexOperation) -> bool {
         // Acquires and releases must alternate, so each depends only on the other kind.
         observer != mutator
+    }
+
+    fn narrow(
+        &self,
+        calls: &[Call<MutexOperation>],
+        _proof: &[OpId],
+        budget: &Budget,
+    ) -> Option<Vec<Call<MutexOperation>>> {
+        super::lock_narrowing::narrow(self, calls, budget)
     }
 
     const ENGINES: &'static [Engine] = &[Engine::Elements];

@@ -15,10 +15,10 @@
 //! become free at any later time, or never. To check leases with this model, record each expiry
 //! as an indeterminate (`info`) `release`.
 
-use crate::history::{History, Operation, Outcome};
+use crate::history::{History, OpId, Operation, Outcome};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_owner_lock};
 use crate::model::{
-    ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
+    Call, ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
 };
 
 /// Specification of a lock that tracks its holder.
@@ -99,6 +99,15 @@ impl Specification for OwnerLock {
             (Release(_), Acquire(_)) => true,
             _ => false,
         }
+    }
+
+    fn narrow(
+        &self,
+        calls: &[Call<OwnerLockOperation>],
+        _proof: &[OpId],
+        budget: &Budget,
+    ) -> Option<Vec<Call<OwnerLockOperation>>> {
+        super::lock_narrowing::narrow(self, calls, budget)
     }
 
     const ENGINES: &'static [Engine] = &[Engine::Elements];

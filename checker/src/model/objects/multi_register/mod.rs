@@ -5,6 +5,7 @@
 //! ones see the effects of earlier ones. `[expect x 1]` is a condition: unlike a read, it also holds
 //! if an indeterminate transaction takes effect.
 
+mod narrowing;
 mod serial_order;
 mod sources;
 
@@ -12,7 +13,7 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use crate::explain::{self, Case, ProvenCause};
-use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
+use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
 use crate::linearizability::{self, Budget, Problem};
 use crate::model::{
     Accesses, Call, ModelError, NilRead, Part, RegisterOperation, Specification, decode_part,
@@ -260,8 +261,13 @@ impl Specification for MultiRegister {
         }
     }
 
-    fn erase(&self, calls: &[Transaction], removed: &[bool]) -> Option<Vec<Transaction>> {
-        Some(sources::erase(calls, removed))
+    fn narrow(
+        &self,
+        calls: &[Transaction],
+        proof: &[OpId],
+        budget: &Budget,
+    ) -> Option<Vec<Transaction>> {
+        narrowing::narrow(self, calls, proof, budget)
     }
 
     fn decide_hard_history(

@@ -2,15 +2,17 @@
 //!
 //! That takes a search of all valid orders. In a long history, the search covers only the last
 //! operations, and starts from an overwrite in one valid order of the rest. Any order that it finds
-//! continues that one, so every listed state is possible.
+//! continues that one, so every listed state is possible, but the list may be incomplete.
+
+mod visible;
 
 use rustc_hash::FxHashSet;
 
 use super::LONG_HISTORY;
-use super::visible_states::visible_states;
 use crate::history::NEVER;
 use crate::linearizability::{Budget, Outcome, Prefix, Problem, decide, decide_without_pruning};
 use crate::model::{Call, Specification};
+use visible::visible_states;
 
 /// Limits for listing the object's possible states: a fixed amount, and an amount per operation. The
 /// search takes exponential time, and one that needs more would list too many states to read.
@@ -22,6 +24,14 @@ const RECENT_OPERATIONS: usize = 64;
 /// Each indeterminate update may be the last, so a long history with more has too many states.
 const MAX_INDETERMINATE: usize = 64;
 
+/// Some of the states that an object could have been in.
+#[derive(Debug)]
+pub(super) struct PossibleStates<State> {
+    pub(super) states: Vec<State>,
+    /// Whether no other state is possible, provided that any is listed.
+    pub(super) is_complete: bool,
+}
+
 /// Returns the possible states just before `stuck`, the last completion in `calls`, or at any point
 /// during it if it is a read. `known` lists the former, unless it is empty. Returns nothing if the
 /// budget runs out. `calls` is unchanged afterwards.
@@ -31,13 +41,13 @@ pub(super) fn list<S: Specification>(
     stuck: &Call<S::Operation>,
     known: &[S::State],
     budget: &Budget,
-) -> Vec<S::State> {
+) -> PossibleStates<S::State> {
     // If another operation completed during the read, the read could also have seen states from
     // before that completion, which `known` does not include.
     let is_overtaken = specification.is_read(&stuck.operation)
         && calls.iter().rev().any(|call| stuck.call < call.ret && call.ret < stuck.ret);
     if !is_overtaken && !known.is_empty() {
-        return known.to_vec();
+        return PossibleStates { states: known.to_vec(), is_complete: true };
     }
     let search = |calls: &[Call<S::Operation>], operations: usize| {
         let bytes = STATE_LISTING_BYTES.0 + STATE_LISTING_BYTES.1 * operations;
@@ -56,13 +66,14 @@ pub(super) fn list<S: Specification>(
         }
     };
     let anchor = Prefix::new(specification, calls, stuck).anchor_of_recent(RECENT_OPERATIONS);
-    let states = match anchor.filter(|_| calls.len() > LONG_HISTORY) {
-        None => search(calls, calls.len()),
-        Some(anchor) => order_before(specification, calls, stuck, budget)
-            .and_then(|order| last_operations(specification, calls, &order, calls[anchor].call))
-            .and_then(|last| search(&last, last.len().max(LONG_HISTORY))),
+    let Some(anchor) = anchor.filter(|_| calls.len() > LONG_HISTORY) else {
+        let states = search(calls, calls.len()).unwrap_or_default();
+        return PossibleStates { states, is_complete: true };
     };
-    states.unwrap_or_default()
+    let last = order_before(specification, calls, stuck, budget)
+        .and_then(|order| last_operations(specification, calls, &order, calls[anchor].call));
+    let states = last.and_then(|last| search(&last, last.len().max(LONG_HISTORY)));
+    PossibleStates { states: states.unwrap_or_default(), is_complete: false }
 }
 
 /// Returns a valid order of `calls` up to just before `stuck` completes.
