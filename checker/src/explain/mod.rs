@@ -246,6 +246,8 @@ fn format_values(history: &History, seen: Option<&str>, mut values: Vec<String>)
     };
     // Sort by length first, so that non-negative integers appear in numeric order.
     sort::with(&mut values, |one, other| (one.len(), one).cmp(&(other.len(), other)));
+    // Different states of a model can have the same description.
+    values.dedup();
     values.iter().take(MAX_LISTED_STATES).map(abbreviate).collect()
 }
 
