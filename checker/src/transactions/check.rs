@@ -109,6 +109,8 @@ struct Proof {
     window: Option<Range<u32>>,
     /// The reads that the solver refuted. The cycle is then sought only for the explanation.
     refutation: Option<Refutation>,
+    /// The limits of that search, which are those of the refuted level.
+    options: Options,
     /// Whether the proof refers to the history without its repeated list elements.
     omits_repeats: bool,
 }
@@ -356,7 +358,8 @@ impl<'a> LevelChecker<'a> {
                 LevelResult::Violated(Proof { derived, window: Some(window), ..Proof::default() })
             }
             SearchOutcome::Refuted(refutation) => {
-                LevelResult::Violated(Proof { refutation: Some(refutation), ..Proof::default() })
+                let (refutation, options) = (Some(refutation), self.options);
+                LevelResult::Violated(Proof { refutation, options, ..Proof::default() })
             }
             SearchOutcome::Unknown(limit) => LevelResult::Unknown(limit),
         }
@@ -392,7 +395,7 @@ impl<'a> LevelChecker<'a> {
         let suspects = Vec::from_iter(refutation.reads.last().map(|(txn, _)| *txn));
         let result = self.check_index(level, indexed, budget, &|dependencies, budget| {
             search_windows(indexed, level, &suspects, budget)
-                .unwrap_or_else(|| search_for_cycle(indexed, dependencies, &self.options, budget))
+                .unwrap_or_else(|| search_for_cycle(indexed, dependencies, &proof.options, budget))
         });
         let LevelResult::Violated(proof) = result else {
             return refutation.without_cycle(history, level);

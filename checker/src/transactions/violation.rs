@@ -350,16 +350,10 @@ impl Violation {
             claim: order.describe_inference(indexed, &involved),
             steps: order.hops.iter().map(step).collect(),
         });
-        let isolation = dependencies.layout.level.isolation;
-        // Report repeatable read as serializable. The two are equivalent without predicate reads,
-        // and serializable is the better-known name.
-        let isolation = match isolation {
-            Isolation::RepeatableRead if !history.has_predicate_reads() => Isolation::Serializable,
-            _ => isolation,
-        };
+        let level = history.reported_level(dependencies.layout.level);
         Violation {
-            anomaly: classify_cycle(isolation, &cycle, indexed),
-            level: Level::new(isolation, dependencies.layout.level.order),
+            anomaly: classify_cycle(level.isolation, &cycle, indexed),
+            level,
             transactions: involved.participants(),
             steps: cycle.iter().map(step).collect(),
             sentence: None,
@@ -427,6 +421,33 @@ fn find_short_cycle(dependencies: &DependencyGraph, budget: &Budget) -> Vec<TxnD
     along_sessions.filter(|_| printed_len(&shortest) > MAX_READABLE_CYCLE).unwrap_or(shortest)
 }
 
+/// Returns a path between two nodes that is short to read, or an empty list if there is none. Uses
+/// only the first `edge_count` edges.
+fn find_short_path(
+    dependencies: &DependencyGraph,
+    edge_count: usize,
+    from: u32,
+    to: u32,
+) -> Vec<TxnDependency> {
+    let (layout, edges) = (dependencies.layout, &dependencies.edges[..edge_count]);
+    let reasons = dependencies.reasons.as_deref().unwrap_or_default();
+    // Consecutive steps in session or real-time order are printed as one, so a path that mostly
+    // follows those orders can be much shorter to read than the path with the fewest edges.
+    let paths = [1, 0].map(|order_weight| {
+        let weight = |edge: u32| match reasons[edge as usize] {
+            EdgeReason::Overwrite { .. } if layout.level.isolation <= Isolation::Causal => None,
+            EdgeReason::Session | EdgeReason::SnapshotBeforeCommit => Some(order_weight),
+            _ if layout.txn_of(edges[edge as usize].1).is_none() => Some(order_weight),
+            _ => Some(1),
+        };
+        let path = shortest_path(edges, dependencies.nodes, from, to, weight);
+        let mut hops = path_to_dependencies(dependencies, &path);
+        merge_transitive_steps(&mut hops);
+        hops
+    });
+    paths.into_iter().min_by_key(Vec::len).unwrap_or_default()
+}
+
 /// A dependency between two transactions, possibly through auxiliary nodes.
 #[derive(Clone, Copy, Debug)]
 struct TxnDependency {
@@ -484,11 +505,6 @@ fn inferred_orders_behind_cycle(
     cycle: &[TxnDependency],
 ) -> Vec<InferredWriteOrder> {
     let layout = dependencies.layout;
-    let reasons = dependencies.reasons.as_deref().unwrap_or_default();
-    let is_causal = |edge: u32| {
-        let is_write_order = matches!(reasons[edge as usize], EdgeReason::Overwrite { .. });
-        layout.level.isolation > Isolation::Causal || !is_write_order
-    };
     let mut orders: Vec<InferredWriteOrder> = Vec::new();
     let mut pending: Vec<TxnDependency> = cycle.to_vec();
     while let Some(hop) = pending.pop() {
@@ -523,15 +539,10 @@ fn inferred_orders_behind_cycle(
         };
         // Prefer a path of direct dependencies, which is easier to follow than one with inferred
         // edges.
-        let mut path = Vec::new();
-        for limit in [dependencies.certain, hop.edge as usize] {
-            if path.is_empty() {
-                let edges = &dependencies.edges[..limit];
-                path = shortest_path(edges, dependencies.nodes, from, to, is_causal);
-            }
+        let mut hops = find_short_path(dependencies, dependencies.certain, from, to);
+        if hops.is_empty() {
+            hops = find_short_path(dependencies, hop.edge as usize, from, to);
         }
-        let mut hops = path_to_dependencies(dependencies, &path);
-        merge_transitive_steps(&mut hops);
         pending.extend(&hops);
         orders.push(InferredWriteOrder { old, new, proof, hops });
     }

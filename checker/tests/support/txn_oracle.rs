@@ -10,6 +10,7 @@ use rashomon_checker::transactions::{History, Isolation, Level, MicroOp, Order};
 
 type Ops = Vec<MicroOp>;
 
+#[derive(Clone)]
 struct Txn {
     ops: Ops,
     outcome: Outcome,
@@ -42,8 +43,98 @@ enum DataKind {
     Versions,
 }
 
+/// Like [`satisfies`], but an element may be appended to a list several times. Tries every order of
+/// the appends of each element, and matches them with its occurrences in each read.
+pub(crate) fn satisfies_with_repeated_elements(history: &History, level: Level) -> bool {
+    let txns = transactions_of(history);
+    if level.isolation >= Isolation::PrefixConsistency {
+        return level_holds(&txns, level, DataKind::Plain);
+    }
+    let mut appends = Vec::new();
+    for (txn, record) in txns.iter().enumerate() {
+        for (position, op) in record.ops.iter().enumerate() {
+            if matches!(op, MicroOp::Append(..)) {
+                appends.push(Append { op, txn, position });
+            }
+        }
+    }
+    holds_for_some_matching(&txns, level, &mut appends, 0)
+}
+
+/// An append, with its transaction and its position in that.
+struct Append<'a> {
+    op: &'a MicroOp,
+    txn: usize,
+    position: usize,
+}
+
+/// Returns whether `level` holds for some permutation of the equal `appends` after the first `fixed`.
+fn holds_for_some_matching(
+    txns: &[Txn],
+    level: Level,
+    appends: &mut [Append<'_>],
+    fixed: usize,
+) -> bool {
+    if fixed == appends.len() {
+        return level_holds(&with_unique_elements(txns, appends), level, DataKind::Plain);
+    }
+    (fixed..appends.len()).any(|next| {
+        if appends[next].op != appends[fixed].op {
+            return false;
+        }
+        appends.swap(fixed, next);
+        let holds = holds_for_some_matching(txns, level, appends, fixed + 1);
+        appends.swap(fixed, next);
+        holds
+    })
+}
+
+/// Replaces each element by an index into `appends`. A read ends with the reader's own appends, and
+/// has the others in the order of `appends`. An element that is left over becomes -1.
+fn with_unique_elements(txns: &[Txn], appends: &[Append<'_>]) -> Vec<Txn> {
+    let mut unique = txns.to_vec();
+    for (txn, record) in unique.iter_mut().enumerate() {
+        // The indexes of the transaction's appends so far.
+        let mut own = Vec::new();
+        for (position, op) in record.ops.iter_mut().enumerate() {
+            match op {
+                MicroOp::Append(_, element) => {
+                    let is_same =
+                        |append: &Append<'_>| (append.txn, append.position) == (txn, position);
+                    let index = appends.iter().position(is_same).unwrap();
+                    *element = Value::Int(index as i64);
+                    own.push(index);
+                }
+                MicroOp::Read(list, Some(Value::List(read))) => {
+                    let own = own.iter().filter(|index| key(appends[**index].op) == &*list);
+                    let own = Vec::from_iter(own.copied());
+                    let mut unused =
+                        Vec::from_iter((0..appends.len()).filter(|index| !own.contains(index)));
+                    let mut matched = Vec::new();
+                    for (place, element) in read.iter().enumerate() {
+                        let append = MicroOp::Append(list.clone(), element.clone());
+                        let fits = |index: &usize| *appends[*index].op == append;
+                        let index = match (place + own.len()).checked_sub(read.len()) {
+                            Some(place) => Some(own[place]).filter(fits),
+                            None => unused.iter().position(fits).map(|at| unused.remove(at)),
+                        };
+                        matched.push(Value::Int(index.map_or(-1, |index| index as i64)));
+                    }
+                    *op = MicroOp::Read(list.clone(), Some(Value::list(matched)));
+                }
+                MicroOp::Read(..) | MicroOp::Write(..) => {}
+            }
+        }
+    }
+    unique
+}
+
 fn satisfies_as(history: &History, level: Level, kind: DataKind) -> bool {
-    let txns: Vec<Txn> = history
+    level_holds(&transactions_of(history), level, kind)
+}
+
+fn transactions_of(history: &History) -> Vec<Txn> {
+    history
         .transactions()
         .map(|txn| Txn {
             ops: txn.operations(),
@@ -52,8 +143,7 @@ fn satisfies_as(history: &History, level: Level, kind: DataKind) -> bool {
             call: txn.call(),
             ret: txn.ret(),
         })
-        .collect();
-    level_holds(&txns, level, kind)
+        .collect()
 }
 
 fn level_holds(txns: &[Txn], level: Level, kind: DataKind) -> bool {

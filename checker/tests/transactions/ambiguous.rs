@@ -2,7 +2,7 @@
 //! is linear on long ones.
 
 use rashomon_checker::transactions::{
-    Answer, Isolation, Level, Options, Order, Report, check, read_bytes, verify,
+    Anomaly, Answer, Isolation, Level, Options, Order, Report, check, read_bytes, verify,
 };
 use serde_json::Value;
 
@@ -57,7 +57,6 @@ fn with_two_values(text: &str) -> String {
     text.lines().map(rewrite).collect()
 }
 
-/// The oracle for the weaker levels needs unique values, but merging values never violates a level.
 #[test]
 fn repeated_list_elements_match_the_definitions() {
     let (mut without_repeats, mut by_matchings) = (0, 0);
@@ -65,22 +64,16 @@ fn repeated_list_elements_match_the_definitions() {
     for unique in texts.filter(|text| text.contains("append")) {
         let text = with_two_values(&unique);
         let history = read_bytes(text.as_bytes(), "h").unwrap();
-        let (report, original) = (check_and_verify(&text), check_and_verify(&unique));
+        let report = check_and_verify(&text);
+        // A dirty read is matched with an aborted append only if the element has no other append.
+        let has_aborts = text.contains("fail");
         for (level, answer) in &report.answers {
-            let is_violated = matches!(answer, Answer::Violation(_));
-            if level.isolation < Isolation::PrefixConsistency {
-                let may_be_dirty = level.isolation == Isolation::ReadUncommitted;
-                assert!(
-                    may_be_dirty || !is_violated || !holds(&original, *level),
-                    "{level}\n{text}"
-                );
-            } else if is_violated || *answer == Answer::Valid {
-                assert_eq!(
-                    !is_violated,
-                    txn_oracle::satisfies(&history, *level),
-                    "{level}\n{text}"
-                );
+            let is_dirty = level.isolation == Isolation::ReadUncommitted;
+            if matches!(answer, Answer::Unknown(_)) || is_dirty && has_aborts {
+                continue;
             }
+            let expected = txn_oracle::satisfies_with_repeated_elements(&history, *level);
+            assert_eq!(*answer == Answer::Valid, expected, "{level}\n{text}");
         }
         without_repeats += u64::from(has_note(&report, "are left out"));
         by_matchings += u64::from(has_note(&report, "every other way to match"));
@@ -92,6 +85,62 @@ fn repeated_list_elements_match_the_definitions() {
 fn the_text_form_may_write_the_initial_value_again() {
     let text = "w(1,0,1,1)\nw(1,5,1,2)\nw(1,0,1,3)\nr(1,0,1,4)\nw(1,5,1,5)\nr(1,5,1,6)\n";
     assert!(holds(&check_and_verify(text), "session-serializable".parse().unwrap()));
+}
+
+/// Returns the JSON lines of transactions that each of `events` invokes or completes.
+fn json_lines(events: &[(u32, &str, &str)]) -> String {
+    let line = |(process, kind, steps): &(u32, &str, &str)| {
+        format!(r#"{{"process":{process},"type":"{kind}","f":"txn","value":{steps}}}"#) + "\n"
+    };
+    events.iter().map(line).collect()
+}
+
+#[test]
+fn a_violation_lists_its_reads_if_the_limits_do_not_allow_a_cycle() {
+    let text = json_lines(&[
+        (0, "invoke", r#"[["w","x",1],["w","y",1]]"#),
+        (0, "ok", r#"[["w","x",1],["w","y",1]]"#),
+        (1, "invoke", r#"[["r","x",null],["w","y",2]]"#),
+        (2, "invoke", r#"[["r","y",null],["w","x",2]]"#),
+        (1, "ok", r#"[["r","x",1],["w","y",2]]"#),
+        (2, "ok", r#"[["r","y",1],["w","x",2]]"#),
+    ]);
+    let history = read_bytes(text.as_bytes(), "h").unwrap();
+    let serializable = Level::new(Isolation::Serializable, Order::Free);
+    let report = check(&history, &Options { memory: 0, ..Options::default() });
+    let violation = report.violation(serializable).unwrap();
+    let lines = Vec::from_iter(violation.transactions.iter().map(|txn| txn.line));
+    assert_eq!((violation.level, lines), (serializable, vec![5, 6]));
+    assert!(violation.steps.is_empty(), "{violation}");
+    assert!(violation.to_string().contains("no order of the transactions explains"), "{violation}");
+    let report = check(&history, &Options::default());
+    assert_eq!(report.violation(serializable).unwrap().steps.len(), 2);
+}
+
+#[test]
+fn a_dirty_read_may_not_return_the_readers_later_append() {
+    let (reader, writer) =
+        (r#"[["r","x",[1,2]],["append","x",1]]"#, r#"[["append","x",2],["append","x",3]]"#);
+    let text = json_lines(&[
+        (0, "invoke", reader),
+        (1, "invoke", writer),
+        (0, "ok", reader),
+        (1, "ok", writer),
+    ]);
+    let report = check_and_verify(&text);
+    let violation = report.violation("read-uncommitted".parse().unwrap()).unwrap();
+    assert_eq!(violation.anomaly, Anomaly::FutureRead);
+}
+
+#[test]
+fn lines_order_transactions_with_equal_times_only_if_all_times_are_zero() {
+    let (write, read) = (r#"[["w","x",1]]"#, r#"[["r","x",null]]"#);
+    let text =
+        json_lines(&[(0, "invoke", write), (0, "ok", write), (1, "invoke", read), (1, "ok", read)]);
+    for time in [0, 7] {
+        let report = check_and_verify(&text.replace('{', &format!(r#"{{"time":{time},"#)));
+        assert_eq!(holds(&report, Level::STRICT_SERIALIZABLE), time != 0);
+    }
 }
 
 const USUAL: Workload = Workload {
@@ -152,4 +201,31 @@ fn a_missed_write_in_a_long_history_has_a_short_counterexample() {
     assert!(holds(&report, "strict-repeatable-read".parse().unwrap()));
     let violation = report.violation("strict-read-atomic".parse().unwrap()).unwrap();
     assert!(!violation.steps.is_empty() && violation.transactions.len() <= 4, "{violation}");
+}
+
+#[test]
+fn a_read_of_a_very_old_value_has_a_short_counterexample() {
+    let (first, second) = (r#"[["w","old",1]]"#, r#"[["w","old",2]]"#);
+    let mut text = json_lines(&[
+        (0, "invoke", first),
+        (0, "ok", first),
+        (0, "invoke", second),
+        (0, "ok", second),
+    ]);
+    // The updates form a chain of dependencies, which has fewer edges than the reads of process 0.
+    for number in 1..40 {
+        let update = format!(r#"[["r",{},0],["w",{number},0]]"#, number - 1);
+        let update = if number == 1 { r#"[["r","old",2],["w",1,0]]"# } else { &update };
+        let process = if number % 3 == 0 { 0 } else { number + 10 };
+        text += &json_lines(&[(process, "invoke", update), (process, "ok", update)]);
+        let read = r#"[["r","y",null]]"#;
+        text += &json_lines(&[(0, "invoke", read), (0, "ok", read)]).repeat(3);
+    }
+    for reader in [0, 9] {
+        let read = r#"[["r","old",1]]"#;
+        let text = text.clone() + &json_lines(&[(reader, "invoke", read), (reader, "ok", read)]);
+        let report = check_and_verify(&text);
+        let violation = report.violation("strict-read-atomic".parse().unwrap()).unwrap();
+        assert_eq!(violation.transactions.len(), 3, "{violation}");
+    }
 }

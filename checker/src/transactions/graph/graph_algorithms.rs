@@ -167,30 +167,35 @@ pub(crate) fn shortest_cycle(
     best.1
 }
 
-/// Returns the edge indexes of a shortest path, or an empty list if there is no path.
+/// Returns the edge indexes of a path with minimum total `weight`, or an empty list if there is no
+/// path. The weight of an edge is 0 or 1, or `None` if the path may not use it.
 pub(crate) fn shortest_path(
     edges: &[(u32, u32)],
     nodes: u32,
     from: u32,
     to: u32,
-    may_use: impl Fn(u32) -> bool,
+    weight: impl Fn(u32) -> Option<usize>,
 ) -> Vec<u32> {
-    let usable = (0..edges.len() as u32).filter(|edge| may_use(*edge));
-    let usable = usable.map(|edge| (edges[edge as usize].0, edge));
-    let out = JaggedArray::new(nodes as usize, usable);
+    let numbered = (0..).zip(edges).map(|(edge, (start, _))| (*start, edge));
+    let out: JaggedArray<u32> = JaggedArray::new(nodes as usize, numbered);
     let mut reached = vec![u32::MAX; nodes as usize];
+    let mut distances = vec![usize::MAX; nodes as usize];
+    distances[from as usize] = 0;
     let mut queue = VecDeque::from([from]);
-    while let Some(node) = queue.pop_front() {
+    while let Some(node) = queue.pop_front().filter(|node| *node != to) {
         for edge in out.row(node) {
-            let next = edges[*edge as usize].1;
-            if next == from || reached[next as usize] != u32::MAX {
+            let Some(weight) = weight(*edge) else { continue };
+            let (next, distance) = (edges[*edge as usize].1, distances[node as usize] + weight);
+            if distance >= distances[next as usize] {
                 continue;
             }
+            distances[next as usize] = distance;
             reached[next as usize] = *edge;
-            queue.push_back(next);
-        }
-        if reached[to as usize] != u32::MAX {
-            break;
+            if weight == 0 {
+                queue.push_front(next);
+            } else {
+                queue.push_back(next);
+            }
         }
     }
     let mut path = Vec::new();

@@ -238,6 +238,16 @@ impl History {
                 && forbids_phantoms.contains(&other.isolation))
     }
 
+    /// Returns the level that a violation of `level` names. Without predicate reads, repeatable read
+    /// is equivalent to serializable, which is the better-known name.
+    pub(crate) fn reported_level(&self, level: Level) -> Level {
+        if level.isolation == Isolation::RepeatableRead && !self.has_predicate_reads() {
+            Level::new(Isolation::Serializable, level.order)
+        } else {
+            level
+        }
+    }
+
     /// Returns all transactions, in completion order.
     pub fn transactions(&self) -> impl ExactSizeIterator<Item = Transaction<'_>> {
         (0..self.txns.len() as u32).map(|id| self.transaction(id))

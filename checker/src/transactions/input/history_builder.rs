@@ -281,7 +281,9 @@ impl HistoryBuilder {
                 self.mark_pending_indeterminate(id);
             }
         }
-        if self.is_out_of_order && !self.lacks_time {
+        // Elle's examples give every event the time 0, and rely on the order of the lines.
+        let has_clock = !self.lacks_time && self.times.iter().any(|time| *time != 0);
+        if self.is_out_of_order && has_clock {
             self.renumber_events_by_time();
         }
         let mut history = self.history;

@@ -17,6 +17,7 @@ mod candidates;
 mod clause;
 mod event_order;
 mod learning;
+mod logical_times;
 mod replay;
 mod visibility;
 
@@ -89,6 +90,9 @@ pub(crate) struct OrderSolver<'a> {
     /// The transactions of the history in the order of the latest draft, which may be for another
     /// level. A transaction appears twice if its snapshot and commit are separate.
     draft: &'a mut Vec<u32>,
+    /// The version that each read saw in the latest draft, below prefix consistency. At those
+    /// levels, the order alone does not determine it.
+    choices: Vec<u32>,
     /// Transactions with reads that the latest draft skipped, as indexes into the history.
     pub(crate) suspects: Vec<u32>,
 }
@@ -113,6 +117,7 @@ impl<'a> OrderSolver<'a> {
             recorded,
             longest,
             draft,
+            choices: Vec::new(),
             suspects: Vec::new(),
         }
     }
@@ -178,6 +183,9 @@ impl<'a> OrderSolver<'a> {
         };
         let txns = solver.order.nodes().filter_map(|node| graph.layout.txn_of(node));
         *self.draft = txns.map(|txn| self.indexed.txns[txn as usize]).collect();
+        if graph.layout.level.isolation <= Isolation::Causal {
+            self.choices = solver.replay.reads.iter().map(|read| read.version).collect();
+        }
         ended
     }
 
@@ -187,6 +195,13 @@ impl<'a> OrderSolver<'a> {
         let Some(mut solver) = self.solver(self.dependencies, self.recorded.clone(), false) else {
             return SearchOutcome::Violated(Vec::new());
         };
+        // The draft's choices are not asserted, so the search is free to change them.
+        for (read, version) in solver.replay.reads.iter_mut().zip(&self.choices) {
+            if read.is_ambiguous() && !read.is_loose && *version != NONE {
+                read.version = *version;
+                read.is_steered = true;
+            }
+        }
         match solver.run(u64::MAX, &mut self.allowance) {
             Ok(()) => SearchOutcome::Holds(self.events(&solver)),
             Err(Failure::Stopped(stop)) => SearchOutcome::Unknown(stop),
@@ -232,10 +247,9 @@ impl<'a> OrderSolver<'a> {
             if interval.ret == NEVER {
                 interval.ret = deadlines[layout.commit_event(txn) as usize];
             }
-            if !is_timed {
-                *interval =
-                    TimeInterval { call: 0, ret: if interval.ret == NEVER { NEVER } else { 0 } };
-            }
+        }
+        if !is_timed {
+            intervals = self.logical_intervals(&intervals);
         }
         let max_delay = if is_draft { self.longest } else { NEVER };
         let candidates = Candidates::new(self.indexed, intervals, max_delay);
@@ -244,6 +258,25 @@ impl<'a> OrderSolver<'a> {
             order,
             Replay::new(self.indexed, layout, candidates, sees_completed_writes),
         ))
+    }
+
+    /// Returns intervals that a level without real-time order implies. If it implies none, they all
+    /// overlap, and keep only the open ends of `recorded`.
+    fn logical_intervals(&self, recorded: &[TimeInterval]) -> Vec<TimeInterval> {
+        let Allowance { options, budget, .. } = self.allowance;
+        let level = self.dependencies.layout.level;
+        if level.order == Order::Session
+            && level.isolation >= Isolation::Causal
+            && !self.indexed.ambiguous_reads.is_empty()
+            && let Some(intervals) = logical_times::causal_intervals(self.indexed, options, budget)
+        {
+            return intervals;
+        }
+        let overlapping = |interval: &TimeInterval| TimeInterval {
+            call: 0,
+            ret: if interval.ret == NEVER { NEVER } else { 0 },
+        };
+        recorded.iter().map(overlapping).collect()
     }
 
     /// Returns the position of each of the graph's `nodes` in the latest draft, or 0 if it has none.

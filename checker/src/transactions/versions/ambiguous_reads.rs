@@ -54,7 +54,7 @@ impl Refutation {
         };
         Violation {
             anomaly,
-            level,
+            level: history.reported_level(level),
             transactions: ViolationParticipants::new(history, txns, keys).participants(),
             steps: Vec::new(),
             sentence: Some("no order of the transactions explains all of these reads".to_owned()),

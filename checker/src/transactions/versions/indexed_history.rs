@@ -556,6 +556,7 @@ impl<'a> IndexBuilder<'a> {
                     },
                 };
                 if write != NONE && !self.check_read_source(txn, op.key, write) {
+                    self.check_own_later_appends(txn, op);
                     continue;
                 }
                 let seen = ExternalRead { txn, key: op.key, write };
@@ -637,6 +638,18 @@ impl<'a> IndexBuilder<'a> {
         };
         self.record_anomaly(kind, txn, write.txn, key, write.datum);
         false
+    }
+
+    /// Records a future read if `read` returned a list with an element that `txn` appends later.
+    /// This is needed only for a dirty read, which has no version to show that.
+    fn check_own_later_appends(&mut self, txn: u32, read: Op) {
+        let length = if read.kind == OpKind::ReadList { read.datum as usize } else { 0 };
+        let writes = self.history.written.of_key(read.key);
+        let seen = self.ordered_writes[read.key as usize][..length].iter();
+        if let Some(own) = seen.map(|write| writes[*write as usize]).find(|write| write.txn == txn)
+        {
+            self.record_anomaly(Anomaly::FutureRead, txn, NONE, read.key, own.datum);
+        }
     }
 
     /// Assigns numbers to the transactions that took effect and to their versions, and builds the

@@ -200,7 +200,7 @@ pub(crate) fn rewrite_as_key_reads(
                     }
                 }
                 OpKind::Read | OpKind::ReadInitial if record.outcome != Outcome::Ok => {
-                    ops.push(*op)
+                    ops.push(*op);
                 }
                 OpKind::ReadInitial if !is_collection[op.key as usize] => {
                     push_read(op.key, None, None);

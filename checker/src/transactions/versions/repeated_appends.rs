@@ -192,16 +192,22 @@ impl History {
         history
     }
 
-    /// Returns the history without the repeated elements, in both appends and reads.
+    /// Returns the history without the repeated elements, in both appends and reads. If the reads of
+    /// such a list diverge, none of them shows its order, so all are left out.
     pub(crate) fn without_repeated_elements(&self) -> History {
         let mut history = self.clone();
         let repeated = std::mem::take(&mut history.repeated_elements);
         let removed = FxHashSet::from_iter(repeated.iter().flat_map(|element| &element.appends));
         // For each key with such elements, the new length of each prefix of its list.
         let mut lengths: FxHashMap<u32, Vec<Datum>> = FxHashMap::default();
+        let divergent = self.ops.iter().filter(|op| op.kind == OpKind::ReadDivergent);
+        let divergent = FxHashSet::from_iter(divergent.map(|op| op.key));
         for key in repeated.iter().map(|element| element.key) {
             lengths.entry(key).or_insert_with(|| {
                 let list = &mut history.lists[key as usize].elements;
+                if divergent.contains(&key) {
+                    list.clear();
+                }
                 let mut lengths = vec![0];
                 for (length, element) in list.iter().enumerate() {
                     lengths.push(lengths[length] + Datum::from(!removed.contains(element)));
@@ -214,7 +220,9 @@ impl History {
             let Some(lengths) = lengths.get(&op.key) else { continue };
             match op.kind {
                 OpKind::Append if removed.contains(&op.datum) => op.kind = OpKind::ReadUnknown,
-                OpKind::ReadDivergent => op.kind = OpKind::ReadUnknown,
+                OpKind::ReadDivergent | OpKind::ReadList if divergent.contains(&op.key) => {
+                    op.kind = OpKind::ReadUnknown;
+                }
                 OpKind::ReadList => op.datum = lengths[op.datum as usize],
                 _ => {}
             }

@@ -3,7 +3,7 @@
 use crate::history::Outcome;
 use crate::transactions::graph::jagged_array::JaggedArray;
 use crate::transactions::input::error::InvalidHistory;
-use crate::transactions::input::history::{Datum, History, OpKind};
+use crate::transactions::input::history::{Datum, History, Op, OpKind};
 
 /// A write of one value, and its transaction.
 #[derive(Clone, Copy, Debug, Default)]
@@ -153,7 +153,6 @@ impl WriteIndex {
 }
 
 fn is_append(history: &History, key: u32, write: &IndexedWrite) -> bool {
-    let is_write =
-        |op: &&crate::transactions::input::history::Op| op.key == key && op.datum == write.datum;
+    let is_write = |op: &&Op| op.key == key && op.datum == write.datum;
     history.ops_of(write.txn).iter().find(is_write).is_some_and(|op| op.kind == OpKind::Append)
 }
