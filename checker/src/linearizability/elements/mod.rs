@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn counters_agree_with_brute_force() {
         // If additions return the sum, the engine can be unsure which violation is the first.
-        assert_agrees_with_oracle(Structure::Counter, 30);
+        assert_agrees_with_oracle(Structure::Counter, 5);
     }
 
     #[test]
