@@ -42,7 +42,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "in-order":
         "In a log, each producer's messages get offsets in the order in which they were sent, and \
          each consumer receives increasing offsets. In a watch, the revisions of events never \
-         decrease."
+         decrease. In an etcd report, the events of one revision are also in the order of its \
+         changes."
     "nothing-skipped":
         "A consumer of a log receives every message from its starting offset up to the last offset \
          that it reads, and its starting offset does not skip an unread message. A watch receives \
@@ -88,7 +89,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
          the client wrote at that revision."
     "no-events-from-nowhere":
         "Every change that a watch receives, other than a deletion, was made by some put. That put \
-         must not have failed, and must have been invoked before the watch ended."
+         must not have failed, and must have been invoked before the watch ended. In an etcd \
+         report, some valid order of the requests makes every received change, including deletions, \
+         and reaches the revision of every progress notification."
     "lease-ttl":
         "A checker for leases with a time to live, which clients grant, renew, revoke and query."
     "no-early-expiry":

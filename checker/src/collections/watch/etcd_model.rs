@@ -87,13 +87,9 @@ pub(crate) fn compare(
         Some(run) => comparison.decide(run, &rules),
         None => vec![not_compared("the requests were not found linearizable"); rules.len()],
     };
-    let properties = rules.into_iter().zip(results).filter(|(rule, finding)| {
-        // The order of whole revisions is decided without the model.
-        *rule != Rule::Ordered || matches!(finding, GuaranteeResult::Violated(_))
-    });
     let property =
         |(rule, finding): (Rule, _)| Property { name: rule.name(), is_required: true, finding };
-    Ok(properties.map(property).collect())
+    Ok(rules.into_iter().zip(results).map(property).collect())
 }
 
 fn not_compared(reason: &str) -> GuaranteeResult {
@@ -112,8 +108,12 @@ impl Comparison<'_> {
     fn applies(&self, rule: Rule) -> bool {
         match rule {
             Rule::Real | Rule::Complete => self.last_revision().is_some(),
-            Rule::Previous => self.count_events(true) > 0,
-            Rule::Ordered => self.count_events(false) > 0,
+            Rule::Previous => self.count_events_with_details() > 0,
+            // The order of different revisions is decided without the model.
+            Rule::Ordered => {
+                let demand = Demand::all(&Rule::ALL);
+                self.observed_changes(demand).any(|change| change.follows.is_some())
+            }
         }
     }
 
@@ -121,9 +121,16 @@ impl Comparison<'_> {
         self.watches.iter().filter_map(|watch| Some(*watch.revisions()?.end())).max()
     }
 
-    fn count_events(&self, needs_details: bool) -> u64 {
+    fn count_events_with_details(&self) -> u64 {
         let events = self.watches.iter().flat_map(CompletedWatch::events_with_details);
-        events.filter(|(_, details)| details.is_some() || !needs_details).count() as u64
+        events.filter(|(_, details)| details.is_some()).count() as u64
+    }
+
+    fn observed_changes<'a>(
+        &'a self,
+        demand: Demand<'a>,
+    ) -> impl Iterator<Item = ObservedChange<'a>> {
+        self.watches.iter().flat_map(move |watch| observed_changes(watch, demand))
     }
 
     /// Returns the result of each of `rules`.
@@ -134,11 +141,15 @@ impl Comparison<'_> {
         }
         let mut satisfied = Vec::new();
         let decide = |&rule: &Rule| {
-            if matches!(rule, Rule::Previous | Rule::Ordered) && !satisfied.contains(&Rule::Real) {
-                return not_compared("the events could not be matched with the requests");
+            // A skipped change can be proved without the events, but no rule holds without them.
+            let lacks_events = rule != Rule::Real && !satisfied.contains(&Rule::Real);
+            let unmatched = || not_compared("the events could not be matched with the requests");
+            if lacks_events && rule != Rule::Complete {
+                return unmatched();
             }
             let rules = [&satisfied[..], &[rule]].concat();
             match self.replay(run, Demand::all(&rules)) {
+                Replay::Found(_) if lacks_events => unmatched(),
                 Replay::Found(revisions) => {
                     satisfied.push(rule);
                     self.held(rule, &revisions)
@@ -160,20 +171,21 @@ impl Comparison<'_> {
         };
         let tested = match rule {
             Rule::Complete => revisions.iter().map(deliveries).sum(),
-            Rule::Previous => self.count_events(true),
-            Rule::Real | Rule::Ordered => self.count_events(false),
+            Rule::Previous => self.count_events_with_details(),
+            Rule::Real | Rule::Ordered => {
+                self.watches.iter().flat_map(CompletedWatch::events).count() as u64
+            }
         };
         GuaranteeResult::Held { tested }
     }
 
     /// Looks for a linearization that satisfies `demand`.
     fn replay(&self, run: &EtcdRun, demand: Demand<'_>) -> Replay {
-        let changes = self.watches.iter().flat_map(|watch| observed_changes(watch, demand));
         let may_change = |key: &str, revision: i64| {
             !demand.includes(Rule::Complete, revision) || self.coverage.missing(key, revision) == 0
         };
         let observations = Observations {
-            changes: changes.collect(),
+            changes: self.observed_changes(demand).collect(),
             reached: self.last_revision().min(demand.horizon(Rule::Real)).unwrap_or(1),
             may_change: &may_change,
         };
@@ -212,9 +224,8 @@ impl Comparison<'_> {
     fn describe_invention(&self, run: &EtcdRun, number: i64) -> Option<String> {
         // Add this revision's events one by one, to find the one that no linearization allows.
         let earlier = Demand { rules: &[Rule::Real], horizon: number - 1 };
-        let changes = self.watches.iter().flat_map(|watch| observed_changes(watch, earlier));
-        let mut observations =
-            Observations { changes: changes.collect(), reached: number, may_change: &|_, _| true };
+        let changes = self.observed_changes(earlier).collect();
+        let mut observations = Observations { changes, reached: number, may_change: &|_, _| true };
         let mut added = Vec::new();
         for watch in self.watches {
             for change in observed_changes(watch, Demand::all(&[Rule::Real])) {

@@ -120,8 +120,9 @@ pub(crate) fn read_watches(text: &str) -> Result<EventBatch, ParseError> {
     Ok(batch)
 }
 
-/// Returns whether an event without `IsCreate` means that the key existed. Early reports do not have
-/// that field. Current ones omit it if it is false, as they do with the other fields of responses.
+/// Returns whether an event without `IsCreate` means that the key existed. etcd added that field
+/// together with `WithPrevKV` (commit 9aad6700d). Since commit 3546091fd, it omits `IsCreate` and
+/// `IsProgressNotify` if they are false.
 fn has_is_create(text: &str, records: &[ParsedRecord]) -> bool {
     let responses = records.iter().filter_map(|watch| find_member(&watch.value, "Responses"));
     let mut responses = responses.filter_map(Value::as_list).flatten();
