@@ -176,6 +176,8 @@ pub(crate) fn explain<S: Specification>(
     let violation =
         minimise::Violation { specification, stuck, cause: finding.as_ref(), limit, memory };
     let narrowed = violation.narrow(&calls);
+    let omits_order = limit == Limit::Steps(0) && specification.has_slow_steps()
+        || narrowed.is_some() && S::NARROWS_TO_RESULTS;
     let listing_memory = if narrowed.is_some() { NARROWED_LISTING_MEMORY } else { memory };
     let budget = &Budget::new(limit.quarters(1), listing_memory.min(memory));
     let listed = states::list(specification, &mut calls, stuck, states, budget);
@@ -212,7 +214,7 @@ pub(crate) fn explain<S: Specification>(
         states: format_list(states),
         start: (!smallest.before.is_empty())
             .then(|| Start { state: describe(&start), operations: smallest.before }),
-        order: match limit == Limit::Steps(0) && part.specification.has_slow_steps() {
+        order: match omits_order {
             true => Vec::new(),
             false => longest_order::longest_valid_order(
                 &part.specification,

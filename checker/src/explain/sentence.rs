@@ -136,6 +136,9 @@ impl SentenceBuilder<'_> {
                     Some(start) => {
                         format!("but that result is impossible in the state {}", start.state)
                     }
+                    None if self.explanation.order.is_empty() => {
+                        "but no order of the operations allows that result".to_owned()
+                    }
                     None => "but that result is impossible in the initial state".to_owned(),
                 }
             }
@@ -256,6 +259,8 @@ pub(super) fn describe_action(record: &OperationRecord) -> String {
         "acquire" if has_result => format!("acquired the lock and got {output}"),
         "acquire" => "acquired the lock".to_owned(),
         "release" => "released the lock".to_owned(),
+        // Unlike other results of transactions, etcd's response does not repeat the steps.
+        "txn" if output.starts_with("revision ") => format!("ran {input}, which returned {output}"),
         "txn" if record.outcome == Outcome::Ok => format!("ran {output}"),
         "txn" => format!("ran {input}"),
         f @ ("dequeue" | "pop" | "poll") if record.outcome == Outcome::Ok && input == "nil" => {

@@ -207,6 +207,11 @@ pub trait Specification: Debug + Send + Sync + Sized {
         None
     }
 
+    /// Whether [`narrow`](Self::narrow) instead returns operations whose results are impossible even
+    /// if all other operations are indeterminate. They then have no order of their own to show.
+    #[doc(hidden)]
+    const NARROWS_TO_RESULTS: bool = false;
+
     /// Tries a method that pays off only once the general search has stalled. An order that it returns is
     /// replayed, and may be wrong. A violation must be certain, but need not be the earliest.
     #[doc(hidden)]

@@ -7,6 +7,8 @@ use std::fs;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rashomon_checker::explain::Explanation;
+use rashomon_checker::history::OpId;
 use rashomon_checker::linearizability::{Engine, Limit, Options};
 use rashomon_checker::verdict::ModelChoice;
 use rashomon_checker::verdict::guarantees::{Status, first_violated};
@@ -237,7 +239,8 @@ fn without_explanation() -> Options {
 #[test]
 fn small_reports_get_the_verdict_of_a_brute_force_search() {
     let mut counts = BTreeMap::<String, u64>::new();
-    for seed in 0..cases(10_000) {
+    let seeds = if rashomon_prerequisite::IS_SLOW_TIER { 10_000 } else { 180 };
+    for seed in 0..seeds {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let shape = Shape {
             requests: rng.random_range(5..=10),
@@ -275,7 +278,7 @@ fn small_reports_get_the_verdict_of_a_brute_force_search() {
         "no-events-from-nowhere",
         "right-previous-values",
     ] {
-        assert!(counts.get(name) >= Some(&cases(200)), "{name}: {counts:?}");
+        assert!(counts.get(name) >= Some(&(seeds / 50)), "{name}: {counts:?}");
     }
 }
 
@@ -316,5 +319,87 @@ fn long_reports_with_timeouts_take_few_steps_per_request() {
         let found = report.counterexample.as_ref().unwrap_or_else(|| panic!("{}", report.why()));
         let stuck = report.history.operation(found.explanation.operation);
         assert_eq!(run.requests[stuck.process() as usize].call, call, "{shape:?}");
+    }
+}
+
+/// The run is valid without the wrong response, so a counterexample without it would prove nothing.
+#[test]
+fn a_long_report_has_a_short_counterexample_with_the_wrong_response() {
+    let limits = Options { explanation_limit: Limit::Steps(20_000), ..Options::default() };
+    let (mut violations, mut short) = (0, 0);
+    for seed in 0..cases(600) {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let (clients, keys) = (rng.random_range(1..=5), rng.random_range(1..=4));
+        let shape =
+            Shape { requests: 90, clients, keys, values: 100, lease_period: 30, timeouts: 0.1 };
+        let mut run = generate(shape, 0, rng);
+        let wrong = rng.random_range(70..shape.requests);
+        increment_an_integer(&mut run.requests[wrong].output, rng);
+        let report = check(&run, limits);
+        let Some(found) = &report.counterexample else { continue };
+        let Explanation { minimal, start, order, .. } = &found.explanation;
+        violations += 1;
+        if minimal.len() <= 10 && start.is_none() {
+            let is_wrong = |id: &OpId| report.history.operation(*id).process() as usize == wrong;
+            assert!(minimal.iter().any(is_wrong), "seed {seed}: {minimal:?}");
+            assert_eq!(*order, [], "seed {seed}");
+            short += 1;
+        }
+    }
+    // Many requests use leases, whose violations often need the search.
+    assert!(violations > cases(300) && 3 * short > violations, "{short} of {violations}");
+}
+
+fn acknowledged(time: usize, kind: &'static str, input: Json, server: &mut Server) -> Request {
+    let output = server.respond(&kind.to_lowercase(), &input);
+    Request { kind, input, output, call: 2 * time, ret: 2 * time + 1 }
+}
+
+fn put_all(keys: &[&str]) -> Json {
+    let put = |key| json!({"Type": "put-operation", "Put": {"Key": key, "Value": {"Value": "v"}}});
+    json!({"OperationsOnSuccess": Vec::from_iter(keys.iter().map(put))})
+}
+
+#[test]
+fn a_range_that_ends_at_a_zero_byte_has_no_end() {
+    let server = &mut Server::default();
+    let put = acknowledged(0, "Txn", put_all(&["a", "b", "c"]), server);
+    let mut read = acknowledged(1, "Range", json!({"Start": "b", "End": "z"}), server);
+    read.input["End"] = json!("\0");
+    let run = Run { requests: vec![put, read], watches: Vec::new() };
+    assert_eq!(check(&run, without_explanation()).verdict(), VerdictKind::Valid);
+}
+
+#[test]
+fn properties_that_need_the_model_do_not_hold_without_it() {
+    for is_linearizable in [true, false] {
+        let server = &mut Server::default();
+        let put = acknowledged(0, "Txn", put_all(&["a", "b"]), server);
+        let mut read = acknowledged(1, "Range", json!({"Start": "a"}), server);
+        read.output["Revision"] = json!(if is_linearizable { 2 } else { 1 });
+        // No request creates the revision 3.
+        let watch = Watch { key: String::new(), from: 1, events: server.events(2), progress: 3 };
+        let run = Run { requests: vec![put, read], watches: vec![watch] };
+        let report = check(&run, without_explanation());
+        for name in ["nothing-skipped", "right-previous-values", "in-order"] {
+            let row = report.guarantees.iter().find(|row| row.guarantee == name).expect("a row");
+            assert_eq!(row.verdict, Status::Unknown, "{row:?}");
+        }
+    }
+}
+
+/// Early reports have neither `WithPrevKV` nor `IsCreate`. Current ones omit a false `IsCreate`.
+#[test]
+fn a_missing_is_create_is_false_only_in_current_reports() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("watch.json");
+    let deletion = json!({"Type": "delete-operation", "Key": "k", "Value": {}, "Revision": 3});
+    let put = json!({"Type": "put-operation", "Key": "k", "Value": {"Value": "v"}, "Revision": 4});
+    for (field, expected) in [("WithPrevKV", Some("right-previous-values")), ("Other", None)] {
+        let request = json!({"Key": "k", "Revision": 0, "WithPrefix": false, field: false});
+        let watch = json!({"Request": request, "Responses": [{"Events": [deletion, put]}]});
+        fs::write(&file, format!("{watch:#}\n")).expect("a file");
+        let report = Spec::new().check_file(&file).expect("a report");
+        assert_eq!(first_violated(&report.guarantees).map(|row| &*row.guarantee), expected);
     }
 }

@@ -30,7 +30,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use self::decode::decode_operation;
 use self::server::{Change, ServerState};
-use super::{ModelError, Part, Specification, decode_part};
+use super::{Call, ModelError, Part, Specification, decode_part};
 use crate::explain::OperationRecord;
 use crate::history::{History, OpId, Operation, Value};
 use crate::linearizability::{Budget, Engine, Outcome, Problem};
@@ -91,7 +91,8 @@ enum Request {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 struct KeyRange {
     start: Arc<str>,
-    /// Exclusive end of the key range. Empty if only the key `start` is read.
+    /// Exclusive end of the key range. Empty if only the key `start` is read, and a zero byte if
+    /// the range has no end.
     end: Arc<str>,
     limit: i64,
     keys_only: bool,
@@ -246,7 +247,11 @@ impl TxnOperation {
 impl KeyRange {
     /// Returns whether the range reaches up to `key`, which must not be less than its start.
     fn reaches(&self, key: &str) -> bool {
-        if self.end.is_empty() { *key == *self.start } else { *key < *self.end }
+        match &*self.end {
+            "" => *key == *self.start,
+            "\0" => true,
+            end => key < end,
+        }
     }
 }
 
@@ -375,6 +380,17 @@ impl Specification for EtcdSpecification {
     fn is_past(&self, server: &ServerState, operation: &EtcdOperation) -> bool {
         operation.response.as_ref().is_some_and(|response| response.revision < server.revision)
     }
+
+    fn narrow(
+        &self,
+        calls: &[Call<EtcdOperation>],
+        _proof: &[OpId],
+        budget: &Budget,
+    ) -> Option<Vec<Call<EtcdOperation>>> {
+        revisions::narrow(calls, budget)
+    }
+
+    const NARROWS_TO_RESULTS: bool = true;
 
     const ENGINES: &'static [Engine] = &[Engine::Elements];
 

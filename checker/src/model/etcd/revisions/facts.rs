@@ -34,8 +34,8 @@ pub(super) struct Versions {
 impl Versions {
     pub(super) const ANY: Versions = Versions { min: 0, max: i64::MAX };
     pub(super) const PRESENT: Versions = Versions { min: 1, max: i64::MAX };
-    const ABSENT: Versions = Versions { min: 0, max: 0 };
-    const NONE: Versions = Versions { min: 1, max: 0 };
+    pub(super) const ABSENT: Versions = Versions { min: 0, max: 0 };
+    pub(super) const NONE: Versions = Versions { min: 1, max: 0 };
 
     /// Returns the versions of a present key whose recorded `version` is 0 if it is unknown.
     fn recorded(version: i64) -> Self {
@@ -241,7 +241,8 @@ impl<'a> Facts<'a> {
         })
     }
 
-    fn may_change(&self, key: ResourceId, revision: i64) -> bool {
+    /// Returns `false` if `key` is known not to have changed at `revision`.
+    pub(super) fn may_change(&self, key: ResourceId, revision: i64) -> bool {
         let periods = &self.unchanged[key];
         let earlier = &periods[..periods.partition_point(|period| period.since < revision)];
         earlier.last().is_none_or(|period| period.until < revision)
@@ -352,6 +353,10 @@ impl<'a> Collector<'a> {
         result: &'a TxnOperationResult,
         revision: i64,
     ) -> Result<(), Point> {
+        let listed = if range.limit > 0 { result.count.min(range.limit) } else { result.count };
+        if listed != result.keys.len() as i64 {
+            return Err(self.schedule.point(revision));
+        }
         let mut keys = self.resources.keys_in(range);
         for (name, read) in &result.keys {
             let key = self.existing_key(name, revision)?;

@@ -12,6 +12,7 @@
 mod conflict;
 mod facts;
 mod guidance;
+mod narrowing;
 mod pool;
 mod resources;
 mod schedule;
@@ -29,6 +30,8 @@ use super::{EtcdOperation, EtcdSpecification, TxnOperation, VersionedValue};
 use crate::history::{NEVER, OpId, Value};
 use crate::linearizability::{Budget, Outcome, Problem, Resource};
 use crate::model::{Call, Specification};
+
+pub(super) use self::narrowing::narrow;
 
 /// Approximate memory of the tables that the search uses, per operation.
 const TABLE_BYTES_PER_OPERATION: usize = 256;
