@@ -208,7 +208,10 @@ fn check(run: &Run, limits: Options) -> Report {
         let timeout = json!({"Error": "context deadline exceeded"});
         let output = if request.output.is_null() { &timeout } else { &request.output };
         let (call, ret) = (request.call, request.ret);
-        json!({"ClientId": client, "Input": input, "Call": call, "Output": output, "Return": ret})
+        json!({
+            "ClientId": client, "Input": input, "Call": call, "Output": output, "Return": ret,
+            "Metadata": output,
+        })
     };
     let watch = |watch: &Watch| {
         let request =
@@ -311,6 +314,7 @@ fn long_reports_with_timeouts_take_few_steps_per_request() {
         let mut run = generate(shape, 2, &mut ChaCha8Rng::seed_from_u64(1));
         let report = check(&run, limits);
         assert_eq!(report.verdict(), VerdictKind::Valid, "{shape:?}: {}", report.why());
+        assert!(report.warnings.is_empty(), "{:?}", report.warnings);
 
         let has_keys = |read: &&mut Request| !list(&read.output["Range"]["KVs"]).is_empty();
         let read = run.requests.iter_mut().rfind(has_keys).expect("a read");

@@ -57,7 +57,8 @@ fn parse_records(text: &str) -> Result<Vec<ParsedRecord>, ParseError> {
     }
 }
 
-/// Returns `value` without fields that are nil, zero, false or empty.
+/// Returns `value` without fields that are nil, zero, false or empty, and without `Metadata`, which
+/// is a copy of the response.
 fn without_empty_fields(value: &Value) -> Value {
     let is_empty_value = |value: &Value| match value {
         Value::Nil | Value::Bool(false) | Value::Int(0) => true,
@@ -68,8 +69,12 @@ fn without_empty_fields(value: &Value) -> Value {
     match value {
         Value::Map(pairs) => {
             let kept = pairs.iter().filter(|(name, value)| {
-                // Zero is a valid client id and a valid call time.
-                !is_empty_value(value) || matches!(name.as_text(), Some("ClientId" | "Call"))
+                match name.as_text() {
+                    // Zero is a valid client id and a valid call time.
+                    Some("ClientId" | "Call") => true,
+                    Some("Metadata") => false,
+                    _ => !is_empty_value(value),
+                }
             });
             Value::map(kept.map(|(name, value)| (name.clone(), without_empty_fields(value))))
         }
