@@ -16,7 +16,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::objects::{FailedCas, Object, Read};
 use super::shared_clock::{ClockMemory, SharedClock};
-use crate::history::ValueId;
+use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Resource};
 
 /// An operation that advances a session's vector clock.
@@ -66,15 +66,23 @@ impl PossibleReplacements {
         let mut delete_clocks: FxHashMap<usize, SharedClock> = FxHashMap::default();
         let mut positions = vec![(0, 0); object.writes.len()];
         let mut everything = SharedClock::default();
+        let (tied_writes, mut any_write) = (writes_tied_to_reads(object), SharedClock::default());
+        if !tied_writes.is_empty() {
+            (0..sessions.len()).for_each(|session| any_write.set(session, u32::MAX, &memory));
+        }
         for (_, step) in steps {
             budget.fits(memory.bytes())?;
             let (process, seen) = match &step {
                 SessionEvent::Write(at) => {
                     let write = &object.writes[*at];
                     let session = sessions[&write.span.process];
-                    let number = current[session].get(session) + 1;
+                    let number = everything.get(session) + 1;
                     positions[*at] = (session, number);
-                    current[session].set(session, number, &memory);
+                    if tied_writes.contains(&write.span.id) {
+                        current[session].merge(&any_write);
+                    }
+                    let seen_own = current[session].get(session).max(number);
+                    current[session].set(session, seen_own, &memory);
                     everything.set(session, number, &memory);
                     clocks.entry(write.value).or_default().merge(&current[session]);
                     if write.is_delete() {
@@ -118,6 +126,21 @@ impl PossibleReplacements {
         seen.iter().filter_map(|value| self.clocks.get(value)).any(covers)
             || invoked.checked_sub(1).is_some_and(|last| covers(&self.removals[last].1))
     }
+}
+
+/// Returns the writes that equal times leave unordered with an earlier read of their own process.
+/// The result of that read is merged too late, so such a write counts as having seen any other.
+fn writes_tied_to_reads(object: &Object<'_>) -> FxHashSet<OpId> {
+    let reads = object.reads.iter().map(|read| read.span);
+    let observers = reads.chain(object.failed_cas.iter().map(|cas| cas.span));
+    let mut tied = FxHashSet::default();
+    for observer in observers {
+        let first = object.writes.partition_point(|write| write.span.call < observer.call);
+        let spans = object.writes[first..].iter().map(|write| write.span);
+        let during = spans.take_while(|write| write.call < observer.ret);
+        tied.extend(during.filter(|write| write.process == observer.process).map(|write| write.id));
+    }
+    tied
 }
 
 /// Returns the process of each operation on `object`.

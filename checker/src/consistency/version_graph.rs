@@ -17,7 +17,7 @@ use std::time::Duration;
 use petgraph::algo::{kosaraju_scc, toposort};
 use petgraph::graph::{DiGraph, EdgeIndex, NodeIndex};
 use petgraph::visit::EdgeRef;
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Clocks;
 use super::objects::{Object, ObjectsByKey, OperationSpan, Write};
@@ -107,11 +107,27 @@ impl<'a, 'h> VersionGraph<'a, 'h> {
                     );
                 }
                 self.order_by_time(starts, ends);
+                if skew.is_zero() {
+                    self.order_ties();
+                }
             }
             Clocks::Hybrid => {
                 for (starts, ends) in self.times_by_cluster_node().into_values() {
                     self.order_by_time(starts, ends);
                 }
+            }
+        }
+    }
+
+    /// Orders the successive writes of each process that equal times leave unordered.
+    fn order_ties(&mut self) {
+        let mut latest = FxHashMap::default();
+        for (write, node) in self.object.writes.iter().zip(&self.nodes) {
+            if let Some((earlier, older)) = latest.insert(write.span.process, (write.span, *node))
+                && earlier.is_acknowledged
+                && earlier.ret > write.span.call
+            {
+                self.graph.add_edge(older, *node, OrderReason::Clock);
             }
         }
     }
@@ -424,7 +440,11 @@ impl Write<'_> {
                 let clock = SkewedClock { objects, skew };
                 let ends =
                     (clock.completion_time_with_skew(self.span), clock.invocation_time(other.span));
+                let is_earlier_in_session = self.span.is_acknowledged
+                    && self.span.process == other.span.process
+                    && self.span.call < other.span.call;
                 matches!(ends, (Some(end), Some(start)) if end < start)
+                    || skew.is_zero() && is_earlier_in_session
             }
         }
     }

@@ -106,7 +106,7 @@ pub struct History {
     pub(crate) clients: FxHashMap<u64, Arc<str>>,
     /// The first process of each named client, by the numbers of all its processes.
     first_processes: FxHashMap<u64, u64>,
-    /// Whether `ranks` leaves out the order of some [`Tie`](super::Tie).
+    /// Whether `ranks` leaves out the order of some [`Tie`](super::Tie), and no check has chosen one.
     pub(crate) has_unordered_ties: bool,
     /// Whether the file is one line, so that each line number is the number of a record instead.
     pub(crate) numbers_records: bool,

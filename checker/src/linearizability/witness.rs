@@ -31,7 +31,7 @@ impl Witness {
 
     /// Merges the linearizations of independent objects into one linearization of the whole
     /// history, by sorting the operations by their [linearization points](Self::points).
-    pub(super) fn merge(history: &History, mut parts: Vec<Vec<OpId>>) -> Witness {
+    pub(crate) fn merge(history: &History, mut parts: Vec<Vec<OpId>>) -> Witness {
         if parts.len() <= 1 {
             return Witness { order: parts.pop().unwrap_or_default() };
         }

@@ -518,6 +518,16 @@ impl<'a> ProgramCheck<'a> {
         if has_reads && several.load(Ordering::Relaxed) { examine(false) } else { examined }
     }
 
+    /// Passes the operations of each key to `visitor`.
+    pub(crate) fn visit<V: super::Visitor>(&self, visitor: V) -> V::Output {
+        let several = Arc::new(AtomicBool::new(false));
+        let part = |(position, (key, ids)): (usize, (_, Vec<OpId>))| {
+            let (specification, calls) = self.adapter_for_key(position, &ids, false, &several);
+            Part { key, specification, calls, failed: Vec::new() }
+        };
+        visitor.visit(group_by_key(self.history).into_iter().enumerate().map(part).collect())
+    }
+
     /// Sets the deadline of a search, and returns the keys that are already undecided. The engines
     /// read the clock only between steps, but one step from many states makes many requests.
     fn start_search(&self, options: &Options) -> FxHashSet<usize> {

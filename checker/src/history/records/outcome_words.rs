@@ -1,7 +1,7 @@
 //! The field names, words and codes with which programs record an operation's outcome.
 //!
-//! Only a word that says that the request was rejected means `fail`. A word or code that is missing
-//! here has no meaning, and never counts as a success.
+//! Only Jepsen's `fail`, and a word or code that says that the request was not performed, mean that
+//! it had no effect. One that is missing here has no meaning, and never counts as a success.
 
 use super::vocabulary::is_named;
 use crate::history::event::EventType;
@@ -50,7 +50,7 @@ impl Signal {
     pub(crate) fn contradicts_success(self, text: &str) -> bool {
         let is_unsuccessful = || {
             let status = Status::of_text(text);
-            matches!(status, Some(Status::Absent | Status::Failed | Status::Indeterminate))
+            status >= Some(Status::Absent)
         };
         match self {
             Signal::Error | Signal::Output => false,
@@ -74,6 +74,10 @@ pub(crate) enum Status {
     Absent,
     /// There is an error message.
     Error,
+    /// A word such as `failed`, which many programs also use for a timeout.
+    Unsuccessful,
+    /// A word such as `aborted`, which is a definite failure only for a transaction.
+    Aborted,
     /// The operation definitely had no effect.
     Failed,
     /// A status that is not understood.
@@ -88,7 +92,9 @@ impl Status {
             0 => Some(Status::Zero),
             200 | 201 | 204 => Some(Status::Success),
             404 => Some(Status::Absent),
-            400 | 401 | 403 | 405 | 409 | 412 | 422 | 429 => Some(Status::Failed),
+            401 | 403 | 405 | 412 => Some(Status::Failed),
+            409 => Some(Status::Aborted),
+            400 | 422 | 429 => Some(Status::Unsuccessful),
             // The first three are gRPC's `DEADLINE_EXCEEDED`, `INTERNAL` and `UNAVAILABLE`.
             4 | 13 | 14 | 202 | 408 | 499..=599 => Some(Status::Indeterminate),
             _ => None,
@@ -112,9 +118,10 @@ impl Status {
             | "commit" | "committed" | "ack" | "acked" | "acknowledged" | "applied" | "found"
             | "created" | "nocontent" => Some(Status::Success),
             "notfound" | "keynotfound" | "nokey" | "nosuchkey" => Some(Status::Absent),
-            "fail" | "failed" | "failure" | "rejected" | "refused" | "abort" | "aborted"
-            | "rollback" | "rolledback" | "conflict" | "mismatch" | "preconditionfailed"
-            | "failedprecondition" => Some(Status::Failed),
+            "failed" | "failure" => Some(Status::Unsuccessful),
+            "abort" | "aborted" | "conflict" => Some(Status::Aborted),
+            "fail" | "rejected" | "refused" | "rollback" | "rolledback" | "mismatch"
+            | "preconditionfailed" | "failedprecondition" => Some(Status::Failed),
             "info" | "unknown" | "indeterminate" | "timeout" | "timedout" | "deadlineexceeded"
             | "error" | "err" | "exception" | "unavailable" | "internal" | "cancelled"
             | "canceled" | "pending" | "crashed" | "ambiguous" | "uncertain" | "noresponse" => {

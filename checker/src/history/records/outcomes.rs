@@ -64,7 +64,8 @@ impl Signals {
         };
         let datum = canonical.map_or_else(|| datum.clone(), Datum::Int);
         let alias = match signal {
-            Signal::Unknown | Signal::Found | Signal::Output => None,
+            Signal::Unknown | Signal::Found => None,
+            Signal::Output if status_of_word(&datum).is_none() => None,
             Signal::Ok if flag_of(&datum) == Some(false) => {
                 mapping.type_alias(&datum).or_else(|| mapping.type_alias(&Datum::Text("false")))
             }
@@ -93,6 +94,9 @@ impl Signals {
             },
             (None, Signal::Output) => match status_of_word(&datum) {
                 Some(Status::Indeterminate) => Status::Indeterminate,
+                Some(Status::Unsuccessful | Status::Aborted | Status::Failed) => {
+                    Status::Unsuccessful
+                }
                 _ => return true,
             },
             (None, Signal::StatusOrValue) if is_flag && function == FunctionKind::Read => {
@@ -247,6 +251,7 @@ fn is_client_success(row: &EventRow) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Doubt {
     UnclearStatus,
+    UnprovenFailure,
     MissingStatus,
     NotOk,
 }
@@ -280,6 +285,12 @@ impl Conventions {
         match signals.status {
             Some(Status::Indeterminate) => return Decision::Ended(EventType::Info),
             Some(Status::Failed) => return Decision::Ended(EventType::Fail),
+            Some(Status::Aborted) if kind == FunctionKind::Transaction => {
+                return Decision::Ended(EventType::Fail);
+            }
+            Some(Status::Unsuccessful | Status::Aborted) => {
+                return Decision::Doubtful(Doubt::UnprovenFailure);
+            }
             Some(Status::Absent) if kind == FunctionKind::Contains => {
                 return Decision::Returned(Some(false));
             }
@@ -387,7 +398,8 @@ fn explain_doubt(doubt: Doubt, status: &Value, columns: &[Column]) -> String {
         _ => [Signal::Status, Signal::StatusOrValue, Signal::Ok],
     };
     let with_signal = |signal| columns.iter().find(|column| column.signal == Some(signal));
-    let field = preferred.into_iter().find_map(with_signal).map_or("", |column| &column.name);
+    let column = preferred.into_iter().chain([Signal::Output]).find_map(with_signal);
+    let field = column.map_or("", |column| &column.name);
     let name = one_line(field);
     let ignore = "to ignore all outcome fields, add --map outcome=none";
     let word = status.name();
@@ -401,6 +413,11 @@ fn explain_doubt(doubt: Doubt, status: &Value, columns: &[Column]) -> String {
              {}; if it means that the operation had no effect, add --map {}; {ignore}",
             quote(format!("ok={word}")),
             quote(format!("fail={word}")),
+        ),
+        Doubt::UnprovenFailure => format!(
+            "`{name}` is {status}, which does not rule out an effect; if such operations never \
+             have one, add --map {}",
+            quote(format!("fail={word}"))
         ),
         Doubt::NotOk => format!(
             "`{name}` is not true; if false means that the operation had no effect, add --map \

@@ -24,6 +24,11 @@ pub(crate) fn is_named(name: &str, names: &str) -> bool {
     names.split(' ').any(|known| letters().eq(known.bytes()))
 }
 
+/// Returns whether the function `f` has a meaning without an argument, although it is no read.
+pub(crate) fn has_optional_argument(f: &str) -> bool {
+    matches!(f, "increment" | "decrement" | "delete" | "drain" | "acquire" | "release" | "renew")
+}
+
 /// The role of an operation, as far as it affects the meaning of its outcome fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FunctionKind {
@@ -37,6 +42,8 @@ pub(crate) enum FunctionKind {
     Lock,
     /// Changes the state unconditionally.
     Update,
+    /// Has no effect if it is aborted.
+    Transaction,
     /// Any other operation.
     Other,
 }
@@ -50,6 +57,7 @@ impl FunctionKind {
             "acquire" | "release" | "renew" => FunctionKind::Lock,
             "write" | "w" | "put" | "append" | "delete" | "add" | "remove" | "increment"
             | "decrement" | "enqueue" | "push" | "insert" => FunctionKind::Update,
+            "txn" => FunctionKind::Transaction,
             _ => FunctionKind::Other,
         }
     }

@@ -15,6 +15,7 @@ use std::io::BufReader;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use self::client_order::rows::{confirm, keeps_ties, mark_undecided};
 use super::advice::{caveats, hints, unread_fields};
 use super::guarantees::{
     GuaranteeCheck, Guarantees, LINEARIZABLE, Row, Status, collection_rows_within,
@@ -261,8 +262,12 @@ impl Spec {
             // error.
             _ if history.is_empty() => {}
             Some(Subject::Collection(collection)) => {
-                report.guarantees =
-                    collection_rows_within(history, collection, &self.required(), budget)?;
+                let check = |history: &History| {
+                    collection_rows_within(history, collection, &self.required(), budget)
+                };
+                report.guarantees = check(history)?;
+                let recheck = |reordered: &History| check(reordered).unwrap_or_default();
+                confirm(&mut report.guarantees, (history, budget), &|_| false, &recheck);
             }
             Some(Subject::Transactions(_)) => {
                 let transactions = match scanned {
@@ -288,6 +293,8 @@ impl Spec {
                 Some(visibility) => {
                     visibility.name().clone_into(&mut report.model);
                     report.guarantees = vec![visibility.row(history)?];
+                    let recheck = |reordered: &History| Vec::from_iter(visibility.row(reordered));
+                    confirm(&mut report.guarantees, (history, budget), &|_| false, &recheck);
                 }
                 None => self.add_object_results(&mut report, history, None, clock, budget)?,
             },
@@ -354,8 +361,8 @@ impl Spec {
         let required = self.required();
         let searched = model.filter(|_| required.linearizable || self.extra != Extra::Nothing);
         let verdict =
-            searched.map(|model| self.check_linearizability(report, history, model, clock));
-        let verdict = verdict.transpose()?;
+            searched.map(|model| self.check_linearizability(report, history, model, clock, budget));
+        let verdict = verdict.transpose()?.flatten();
         let options = &Spec::consistency(model, required.clocks);
         let all = self.extra == Extra::Everything;
         let mut rows = GuaranteeCheck { guarantees: &required, all, options }.rows_within(
@@ -363,6 +370,12 @@ impl Spec {
             verdict.as_ref(),
             &budget.extended(),
         );
+        // Linearizability implies the other guarantees.
+        let is_linearizable = matches!(verdict, Some(Verdict::Valid(_)));
+        let is_exact = |row: &Row| is_linearizable || keeps_ties(row, model, required.clocks);
+        let claimed = GuaranteeCheck { guarantees: &required, all: false, options };
+        let recheck = |reordered: &History| claimed.rows_within(reordered, None, budget);
+        confirm(&mut rows, (history, budget), &is_exact, &recheck);
         match verdict {
             Some(Verdict::Valid(witness)) => {
                 if searched.is_some_and(|model| !model.is_tested_by(history)) {
@@ -371,6 +384,10 @@ impl Spec {
                 report.witness = Some(witness);
             }
             Some(Verdict::Unknown(bound)) => report.bound = Some(bound),
+            None if searched.is_some() => {
+                rows.insert(0, Row::new(LINEARIZABLE, required.linearizable, Status::Unknown));
+                mark_undecided(&mut rows[0]);
+            }
             None if required.linearizable => {
                 rows.insert(
                     0,
@@ -384,17 +401,27 @@ impl Spec {
     }
 
     /// Searches for a linearization. Adds the counterexample to `report` if there is none, and
-    /// verifies the linearization if that was requested.
+    /// verifies the linearization if that was requested. Returns `None` if the verdict depends on
+    /// the order of events with equal times.
     fn check_linearizability(
         &self,
         report: &mut Report,
         history: &History,
         model: &Model,
         clock: Option<Instant>,
-    ) -> Result<Verdict, EvaluationError> {
+        budget: &Budget,
+    ) -> Result<Option<Verdict>, EvaluationError> {
         let Examined { verdict, parts, engines, memory } =
-            client_order::examine(history, model, &self.limits, &mut report.warnings)?;
+            linearizability::examine(history, model, &self.limits)?;
         (report.keys, report.engines, report.memory.engines) = (parts, engines, memory);
+        let verdict = match verdict {
+            Verdict::Valid(witness) if history.has_unordered_ties => {
+                let (limits, warnings) = ((&self.limits, budget), &mut report.warnings);
+                client_order::verdict_with_ties(history, model, &witness, limits, warnings)
+            }
+            verdict => Some(verdict),
+        };
+        let Some(verdict) = verdict else { return Ok(None) };
         match &verdict {
             Verdict::Invalid(explanation) => {
                 report.counterexample = Some(Counterexample::of(history, explanation));
@@ -407,7 +434,7 @@ impl Spec {
             }
             Verdict::Valid(_) | Verdict::Unknown(_) => {}
         }
-        Ok(verdict)
+        Ok(Some(verdict))
     }
 }
 

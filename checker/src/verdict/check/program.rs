@@ -1,5 +1,7 @@
 //! Checks a history against a model that an external program implements.
 
+use super::client_order::repair::{Repair, Repaired};
+use super::client_order::rows::confirm;
 use crate::history::History;
 use crate::linearizability::{Examined, Verdict};
 use crate::model::{ModelError, ModelProgram, ProgramCheck};
@@ -16,6 +18,7 @@ impl Spec {
         program: &ModelProgram,
         history: &History,
     ) -> Result<Report, EvaluationError> {
+        let budget = &self.new_budget();
         let check = ProgramCheck::start(program, history, self.limits.memory);
         let check = check.map_err(ModelError::from)?;
         let Examined { verdict, parts, engines, memory } = check.examine(&self.limits);
@@ -24,8 +27,15 @@ impl Spec {
         (report.keys, report.engines) = (parts, engines);
         (report.memory.history, report.memory.engines) = (history.bytes(), memory);
         let (mut row, mut certified) = (linearizability_row(true, history, &verdict), None);
+        let mut is_exact = true;
         match verdict {
-            Verdict::Valid(witness) => {
+            Verdict::Valid(mut witness) => {
+                if history.has_unordered_ties {
+                    match check.visit(Repair { history, witness: &witness, budget }) {
+                        Repaired::Exact(repaired) => witness = repaired,
+                        Repaired::Reversed(_) => is_exact = false,
+                    }
+                }
                 certified = self.certify.then(|| check.certify(&witness));
                 row.tested = if check.is_tested() { row.tested } else { Some(0) };
                 report.witness = Some(witness);
@@ -40,8 +50,16 @@ impl Spec {
             row = Row { why: Some(why), ..Row::new(LINEARIZABLE, true, Status::Unknown) };
             (report.witness, report.bound, certified) = (None, None, None);
         }
-        report.certified = certified.transpose()?.map(|()| true);
         report.guarantees = vec![row];
+        if !is_exact {
+            let recheck = |reordered: &History| {
+                let checked = self.check_by_program(program, reordered);
+                checked.map(|report| report.guarantees).unwrap_or_default()
+            };
+            confirm(&mut report.guarantees, (history, budget), &|_| false, &recheck);
+            (report.witness, certified) = (None, None);
+        }
+        report.certified = certified.transpose()?.map(|()| true);
         report.add_outcomes_and_findings(
             Outcomes::of(history),
             Findings::of_events(history.named_events()),

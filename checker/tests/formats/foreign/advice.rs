@@ -52,6 +52,7 @@ fn each_advised_mapping_can_be_used_and_one_makes_the_history_valid() {
         table_with("reply", "fine", "hung up"),
         table_with("problem", "", "reset"),
         table_with("status", "ok", "wobbly"),
+        table_with("status", "ok", "failed"),
         table_with("ok", "1", "0"),
     ] {
         let message = messages(&text);

@@ -28,7 +28,7 @@ fn files_with(field: &str, success: &Json, value: &Json) -> [String; 3] {
 
 #[test]
 fn each_spelling_gives_its_outcome_and_only_a_doubt_gives_a_warning() {
-    let spellings: [(&str, Json, Json, Outcome, bool); 18] = [
+    let spellings: [(&str, Json, Json, Outcome, bool); 21] = [
         ("Unknown", json!(false), json!(true), Info, false),
         ("timed_out", json!(0), json!(1), Info, false),
         ("INDETERMINATE", json!("no"), json!("yes"), Info, false),
@@ -41,6 +41,9 @@ fn each_spelling_gives_its_outcome_and_only_a_doubt_gives_a_warning() {
         ("StatusCode", json!(200), json!(503), Info, false),
         ("status", json!(200), json!(412), Fail, false),
         ("code", json!(0), json!(4), Info, false),
+        ("status", json!("ok"), json!("failed"), Info, true),
+        ("status", json!("ok"), json!("aborted"), Info, true),
+        ("status", json!(200), json!(429), Info, true),
         ("status", json!(200), json!(0), Info, true),
         ("status", json!(1), json!(0), Info, true),
         ("status", json!("ok"), json!("wobbly"), Info, true),
@@ -57,6 +60,16 @@ fn each_spelling_gives_its_outcome_and_only_a_doubt_gives_a_warning() {
             assert_eq!(is_named, warns, "{text}\n{:?}", report.warnings);
         }
     }
+}
+
+#[test]
+fn an_aborted_transaction_had_no_effect() {
+    let text = "process;f;value;call;return;status\n1;txn;[['w', 1, 5]];1;2;aborted\n\
+                2;txn;[['r', 1, 5]];3;4;committed\n";
+    assert_eq!(check(text, "").verdict(), Violation);
+    let failed = text.replace("aborted", "failed");
+    assert_eq!(check(&failed, "").verdict(), Valid);
+    assert_eq!(check(&failed, "fail=failed").verdict(), Violation);
 }
 
 #[test]

@@ -116,13 +116,52 @@ fn a_violation_may_need_the_order_of_two_clients_at_one_time() {
 
 #[test]
 fn every_client_has_a_session_when_times_touch() {
-    let spec = Spec::new().guarantees(Some("read-your-writes".parse().unwrap()));
-    for (read, verdict) in [(1, Violation), (2, Valid)] {
-        let rows = format!(
-            "2,write,7,0,5\n2,write,8,5,5\n1,write,1,1,2\n1,write,2,5,5\n1,read,{read},5,5\n"
-        );
-        let report = try_check(&spec, &format!("{HEADER}{rows}"), "").unwrap();
-        assert_eq!(report.verdict(), verdict, "{}", report.why());
+    let claiming = |guarantee: &str| Spec::new().guarantees(Some(guarantee.parse().unwrap()));
+    let modelled = |model: &str| Spec::new().model(Some(model.parse().unwrap()));
+    let register = "2,write,7,0,5\n2,write,8,5,5\n1,write,1,1,5\n1,write,2,5,5\n1,read,@,5,5\n";
+    let siblings = "3,write,7,0,5\n3,write,8,5,6\n1,write,1,1,2\n2,read,[1],3,5\n2,write,2,5,6\n\
+                    1,read,@,7,8\n";
+    let set = "2,add,7,0,5\n2,add,8,5,5\n1,add,1,1,5\n1,read,@,5,5\n3,read,[7 8 1],8,9\n";
+    let counter = "2,read,0,0,5\n2,read,9,5,5\n1,read,2,1,5\n1,read,@,5,5\n";
+    for (spec, rows, wrong, right) in [
+        (claiming("read-your-writes"), register, "1", "2"),
+        (claiming("regular"), register, "1", "2"),
+        (claiming("read-your-writes"), siblings, "[7]", "[2]"),
+        (modelled("set-full(linearizable)"), set, "[]", "[1]"),
+        (modelled("monotonic"), counter, "1", "3"),
+    ] {
+        for (read, verdict) in [(wrong, Violation), (right, Valid)] {
+            let text = HEADER.to_owned() + &rows.replace('@', read);
+            let report = try_check(&spec, &text, "").unwrap();
+            assert_eq!(report.verdict(), verdict, "{}\n{text}", report.why());
+        }
+    }
+}
+
+/// Returns a linearizable history of five clients that never pause, with a coarse clock.
+fn busy_register(count: u32) -> String {
+    let rng = &mut ChaCha8Rng::seed_from_u64(0);
+    let (mut idle_since, mut value, mut text) = ([0; 5], 0, HEADER.to_owned());
+    for now in 0..count {
+        let client = (0..5).min_by_key(|client| idle_since[*client] + rng.random_range(0..3));
+        let client = client.expect("a client");
+        let is_write = now == 0 || rng.random();
+        value = if is_write { now } else { value };
+        let call = std::mem::replace(&mut idle_since[client], now);
+        let f = if is_write { "write" } else { "read" };
+        text += &format!("{client},{f},{value},{},{}\n", call / 8, now / 8);
+    }
+    text
+}
+
+#[test]
+fn a_long_history_with_many_equal_times_has_a_witness_in_each_clients_order() {
+    let report = try_check(&Spec::new().certify(true), &busy_register(1_000), "").unwrap();
+    assert_eq!(report.verdict(), Valid, "{}", report.why());
+    let mut latest = [None; 5];
+    for id in report.witness.unwrap().order {
+        let client = report.history.operation(id).process() as usize;
+        assert!(latest[client].replace(id) < Some(id), "{id:?}");
     }
 }
 

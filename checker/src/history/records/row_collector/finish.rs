@@ -1,17 +1,15 @@
 //! Decides whatever depends on the whole file: outcomes, processes and the order of events.
 
-use rustc_hash::FxHashSet;
-
 use super::RowCollector;
 use crate::history::event::EventType;
 use crate::history::formats::mapping::RecordField;
 use crate::history::formats::unused_fields::UnusedFields;
 use crate::history::loading::batch::EventBatch;
 use crate::history::parsing::syntax::ParseError;
-use crate::history::records::flat_record::FlatRecord;
+use crate::history::records::flat_record::{Datum, FlatRecord};
 use crate::history::records::outcomes::apply_signals;
 use crate::history::records::timeline;
-use crate::history::records::vocabulary::FunctionKind;
+use crate::history::records::vocabulary::{FunctionKind, has_optional_argument};
 use crate::history::value::intern::{NameId, ValueId};
 
 impl RowCollector<'_> {
@@ -106,26 +104,44 @@ impl RowCollector<'_> {
         Some(format!("{operations} as indeterminate, because the return time was never set"))
     }
 
-    /// Drops the argument of a read and the result of an update if it is always 0, which Go writes
-    /// for a field that was never set.
+    /// Drops what Go writes for a field that was never set: an empty key, the 0 as the argument of a
+    /// read, and an optional argument or the result of an update that is always 0.
     fn drop_zero_values(&mut self) {
         let is_zero = |value| value == ValueId::NIL || Some(value) == ValueId::from_inline_int(0);
-        let mut with_results: FxHashSet<NameId> = FxHashSet::default();
-        with_results.extend(self.rows.iter().filter(|row| !is_zero(row.value)).map(|row| row.f));
+        let empty_key = self.builder.value(Some(Datum::Text("")));
         let names = &self.builder.tables.names;
         let kinds = Vec::from_iter(names.iter().map(|name| FunctionKind::of(name)));
+        let mut has_argument =
+            Vec::from_iter(names.iter().map(|name| !has_optional_argument(name)));
+        let mut has_result = vec![false; kinds.len()];
+        for operation in &self.operations {
+            let row = &self.rows[operation.row];
+            has_argument[row.f.0 as usize] |= !is_zero(operation.argument);
+            has_result[row.f.0 as usize] |= !is_zero(row.value);
+        }
+        // If one of a counter's functions returns the sum, so does the other, and a sum may be 0.
+        let is_counting = |function: &usize| {
+            matches!(&**names.get(NameId(*function as u32)), "increment" | "decrement")
+        };
+        let counting = || (0..kinds.len()).filter(is_counting);
+        let returns_sums = counting().any(|function| has_result[function]);
+        counting().for_each(|function| has_result[function] = returns_sums);
         for operation in &mut self.operations {
             let row = &mut self.rows[operation.row];
-            match kinds[row.f.0 as usize] {
-                FunctionKind::Read if is_zero(operation.argument) => {
-                    operation.argument = ValueId::NIL
-                }
+            let function = row.f.0 as usize;
+            let is_read = kinds[function] == FunctionKind::Read;
+            if is_read && is_zero(operation.argument) || !has_argument[function] {
+                operation.argument = ValueId::NIL;
+            }
+            let is_update = matches!(
+                kinds[function],
                 FunctionKind::Update | FunctionKind::Lock | FunctionKind::CompareAndSet
-                    if !with_results.contains(&row.f) =>
-                {
-                    row.value = ValueId::NIL;
-                }
-                _ => {}
+            );
+            if is_update && !has_result[function] {
+                row.value = ValueId::NIL;
+            }
+            if row.key == empty_key {
+                row.key = ValueId::NIL;
             }
         }
     }

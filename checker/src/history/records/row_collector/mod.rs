@@ -128,7 +128,7 @@ impl<'m> RowCollector<'m> {
             ));
         };
         match fields.get(RecordField::CallId) {
-            Some(id) => self.add_call_or_return(fields, record_type, id),
+            Some(id) => self.add_call_or_return(fields, record_type, &id),
             None => self.add_event(fields, record_type),
         }
     }
@@ -211,7 +211,7 @@ impl<'m> RowCollector<'m> {
         &mut self,
         fields: Fields<'_>,
         record_type: RecordType,
-        recorded_id: Datum<'_>,
+        recorded_id: &Datum<'_>,
     ) -> Result<(), String> {
         let time = match fields.get(RecordField::Time) {
             Some(time) => self.time(&time)?,

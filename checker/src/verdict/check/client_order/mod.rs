@@ -1,0 +1,180 @@
+//! Keeps each client's order when several clients each complete one operation and invoke the next at
+//! the same time, as is common with a clock in milliseconds.
+//!
+//! Equal times order the operations of one client, but not those of different clients. No sequence
+//! of events says that for two clients at once, so a [`History`] keeps only one client's order at
+//! each time. That is sound for violations, because leaving out a constraint only admits more
+//! executions. A guarantee that held, however, may depend on reversing a [`Tie`].
+//!
+//! [`rows`] resolves that doubt for most checks. For linearizability, in which each object counts on
+//! its own, a witness that reverses no tie is exact. One that does is [repaired](repair). If that
+//! fails, the history is checked again:
+//!
+//! 1. With equal times in the order of the file. That order has every tie, so a witness is exact.
+//! 2. With another client's order at each time and object where a tie was reversed. These
+//!    constraints are all in the file, so a violation is real.
+//! 3. With one more reversed tie at a time, in each position among the ties that are already
+//!    enforced for its time and object. A linearization that keeps all ties also keeps the sequence
+//!    in which it runs their first operations. So if every position is refuted, there is none.
+//!
+//! If the limits end this search, the history is undecided.
+
+pub(super) mod repair;
+pub(super) mod rows;
+
+use std::collections::BTreeMap;
+
+use self::repair::{Instant, ObservedTie, ObservedTies, Repair, Repaired};
+use crate::history::{History, Tie};
+use crate::linearizability::{self, Budget, Limit, Options, Verdict, Witness};
+use crate::model::Model;
+
+/// Maximum number of checks in the second stage.
+const MAX_ROTATIONS: usize = 6;
+/// Maximum number of checks in the third stage, and of operations in all of them.
+const MAX_CHECKS: usize = 256;
+const MAX_RECHECKED_OPERATIONS: usize = 100_000;
+/// Maximum step limit of each check.
+const MAX_STEPS_PER_CHECK: u64 = 100_000;
+
+const ONE_OF_SEVERAL_ORDERS: &str = "several clients have events with equal times, and no order of \
+    those events is linearizable; the counterexample shows one of the orders";
+
+/// Returns the verdict with every client's order, or `None` if that is undecided. `witness` is a
+/// linearization of `history`, and `budget` is what remains of the limits of `options`.
+pub(super) fn verdict_with_ties(
+    history: &History,
+    model: &Model,
+    witness: &Witness,
+    (options, budget): (&Options, &Budget),
+    warnings: &mut Vec<String>,
+) -> Option<Verdict> {
+    let mut search = Search {
+        history,
+        model,
+        options,
+        budget,
+        checks_left: MAX_CHECKS.min(MAX_RECHECKED_OPERATIONS / history.len().max(1)),
+        enforced: BTreeMap::new(),
+    };
+    let observed = match search.repair(witness)? {
+        Progress::Decided(valid) => return Some(valid),
+        Progress::Reversed(observed) => observed,
+    };
+    let decided = search.follow_file().or_else(|| search.rotate_clients(observed));
+    decided.or_else(|| {
+        let verdict = search.interleave_clients()?;
+        if matches!(verdict, Verdict::Invalid(_)) {
+            warnings.push(ONE_OF_SEVERAL_ORDERS.to_owned());
+        }
+        Some(verdict)
+    })
+}
+
+/// The result of one check.
+enum Progress {
+    Decided(Verdict),
+    /// The witness reverses some of these ties.
+    Reversed(ObservedTies),
+}
+
+/// The state of the further checks. Their results are `None` if they decide nothing.
+struct Search<'a> {
+    history: &'a History,
+    model: &'a Model,
+    options: &'a Options,
+    budget: &'a Budget,
+    checks_left: usize,
+    /// The ties that the next check enforces, in the order of their events.
+    enforced: BTreeMap<Instant, Vec<Tie>>,
+}
+
+impl Search<'_> {
+    fn repair(&self, witness: &Witness) -> Option<Progress> {
+        let repair = Repair { history: self.history, witness, budget: self.budget };
+        Some(match self.model.decode(self.history, repair).ok()? {
+            Repaired::Exact(witness) => Progress::Decided(Verdict::Valid(witness)),
+            Repaired::Reversed(observed) => Progress::Reversed(observed),
+        })
+    }
+
+    fn examine(&self, reordered: &History, explanation_limit: Limit) -> Option<Progress> {
+        let limit = match self.budget.remaining() {
+            _ if self.budget.is_exhausted() => return None,
+            Limit::Steps(steps) => Limit::Steps(steps.min(MAX_STEPS_PER_CHECK)),
+            time => time,
+        };
+        let options = Options { limit, explanation_limit, ..*self.options };
+        match linearizability::examine(reordered, self.model, &options).ok()?.verdict {
+            Verdict::Valid(witness) => self.repair(&witness),
+            Verdict::Unknown(_) => None,
+            invalid => Some(Progress::Decided(invalid)),
+        }
+    }
+
+    fn check_enforced(&self) -> Option<Progress> {
+        let reordered = self.history.with_ties(&mut self.enforced.values().flatten());
+        self.examine(&reordered, self.options.explanation_limit)
+    }
+
+    /// Looks for a witness in the order of the file, in which a violation proves nothing.
+    fn follow_file(&self) -> Option<Verdict> {
+        match self.examine(&self.history.with_ties_as_listed(), Limit::Steps(0))? {
+            Progress::Decided(valid @ Verdict::Valid(_)) => Some(valid),
+            _ => None,
+        }
+    }
+
+    /// Enforces the ties of one client at each instant, preferring a client whose tie was reversed.
+    fn rotate_clients(&mut self, mut observed: ObservedTies) -> Option<Verdict> {
+        for round in 0..MAX_ROTATIONS {
+            for (instant, ties) in &observed {
+                let reversed = Vec::from_iter(ties.iter().filter(|tie| tie.is_reversed));
+                let process = match reversed.len() {
+                    0 if self.enforced.contains_key(instant) => continue,
+                    0 => ties[0].process,
+                    count => reversed[round % count].process,
+                };
+                let own = ties.iter().filter(|observed| observed.process == process);
+                self.enforced.insert(*instant, own.map(|observed| observed.tie).collect());
+            }
+            observed = match self.check_enforced() {
+                Some(Progress::Decided(verdict)) => return Some(verdict),
+                Some(Progress::Reversed(observed)) => observed,
+                None => {
+                    self.checks_left = 0;
+                    break;
+                }
+            };
+        }
+        None
+    }
+
+    /// Adds reversed ties to those that are enforced, in every possible position.
+    fn interleave_clients(&mut self) -> Option<Verdict> {
+        self.checks_left = self.checks_left.checked_sub(1)?;
+        let observed = match self.check_enforced()? {
+            Progress::Decided(verdict) => return Some(verdict),
+            Progress::Reversed(observed) => observed,
+        };
+        let (instant, ObservedTie { tie, process, .. }) =
+            observed.iter().find_map(|(instant, ties)| {
+                Some((*instant, *ties.iter().find(|tie| tie.is_reversed)?))
+            })?;
+        let others = self.enforced.get(&instant).cloned().unwrap_or_default();
+        let is_own = |other: &Tie| self.history.operation(other.first).process() == process;
+        let after = others.iter().rposition(|other| is_own(other) && other.first < tie.first);
+        let before = others.iter().position(|other| is_own(other) && other.first > tie.first);
+        let mut refutation = None;
+        for position in after.map_or(0, |after| after + 1)..=before.unwrap_or(others.len()) {
+            let ties = [&others[..position], &[tie], &others[position..]].concat();
+            self.enforced.insert(instant, ties);
+            match self.interleave_clients()? {
+                valid @ Verdict::Valid(_) => return Some(valid),
+                invalid => refutation = refutation.or(Some(invalid)),
+            }
+        }
+        self.enforced.insert(instant, others);
+        refutation
+    }
+}

@@ -1,0 +1,195 @@
+//! Reorders a witness so that it reverses no [`Tie`].
+//!
+//! The search follows the witness, defers an operation until its client's previous one is placed,
+//! and backtracks over a short distance. It replays every operation through the model and keeps the
+//! order of real time, so the result is a linearization. If it finds none, that proves nothing.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rustc_hash::FxHashSet;
+
+use crate::history::{History, NEVER, OpId, Tie};
+use crate::linearizability::{Budget, Witness};
+use crate::model::{Call, Part, Specification, Visitor};
+
+/// Number of operations, from the first that is not placed, among which the next one is chosen.
+const WINDOW: usize = u128::BITS as usize;
+/// Number of operations over which the search may backtrack.
+const MAX_DEPTH: usize = 256;
+/// Maximum number of dead ends while the search advances by [`MAX_DEPTH`] operations.
+const MAX_DEAD_ENDS: usize = 50_000;
+
+/// One time on one object, which is identified by its position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Instant {
+    time: Option<u64>,
+    object: usize,
+}
+
+/// A tie, and how a witness treats it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ObservedTie {
+    pub(super) tie: Tie,
+    pub(super) process: u64,
+    pub(super) is_reversed: bool,
+}
+
+/// The ties of each instant. Those of one process are in order.
+pub(crate) type ObservedTies = BTreeMap<Instant, Vec<ObservedTie>>;
+
+/// The result of a [`Repair`].
+pub(crate) enum Repaired {
+    Exact(Witness),
+    /// The ties of the objects for which no order was found.
+    Reversed(ObservedTies),
+}
+
+/// Repairs `witness`, which may come from any order of the ties of `history`.
+pub(crate) struct Repair<'a> {
+    pub(crate) history: &'a History,
+    pub(crate) witness: &'a Witness,
+    pub(crate) budget: &'a Budget,
+}
+
+impl Visitor for Repair<'_> {
+    type Output = Repaired;
+
+    fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Repaired {
+        let Repair { history, witness, budget } = self;
+        let mut positions = vec![None; history.len()];
+        for (position, id) in (0u32..).zip(&witness.order) {
+            positions[id.0 as usize] = Some(position);
+        }
+        let position = |id: OpId| positions[id.0 as usize];
+        let (mut orders, mut unrepaired) = (Vec::new(), ObservedTies::new());
+        for (object, Part { specification, calls, .. }) in parts.iter().enumerate() {
+            let mut calls = Vec::from_iter(calls.iter().filter(|call| position(call.id).is_some()));
+            let ties = history.ties_among(calls.iter().map(|call| call.id).collect());
+            crate::common::sort::by_key(&mut calls, |call| position(call.id).unwrap_or(0));
+            let is_reversed = |tie: &Tie| position(tie.second) < position(tie.first);
+            if !ties.iter().any(is_reversed) {
+                orders.push(calls.iter().map(|call| call.id).collect());
+                continue;
+            }
+            let index = |id| calls.partition_point(|call| position(call.id) < position(id));
+            let mut previous = vec![None; calls.len()];
+            for tie in &ties {
+                previous[index(tie.second)] = Some(index(tie.first));
+            }
+            if let Some(order) = (Object { specification, calls, previous }).reorder(budget) {
+                orders.push(order);
+                continue;
+            }
+            for tie in ties {
+                let second = history.operation(tie.second);
+                let observed =
+                    ObservedTie { tie, process: second.process(), is_reversed: is_reversed(&tie) };
+                let instant = Instant { time: second.call_time(), object };
+                unrepaired.entry(instant).or_default().push(observed);
+            }
+        }
+        match unrepaired.is_empty() {
+            true => Repaired::Exact(Witness::merge(history, orders)),
+            false => Repaired::Reversed(unrepaired),
+        }
+    }
+}
+
+/// A set of indexes: all below `first_missing`, and those whose distance from it is in `bits`.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct Placed {
+    first_missing: usize,
+    bits: u128,
+}
+
+impl Placed {
+    fn contains(self, index: usize) -> bool {
+        let distance = index.checked_sub(self.first_missing);
+        distance.is_none_or(|distance| distance < WINDOW && (self.bits >> distance) & 1 == 1)
+    }
+
+    fn with(self, index: usize) -> Self {
+        let bits = self.bits | (1 << (index - self.first_missing));
+        let run = bits.trailing_ones();
+        let bits = bits.checked_shr(run).unwrap_or(0);
+        Placed { first_missing: self.first_missing + run as usize, bits }
+    }
+}
+
+/// A point of the search, with the indexes of the calls that remain to be tried, last to first.
+struct Frame<State> {
+    placed: Placed,
+    state: State,
+    choices: Vec<usize>,
+}
+
+struct Object<'a, S: Specification> {
+    specification: &'a S,
+    /// The calls, in the order of the witness.
+    calls: Vec<&'a Call<S::Operation>>,
+    /// For each call that is the second of a tie, the index of the first.
+    previous: Vec<Option<usize>>,
+}
+
+impl<S: Specification> Object<'_, S> {
+    fn is_read(&self, index: usize) -> bool {
+        self.specification.is_read(&self.calls[index].operation)
+    }
+
+    /// Returns the frame that tries the reads first, and then the other calls in their order.
+    fn frame(&self, placed: Placed, state: S::State) -> Frame<S::State> {
+        let window = placed.first_missing..self.calls.len().min(placed.first_missing + WINDOW);
+        // A call that precedes another in real time also does so in the witness.
+        let (mut choices, mut first_return) = (Vec::new(), NEVER);
+        for index in window.filter(|index| !placed.contains(*index)) {
+            let is_next_of_client = self.previous[index].is_none_or(|own| placed.contains(own));
+            if is_next_of_client && self.calls[index].call < first_return {
+                choices.push(index);
+            }
+            first_return = first_return.min(self.calls[index].ret);
+        }
+        choices.reverse();
+        crate::common::sort::by_key(&mut choices, |index| self.is_read(*index));
+        Frame { placed, state, choices }
+    }
+
+    fn reorder(&self, budget: &Budget) -> Option<Vec<OpId>> {
+        let mut path = VecDeque::from([self.frame(Placed::default(), self.specification.init())]);
+        let (mut order, mut dead_ends) = (Vec::new(), FxHashSet::default());
+        let (mut dead_end_bytes, mut milestone) = (0, MAX_DEPTH);
+        while order.len() < self.calls.len() {
+            budget.work(WINDOW).ok()?;
+            let frame = path.back_mut()?;
+            let Some(index) = frame.choices.pop() else {
+                let Frame { placed, state, .. } = path.pop_back()?;
+                order.pop();
+                dead_end_bytes += self.specification.size(&state);
+                dead_ends.insert((placed, state));
+                budget.fits(dead_end_bytes).ok().filter(|()| dead_ends.len() <= MAX_DEAD_ENDS)?;
+                continue;
+            };
+            let call = self.calls[index];
+            let Some(state) = self.specification.step(&frame.state, &call.operation) else {
+                continue;
+            };
+            // Deferring a legal read never helps.
+            if self.is_read(index) {
+                frame.choices.clear();
+            }
+            let next = (frame.placed.with(index), state);
+            if dead_ends.contains(&next) {
+                continue;
+            }
+            order.push(call.id);
+            path.push_back(self.frame(next.0, next.1));
+            if path.len() > MAX_DEPTH {
+                path.pop_front();
+            }
+            if order.len() == milestone {
+                dead_ends.clear();
+                (dead_end_bytes, milestone) = (0, milestone + MAX_DEPTH);
+            }
+        }
+        Some(order)
+    }
+}
