@@ -66,7 +66,8 @@ pub(crate) fn is_isolated([necessary, sufficient]: [Level; 2], ops: &[Op]) -> Op
     let is_unique =
         (0..steps.len()).all(|at| is_read(steps[at]) || !steps[..at].contains(&steps[at]));
     (is_unique && !(has_lists && has_registers)).then_some(())?;
-    let history = History::from_events(&events(ops)).ok()?;
+    // The events are listed by operation, because the times of one process may overlap.
+    let history = History::from_events(&Vec::from_iter(ops.chunks(1).flat_map(events))).ok()?;
     let history = transactions::History::from_operations(&history).ok()?;
     if txn_oracle::satisfies(&history, sufficient) {
         return Some(true);

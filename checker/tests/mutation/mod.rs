@@ -8,6 +8,7 @@ mod detection;
 mod equivalence;
 mod etcd;
 mod etcd_reports;
+mod files;
 mod guarantees;
 mod hints;
 mod logs;
