@@ -29,7 +29,10 @@ impl Signal {
     /// Returns the usual meaning of the field `name`.
     pub(crate) fn of_field(name: &str) -> Option<Self> {
         const NAMES: [(Signal, &str); 6] = [
-            (Signal::Error, "err error errmsg errormsg errormessage errno errcode errorcode"),
+            (
+                Signal::Error,
+                "err error errmsg errormsg errormessage errno errcode errorcode exception",
+            ),
             (
                 Signal::Status,
                 "status outcome code statuscode httpstatus httpcode grpcstatus grpccode",

@@ -28,11 +28,12 @@ fn files_with(field: &str, success: &Json, value: &Json) -> [String; 3] {
 
 #[test]
 fn each_spelling_gives_its_outcome_and_only_a_doubt_gives_a_warning() {
-    let spellings: [(&str, Json, Json, Outcome, bool); 21] = [
+    let spellings: [(&str, Json, Json, Outcome, bool); 22] = [
         ("Unknown", json!(false), json!(true), Info, false),
         ("timed_out", json!(0), json!(1), Info, false),
         ("INDETERMINATE", json!("no"), json!("yes"), Info, false),
         ("Err", json!(""), json!("connection refused"), Info, false),
+        ("exception", json!(""), json!("TimeoutError"), Info, false),
         ("Status", json!("OK"), json!("Timed out"), Info, false),
         ("status", json!("success"), json!("error"), Info, false),
         ("status", json!("ok"), json!("Success"), Succeeded, false),
