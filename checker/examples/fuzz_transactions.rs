@@ -8,6 +8,7 @@ mod txn_cases;
 #[path = "../tests/support/txn_compare.rs"]
 mod txn_compare;
 #[path = "../tests/support/txn_oracle.rs"]
+#[expect(dead_code, reason = "only the tests generate repeated list elements")]
 mod txn_oracle;
 
 use std::panic;

@@ -112,11 +112,18 @@ pub(super) fn check(
         let mut checker =
             SessionChecker::new(objects, object, guarantee, options.clocks, Some(guesses));
         checker.add_session_constraints(guarantee);
-        (!checker.versions.is_cyclic()).then_some(checker.tested)
+        let holds = checker.ambiguous.is_none() && !checker.versions.is_cyclic();
+        holds.then_some(checker.tested)
     };
     let initial = objects.history.values().find(&options.initial);
-    let tested = tested_if_holds(GuessedSources::default())
-        .or_else(|| orders::guess_sources(object, initial, budget).find_map(tested_if_holds));
+    let guess = || {
+        tested_if_holds(GuessedSources::default())
+            .or_else(|| orders::guess_sources(object, initial, budget).find_map(tested_if_holds))
+    };
+    // Hybrid clocks order the writes by the reads that saw them, and that order omits guessed reads.
+    let depends_on_hybrid_clocks = options.clocks == Clocks::Hybrid
+        && matches!(guarantee, SessionGuarantee::ReadYourWrites | SessionGuarantee::MonotonicReads);
+    let tested = if depends_on_hybrid_clocks { None } else { guess() };
     match tested {
         Some(tested) => tally.tested += tested,
         None => tally.mark_unknown(|| {
@@ -135,8 +142,8 @@ struct SessionChecker<'a, 'h> {
     object: &'a Object<'h>,
     versions: VersionGraph<'a, 'h>,
     clocks: Clocks,
-    /// If set, no read is ambiguous: it returned the write that is guessed here, or else the last
-    /// write that it may have returned.
+    /// If set, a read returned the write that is guessed here, or else the last of its candidates
+    /// that can certainly take effect. It is ambiguous only if there is none.
     guesses: Option<GuessedSources>,
     tested: u64,
     /// The first read that cannot be matched to one write, because its value was written more than
@@ -354,7 +361,18 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
             let write = match guesses.get(&read.span.id) {
                 Some(None) => None,
                 Some(Some(write)) if writes.binary_search(write).is_ok() => Some(write),
-                _ => writes.last(),
+                _ => {
+                    // An indeterminate compare-and-set may never have found the value it expected.
+                    let latest = writes.iter().rfind(|write| {
+                        let write = &self.object.writes[**write];
+                        write.span.is_acknowledged || write.found.is_none()
+                    });
+                    if latest.is_none() {
+                        self.ambiguous.get_or_insert(read.span.id);
+                        return source;
+                    }
+                    latest
+                }
             };
             let node = write.map(|write| self.versions.node_of_write(*write));
             return ReadSource::Known(node.unwrap_or(self.versions.initial_node()));

@@ -5,6 +5,8 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::consistency::{Clocks, Guarantee, GuaranteeResult, Options, check};
 use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::verdict::guarantees::Guarantees;
+use rashomon_checker::{Spec, VerdictKind};
 
 use super::brute::Facts;
 use super::hierarchy::definitions;
@@ -234,4 +236,48 @@ fn a_lost_sibling_is_found_in_any_of_many_sessions() {
             }
         }
     }
+}
+
+/// Checks `guarantee` on `rows`, each of which is one operation.
+fn verdict_of_table(guarantee: &str, clocks: Clocks, rows: &str) -> VerdictKind {
+    let table = format!("process;node;f;key;value;call;return;status\n{}", rows.replace(' ', ""));
+    let spec = Spec::new().guarantees(guarantee.parse::<Guarantees>().unwrap()).clocks(clocks);
+    spec.check_reader(table.as_bytes(), "history.csv").unwrap().verdict()
+}
+
+/// Each key is linearizable, because each read touches the other client's write.
+#[test]
+fn store_buffering_is_not_sequential_when_times_touch() {
+    let unique = "1; n1; write; x; 0; 3; 4; ok
+                  2; n2; write; y; 0; 3; 4; ok
+                  1; n1; write; x; 1; 10; 20; ok
+                  2; n2; write; y; 1; 10; 20; ok
+                  1; n1; read; y; 0; 20; 30; ok
+                  2; n2; read; x; 0; 20; 30; ok";
+    assert_eq!(verdict_of_table("sequential", Clocks::PERFECT, unique), VerdictKind::Violation);
+    let repeated = format!("1; n1; write; x; 0; 1; 2; ok\n2; n2; write; y; 0; 1; 2; ok\n{unique}");
+    assert_ne!(verdict_of_table("sequential", Clocks::PERFECT, &repeated), VerdictKind::Valid);
+}
+
+#[test]
+fn a_guessed_write_does_not_hide_a_violation() {
+    // Nobody writes 7, so the compare-and-set cannot explain the read.
+    let impossible_write = "1; n1; write; x; 1; 1; 2; ok
+                            1; n1; write; x; 2; 3; 4; ok
+                            2; n1; cas; x; [7,1]; 5; 6; timeout
+                            1; n1; read; x; 1; 7; 8; ok";
+    let verdict = verdict_of_table("read-your-writes", Clocks::PERFECT, impossible_write);
+    assert_ne!(verdict, VerdictKind::Valid);
+
+    // The node n2 has seen both writes of 1 before it writes 2.
+    let seen_by_clock = "1; n1; write; x; 1; 1; 2; ok
+                         1; n1; write; x; 5; 3; 4; ok
+                         1; n1; write; x; 1; 5; 6; ok
+                         2; n2; read; x; 5; 7; 8; ok
+                         2; n2; read; x; 1; 9; 10; ok
+                         3; n2; write; x; 2; 11; 12; ok
+                         4; n3; read; x; 2; 13; 14; ok
+                         4; n3; read; x; 1; 15; 16; ok";
+    let verdict = verdict_of_table("monotonic-reads", Clocks::Hybrid, seen_by_clock);
+    assert_ne!(verdict, VerdictKind::Valid);
 }

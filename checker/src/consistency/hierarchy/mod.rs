@@ -357,9 +357,16 @@ impl CachedModelChecker {
         }
     }
 
-    /// Returns whether all keys are linearizable, which implies every weaker model.
+    /// Returns whether all keys are linearizable and real time contains each session's order, which
+    /// implies every weaker model. Equal times can leave two operations of a session concurrent.
     fn is_linearizable(&self) -> bool {
         *self.linearizable.get_or_init(|| {
+            let is_session_order_in_real_time = self.reads_from.nodes.is_sorted_by(|node, next| {
+                node.session != next.session || node.id == next.id || node.ret < next.call
+            });
+            if !is_session_order_in_real_time {
+                return false;
+            }
             // Linearizability of a register with unique values is decided without searching, so no
             // step limit is needed.
             let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);

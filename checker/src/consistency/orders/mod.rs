@@ -61,11 +61,16 @@ pub(super) fn are_sequential(
     initial: Option<ValueId>,
     budget: &Budget,
 ) -> bool {
+    let steps = steps_of(registers, initial);
     // The linearizations of all registers combine into one order (Herlihy & Wing 1990, theorem 1).
+    // That keeps each session's order only if real time does, which equal times can prevent.
+    let is_session_order_in_real_time =
+        steps.is_sorted_by(|step, next| step.process != next.process || step.ret < next.call);
     let is_linearizable = |register: &Object<'_>| {
         linearization(&steps_of(std::slice::from_ref(register), initial), budget).is_some()
     };
-    has_quick_order(&steps_of(registers, initial), budget) || registers.iter().all(is_linearizable)
+    let can_combine = is_session_order_in_real_time || registers.len() == 1;
+    has_quick_order(&steps, budget) || (can_combine && registers.iter().all(is_linearizable))
 }
 
 /// Returns guesses of the writes that the reads of `register` returned. Each comes from an order in
