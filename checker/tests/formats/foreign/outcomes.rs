@@ -157,3 +157,14 @@ fn a_deleted_key_is_empty() {
         assert_eq!(check(&text, "").verdict(), verdict, "{text}");
     }
 }
+
+#[test]
+fn an_amount_of_zero_is_meant_if_the_counter_has_amounts() {
+    for (sum, verdict) in [(3, Valid), (2, Violation)] {
+        let operations = [("increment", 3, 0), ("decrement", 0, 0), ("read", 0, sum)];
+        let text = marshalled(
+            &operations.map(|(f, amount, result)| (f, json!(amount), json!({"Value": result}))),
+        );
+        assert_eq!(check(&text, "").verdict(), verdict, "{text}");
+    }
+}

@@ -126,6 +126,9 @@ impl RowCollector<'_> {
         let counting = || (0..kinds.len()).filter(is_counting);
         let returns_sums = counting().any(|function| has_result[function]);
         counting().for_each(|function| has_result[function] = returns_sums);
+        // Likewise, if one of them has amounts, an amount of 0 is meant.
+        let has_amounts = counting().any(|function| has_argument[function]);
+        counting().for_each(|function| has_argument[function] = has_amounts);
         for operation in &mut self.operations {
             let row = &mut self.rows[operation.row];
             let function = row.f.0 as usize;
