@@ -1,6 +1,6 @@
 //! Checks a history against a model that an external program implements.
 
-use super::client_order::repair::{Repair, Repaired};
+use super::client_order::repair::{MAX_DEAD_ENDS, Repair, Repaired};
 use super::client_order::rows::confirm;
 use crate::history::History;
 use crate::linearizability::{Examined, Verdict};
@@ -31,7 +31,9 @@ impl Spec {
         match verdict {
             Verdict::Valid(mut witness) => {
                 if history.has_unordered_ties {
-                    match check.visit(Repair { history, witness: &witness, budget }) {
+                    let repair =
+                        Repair { history, witness: &witness, budget, max_dead_ends: MAX_DEAD_ENDS };
+                    match check.visit(repair) {
                         Repaired::Exact(repaired) => witness = repaired,
                         Repaired::Reversed(_) => is_exact = false,
                     }

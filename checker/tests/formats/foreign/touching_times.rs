@@ -216,3 +216,37 @@ fn equal_times_order_transactions_only_within_a_client() {
         }
     }
 }
+
+/// Ten clients each invoke an operation as their last one returns. Each takes about three ticks.
+#[test]
+fn a_busy_queue_with_a_coarse_clock_is_valid() {
+    let mut rng = ChaCha8Rng::seed_from_u64(0);
+    let mut operations = Vec::new();
+    for client in 0..10 {
+        let mut call = 0;
+        for _ in 0..60 {
+            let ret = call + rng.random_range(300..6_000);
+            operations.push((rng.random_range(call..ret), client, call, ret));
+            call = ret;
+        }
+    }
+    operations.sort_unstable();
+    let mut queue = std::collections::VecDeque::new();
+    let mut rows = Vec::new();
+    for (item, (_, client, call, ret)) in operations.into_iter().enumerate() {
+        let (f, value) = if queue.is_empty() || rng.random_bool(0.6) {
+            queue.push_back(item);
+            ("enqueue", item)
+        } else {
+            ("dequeue", queue.pop_front().unwrap())
+        };
+        rows.push((
+            call,
+            format!("{client},{f},{value},{},{}\n", 1 + call / 1_000, 1 + ret / 1_000),
+        ));
+    }
+    rows.sort_unstable();
+    let rows = String::from_iter(rows.into_iter().map(|(_, row)| row));
+    let report = check(&format!("process,f,value,call,return\n{rows}"), "");
+    assert_eq!(report.verdict(), Valid, "{}", report.why());
+}

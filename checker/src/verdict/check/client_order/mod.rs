@@ -11,9 +11,11 @@
 //! fails, the history is checked again:
 //!
 //! 1. With equal times in the order of the file. That order has every tie, so a witness is exact.
-//! 2. With another client's order at each time and object where a tie was reversed. These
+//! 2. With all ties that some witness has reversed, in the order of the latest witness. That also
+//!    orders different clients, so it can only find a witness.
+//! 3. With another client's order at each time and object where a tie was reversed. These
 //!    constraints are all in the file, so a violation is real.
-//! 3. With one more reversed tie at a time, in each position among the ties that are already
+//! 4. With one more reversed tie at a time, in each position among the ties that are already
 //!    enforced for its time and object. A linearization that keeps all ties also keeps the sequence
 //!    in which it runs their first operations. So if every position is refuted, there is none.
 //!
@@ -24,14 +26,21 @@ pub(super) mod rows;
 
 use std::collections::BTreeMap;
 
-use self::repair::{Instant, ObservedTie, ObservedTies, Repair, Repaired};
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use self::repair::{Instant, MAX_DEAD_ENDS, ObservedTie, ObservedTies, Repair, Repaired};
+use crate::common::sort;
 use crate::history::{History, Tie};
 use crate::linearizability::{self, Budget, Limit, Options, Verdict, Witness};
 use crate::model::Model;
 
 /// Maximum number of checks in the second stage.
+const MAX_ACCUMULATIONS: usize = 32;
+/// The second stage has many checks, so it spends little on repairing their witnesses.
+const FEW_DEAD_ENDS: usize = 200;
+/// Maximum number of checks in the third stage.
 const MAX_ROTATIONS: usize = 6;
-/// Maximum number of checks in the third stage, and of operations in all of them.
+/// Maximum number of checks in the fourth stage, and of operations in all of them.
 const MAX_CHECKS: usize = 256;
 const MAX_RECHECKED_OPERATIONS: usize = 100_000;
 /// Maximum step limit of each check.
@@ -57,11 +66,12 @@ pub(super) fn verdict_with_ties(
         checks_left: MAX_CHECKS.min(MAX_RECHECKED_OPERATIONS / history.len().max(1)),
         enforced: BTreeMap::new(),
     };
-    let observed = match search.repair(witness)? {
+    let observed = match search.repair(witness, MAX_DEAD_ENDS)? {
         Progress::Decided(valid) => return Some(valid),
         Progress::Reversed(observed) => observed,
     };
-    let decided = search.follow_file().or_else(|| search.rotate_clients(observed));
+    let valid = search.follow_file().or_else(|| search.accumulate_ties(observed.clone()));
+    let decided = valid.or_else(|| search.rotate_clients(observed));
     decided.or_else(|| {
         let verdict = search.interleave_clients()?;
         if matches!(verdict, Verdict::Invalid(_)) {
@@ -69,6 +79,18 @@ pub(super) fn verdict_with_ties(
         }
         Some(verdict)
     })
+}
+
+/// Sorts `ties` as the witness runs their first operations, except that each client's stay in order.
+fn sort_by_witness(ties: &mut [ObservedTie]) {
+    sort::by_key(ties, |seen| seen.tie.second.0);
+    let mut latest_positions = FxHashMap::default();
+    for seen in &mut *ties {
+        let latest = latest_positions.entry(seen.process).or_insert(seen.position);
+        *latest = seen.position.max(*latest);
+        seen.position = *latest;
+    }
+    sort::by_key(ties, |seen| seen.position);
 }
 
 /// The result of one check.
@@ -90,15 +112,20 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn repair(&self, witness: &Witness) -> Option<Progress> {
-        let repair = Repair { history: self.history, witness, budget: self.budget };
+    fn repair(&self, witness: &Witness, max_dead_ends: usize) -> Option<Progress> {
+        let repair = Repair { history: self.history, witness, budget: self.budget, max_dead_ends };
         Some(match self.model.decode(self.history, repair).ok()? {
             Repaired::Exact(witness) => Progress::Decided(Verdict::Valid(witness)),
             Repaired::Reversed(observed) => Progress::Reversed(observed),
         })
     }
 
-    fn examine(&self, reordered: &History, explanation_limit: Limit) -> Option<Progress> {
+    fn examine(
+        &self,
+        reordered: &History,
+        explanation_limit: Limit,
+        max_dead_ends: usize,
+    ) -> Option<Progress> {
         let limit = match self.budget.remaining() {
             _ if self.budget.is_exhausted() => return None,
             Limit::Steps(steps) => Limit::Steps(steps.min(MAX_STEPS_PER_CHECK)),
@@ -106,7 +133,7 @@ impl Search<'_> {
         };
         let options = Options { limit, explanation_limit, ..*self.options };
         match linearizability::examine(reordered, self.model, &options).ok()?.verdict {
-            Verdict::Valid(witness) => self.repair(&witness),
+            Verdict::Valid(witness) => self.repair(&witness, max_dead_ends),
             Verdict::Unknown(_) => None,
             invalid => Some(Progress::Decided(invalid)),
         }
@@ -114,15 +141,35 @@ impl Search<'_> {
 
     fn check_enforced(&self) -> Option<Progress> {
         let reordered = self.history.with_ties(&mut self.enforced.values().flatten());
-        self.examine(&reordered, self.options.explanation_limit)
+        self.examine(&reordered, self.options.explanation_limit, MAX_DEAD_ENDS)
     }
 
     /// Looks for a witness in the order of the file, in which a violation proves nothing.
     fn follow_file(&self) -> Option<Verdict> {
-        match self.examine(&self.history.with_ties_as_listed(), Limit::Steps(0))? {
+        match self.examine(&self.history.with_ties_as_listed(), Limit::Steps(0), MAX_DEAD_ENDS)? {
             Progress::Decided(valid @ Verdict::Valid(_)) => Some(valid),
             _ => None,
         }
+    }
+
+    /// Looks for a witness by enforcing every tie that a witness has reversed. This suits models such
+    /// as queues, in which a wrong order shows too late for a repair.
+    fn accumulate_ties(&self, mut observed: ObservedTies) -> Option<Verdict> {
+        let mut reversed = FxHashSet::default();
+        for _ in 0..MAX_ACCUMULATIONS {
+            let mut ties = Vec::from_iter(observed.into_values().flatten());
+            reversed
+                .extend(ties.iter().filter(|seen| seen.is_reversed).map(|seen| seen.tie.second));
+            ties.retain(|seen| reversed.contains(&seen.tie.second));
+            sort_by_witness(&mut ties);
+            let reordered = self.history.with_ties(&mut ties.iter().map(|seen| &seen.tie));
+            observed = match self.examine(&reordered, Limit::Steps(0), FEW_DEAD_ENDS)? {
+                Progress::Reversed(observed) => observed,
+                Progress::Decided(valid @ Verdict::Valid(_)) => return Some(valid),
+                Progress::Decided(_) => return None,
+            };
+        }
+        None
     }
 
     /// Enforces the ties of one client at each instant, preferring a client whose tie was reversed.

@@ -16,8 +16,8 @@ use crate::model::{Call, Part, Specification, Visitor};
 const WINDOW: usize = u128::BITS as usize;
 /// Number of operations over which the search may backtrack.
 const MAX_DEPTH: usize = 256;
-/// Maximum number of dead ends while the search advances by [`MAX_DEPTH`] operations.
-const MAX_DEAD_ENDS: usize = 50_000;
+/// The usual value of [`Repair::max_dead_ends`].
+pub(crate) const MAX_DEAD_ENDS: usize = 50_000;
 
 /// One time on one object, which is identified by its position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +32,8 @@ pub(crate) struct ObservedTie {
     pub(super) tie: Tie,
     pub(super) process: u64,
     pub(super) is_reversed: bool,
+    /// The position of the tie's first operation in the witness.
+    pub(super) position: u32,
 }
 
 /// The ties of each instant. Those of one process are in order.
@@ -49,13 +51,15 @@ pub(crate) struct Repair<'a> {
     pub(crate) history: &'a History,
     pub(crate) witness: &'a Witness,
     pub(crate) budget: &'a Budget,
+    /// Maximum number of dead ends while the search advances by [`MAX_DEPTH`] operations.
+    pub(crate) max_dead_ends: usize,
 }
 
 impl Visitor for Repair<'_> {
     type Output = Repaired;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Repaired {
-        let Repair { history, witness, budget } = self;
+        let Repair { history, witness, budget, max_dead_ends } = self;
         let mut positions = vec![None; history.len()];
         for (position, id) in (0u32..).zip(&witness.order) {
             positions[id.0 as usize] = Some(position);
@@ -76,14 +80,20 @@ impl Visitor for Repair<'_> {
             for tie in &ties {
                 previous[index(tie.second)] = Some(index(tie.first));
             }
-            if let Some(order) = (Object { specification, calls, previous }).reorder(budget) {
+            if let Some(order) =
+                (Object { specification, calls, previous }).reorder(budget, max_dead_ends)
+            {
                 orders.push(order);
                 continue;
             }
             for tie in ties {
                 let second = history.operation(tie.second);
-                let observed =
-                    ObservedTie { tie, process: second.process(), is_reversed: is_reversed(&tie) };
+                let observed = ObservedTie {
+                    tie,
+                    process: second.process(),
+                    is_reversed: is_reversed(&tie),
+                    position: position(tie.first).unwrap_or(0),
+                };
                 let instant = Instant { time: second.call_time(), object };
                 unrepaired.entry(instant).or_default().push(observed);
             }
@@ -153,7 +163,7 @@ impl<S: Specification> Object<'_, S> {
         Frame { placed, state, choices }
     }
 
-    fn reorder(&self, budget: &Budget) -> Option<Vec<OpId>> {
+    fn reorder(&self, budget: &Budget, max_dead_ends: usize) -> Option<Vec<OpId>> {
         let mut path = VecDeque::from([self.frame(Placed::default(), self.specification.init())]);
         let (mut order, mut dead_ends) = (Vec::new(), FxHashSet::default());
         let (mut dead_end_bytes, mut milestone) = (0, MAX_DEPTH);
@@ -165,7 +175,7 @@ impl<S: Specification> Object<'_, S> {
                 order.pop();
                 dead_end_bytes += self.specification.size(&state);
                 dead_ends.insert((placed, state));
-                budget.fits(dead_end_bytes).ok().filter(|()| dead_ends.len() <= MAX_DEAD_ENDS)?;
+                budget.fits(dead_end_bytes).ok().filter(|()| dead_ends.len() <= max_dead_ends)?;
                 continue;
             };
             let call = self.calls[index];
