@@ -77,10 +77,13 @@ fn the_working_directory_is_the_data_directory() {
         rm -rf .tmp
         new=$(mktemp); ln "$new" "$new.link"; ln -f "$new.link" "$RASHOMON_DATA/linked"
         echo $$ >>db; sync db .; [ "$(tail -n 1 "$RASHOMON_DATA/db")" = $$ ]"#;
+    // The power loss needs data to damage, and on a busy machine the first command is slow.
+    let options = "--rate 10 --time-limit 3s \
+                   --schedule 'then wait for 1 writes within 2s; then power-loss n1 for 50ms'";
     for (name, commands) in [("test.sh", "-- ./test.sh"), ("t/serial_driver_a", "--commands t")] {
         let dir = TestDir::new();
         write_script(&dir, name, script);
-        expect_without_root(&dir, &format!("test {SHORT} {POWER_LOSS} {commands}"), 0);
+        expect_without_root(&dir, &format!("test {options} {commands}"), 0);
         assert!(["db", "linked"].iter().all(|name| !dir.path().join(name).exists()));
     }
 }
