@@ -191,7 +191,7 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
                 SessionGuarantee::MonotonicReads => self.constrain_monotonic_reads(accesses),
                 SessionGuarantee::MonotonicWrites => self.constrain_session_writes(accesses, true),
                 SessionGuarantee::WritesFollowReads => {
-                    self.constrain_session_writes(accesses, false)
+                    self.constrain_session_writes(accesses, false);
                 }
             }
         }
