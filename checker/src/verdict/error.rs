@@ -122,10 +122,14 @@ impl CheckError {
     /// Makes an error about the operations of a file that is one line refer to its records.
     pub(super) fn in_records(self) -> Self {
         let is_about_operations = match &self {
-            CheckError::Operations { error, .. } => {
-                !matches!(**error, EvaluationError::Model(ModelError::Program(_)))
+            #[cfg(feature = "program")]
+            CheckError::Operations { error, .. }
+                if matches!(**error, EvaluationError::Model(ModelError::Program(_))) =>
+            {
+                false
             }
-            other => matches!(other, CheckError::NamedClient { .. }),
+            CheckError::Operations { .. } | CheckError::NamedClient { .. } => true,
+            _ => false,
         };
         if is_about_operations { CheckError::InRecords(Box::new(self)) } else { self }
     }
