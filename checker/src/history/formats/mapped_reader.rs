@@ -110,7 +110,7 @@ impl<'m> RecordReader<'m> {
             self.record.check_paths().map_err(|message| ParseError::invalid_event(at, message))?;
         }
         errors.extend(self.collector.error_about_processes());
-        errors.extend(self.collector.separate_combined_values());
+        errors.extend(self.collector.separate_combined_values(&self.record));
         if let Some(error) = errors.into_iter().min_by_key(|error| error.at) {
             return Err(error);
         }

@@ -431,9 +431,14 @@ impl<'m> FlatRecord<'m> {
         !matches!(self.cells[column], Cell::Empty | Cell::Nil)
     }
 
+    /// Returns whether any record so far has the field at `path`.
+    pub(crate) fn has_column(&self, path: &str) -> bool {
+        !self.columns_named(path).is_empty()
+    }
+
     /// Fails if the user has mapped a field to a path that no record has, other than `none`.
     pub(crate) fn check_paths(&self) -> Result<(), String> {
-        let exists = |path: &String| path == "none" || !self.columns_named(path).is_empty();
+        let exists = |path: &String| path == "none" || self.has_column(path);
         for field in RecordField::all().into_iter().filter(|field| self.mapping.is_given(*field)) {
             if !self.sources[field as usize].iter().any(|source| source.iter().all(exists)) {
                 let missing = self.paths(field).filter(|path| !exists(path));

@@ -10,6 +10,7 @@ use rustc_hash::FxHashSet;
 
 use super::flat_record::{Column, Datum};
 use super::outcome_words::{Signal, Status, parse_flag};
+use super::timeline::RecordedOperation;
 use super::vocabulary::FunctionKind;
 use crate::common::text::{one_line, quote};
 use crate::history::event::EventType;
@@ -166,7 +167,7 @@ fn status_of_error(datum: &Datum<'_>) -> Option<Status> {
 }
 
 /// Returns whether `value` is nil, or what Go writes for a field that was never set.
-fn is_zero_value(value: ValueId, tables: &InternTables) -> bool {
+pub(super) fn is_zero_value(value: ValueId, tables: &InternTables) -> bool {
     match tables.values.atom(value) {
         Some(Value::Text(text)) => text.is_empty(),
         Some(atom) => matches!(atom, Value::Nil | Value::Bool(false)),
@@ -204,6 +205,7 @@ struct Conventions {
 impl Conventions {
     fn of(
         rows: &[EventRow],
+        operations: &[RecordedOperation],
         signals: &[Signals],
         kinds: &[FunctionKind],
         columns: &[Column],
@@ -212,7 +214,7 @@ impl Conventions {
     ) -> Self {
         let mut conventions = Conventions::default();
         let (mut has_conditional, mut unflagged, mut has_false_plain) = (false, 0, false);
-        let mut has_false_read_with_value = false;
+        let mut false_read_results = FxHashSet::default();
         let mut found = [false; 2];
         for (row, signals) in rows.iter().zip(signals).filter(|(row, _)| is_client_success(row)) {
             let kind = kinds[row.f.0 as usize];
@@ -233,10 +235,11 @@ impl Conventions {
             has_conditional |= !is_plain;
             unflagged += usize::from(is_plain);
             has_false_plain |= is_plain && signals.ok == Some(false);
-            if kind == FunctionKind::Read && signals.ok == Some(false) {
-                // A failed read may have a placeholder, such as -1 or an error's text.
-                has_false_read_with_value |=
-                    matches!(tables.values.get(row.value), Value::Int(1..));
+            if kind == FunctionKind::Read
+                && signals.ok == Some(false)
+                && !is_zero_value(row.value, tables)
+            {
+                false_read_results.insert(row.value);
             }
             if let Some(is_found) = signals.found {
                 found[usize::from(is_found)] = true;
@@ -246,15 +249,39 @@ impl Conventions {
             matches!(column.signal, Some(Signal::Error | Signal::Status | Signal::Unknown))
         });
         conventions.can_state_unknown |= mapping.is_disabled(RecordField::IsUnknown);
+        // A failed read may have a placeholder, such as -1 or an error's text, but nobody wrote that.
+        let has_answered_false_read = !conventions.flags_plain_functions
+            && !false_read_results.is_empty()
+            && written_values(rows, operations, kinds, tables)
+                .any(|value| false_read_results.contains(&value));
         let is_evident = conventions.can_state_unknown
-            || has_false_read_with_value
+            || has_answered_false_read
             || unflagged >= if has_false_plain { MIN_UNFLAGGED_OPERATIONS } else { 1 };
-        let may_be_result = has_conditional && !conventions.flags_plain_functions;
+        let may_be_result =
+            (has_conditional || has_answered_false_read) && !conventions.flags_plain_functions;
         conventions.ok_is_result = may_be_result && is_evident;
         conventions.is_ok_ambiguous = may_be_result && !is_evident && has_false_plain;
         conventions.omits_false_found = found == [false, true];
         conventions
     }
+}
+
+/// Returns the arguments of updates, and the new values of compare-and-sets.
+fn written_values<'a>(
+    rows: &'a [EventRow],
+    operations: &'a [RecordedOperation],
+    kinds: &'a [FunctionKind],
+    tables: &'a InternTables,
+) -> impl Iterator<Item = ValueId> + 'a {
+    let invocations = rows.iter().filter(|row| row.kind == EventType::Invoke);
+    let of_events = invocations.map(|row| (row.f, row.value));
+    let of_operations =
+        operations.iter().map(|operation| (rows[operation.row].f, operation.argument));
+    of_events.chain(of_operations).filter_map(|(f, argument)| match kinds[f.0 as usize] {
+        FunctionKind::Update => Some(argument),
+        FunctionKind::CompareAndSet => tables.values.items(argument)?.last().copied(),
+        _ => None,
+    })
 }
 
 fn is_client_success(row: &EventRow) -> bool {
@@ -364,6 +391,7 @@ impl Conventions {
 /// element of `signals`. Returns a warning for each kind of doubt.
 pub(crate) fn apply_signals(
     rows: &mut [EventRow],
+    operations: &[RecordedOperation],
     signals: &[Signals],
     columns: &[Column],
     mapping: &Mapping,
@@ -375,7 +403,7 @@ pub(crate) fn apply_signals(
         first: EventRow,
     }
     let kinds = Vec::from_iter(tables.names.iter().map(|name| FunctionKind::of(name)));
-    let conventions = Conventions::of(rows, signals, &kinds, columns, mapping, tables);
+    let conventions = Conventions::of(rows, operations, signals, &kinds, columns, mapping, tables);
     let mut doubts: Vec<Doubted> = Vec::new();
     for (row, signals) in rows.iter_mut().zip(signals) {
         if is_client_success(row) {

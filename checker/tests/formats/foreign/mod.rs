@@ -1,6 +1,7 @@
 //! Tests of records as other programs write them: their times, their outcomes and our advice.
 
 mod advice;
+mod combined_values;
 mod outcomes;
 mod touching_times;
 

@@ -5,7 +5,7 @@ use rashomon_checker::VerdictKind::{Unknown, Valid, Violation};
 use rashomon_checker::history::Outcome::{self, Fail, Info, Ok as Succeeded};
 use serde_json::{Value as Json, json};
 
-use super::{check, marshalled, try_check};
+use super::{check, marshalled};
 
 /// Returns files in each form in which a write of 2 has `value` in `field`, between two operations
 /// that have `success` there.
@@ -166,6 +166,10 @@ fn short_histories_of_a_go_register_get_no_wrong_verdict() {
             // Without a compare-and-set, an `Ok` that is always false may mean that nothing worked.
             let verdict = check(&text, &format!("{map},outcome=none")).verdict();
             assert_eq!(verdict == Violation, !is_legal(&history), "{text}");
+            // That is ruled out if a read returned a value that was written, other than Go's zero.
+            let has_one = |f| history.iter().any(|s| s.f == f && s.value + s.arguments[0] == 1);
+            let expected = if has_one("write") && has_one("read") { verdict } else { Unknown };
+            assert_eq!(check(&text, map).verdict(), expected, "{text}");
             continue;
         }
         let right = if is_legal(&history) { Valid } else { Violation };
@@ -181,43 +185,8 @@ fn short_histories_of_a_go_register_get_no_wrong_verdict() {
 }
 
 #[test]
-fn fields_that_are_combined_for_cas_are_not_combined_for_writes() {
-    let record = |call: u8, f: &str, [value, old, new]: [u8; 3], output: u8| {
-        let input = json!({"Op": f, "Value": value, "Old": old, "New": new});
-        json!({"Input": input, "Call": call, "Output": output, "Return": call + 1, "ClientId": 0})
-    };
-    let (write, read) = (record(1, "write", [1, 0, 0], 0), record(5, "read", [0; 3], 2));
-    let text = json!([write, record(3, "cas", [0, 1, 2], 0), read]).to_string();
-    assert_eq!(check(&text, "value=Input.Old+Input.New|Input.Value").verdict(), Valid);
-    let error = try_check(&Spec::new(), &text, "value=Input.Old+Input.New").unwrap_err();
-    assert!(error.to_string().contains("'value=Input.Old+Input.New|FIELD'"), "{error}");
-}
-
-#[test]
-fn calls_and_returns_may_share_the_fields_that_are_combined() {
-    let record = |id: u8, kind: &str, f: &str, [value, old, new]: [Json; 3]| {
-        json!({
-            "id": id, "type": kind, "f": f, "value": value, "old": old, "new": new
-        })
-    };
-    let numbers = |numbers: [u8; 3]| numbers.map(Json::from);
-    for (read, verdict) in [(json!(2), Valid), (json!(1), Violation), (Json::Null, Violation)] {
-        let text = json!([
-            record(1, "invoke", "write", numbers([1, 0, 0])),
-            record(1, "ok", "write", numbers([1, 0, 0])),
-            record(2, "invoke", "cas", numbers([0, 1, 2])),
-            record(2, "ok", "cas", numbers([0, 1, 2])),
-            record(3, "invoke", "read", numbers([0; 3])),
-            record(3, "ok", "read", [read, json!(0), json!(0)]),
-        ]);
-        let report = check(&text.to_string(), "call-id=id,value=old+new|value");
-        assert_eq!(report.verdict(), verdict, "{text}");
-    }
-}
-
-#[test]
 fn the_placeholder_of_a_failed_read_is_not_its_result() {
-    for placeholder in [json!(-1), json!("timeout"), json!([])] {
+    for placeholder in [json!(-1), json!(404), json!(i64::MAX), json!("timeout"), json!([])] {
         let text = marshalled(&[
             ("cas", json!([null, 1]), json!({"Value": 0, "Ok": true})),
             ("read", json!(0), json!({"Value": placeholder, "Ok": false})),

@@ -43,7 +43,15 @@ impl RowCollector<'_> {
         let (mut rows, mut tables) = (self.rows, self.builder.tables);
         if record.has_signals {
             let (signals, columns) = (&self.signals, record.columns());
-            notes.extend(apply_signals(&mut rows, signals, columns, self.mapping, &mut tables));
+            let (operations, mapping) = (&self.operations, self.mapping);
+            notes.extend(apply_signals(
+                &mut rows,
+                operations,
+                signals,
+                columns,
+                mapping,
+                &mut tables,
+            ));
         }
         let mut origin = 0;
         if self.operations.is_empty() {
