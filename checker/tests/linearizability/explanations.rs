@@ -273,6 +273,28 @@ fn explains_a_lost_append() {
     );
 }
 
+/// Without the put, the history would be valid.
+#[test]
+fn a_counterexample_keeps_the_put_that_replaced_the_value_read() {
+    for earlier in 0..4 {
+        for appends in 0..12 {
+            let mut lines = isolated(0, "ok", r#"put "z""#).repeat(earlier);
+            lines += &isolated(0, "ok", r#"put "a""#);
+            let mut value = "a".to_owned();
+            for letter in ('b'..).take(appends) {
+                lines += &isolated(0, "ok", &format!(r#"append "{letter}""#));
+                value.push(letter);
+            }
+            lines += &isolated(0, "ok", r#"put "y""#);
+            lines += &format!("0 invoke get\n0 ok get \"{value}\"");
+            let explanation = explain("kv", &lines);
+            let put = earlier + 1 + appends;
+            let is_kept = explanation.minimal.iter().any(|id| id.0 as usize == put);
+            assert!(is_kept, "{lines}\n{explanation:?}");
+        }
+    }
+}
+
 #[test]
 fn explains_lost_repeated_and_reordered_list_elements() {
     let loses = "0 invoke append 1

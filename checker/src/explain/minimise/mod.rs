@@ -15,8 +15,9 @@
 //!   a state other than the initial one.
 //!
 //! For readability, an operation that observed a written value also keeps at least one write of
-//! that value. The search over safe removals is delta debugging (Zeller & Hildebrandt, IEEE TSE
-//! 2002), with the linearizability check as the test.
+//! that value, and the non-linearizable operation keeps the overwrite that justified a removal. The
+//! search over safe removals is delta debugging (Zeller & Hildebrandt, IEEE TSE 2002), with the
+//! linearizability check as the test.
 
 mod strategy;
 mod subject;
@@ -204,6 +205,8 @@ struct CounterexampleShrinker<'a> {
     removed: Vec<bool>,
     before: Vec<OpId>,
     truncated_at: u32,
+    /// The history position from which the counterexample starts in a known state.
+    started_at: u32,
     sources: Vec<OnceCell<Box<[u32]>>>,
 }
 
@@ -222,6 +225,7 @@ impl<'a> CounterexampleShrinker<'a> {
             removed: vec![false; calls.len()],
             before: Vec::new(),
             truncated_at: 0,
+            started_at: 0,
             sources: vec![OnceCell::new(); calls.len()],
         }
     }
@@ -309,6 +313,15 @@ impl<'a> CounterexampleShrinker<'a> {
             |index: usize| !overwrites.has_overwrite_between(self.calls[index].ret, invoked);
         self.possible_sources(observer).any(|index| removed[index] && observed(index))
             || self.has_lost_all_writers(observer, removed)
+            || observer == self.stuck && self.hidden_sources(observer).any(observed)
+    }
+
+    /// Returns the possible sources of `observer` that were removed because an overwrite hid them.
+    /// Without that overwrite, the violation would seem to be that they are missing.
+    fn hidden_sources(&self, observer: usize) -> impl Iterator<Item = usize> {
+        let cut = self.truncated_at.max(self.started_at);
+        self.all_sources(observer)
+            .filter(move |&index| self.removed[index] && self.calls[index].ret >= cut)
     }
 
     /// Returns `true` if every operation that `observer` could have read from is removed, and the
@@ -324,9 +337,14 @@ impl<'a> CounterexampleShrinker<'a> {
     /// overwrites), and those that the model declares [inseparable](Specification::inseparable)
     /// from it.
     fn possible_sources(&self, observer: usize) -> impl Iterator<Item = usize> {
+        self.all_sources(observer).filter(|&index| !self.removed[index])
+    }
+
+    /// Like [`Self::possible_sources`], but includes removed operations.
+    fn all_sources(&self, observer: usize) -> impl Iterator<Item = usize> {
         let sources =
             self.sources[observer].get_or_init(|| self.subject.possible_sources(observer).into());
-        sources.iter().map(|&index| index as usize).filter(|&index| !self.removed[index])
+        sources.iter().map(|&index| index as usize)
     }
 
     /// Tries keeping only the last `keep` operations, doubling `keep` up to `max_keep`, because
@@ -414,6 +432,7 @@ impl<'a> CounterexampleShrinker<'a> {
             return false;
         };
         (self.removed, self.before) = (self.removed_before(position, None), before);
+        self.started_at = position;
         true
     }
 
