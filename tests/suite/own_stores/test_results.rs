@@ -287,14 +287,40 @@ fn a_declared_outage_without_a_fault_is_a_violation() {
     expect(&dir, &line, 1, &["overlaps no fault"]);
 }
 
-#[test]
-fn pytest_is_asked_for_its_results_each_time_that_a_script_runs_it() {
+/// Returns a Python that has pytest.
+fn python_with_pytest() -> Option<&'static str> {
     let python = "/usr/bin/python3";
     let probe = Command::new(python).args(["-c", "import pytest"]).output();
     if !probe.is_ok_and(|probe| probe.status.success()) {
         rashomon_prerequisite::missing("pytest");
-        return;
+        return None;
     }
+    Some(python)
+}
+
+#[test]
+fn pytest_does_not_collect_the_tests_that_runs_saved() {
+    let Some(python) = python_with_pytest() else { return };
+    let dir = suite("");
+    fs::create_dir(dir.path().join("checks")).unwrap();
+    dir.write("checks/conftest.py", "import pytest\n@pytest.fixture\ndef two(): return 2\n");
+    dir.write("checks/test_a.py", "def test_lost(two): assert 1 == two\n");
+    dir.write("checks/b_test.py", "def test_fine(): pass\n");
+    let line = format!("{CALM} -- env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 {python} -m pytest checks");
+    for _ in 0..2 {
+        expect(&dir, &line, 4, &["test_lost"]);
+    }
+    assert!(dir.path().join("runs/latest/inputs/files/checks/test_a.py").is_file());
+    let mut pytest = Command::new(python);
+    pytest.args(["-m", "pytest", "--collect-only", "-q"]).current_dir(dir.path());
+    let output = pytest.env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1").output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && text.contains("\n2 tests collected"), "{text}");
+}
+
+#[test]
+fn pytest_is_asked_for_its_results_each_time_that_a_script_runs_it() {
+    let Some(python) = python_with_pytest() else { return };
     let pytest = format!("PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 {python} -m pytest >/dev/null");
     let dir = suite(&format!("{pytest} -k lost; {pytest} -k fine"));
     dir.write("test_a.py", "def test_lost(): assert 1 == 2\ndef test_fine(): pass\n");

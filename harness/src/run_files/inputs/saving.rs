@@ -22,6 +22,9 @@ pub const MAX_FILES: usize = 256;
 /// Maximum number of entries that are read from a directory, or from a listed tree.
 const MAX_ENTRIES: usize = 4_096;
 
+/// The file that keeps pytest from collecting the copies of tests, whose names clash with the originals.
+const PYTEST_SETTINGS: &str = "conftest.py";
+
 /// The directories of installed software and of the machine's own settings.
 const SYSTEM_DIRECTORIES: [&str; 11] =
     ["/bin", "/dev", "/etc", "/lib", "/lib64", "/nix", "/proc", "/sbin", "/snap", "/sys", "/usr"];
@@ -59,7 +62,7 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
     let mut files: Vec<SavedFile> = Vec::new();
     for file in &inputs.files {
         let mut copy = RunDir::file_name(&file.file_name().unwrap_or_default().to_string_lossy());
-        while [MANIFEST, FILES_DIR].contains(&&*copy)
+        while [MANIFEST, FILES_DIR, PYTEST_SETTINGS].contains(&&*copy)
             || files.iter().any(|other| other.copy == copy)
         {
             copy.insert(0, '_');
@@ -99,6 +102,9 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
         };
         write().map_err(|error| path_error("copy", &program.path, &error))?;
     }
+    if programs.iter().any(|it| it.is_copied && is_collected_by_pytest(&it.path)) {
+        fs::write(inputs_dir.join(PYTEST_SETTINGS), format!("collect_ignore = [{FILES_DIR:?}]\n"))?;
+    }
     let manifest = Manifest {
         needs_working_directory: inputs.needs_working_directory,
         run_directory: fs::canonicalize(directory.path())?,
@@ -124,6 +130,11 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
             MAX_TOTAL_BYTES >> 20
         )
     }))
+}
+
+fn is_collected_by_pytest(file: &Path) -> bool {
+    let stem = file.file_name().and_then(|name| name.to_str()?.strip_suffix(".py"));
+    stem.is_some_and(|stem| stem.starts_with("test_") || stem.ends_with("_test"))
 }
 
 /// Describes the programs and supporting files of `inputs`. Also returns the contents of those that
