@@ -67,9 +67,9 @@ use recovery::{PhaseEvent, RunPhase};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::run::*;
-#[doc(inline)]
 #[doc(hidden)]
 pub use crate::live_run::own_program::own_program_command;
+#[doc(inline)]
 pub use crate::live_run::runner::{Finished, Runner, RunnerError};
 #[doc(inline)]
 #[doc(hidden)]
