@@ -71,11 +71,13 @@ fn every_event_gives_the_same_verdict_from_every_source_and_from_the_history() {
         ("t/eventually_check", "", "", "--store raft --nodes 1 --commands t"),
         ("node.sh", &*second_start, "exec sleep 1000", "--store store.toml --nodes 1"),
     ];
+    // The setup delays the kill until the first start has left its mark.
+    let store = "start = './node.sh {data}'\nsetup = [{ run = 'test -d {data}/started' }]";
     let check_source = |(file, before, after, options): (&str, &str, &str, &str)| {
         for (event, code, text) in &events {
             let dir = TestDir::new();
             write_script(&dir, file, &format!("{before}\n{HOLDS}\n{event}\n{after}"));
-            dir.write("store.toml", "start = './node.sh {data}'");
+            dir.write("store.toml", store);
             expect(&dir, &format!("test {KILL} {options}"), *code, &[text]);
             expect(&dir, "check runs/latest/history.jsonl", *code, &[]);
             dir.write("moved.jsonl", read(&dir, "history.jsonl"));

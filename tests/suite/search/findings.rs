@@ -149,9 +149,13 @@ fn hunt(dir: &TestDir, budget: &str) -> Option<Value> {
 #[test]
 #[ignore = "slow tier"]
 fn a_hunt_minimises_the_load_and_measures_the_rate() {
-    let Some(finding) = project().and_then(|dir| hunt(&dir, "20m")) else { return };
+    let Some(dir) = project() else { return };
+    let Some(finding) = hunt(&dir, "20m") else { return };
+    let runs = read(&dir, "out/runs.jsonl");
+    assert!(runs.lines().next().unwrap().contains("--rate 10000 "), "{runs}");
+    // Four runs suffice if all of them reproduce the finding.
     let measured = [&finding["reproduced"], &finding["attempts"], &finding["setup"]["rate"]];
-    assert_eq!(measured, [8, 8, 50]);
+    assert_eq!(measured, [4, 4, 200]);
 }
 
 #[test]
