@@ -11,7 +11,8 @@
 //! A failed compare-and-set may have seen the value of a pending operation. In that case a
 //! checkpoint is made only if every possible value is also reachable without the pending
 //! operations, since a state in which they are still pending allows everything that the other
-//! states do.
+//! states do. Nor may a pending compare-and-set have replaced a value that the checkpoint forgets,
+//! unless its own value has been overwritten too.
 
 use std::sync::Arc;
 
@@ -120,8 +121,38 @@ pub(super) fn summarise_events(
             values.push((*value).clone());
         }
     }
+    if !is_independent_of_pending {
+        let written = operations.iter().filter_map(|operation| operation.writes);
+        let held = written.filter(|value| !writers.contains_key(value)).chain([initial]);
+        let still_possible = reachable_values(values.iter(), &writers);
+        for value in reachable_values(held, &writers).difference(&still_possible) {
+            if writers.contains_key(value) && can_read(events, value)? {
+                return Ok(None);
+            }
+        }
+    }
     let pending = pending.into_iter().map(|index| events[index].clone()).collect();
     Ok((!values.is_empty()).then_some(Checkpoint { values, pending }))
+}
+
+/// Returns `values`, and those that the `pending` operations can produce from them. The key of each
+/// operation is the value that it writes.
+fn reachable_values<'a>(
+    values: impl Iterator<Item = &'a Value>,
+    pending: &FxHashMap<&'a Value, &RegisterOp<'a>>,
+) -> FxHashSet<&'a Value> {
+    let mut reached: FxHashSet<&Value> = values.collect();
+    loop {
+        let count = reached.len();
+        for (&written, operation) in pending {
+            if operation.reads.is_none_or(|expected| reached.contains(expected)) {
+                reached.insert(written);
+            }
+        }
+        if reached.len() == count {
+            return reached;
+        }
+    }
 }
 
 fn initial_value(model: &Model) -> (&Value, NilRead) {

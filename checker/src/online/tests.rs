@@ -160,6 +160,52 @@ fn online_verdict_matches_offline_verdict() {
     );
 }
 
+/// Returns each sequence of at most `length` different `items`.
+fn arrangements<T: Copy + PartialEq>(items: &[T], length: usize) -> Vec<Vec<T>> {
+    let mut all = vec![Vec::new()];
+    if length > 0 {
+        for rest in arrangements(items, length - 1) {
+            let others = items.iter().filter(|item| !rest.contains(item));
+            all.extend(others.map(|item| [&[*item], &rest[..]].concat()));
+        }
+    }
+    all
+}
+
+/// Two concurrent writes leave the value open, so that a failed compare-and-set can show that an
+/// indeterminate one took effect.
+#[test]
+fn a_checkpoint_after_every_operation_does_not_change_the_verdict() {
+    let (info, ok) = (EventType::Info, EventType::Ok);
+    let steps = [(info, 1, 3), (info, 3, 4), (ok, 1, 9), (ok, 2, 9), (ok, 3, 9)];
+    let writes = checkpoint::initial_writes(None, &[1, 2].map(Value::Int), &cas_register_model());
+    for sequence in arrangements(&steps, 4) {
+        let mut events = writes.clone();
+        for (process, &(kind, expected, new)) in (0..).zip(&sequence) {
+            let arguments = Value::list([expected, new].map(Value::Int));
+            let result = if kind == ok { Value::Bool(false) } else { arguments.clone() };
+            for (kind, value) in [(EventType::Invoke, arguments), (kind, result)] {
+                let (process, f) = (Process::Client(process), "cas".into());
+                events.push(Event { process, kind, f, value, ..writes[0].clone() });
+            }
+        }
+        for read in 1..=4 {
+            let events =
+                [&events[..], &checkpoint::synthetic_read(None, &Value::Int(read))].concat();
+            let history = History::from_events(&events).expect("a history");
+            let whole = check(&history, &cas_register_model(), &Options::default());
+            let mut online =
+                Online::new(cas_register_model(), Options::default()).expect("a register");
+            let is_violation = events.chunks(2).any(|pair| {
+                pair.iter().for_each(|event| assert_eq!(online.add(event), Ok(None)));
+                online.finish().expect("a history").is_some()
+            });
+            let is_valid = matches!(whole, Ok(Verdict::Valid(_)));
+            assert_eq!(is_violation, !is_valid, "{sequence:?}, then read {read}");
+        }
+    }
+}
+
 #[test]
 fn memory_does_not_grow_with_the_number_of_operations() {
     let mut world = SimulatedSystem::new(1, 0.0);
