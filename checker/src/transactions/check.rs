@@ -251,15 +251,22 @@ impl<'a> LevelChecker<'a> {
             {
                 result
             }
-            LevelResult::Violated(_) => self.check_other_matchings(level, budget).unwrap_or(result),
+            LevelResult::Violated(_) => {
+                self.check_other_matchings(level, &result, budget).unwrap_or(result)
+            }
             _ => result,
         }
     }
 
     /// Decides `level`, which the history's own matching of
-    /// [repeated elements](super::versions::repeated_appends) violates. Returns `None` if all other
-    /// matchings violate it too, and there is no simpler proof.
-    fn check_other_matchings(&self, level: Level, budget: &Budget) -> Option<LevelResult> {
+    /// [repeated elements](super::versions::repeated_appends) violates with the result `own`. Returns
+    /// `None` if all other matchings violate it too, and there is no simpler proof.
+    fn check_other_matchings(
+        &self,
+        level: Level,
+        own: &LevelResult,
+        budget: &Budget,
+    ) -> Option<LevelResult> {
         let history = self.history;
         let check =
             |other: History| LevelChecker::new(&other, self.options).check_matching(level, budget);
@@ -271,11 +278,21 @@ impl<'a> LevelChecker<'a> {
         if count > MAX_MATCHINGS || count as u64 > affordable {
             return Some(LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)));
         }
-        let mut results = (1..count).map(|number| match budget.work(size) {
-            Ok(()) => check(history.with_matching(number)),
-            Err(resource) => LevelResult::Unknown(resource.into()),
-        });
-        results.find(|result| !result.is_violated())
+        let is_future_read = |result: &LevelResult| matches!(result, LevelResult::Violated(Proof { anomaly: Some(anomaly), .. }) if anomaly.kind == Anomaly::FutureRead);
+        let mut has_future_read = is_future_read(own);
+        for number in 1..count {
+            let result = match budget.work(size) {
+                Ok(()) => check(history.with_matching(number)),
+                Err(resource) => LevelResult::Unknown(resource.into()),
+            };
+            if !result.is_violated() {
+                return Some(result);
+            }
+            has_future_read |= is_future_read(&result);
+        }
+        // Dirty reads need not agree on one matching, so each may have seen the other's append.
+        (has_future_read && level.isolation == Isolation::ReadUncommitted)
+            .then_some(LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)))
     }
 
     /// Decides `level` for the history's own matching of repeated list elements.

@@ -118,6 +118,38 @@ fn a_violation_lists_its_reads_if_the_limits_do_not_allow_a_cycle() {
 }
 
 #[test]
+fn a_transaction_may_read_a_list_and_then_append_an_element_twice() {
+    for (length, element) in (0..3).flat_map(|length| (0..3).map(move |element| (length, element)))
+    {
+        let before = Vec::from_iter(10..10 + length);
+        let after = [&before[..], &[element, element]].concat();
+        let append = format!(r#"["append","x",{element}]"#);
+        let fill = before.iter().map(|earlier| format!(r#"[["append","x",{earlier}]]"#));
+        let txns = Vec::from_iter(fill.chain([
+            format!(r#"[["r","x",{before:?}],{append},{append}]"#),
+            format!(r#"[["r","x",{after:?}]]"#),
+        ]));
+        let events = txns.iter().flat_map(|steps| [(0, "invoke", &**steps), (0, "ok", &**steps)]);
+        let text = json_lines(&Vec::from_iter(events));
+        assert!(holds(&check_and_verify(&text), "strict-serializable".parse().unwrap()), "{text}");
+    }
+}
+
+#[test]
+fn two_dirty_reads_may_each_return_the_others_equal_append() {
+    let steps = r#"[["append","x",0],["r","x",[0,0]]]"#;
+    let text = json_lines(&[
+        (0, "invoke", steps),
+        (1, "invoke", steps),
+        (0, "ok", steps),
+        (1, "ok", steps),
+    ]);
+    let report = check_and_verify(&text);
+    assert!(report.violation("read-uncommitted".parse().unwrap()).is_none(), "{report}");
+    assert!(!holds(&report, "read-committed".parse().unwrap()));
+}
+
+#[test]
 fn a_dirty_read_may_not_return_the_readers_later_append() {
     let (reader, writer) =
         (r#"[["r","x",[1,2]],["append","x",1]]"#, r#"[["append","x",2],["append","x",3]]"#);

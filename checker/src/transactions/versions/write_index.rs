@@ -153,6 +153,6 @@ impl WriteIndex {
 }
 
 fn is_append(history: &History, key: u32, write: &IndexedWrite) -> bool {
-    let is_write = |op: &&Op| op.key == key && op.datum == write.datum;
-    history.ops_of(write.txn).iter().find(is_write).is_some_and(|op| op.kind == OpKind::Append)
+    let appends = |op: &Op| op.kind == OpKind::Append && op.key == key && op.datum == write.datum;
+    history.ops_of(write.txn).iter().any(appends)
 }
