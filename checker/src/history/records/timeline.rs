@@ -124,16 +124,15 @@ pub(crate) fn to_events(
         let operation = &operations[point.operation];
         let time = u64::try_from(point.time - start).ok();
         let row = EventRow { time, ..rows[operation.row] };
-        match row.kind {
-            _ if point.step.is_multiple_of(2) => EventRow {
-                kind: EventType::Invoke,
-                value: operation.argument,
-                error: ValueId::NIL,
-                line: operation.call_line,
-                ..row
-            },
-            EventType::Ok => row,
-            _ => EventRow { value: ValueId::NIL, ..row },
+        if !point.step.is_multiple_of(2) {
+            return row;
+        }
+        EventRow {
+            kind: EventType::Invoke,
+            value: operation.argument,
+            error: ValueId::NIL,
+            line: operation.call_line,
+            ..row
         }
     };
     points.iter().map(event).collect()

@@ -5,7 +5,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::Spec;
 use rashomon_checker::VerdictKind::{Valid, Violation};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{check, try_check};
 use crate::thorough::cases;
@@ -249,4 +249,29 @@ fn a_busy_queue_with_a_coarse_clock_is_valid() {
     let rows = String::from_iter(rows.into_iter().map(|(_, row)| row));
     let report = check(&format!("process,f,value,call,return\n{rows}"), "");
     assert_eq!(report.verdict(), Valid, "{}", report.why());
+}
+
+#[test]
+fn times_decide_which_reads_are_final_wherever_their_records_are() {
+    let record = |process: Value, f: &str, value: u8, call: u8, node: &str| {
+        let ret = call + 1;
+        json!({"process": process, "f": f, "value": value, "call": call, "return": ret, "node": node})
+    };
+    let spec = Spec::new().guarantees(Some("convergence".parse().unwrap()));
+    for (last, is_valid) in [(2, true), (1, false)] {
+        let mut records = [
+            record(0.into(), "write", 1, 1, "n1"),
+            record(0.into(), "write", 2, 3, "n1"),
+            record(3.into(), "read", 1, 5, "n3"),
+            record("nemesis".into(), "final-reads", 0, 7, "n1"),
+            record(1.into(), "read", 2, 9, "n1"),
+            record(2.into(), "read", last, 9, "n2"),
+        ];
+        for _ in 0..records.len() {
+            records.rotate_left(1);
+            let text = String::from_iter(records.iter().map(|record| format!("{record}\n")));
+            let verdict = try_check(&spec, &text, "").unwrap().verdict();
+            assert_eq!(verdict, if is_valid { Valid } else { Violation }, "{text}");
+        }
+    }
 }

@@ -1,10 +1,11 @@
 //! Decides whatever depends on the whole file: outcomes, processes and the order of events.
 
 use super::RowCollector;
+use crate::history::FINAL_READS;
 use crate::history::event::EventType;
 use crate::history::formats::mapping::RecordField;
 use crate::history::formats::unused_fields::UnusedFields;
-use crate::history::loading::batch::EventBatch;
+use crate::history::loading::batch::{EventBatch, EventRow, InternTables};
 use crate::history::parsing::syntax::ParseError;
 use crate::history::records::flat_record::{Datum, FlatRecord};
 use crate::history::records::outcomes::apply_signals;
@@ -61,6 +62,7 @@ impl RowCollector<'_> {
             self.operations.iter().for_each(|operation| is_event[operation.row] = false);
             let mut events =
                 timeline::to_events(&mut self.operations, &mut rows, &mut self.processes);
+            events.iter_mut().for_each(|event| adjust_event_of_operation(event, &tables));
             if self.lacks_times {
                 events.iter_mut().for_each(|event| event.time = None);
             }
@@ -156,5 +158,21 @@ impl RowCollector<'_> {
                 row.key = ValueId::NIL;
             }
         }
+    }
+}
+
+/// Removes what a record of a whole operation cannot state about its `event`.
+fn adjust_event_of_operation(event: &mut EventRow, tables: &InternTables) {
+    let f = &**tables.names.get(event.f);
+    // The result of an operation that did not succeed is a placeholder, but a transaction's may list
+    // what it polled before it ended.
+    let has_steps = FunctionKind::of(f) == FunctionKind::Transaction
+        && tables.values.items(event.value).is_some_and(|steps| !steps.is_empty());
+    if matches!(event.kind, EventType::Fail | EventType::Info) && !has_steps {
+        event.value = ValueId::NIL;
+    }
+    // The records may be in any order, so only its index places the marker.
+    if f == FINAL_READS {
+        event.line = 0;
     }
 }
