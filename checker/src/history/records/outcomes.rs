@@ -249,16 +249,15 @@ impl Conventions {
             matches!(column.signal, Some(Signal::Error | Signal::Status | Signal::Unknown))
         });
         conventions.can_state_unknown |= mapping.is_disabled(RecordField::IsUnknown);
-        // A failed read may have a placeholder, such as -1 or an error's text, but nobody wrote that.
-        let has_answered_false_read = !conventions.flags_plain_functions
+        let may_be_result = has_conditional && !conventions.flags_plain_functions;
+        // A failed read may have a placeholder, such as -1 or an error's text, in place of a value.
+        let has_answered_false_read = may_be_result
             && !false_read_results.is_empty()
             && written_values(rows, operations, kinds, tables)
                 .any(|value| false_read_results.contains(&value));
         let is_evident = conventions.can_state_unknown
             || has_answered_false_read
             || unflagged >= if has_false_plain { MIN_UNFLAGGED_OPERATIONS } else { 1 };
-        let may_be_result =
-            (has_conditional || has_answered_false_read) && !conventions.flags_plain_functions;
         conventions.ok_is_result = may_be_result && is_evident;
         conventions.is_ok_ambiguous = may_be_result && !is_evident && has_false_plain;
         conventions.omits_false_found = found == [false, true];

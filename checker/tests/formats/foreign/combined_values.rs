@@ -76,6 +76,43 @@ fn records_without_the_combined_fields_do_not_change_the_verdict() {
 }
 
 #[test]
+fn unused_arguments_may_have_any_value() {
+    for (history, is_legal) in register_histories() {
+        for unused in [0, -1, 7] {
+            let records = (1..).zip(&history).map(|(call, &(f, [value, old, new]))| {
+                let (input, output) = match f {
+                    "cas" => (json!({"Op": f, "Arg1": old, "Arg2": new}), 0),
+                    "write" => (json!({"Op": f, "Arg1": value, "Arg2": unused}), 0),
+                    _ => (json!({"Op": f, "Arg1": 0, "Arg2": unused}), value),
+                };
+                let (call, ret, output) = (2 * call, 2 * call + 1, json!({"Value": output}));
+                json!({"ClientId": 0, "Input": input, "Call": call, "Output": output, "Return": ret})
+            });
+            let text = Json::from_iter(records).to_string();
+            let report = try_check(&of_register(), &text, "value=Input.Arg1+Input.Arg2|Input.Arg1");
+            assert_eq!(
+                report.unwrap().verdict(),
+                if is_legal { Valid } else { Violation },
+                "{text}"
+            );
+            let misspelt =
+                try_check(&of_register(), &text, "value=Input.Arg1+Input.Arg2|Input.Arg");
+            assert!(misspelt.is_err(), "{text}");
+        }
+    }
+}
+
+#[test]
+fn reads_need_no_single_field_if_it_may_be_missing() {
+    let text = json!([
+        {"process": 0, "call": 1, "return": 2, "f": "read", "old": 0, "new": 0, "output": null},
+        {"process": 0, "call": 3, "return": 4, "f": "cas", "old": 0, "new": 1, "output": true},
+    ]);
+    let report = try_check(&of_register(), &text.to_string(), "value=old+new|none").unwrap();
+    assert_eq!(report.verdict(), Violation);
+}
+
+#[test]
 fn a_misspelt_single_field_is_an_error() {
     for (history, _) in register_histories() {
         let text = Json::from(events(&history, |_| {})).to_string();

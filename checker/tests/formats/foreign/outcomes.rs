@@ -166,10 +166,7 @@ fn short_histories_of_a_go_register_get_no_wrong_verdict() {
             // Without a compare-and-set, an `Ok` that is always false may mean that nothing worked.
             let verdict = check(&text, &format!("{map},outcome=none")).verdict();
             assert_eq!(verdict == Violation, !is_legal(&history), "{text}");
-            // That is ruled out if a read returned a value that was written, other than Go's zero.
-            let has_one = |f| history.iter().any(|s| s.f == f && s.value + s.arguments[0] == 1);
-            let expected = if has_one("write") && has_one("read") { verdict } else { Unknown };
-            assert_eq!(check(&text, map).verdict(), expected, "{text}");
+            assert_eq!(check(&text, map).verdict(), Unknown, "{text}");
             continue;
         }
         let right = if is_legal(&history) { Valid } else { Violation };

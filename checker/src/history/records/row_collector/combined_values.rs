@@ -142,7 +142,7 @@ impl RowCollector<'_> {
     ) -> Option<ParseError> {
         let CombinedValues { are_for_cas, plain } = std::mem::take(&mut self.combined);
         let alternatives = Alternatives::of(self.mapping.paths(RecordField::Value));
-        if !are_for_cas && !self.is_single_meant(&plain, &alternatives) {
+        if plain.is_empty() || !are_for_cas && !self.is_single_meant(&plain, &alternatives) {
             return None;
         }
         for operation in &plain {
@@ -157,16 +157,19 @@ impl RowCollector<'_> {
         }
         let is_single_recorded = alternatives.single.iter().any(|path| record.has_column(path));
         let lacks_value = |operation: &&PlainOperation| match operation.role {
-            Role::Argument | Role::Result if !is_single_recorded => true,
-            Role::Argument => operation.single == ValueId::NIL && !alternatives.may_be_missing,
-            Role::Result | Role::Optional => false,
+            Role::Argument if !is_single_recorded => true,
+            _ if alternatives.may_be_missing => false,
+            Role::Argument => operation.single == ValueId::NIL,
+            Role::Result => !is_single_recorded,
+            Role::Optional => false,
         };
         let at = plain.iter().find(lacks_value)?.at;
         Some(ParseError::invalid_event(at, alternatives.explain_missing_single(is_single_recorded)))
     }
 
     /// Returns whether a file without compare-and-sets shows that its reads and updates use a single
-    /// field: either the combined fields add nothing to it, or it is another field that updates have.
+    /// field: the combined fields add nothing to it, it is another field that updates have, or reads
+    /// do not return pairs.
     fn is_single_meant(&self, plain: &[PlainOperation], alternatives: &Alternatives) -> bool {
         // A user's model may expect the pairs.
         if self.mapping.is_for_own_model || alternatives.single.is_empty() {
@@ -183,6 +186,18 @@ impl RowCollector<'_> {
         };
         let is_single_combined =
             alternatives.combined.iter().flatten().any(|path| alternatives.single.contains(path));
-        plain.iter().all(adds_nothing) || !is_single_combined && plain.iter().any(has_single)
+        plain.iter().all(adds_nothing)
+            || !is_single_combined && plain.iter().any(has_single)
+            || self.do_reads_return_single_values()
+    }
+
+    fn do_reads_return_single_values(&self) -> bool {
+        let is_result = |row: &&EventRow| {
+            let is_read = self.builder.function_kind(row.f) == FunctionKind::Read;
+            is_read && row.kind == EventType::Ok && row.value != ValueId::NIL
+        };
+        let mut results = self.rows.iter().filter(is_result).peekable();
+        let values = &self.builder.tables.values;
+        results.peek().is_some() && results.all(|row| values.items(row.value).is_none())
     }
 }
