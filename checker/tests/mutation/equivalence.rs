@@ -123,7 +123,14 @@ fn summaries(spec: &Spec, ops: &[Op], has_plain_keys: bool) -> Vec<(String, Stri
     let halves: (Vec<_>, Vec<_>) = events.iter().cloned().partition(is_even);
     let files = [("even", halves.0), ("odd", halves.1)].into_iter().filter(|it| !it.1.is_empty());
     let files = Vec::from_iter(files.map(|(name, it)| save(name, &write(&it, Format::Jsonl))));
-    all.push(("merged files".to_owned(), summary(spec.check_merged(&files))));
+    let merged = match spec.check_merged(&files) {
+        // A short file may have only arguments that look like pairs, such as those of `cas`.
+        Err(error) if error.to_string().contains("--keyed false") => {
+            spec.clone().keyed(false).check_merged(&files)
+        }
+        merged => merged,
+    };
+    all.push(("merged files".to_owned(), summary(merged)));
     all
 }
 

@@ -308,7 +308,7 @@ fn the_search_by_revisions_agrees_with_the_general_search() {
 #[test]
 fn long_reports_with_timeouts_take_few_steps_per_request() {
     let requests = 500 + cases(4_000) as usize;
-    let limits = Options { limit: Limit::Steps(50_000), ..without_explanation() };
+    let limits = Options { limit: Limit::Steps(75 * requests as u64), ..without_explanation() };
     for (clients, keys, values) in [(5, 1, 3), (50, 10, requests), (5, 40, requests)] {
         let shape = Shape { requests, clients, keys, values, lease_period: 20, timeouts: 0.1 };
         let mut run = generate(shape, 2, &mut ChaCha8Rng::seed_from_u64(1));

@@ -70,10 +70,12 @@ fn operation(op: &Op) -> Option<Operation> {
         ("txn", _) => {
             let has_results = op.ret != CRASHED;
             let steps = if has_results { &op.output } else { &op.input };
+            // The oracle would miss the sends that only the invocation lists.
+            let invoked = op.input.as_list()?.len();
             Action::Txn(
                 steps
                     .as_list()
-                    .filter(|it| !it.is_empty())?
+                    .filter(|it| !it.is_empty() && it.len() >= invoked)?
                     .iter()
                     .map(|it| step(it, has_results))
                     .collect::<Option<_>>()?,

@@ -72,6 +72,15 @@ fn with_distinct_times(ops: &[Op], arrange: &dyn Fn(&mut Vec<Tie>)) -> Vec<Op> {
 /// Keeping the ties of several clients at one time adds constraints, so it can only show validity.
 /// Keeping those of one client leaves some out, so it can only show a violation.
 pub(super) fn is_valid(subject: &Subject, ops: &[Op]) -> Option<bool> {
+    // Only a node's last final read counts, and equal times leave open which that is.
+    let finals = || ops.iter().filter(|op| op.call > FINAL);
+    let differ_at_once = |one: &Op, other: &Op| {
+        (one.node, one.key, one.call) == (other.node, other.key, other.call)
+            && one.output != other.output
+    };
+    if finals().any(|one| finals().any(|other| differ_at_once(one, other))) {
+        return None;
+    }
     let holds =
         |arrange: &dyn Fn(&mut Vec<Tie>)| (subject.oracle)(&with_distinct_times(ops, arrange));
     let competes = |ties: &Vec<Tie>| ties.iter().any(|tie| tie.process != ties[0].process);
