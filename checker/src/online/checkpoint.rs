@@ -122,10 +122,9 @@ pub(super) fn summarise_events(
         }
     }
     if !is_independent_of_pending {
-        let written = operations.iter().filter_map(|operation| operation.writes);
-        let held = written.filter(|value| !writers.contains_key(value)).chain([initial]);
         let still_possible = reachable_values(values.iter(), &writers);
-        for value in reachable_values(held, &writers).difference(&still_possible) {
+        for value in reachable_values(candidates.into_iter(), &writers).difference(&still_possible)
+        {
             if writers.contains_key(value) && can_read(events, value)? {
                 return Ok(None);
             }

@@ -291,8 +291,10 @@ impl<'a> LevelChecker<'a> {
             has_future_read |= is_future_read(&result);
         }
         // Dirty reads need not agree on one matching, so each may have seen the other's append.
-        (has_future_read && level.isolation == Isolation::ReadUncommitted)
-            .then_some(LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)))
+        (has_future_read
+            && level.isolation == Isolation::ReadUncommitted
+            && !history.has_certain_future_read())
+        .then_some(LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)))
     }
 
     /// Decides `level` for the history's own matching of repeated list elements.

@@ -82,6 +82,15 @@ fn records(ops: &[Op]) -> String {
     ops.iter().map(record).collect()
 }
 
+/// Returns whether `op` did not succeed, and has a send whose offset a record takes to be unset.
+fn has_doubtful_offset(op: &Op) -> bool {
+    let is_at_zero = |step: &Value| {
+        matches!(step.as_list(), Some([f, _, Value::List(sent)])
+            if f.as_text() == Some("send") && sent.first() == Some(&Value::Int(0)))
+    };
+    op.kind != EventType::Ok && op.output.as_list().is_some_and(|it| it.iter().any(is_at_zero))
+}
+
 /// Returns the summary of each way to record `ops`.
 fn summaries(spec: &Spec, ops: &[Op], has_plain_keys: bool) -> Vec<(String, String)> {
     let (events, directory) = (events(ops), tempfile::tempdir().expect("a directory"));
@@ -97,7 +106,7 @@ fn summaries(spec: &Spec, ops: &[Op], has_plain_keys: bool) -> Vec<(String, Stri
         add(format.as_str(), spec, &write(&events, format));
     }
     add("csv", spec, csv(&events).as_bytes());
-    if ops.iter().all(|op| op.call < FINAL) {
+    if ops.iter().all(|op| op.call < FINAL && !has_doubtful_offset(op)) {
         add("records", spec, records(ops).as_bytes());
     }
     let rewrite = |format, change: &dyn Fn(Value, Value) -> (Option<Value>, Value)| {

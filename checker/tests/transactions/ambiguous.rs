@@ -150,6 +150,18 @@ fn two_dirty_reads_may_each_return_the_others_equal_append() {
 }
 
 #[test]
+fn a_dirty_read_may_not_have_more_copies_than_others_appended() {
+    let (reader, writer) = (r#"[["r","x",[1,1]],["append","x",1]]"#, r#"[["append","x",1]]"#);
+    let text = json_lines(&[
+        (0, "invoke", reader),
+        (1, "invoke", writer),
+        (0, "ok", reader),
+        (1, "ok", writer),
+    ]);
+    assert!(!holds(&check_and_verify(&text), "read-uncommitted".parse().unwrap()));
+}
+
+#[test]
 fn a_dirty_read_may_not_return_the_readers_later_append() {
     let (reader, writer) =
         (r#"[["r","x",[1,2]],["append","x",1]]"#, r#"[["append","x",2],["append","x",3]]"#);

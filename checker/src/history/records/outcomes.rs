@@ -213,8 +213,10 @@ impl Conventions {
         tables: &InternTables,
     ) -> Self {
         let mut conventions = Conventions::default();
-        let (mut has_conditional, mut unflagged, mut has_false_plain) = (false, 0, false);
+        let (mut has_conditional, mut unflagged) = (false, 0);
         let mut false_read_results = FxHashSet::default();
+        // The plain functions for which `Ok` is ever missing, and those for which it is ever false.
+        let (mut without_flag, mut with_false_flag) = (FxHashSet::default(), FxHashSet::default());
         let mut found = [false; 2];
         for (row, signals) in rows.iter().zip(signals).filter(|(row, _)| is_client_success(row)) {
             let kind = kinds[row.f.0 as usize];
@@ -234,7 +236,11 @@ impl Conventions {
             }
             has_conditional |= !is_plain;
             unflagged += usize::from(is_plain);
-            has_false_plain |= is_plain && signals.ok == Some(false);
+            match signals.ok {
+                None if is_plain && status.is_none() => _ = without_flag.insert(row.f),
+                Some(false) if is_plain => _ = with_false_flag.insert(row.f),
+                _ => {}
+            }
             if kind == FunctionKind::Read
                 && signals.ok == Some(false)
                 && !is_zero_value(row.value, tables)
@@ -249,7 +255,10 @@ impl Conventions {
             matches!(column.signal, Some(Signal::Error | Signal::Status | Signal::Unknown))
         });
         conventions.can_state_unknown |= mapping.is_disabled(RecordField::IsUnknown);
-        let may_be_result = has_conditional && !conventions.flags_plain_functions;
+        let has_false_plain = !with_false_flag.is_empty();
+        let marks_failures = !without_flag.is_disjoint(&with_false_flag);
+        let may_be_result =
+            has_conditional && !conventions.flags_plain_functions && !marks_failures;
         // A failed read may have a placeholder, such as -1 or an error's text, in place of a value.
         let has_answered_false_read = may_be_result
             && !false_read_results.is_empty()

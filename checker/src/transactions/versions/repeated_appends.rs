@@ -178,6 +178,26 @@ impl History {
         choices.fold(1, usize::saturating_mul)
     }
 
+    /// Returns whether a read has more copies of an element than other transactions appended, apart
+    /// from the reader's earlier appends.
+    pub(crate) fn has_certain_future_read(&self) -> bool {
+        let has_too_many = |txn: u32, length: usize, element: &RepeatedElement| {
+            let writes = self.written.of_key(element.key);
+            let is_own = |datum: &&Datum| {
+                let write = self.written.find(element.key, **datum);
+                write.is_some_and(|write| writes[write as usize].txn == txn)
+            };
+            let others = element.appends.len() - element.appends.iter().filter(is_own).count();
+            element.positions.partition_point(|position| *position < length) > others
+        };
+        (0..self.len() as u32).any(|txn| {
+            self.ops_of(txn).iter().filter(|op| op.kind == OpKind::ReadList).any(|read| {
+                let mut of_key = self.repeated_elements.iter().filter(|it| it.key == read.key);
+                of_key.any(|element| has_too_many(txn, read.datum as usize, element))
+            })
+        })
+    }
+
     /// Returns the history with the matching `number`. Its own matching has the number 0.
     pub(crate) fn with_matching(&self, mut number: usize) -> History {
         let mut history = self.clone();

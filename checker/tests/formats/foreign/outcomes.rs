@@ -74,6 +74,39 @@ fn an_aborted_transaction_had_no_effect() {
 }
 
 #[test]
+fn an_unsuccessful_log_operation_keeps_its_polls_but_not_an_unset_offset() {
+    let verdict = |kind: &str, f: &str, input: Json, output: Json| {
+        let text = json!([
+            {"process": 0, "f": "txn", "value": [["send", "x", 5]], "output": [["send", "x", [0, 5]]], "call": 1, "return": 2},
+            {"process": 1, "type": kind, "f": f, "value": [input], "output": [output], "call": 3, "return": 4},
+            {"process": 2, "f": "txn", "value": [["poll"]], "output": [["poll", {"x": [[0, 5]]}]], "call": 5, "return": 6},
+        ]);
+        check(&text.to_string(), "").verdict()
+    };
+    for f in ["txn", "poll"] {
+        let polled = |message: u8| json!(["poll", {"x": [[0, message]]}]);
+        assert_eq!(verdict("fail", f, json!(["poll"]), polled(5)), Valid, "{f}");
+        assert_eq!(verdict("fail", f, json!(["poll"]), polled(9)), Violation, "{f}");
+    }
+    assert_eq!(
+        verdict("info", "txn", json!(["send", "x", 7]), json!(["send", "x", [0, 7]])),
+        Valid
+    );
+}
+
+#[test]
+fn a_flag_that_only_failures_have_is_not_the_result_of_cas() {
+    let text = marshalled(&[
+        ("write", json!(1), json!({})),
+        ("write", json!(2), json!({"Ok": false})),
+        ("read", json!(0), json!({"Value": 1})),
+        ("cas", json!([1, 3]), json!({"Ok": true})),
+        ("read", json!(0), json!({"Value": 3})),
+    ]);
+    assert_eq!(check(&text, "").verdict(), Valid);
+}
+
+#[test]
 fn a_read_that_finds_nothing_returns_nil() {
     for (absent, present) in [
         (json!({"Value": 0, "Found": false}), json!({"Value": 7, "Found": true})),

@@ -258,12 +258,17 @@ fn times_decide_which_reads_are_final_wherever_their_records_are() {
         json!({"process": process, "f": f, "value": value, "call": call, "return": ret, "node": node})
     };
     let spec = Spec::new().guarantees(Some("convergence".parse().unwrap()));
-    for (last, is_valid) in [(2, true), (1, false)] {
+    let markers = [
+        record("nemesis".into(), "final-reads", 0, 7, "n1"),
+        json!({"time": 7, "process": "monitor", "type": "info", "f": "final-reads"}),
+    ];
+    for (marker, last) in markers.iter().flat_map(|marker| [(marker, 1), (marker, 2)]) {
+        let is_valid = last == 2;
         let mut records = [
             record(0.into(), "write", 1, 1, "n1"),
             record(0.into(), "write", 2, 3, "n1"),
             record(3.into(), "read", 1, 5, "n3"),
-            record("nemesis".into(), "final-reads", 0, 7, "n1"),
+            marker.clone(),
             record(1.into(), "read", 2, 9, "n1"),
             record(2.into(), "read", last, 9, "n2"),
         ];

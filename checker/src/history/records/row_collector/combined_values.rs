@@ -158,8 +158,8 @@ impl RowCollector<'_> {
         let is_single_recorded = alternatives.single.iter().any(|path| record.has_column(path));
         let lacks_value = |operation: &&PlainOperation| match operation.role {
             Role::Argument if !is_single_recorded => true,
-            _ if alternatives.may_be_missing => false,
-            Role::Argument => operation.single == ValueId::NIL,
+            Role::Argument => operation.single == ValueId::NIL && !alternatives.may_be_missing,
+            Role::Result if alternatives.single.is_empty() => !alternatives.may_be_missing,
             Role::Result => !is_single_recorded,
             Role::Optional => false,
         };

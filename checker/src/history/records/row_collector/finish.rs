@@ -11,6 +11,7 @@ use crate::history::records::flat_record::{Datum, FlatRecord};
 use crate::history::records::outcomes::apply_signals;
 use crate::history::records::timeline;
 use crate::history::records::vocabulary::{FunctionKind, has_optional_argument};
+use crate::history::value::Value;
 use crate::history::value::intern::{NameId, ValueId};
 
 impl RowCollector<'_> {
@@ -68,7 +69,19 @@ impl RowCollector<'_> {
             }
             origin = self.operations.first().map_or(0, |operation| operation.call);
             let single = rows.iter().zip(is_event).filter(|(_, is_event)| *is_event);
-            events.splice(..0, single.map(|(row, _)| *row));
+            let mut others = Vec::new();
+            for (row, _) in single {
+                let is_marker = &**tables.names.get(row.f) == FINAL_READS && !self.lacks_times;
+                match row.time.filter(|_| is_marker) {
+                    Some(time) => {
+                        let time = Some(u64::try_from(i128::from(time) - origin).unwrap_or(0));
+                        let position = events.partition_point(|event| event.time < time);
+                        events.insert(position, EventRow { time, line: 0, ..*row });
+                    }
+                    None => others.push(*row),
+                }
+            }
+            events.splice(..0, others);
             rows = events;
         }
         notes.extend(self.processes.split_warning());
@@ -164,15 +177,26 @@ impl RowCollector<'_> {
 /// Removes what a record of a whole operation cannot state about its `event`.
 fn adjust_event_of_operation(event: &mut EventRow, tables: &InternTables) {
     let f = &**tables.names.get(event.f);
-    // The result of an operation that did not succeed is a placeholder, but a transaction's may list
-    // what it polled before it ended.
-    let has_steps = FunctionKind::of(f) == FunctionKind::Transaction
-        && tables.values.items(event.value).is_some_and(|steps| !steps.is_empty());
-    if matches!(event.kind, EventType::Fail | EventType::Info) && !has_steps {
+    // The result of an operation that did not succeed is a placeholder, unless it lists the steps
+    // that were made before it ended.
+    if matches!(event.kind, EventType::Fail | EventType::Info)
+        && !(matches!(f, "txn" | "poll") && lists_steps(&tables.values.get(event.value)))
+    {
         event.value = ValueId::NIL;
     }
     // The records may be in any order, so only its index places the marker.
     if f == FINAL_READS {
         event.line = 0;
     }
+}
+
+/// Returns whether `result` is a list of steps. A `send` at offset 0 may never have been given one.
+fn lists_steps(result: &Value) -> bool {
+    let is_recorded = |step: &Value| match step.as_list() {
+        Some([f, _, Value::List(sent)]) if f.as_text() == Some("send") => {
+            sent.first() != Some(&Value::Int(0))
+        }
+        step => step.is_some(),
+    };
+    result.as_list().is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_recorded))
 }
