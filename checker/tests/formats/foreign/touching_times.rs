@@ -280,3 +280,15 @@ fn times_decide_which_reads_are_final_wherever_their_records_are() {
         }
     }
 }
+
+#[test]
+fn a_marker_from_another_clock_is_placed_by_its_line() {
+    let text = r#"{"process":0,"f":"write","value":1,"call":101,"return":102,"node":"n1"}
+{"process":3,"f":"read","value":null,"call":103,"return":104,"node":"n3"}
+{"time":7,"process":"monitor","type":"info","f":"final-reads"}
+{"process":1,"f":"read","value":1,"call":109,"return":110,"node":"n1"}
+{"process":2,"f":"read","value":1,"call":109,"return":110,"node":"n2"}
+"#;
+    let spec = Spec::new().guarantees(Some("convergence".parse().unwrap()));
+    assert_eq!(try_check(&spec, text, "").unwrap().verdict(), Valid);
+}

@@ -72,13 +72,13 @@ impl RowCollector<'_> {
             let mut others = Vec::new();
             for (row, _) in single {
                 let is_marker = &**tables.names.get(row.f) == FINAL_READS && !self.lacks_times;
-                match row.time.filter(|_| is_marker) {
-                    Some(time) => {
-                        let time = Some(u64::try_from(i128::from(time) - origin).unwrap_or(0));
-                        let position = events.partition_point(|event| event.time < time);
-                        events.insert(position, EventRow { time, line: 0, ..*row });
-                    }
-                    None => others.push(*row),
+                // A time before the first call comes from another clock.
+                let time = row.time.and_then(|time| u64::try_from(i128::from(time) - origin).ok());
+                if is_marker && time.is_some() {
+                    let position = events.partition_point(|event| event.time < time);
+                    events.insert(position, EventRow { time, line: 0, ..*row });
+                } else {
+                    others.push(*row);
                 }
             }
             events.splice(..0, others);
