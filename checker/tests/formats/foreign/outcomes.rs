@@ -95,6 +95,26 @@ fn an_unsuccessful_log_operation_keeps_its_polls_but_not_an_unset_offset() {
 }
 
 #[test]
+fn a_send_at_offset_zero_does_not_hide_the_polls_of_an_unsuccessful_transaction() {
+    let cases = ["fail", "info"].into_iter().flat_map(|kind| [(kind, 0), (kind, 1)]);
+    for ((kind, offset), polled) in cases.flat_map(|case| [(case, 5), (case, 9)]) {
+        let mut input = [json!(["poll"]), json!(["send", "y", 7])];
+        let mut output = [json!(["poll", {"x": [[0, polled]]}]), json!(["send", "y", [offset, 7]])];
+        for _ in 0..2 {
+            input.reverse();
+            output.reverse();
+            let text = json!([
+                {"process": 0, "f": "txn", "value": [["send", "x", 5]], "output": [["send", "x", [0, 5]]], "call": 1, "return": 2},
+                {"process": 1, "type": kind, "f": "txn", "value": input, "output": output, "call": 3, "return": 4},
+                {"process": 2, "f": "txn", "value": [["poll"]], "output": [["poll", {"x": [[0, 5]]}]], "call": 5, "return": 6},
+            ]);
+            let expected = if polled == 5 { Valid } else { Violation };
+            assert_eq!(check(&text.to_string(), "").verdict(), expected, "{text}");
+        }
+    }
+}
+
+#[test]
 fn a_flag_that_only_failures_have_is_not_the_result_of_cas() {
     let text = marshalled(&[
         ("write", json!(1), json!({})),

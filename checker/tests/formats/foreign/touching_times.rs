@@ -282,13 +282,24 @@ fn times_decide_which_reads_are_final_wherever_their_records_are() {
 }
 
 #[test]
-fn a_marker_from_another_clock_is_placed_by_its_line() {
-    let text = r#"{"process":0,"f":"write","value":1,"call":101,"return":102,"node":"n1"}
-{"process":3,"f":"read","value":null,"call":103,"return":104,"node":"n3"}
-{"time":7,"process":"monitor","type":"info","f":"final-reads"}
-{"process":1,"f":"read","value":1,"call":109,"return":110,"node":"n1"}
-{"process":2,"f":"read","value":1,"call":109,"return":110,"node":"n2"}
-"#;
+fn a_marker_whose_time_does_not_divide_the_calls_is_placed_by_its_line() {
     let spec = Spec::new().guarantees(Some("convergence".parse().unwrap()));
-    assert_eq!(try_check(&spec, text, "").unwrap().verdict(), Valid);
+    // The first call, and the marker's time: earlier, unset, equal and later.
+    let times = [(100_u64, 7_u64), (0, 0), (100, 0), (100, 100), (100, 110), (0, 41_000_000_000)];
+    for ((start, time), last) in times.into_iter().flat_map(|it| [(it, Some(1)), (it, None)]) {
+        let record = |process: u8, f: &str, value: Option<u8>, call: u64| {
+            let (call, node) = (start + call, format!("n{process}"));
+            json!({"process": process, "f": f, "value": value, "call": call, "return": call + 1, "node": node})
+        };
+        let records = [
+            record(0, "write", Some(1), 0),
+            record(3, "read", None, 3),
+            json!({"time": time, "process": "monitor", "type": "info", "f": "final-reads"}),
+            record(1, "read", Some(1), 9),
+            record(2, "read", last, 9),
+        ];
+        let text = String::from_iter(records.iter().map(|record| format!("{record}\n")));
+        let expected = if last.is_some() { Valid } else { Violation };
+        assert_eq!(try_check(&spec, &text, "").unwrap().verdict(), expected, "{text}");
+    }
 }

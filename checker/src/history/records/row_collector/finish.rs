@@ -63,17 +63,20 @@ impl RowCollector<'_> {
             self.operations.iter().for_each(|operation| is_event[operation.row] = false);
             let mut events =
                 timeline::to_events(&mut self.operations, &mut rows, &mut self.processes);
-            events.iter_mut().for_each(|event| adjust_event_of_operation(event, &tables));
+            events.iter_mut().for_each(|event| adjust_event_of_operation(event, &mut tables));
             if self.lacks_times {
                 events.iter_mut().for_each(|event| event.time = None);
             }
             origin = self.operations.first().map_or(0, |operation| operation.call);
+            let last_call = self.operations.last().map_or(0, |operation| operation.call);
             let single = rows.iter().zip(is_event).filter(|(_, is_event)| *is_event);
             let mut others = Vec::new();
             for (row, _) in single {
                 let is_marker = &**tables.names.get(row.f) == FINAL_READS && !self.lacks_times;
-                // A time before the first call comes from another clock.
-                let time = row.time.and_then(|time| u64::try_from(i128::from(time) - origin).ok());
+                // A time that does not divide the calls is unset, or comes from another clock.
+                let time =
+                    row.time.map(i128::from).filter(|time| origin < *time && *time <= last_call);
+                let time = time.and_then(|time| u64::try_from(time - origin).ok());
                 if is_marker && time.is_some() {
                     let position = events.partition_point(|event| event.time < time);
                     events.insert(position, EventRow { time, line: 0, ..*row });
@@ -175,14 +178,14 @@ impl RowCollector<'_> {
 }
 
 /// Removes what a record of a whole operation cannot state about its `event`.
-fn adjust_event_of_operation(event: &mut EventRow, tables: &InternTables) {
+fn adjust_event_of_operation(event: &mut EventRow, tables: &mut InternTables) {
     let f = &**tables.names.get(event.f);
     // The result of an operation that did not succeed is a placeholder, unless it lists the steps
     // that were made before it ended.
-    if matches!(event.kind, EventType::Fail | EventType::Info)
-        && !(matches!(f, "txn" | "poll") && lists_steps(&tables.values.get(event.value)))
-    {
-        event.value = ValueId::NIL;
+    if matches!(event.kind, EventType::Fail | EventType::Info) {
+        let has_steps = matches!(f, "txn" | "poll");
+        let steps = has_steps.then(|| recorded_steps(&tables.values.get(event.value))).flatten();
+        event.value = steps.map_or(ValueId::NIL, |steps| tables.values.intern(&steps));
     }
     // The records may be in any order, so only its index places the marker.
     if f == FINAL_READS {
@@ -190,13 +193,15 @@ fn adjust_event_of_operation(event: &mut EventRow, tables: &InternTables) {
     }
 }
 
-/// Returns whether `result` is a list of steps. A `send` at offset 0 may never have been given one.
-fn lists_steps(result: &Value) -> bool {
-    let is_recorded = |step: &Value| match step.as_list() {
-        Some([f, _, Value::List(sent)]) if f.as_text() == Some("send") => {
-            sent.first() != Some(&Value::Int(0))
-        }
-        step => step.is_some(),
+/// Returns the steps that `result` lists, if any. Omits each `send` at offset 0, because that offset
+/// may be an unset field.
+fn recorded_steps(result: &Value) -> Option<Value> {
+    let is_send_at_zero = |step: &Value| {
+        matches!(step.as_list(), Some([f, _, Value::List(sent)])
+            if f.as_text() == Some("send") && sent.first() == Some(&Value::Int(0)))
     };
-    result.as_list().is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_recorded))
+    let steps =
+        result.as_list().filter(|steps| steps.iter().all(|step| step.as_list().is_some()))?;
+    let recorded = Vec::from_iter(steps.iter().filter(|step| !is_send_at_zero(step)).cloned());
+    (!recorded.is_empty()).then(|| Value::list(recorded))
 }
