@@ -244,6 +244,13 @@ impl<'a> LevelChecker<'a> {
             }
         }
         let result = self.check_matching(level, budget);
+        if level.isolation == Isolation::ReadUncommitted
+            && result.is_violated()
+            && let Some(other) = history.without_aborted_repeats()
+            && !LevelChecker::new(&other, self.options).check_matching(level, budget).is_violated()
+        {
+            return LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous));
+        }
         match &result {
             _ if history.matching_count() == 1 => result,
             LevelResult::Violated(Proof { anomaly: Some(anomaly), .. })

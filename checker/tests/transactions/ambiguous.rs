@@ -65,12 +65,14 @@ fn repeated_list_elements_match_the_definitions() {
         let text = with_two_values(&unique);
         let history = read_bytes(text.as_bytes(), "h").unwrap();
         let report = check_and_verify(&text);
-        // A dirty read is matched with an aborted append only if the element has no other append.
-        let has_aborts = text.contains("fail");
+        let of_unique = check_and_verify(&unique);
         for (level, answer) in &report.answers {
-            let is_dirty = level.isolation == Isolation::ReadUncommitted;
-            if matches!(answer, Answer::Unknown(_)) || is_dirty && has_aborts {
+            if matches!(answer, Answer::Unknown(_)) {
                 continue;
+            }
+            // The unique elements give one matching, which may include aborted appends.
+            if of_unique.answer(*level) == Answer::Valid {
+                assert_eq!(*answer, Answer::Valid, "{level}\n{text}");
             }
             let expected = txn_oracle::satisfies_with_repeated_elements(&history, *level);
             assert_eq!(*answer == Answer::Valid, expected, "{level}\n{text}");
@@ -147,6 +149,28 @@ fn two_dirty_reads_may_each_return_the_others_equal_append() {
     let report = check_and_verify(&text);
     assert!(report.violation("read-uncommitted".parse().unwrap()).is_none(), "{report}");
     assert!(!holds(&report, "read-committed".parse().unwrap()));
+}
+
+#[test]
+fn a_dirty_read_may_return_an_aborted_copy_of_an_element() {
+    let append = r#"[["append","x",1]]"#;
+    let readers = [r#"[["r","x",[1,1]]]"#, r#"[["r","x",[1,1]],["append","x",1]]"#];
+    for (reader, outcome) in readers.iter().flat_map(|reader| [(reader, "ok"), (reader, "fail")]) {
+        let text = json_lines(&[
+            (0, "invoke", reader),
+            (1, "invoke", append),
+            (2, "invoke", append),
+            (0, "ok", reader),
+            (1, outcome, append),
+            (2, "fail", append),
+        ]);
+        let report = check_and_verify(&text);
+        assert!(report.violation("read-uncommitted".parse().unwrap()).is_none(), "{report}");
+        assert!(!holds(&report, "read-committed".parse().unwrap()));
+        let unwritten = r#"[["r","y",[9]]]"#;
+        let text = text + &json_lines(&[(3, "invoke", unwritten), (3, "ok", unwritten)]);
+        assert!(!holds(&check_and_verify(&text), "read-uncommitted".parse().unwrap()));
+    }
 }
 
 #[test]

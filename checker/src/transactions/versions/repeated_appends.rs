@@ -8,7 +8,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::write_index::WriteIndex;
-use crate::history::Outcome;
+use crate::history::{Outcome, Value};
 use crate::transactions::input::history::{Datum, History, NEVER, OpKind};
 
 /// An element that was appended to a list more than once.
@@ -196,6 +196,29 @@ impl History {
                 of_key.any(|element| has_too_many(txn, read.datum as usize, element))
             })
         })
+    }
+
+    /// Returns the history without the repeated elements, if an aborted append repeats any. No
+    /// matching uses such an append, although a dirty read may have seen it.
+    pub(crate) fn without_aborted_repeats(&self) -> Option<History> {
+        let mut appends: FxHashMap<(u32, Value), Vec<Append>> = FxHashMap::default();
+        for txn in 0..self.len() as u32 {
+            for op in self.ops_of(txn).iter().filter(|op| op.kind == OpKind::Append) {
+                let of_element = appends.entry((op.key, self.data.value(op.datum))).or_default();
+                of_element.push(Append { txn, datum: op.datum });
+            }
+        }
+        let has_aborted = |append: &Append| self.txns[append.txn as usize].outcome == Outcome::Fail;
+        appends.retain(|_, appends| appends.len() > 1 && appends.iter().any(has_aborted));
+        if appends.is_empty() {
+            return None;
+        }
+        let mut history = self.clone();
+        history.repeated_elements.extend(appends.into_iter().map(|((key, _), appends)| {
+            let appends = appends.iter().map(|append| append.datum).collect();
+            RepeatedElement { key, appends, positions: Vec::new() }
+        }));
+        Some(history.without_repeated_elements())
     }
 
     /// Returns the history with the matching `number`. Its own matching has the number 0.
