@@ -9,7 +9,7 @@ use crate::history::loading::batch::{EventBatch, EventRow, InternTables};
 use crate::history::parsing::syntax::ParseError;
 use crate::history::records::flat_record::{Datum, FlatRecord};
 use crate::history::records::outcomes::apply_signals;
-use crate::history::records::timeline;
+use crate::history::records::timeline::{self, RecordedOperation};
 use crate::history::records::vocabulary::{FunctionKind, has_optional_argument};
 use crate::history::value::Value;
 use crate::history::value::intern::{NameId, ValueId};
@@ -60,10 +60,16 @@ impl RowCollector<'_> {
             self.processes.split_after_info_events(&mut rows);
         } else {
             let mut is_event = vec![true; rows.len()];
-            self.operations.iter().for_each(|operation| is_event[operation.row] = false);
+            for operation in &self.operations {
+                is_event[operation.row] = false;
+                drop_placeholder(operation, &mut rows[operation.row], &mut tables);
+            }
             let mut events =
                 timeline::to_events(&mut self.operations, &mut rows, &mut self.processes);
-            events.iter_mut().for_each(|event| adjust_event_of_operation(event, &mut tables));
+            // The records may be in any order, so only its index places the marker.
+            let markers =
+                events.iter_mut().filter(|event| &**tables.names.get(event.f) == FINAL_READS);
+            markers.for_each(|marker| marker.line = 0);
             if self.lacks_times {
                 events.iter_mut().for_each(|event| event.time = None);
             }
@@ -73,7 +79,7 @@ impl RowCollector<'_> {
             let mut others = Vec::new();
             for (row, _) in single {
                 let is_marker = &**tables.names.get(row.f) == FINAL_READS && !self.lacks_times;
-                // A time that does not divide the calls is unset, or comes from another clock.
+                // A time outside the range of call times is unset, or comes from another clock.
                 let time =
                     row.time.map(i128::from).filter(|time| origin < *time && *time <= last_call);
                 let time = time.and_then(|time| u64::try_from(time - origin).ok());
@@ -177,31 +183,34 @@ impl RowCollector<'_> {
     }
 }
 
-/// Removes what a record of a whole operation cannot state about its `event`.
-fn adjust_event_of_operation(event: &mut EventRow, tables: &mut InternTables) {
-    let f = &**tables.names.get(event.f);
-    // The result of an operation that did not succeed is a placeholder, unless it lists the steps
-    // that were made before it ended.
-    if matches!(event.kind, EventType::Fail | EventType::Info) {
-        let has_steps = matches!(f, "txn" | "poll");
-        let steps = has_steps.then(|| recorded_steps(&tables.values.get(event.value))).flatten();
-        event.value = steps.map_or(ValueId::NIL, |steps| tables.values.intern(&steps));
+/// Removes the result of an `operation` that did not succeed. That result is a placeholder, unless it
+/// lists the steps that were made before the operation ended.
+fn drop_placeholder(operation: &RecordedOperation, row: &mut EventRow, tables: &mut InternTables) {
+    if !matches!(row.kind, EventType::Fail | EventType::Info) {
+        return;
     }
-    // The records may be in any order, so only its index places the marker.
-    if f == FINAL_READS {
-        event.line = 0;
-    }
+    let steps = match &**tables.names.get(row.f) {
+        "txn" | "poll" => {
+            recorded_steps(&tables.values.get(operation.argument), &tables.values.get(row.value))
+        }
+        _ => None,
+    };
+    row.value = steps.map_or(ValueId::NIL, |steps| tables.values.intern(&steps));
 }
 
-/// Returns the steps that `result` lists, if any. Omits each `send` at offset 0, because that offset
-/// may be an unset field.
-fn recorded_steps(result: &Value) -> Option<Value> {
-    let is_send_at_zero = |step: &Value| {
-        matches!(step.as_list(), Some([f, _, Value::List(sent)])
-            if f.as_text() == Some("send") && sent.first() == Some(&Value::Int(0)))
+/// Returns the steps that `result` lists, if any. A `send` at offset 0 may consist of unset fields, so
+/// the step of `argument` at its position replaces it.
+fn recorded_steps(argument: &Value, result: &Value) -> Option<Value> {
+    let steps = result.as_list().filter(|steps| !steps.is_empty())?;
+    let invoked = argument.as_list().filter(|invoked| invoked.len() == steps.len());
+    let recorded = |(position, step): (usize, &Value)| match step.as_list()? {
+        [f, _, Value::List(sent)]
+            if f.as_text() == Some("send") && sent.first() == Some(&Value::Int(0)) =>
+        {
+            Some(invoked?[position].clone())
+        }
+        _ => Some(step.clone()),
     };
-    let steps =
-        result.as_list().filter(|steps| steps.iter().all(|step| step.as_list().is_some()))?;
-    let recorded = Vec::from_iter(steps.iter().filter(|step| !is_send_at_zero(step)).cloned());
-    (!recorded.is_empty()).then(|| Value::list(recorded))
+    let steps: Option<Vec<Value>> = steps.iter().enumerate().map(recorded).collect();
+    steps.map(Value::list)
 }
