@@ -244,14 +244,7 @@ impl<'a> LevelChecker<'a> {
             }
         }
         let result = self.check_matching(level, budget);
-        if level.isolation == Isolation::ReadUncommitted
-            && result.is_violated()
-            && let Some(other) = history.without_aborted_repeats()
-            && !LevelChecker::new(&other, self.options).check_matching(level, budget).is_violated()
-        {
-            return LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous));
-        }
-        match &result {
+        let result = match &result {
             _ if history.matching_count() == 1 => result,
             LevelResult::Violated(Proof { anomaly: Some(anomaly), .. })
                 if anomaly.kind.is_in_values() =>
@@ -262,7 +255,23 @@ impl<'a> LevelChecker<'a> {
                 self.check_other_matchings(level, &result, budget).unwrap_or(result)
             }
             _ => result,
+        };
+        if result.is_violated()
+            && let Some(other) = self.history_for_dirty_reads(level)
+        {
+            return match LevelChecker::new(&other, self.options).check_level(level, budget) {
+                LevelResult::Holds(_) => LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)),
+                result => result,
+            };
         }
+        result
+    }
+
+    /// Returns the smaller history that must prove a violation of `level`, if the level allows reads
+    /// of aborted appends and any of those repeats an element.
+    fn history_for_dirty_reads(&self, level: Level) -> Option<History> {
+        let allows_dirty_reads = level.isolation == Isolation::ReadUncommitted;
+        allows_dirty_reads.then(|| self.history.without_aborted_repeats()).flatten()
     }
 
     /// Decides `level`, which the history's own matching of
@@ -392,6 +401,14 @@ impl<'a> LevelChecker<'a> {
     }
 
     fn explain_violation(&self, level: Level, proof: &Proof, budget: &Budget) -> Violation {
+        if let Some(history) = self.history_for_dirty_reads(level) {
+            let other = LevelChecker::new(&history, self.options);
+            let mut violation = other.explain_violation(level, proof, budget);
+            let claim = "in lists where an aborted append repeats an element, repeated elements \
+                         are left out";
+            violation.orders.push(Inference { claim: claim.to_owned(), steps: Vec::new() });
+            return violation;
+        }
         let without_repeats = proof.omits_repeats.then(|| self.history.without_repeated_elements());
         let other =
             without_repeats.as_ref().map(|history| LevelChecker::new(history, self.options));
@@ -469,7 +486,15 @@ impl<'a> LevelChecker<'a> {
         let mut violations = Vec::new();
         for (level, result) in violated().filter(|(level, _)| is_weakest(*level)) {
             let LevelResult::Violated(proof) = result else { continue };
-            let violation = self.explain_violation(*level, proof, budget);
+            let mut violation = self.explain_violation(*level, proof, budget);
+            // With repeated elements, an anomaly may prove less than its kind usually does.
+            let is_ambiguous = |(other, result): &(Level, LevelResult)| {
+                *other == violation.level
+                    && matches!(result, LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)))
+            };
+            if self.results.iter().any(is_ambiguous) {
+                violation.level = *level;
+            }
             let known = violations.iter().position(|other| *other == violation);
             weakest.push((*level, known.unwrap_or(violations.len())));
             violations.extend(known.is_none().then_some(violation));

@@ -77,6 +77,9 @@ fn repeated_list_elements_match_the_definitions() {
             let expected = txn_oracle::satisfies_with_repeated_elements(&history, *level);
             assert_eq!(*answer == Answer::Valid, expected, "{level}\n{text}");
         }
+        for violation in &report.violations {
+            assert!(report.violation(violation.level).is_some(), "{report}\n{text}");
+        }
         without_repeats += u64::from(has_note(&report, "are left out"));
         by_matchings += u64::from(has_note(&report, "every other way to match"));
     }
@@ -166,10 +169,21 @@ fn a_dirty_read_may_return_an_aborted_copy_of_an_element() {
         ]);
         let report = check_and_verify(&text);
         assert!(report.violation("read-uncommitted".parse().unwrap()).is_none(), "{report}");
-        assert!(!holds(&report, "read-committed".parse().unwrap()));
-        let unwritten = r#"[["r","y",[9]]]"#;
-        let text = text + &json_lines(&[(3, "invoke", unwritten), (3, "ok", unwritten)]);
-        assert!(!holds(&check_and_verify(&text), "read-uncommitted".parse().unwrap()));
+        let read_committed = "read-committed".parse().unwrap();
+        assert_eq!(report.violation(read_committed).unwrap().level, read_committed);
+        let elsewhere = [
+            (r#"[["r","y",[9]]]"#, Anomaly::ThinAirRead),
+            (r#"[["r","y",[1,1,1]]]"#, Anomaly::DuplicateElement),
+        ];
+        for (read, anomaly) in elsewhere {
+            let append = r#"[["append","y",1]]"#;
+            let txns = [append, append, read];
+            let events = txns.iter().flat_map(|steps| [(3, "invoke", *steps), (3, "ok", *steps)]);
+            let report = check_and_verify(&(text.clone() + &json_lines(&Vec::from_iter(events))));
+            let violation = report.violation("read-uncommitted".parse().unwrap()).unwrap();
+            assert_eq!(violation.anomaly, anomaly, "{report}");
+            assert!(violation.transactions.iter().all(|txn| txn.line > 6), "{report}");
+        }
     }
 }
 

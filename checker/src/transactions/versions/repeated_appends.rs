@@ -198,8 +198,9 @@ impl History {
         })
     }
 
-    /// Returns the history without the repeated elements, if an aborted append repeats any. No
-    /// matching uses such an append, although a dirty read may have seen it.
+    /// Returns the history without the repeated elements of each list in which an aborted append
+    /// repeats one, or `None` if there is no such list. No matching uses an aborted append, although
+    /// a dirty read may have seen it.
     pub(crate) fn without_aborted_repeats(&self) -> Option<History> {
         let mut appends: FxHashMap<(u32, Value), Vec<Append>> = FxHashMap::default();
         for txn in 0..self.len() as u32 {
@@ -213,12 +214,15 @@ impl History {
         if appends.is_empty() {
             return None;
         }
+        let keys = FxHashSet::from_iter(appends.keys().map(|(key, _)| *key));
         let mut history = self.clone();
+        let is_kept = |element: &mut RepeatedElement| !keys.contains(&element.key);
+        let kept = Vec::from_iter(history.repeated_elements.extract_if(.., is_kept));
         history.repeated_elements.extend(appends.into_iter().map(|((key, _), appends)| {
             let appends = appends.iter().map(|append| append.datum).collect();
             RepeatedElement { key, appends, positions: Vec::new() }
         }));
-        Some(history.without_repeated_elements())
+        Some(History { repeated_elements: kept, ..history.without_repeated_elements() })
     }
 
     /// Returns the history with the matching `number`. Its own matching has the number 0.
@@ -240,7 +244,11 @@ impl History {
     pub(crate) fn without_repeated_elements(&self) -> History {
         let mut history = self.clone();
         let repeated = std::mem::take(&mut history.repeated_elements);
-        let removed = FxHashSet::from_iter(repeated.iter().flat_map(|element| &element.appends));
+        let removed = FxHashSet::from_iter(
+            repeated
+                .iter()
+                .flat_map(|element| element.appends.iter().map(|datum| (element.key, *datum))),
+        );
         // For each key with such elements, the new length of each prefix of its list.
         let mut lengths: FxHashMap<u32, Vec<Datum>> = FxHashMap::default();
         let divergent = self.ops.iter().filter(|op| op.kind == OpKind::ReadDivergent);
@@ -253,16 +261,19 @@ impl History {
                 }
                 let mut lengths = vec![0];
                 for (length, element) in list.iter().enumerate() {
-                    lengths.push(lengths[length] + Datum::from(!removed.contains(element)));
+                    lengths
+                        .push(lengths[length] + Datum::from(!removed.contains(&(key, *element))));
                 }
-                list.retain(|element| !removed.contains(element));
+                list.retain(|element| !removed.contains(&(key, *element)));
                 lengths
             });
         }
         for op in &mut history.ops {
             let Some(lengths) = lengths.get(&op.key) else { continue };
             match op.kind {
-                OpKind::Append if removed.contains(&op.datum) => op.kind = OpKind::ReadUnknown,
+                OpKind::Append if removed.contains(&(op.key, op.datum)) => {
+                    op.kind = OpKind::ReadUnknown;
+                }
                 OpKind::ReadDivergent | OpKind::ReadList if divergent.contains(&op.key) => {
                     op.kind = OpKind::ReadUnknown;
                 }
