@@ -119,11 +119,12 @@ fn a_send_at_offset_zero_counts_as_it_was_invoked() {
     for message in [json!(7), json!([0, 7]), json!({"id": 7})] {
         let echoes = [message.clone(), json!(null), json!(0), json!({"id": 0})];
         let mut results = Vec::from_iter(echoes.map(|echo| json!(["send", "x", [0, echo]])));
-        results.extend([json!(["send", "x", message]), json!(["send", "", [0, 0]])]);
-        for result in results {
+        results.extend([json!(["send", "x", [0, 7]]), json!(["send", "", [0, 0]])]);
+        let other = json!(["send", "x", [1, 8]]);
+        for output in results.iter().flat_map(|result| [[result, &other], [&other, result]]) {
             let text = json!([
                 {"process": 0, "type": "info", "f": "txn", "value": [["send", "x", message], ["send", "x", 8]],
-                    "output": [result, ["send", "x", [1, null]]], "call": 1, "return": 2},
+                    "output": output, "call": 1, "return": 2},
                 {"process": 1, "f": "txn", "value": [["poll"]], "output": [["poll", {"x": [[0, message], [1, 8]]}]], "call": 3, "return": 4},
             ]);
             assert_eq!(check(&text.to_string(), "").verdict(), Valid, "{text}");

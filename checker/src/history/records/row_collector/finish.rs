@@ -9,7 +9,7 @@ use crate::history::loading::batch::{EventBatch, EventRow, InternTables};
 use crate::history::parsing::syntax::ParseError;
 use crate::history::records::flat_record::{Datum, FlatRecord};
 use crate::history::records::outcomes::apply_signals;
-use crate::history::records::timeline::{self, RecordedOperation};
+use crate::history::records::timeline;
 use crate::history::records::vocabulary::{FunctionKind, has_optional_argument};
 use crate::history::value::Value;
 use crate::history::value::intern::{NameId, ValueId};
@@ -62,7 +62,7 @@ impl RowCollector<'_> {
             let mut is_event = vec![true; rows.len()];
             for operation in &self.operations {
                 is_event[operation.row] = false;
-                drop_placeholder(operation, &mut rows[operation.row], &mut tables);
+                drop_placeholder(&mut rows[operation.row], &mut tables);
             }
             let mut events =
                 timeline::to_events(&mut self.operations, &mut rows, &mut self.processes);
@@ -183,34 +183,29 @@ impl RowCollector<'_> {
     }
 }
 
-/// Removes the result of an `operation` that did not succeed. That result is a placeholder, unless it
-/// lists the steps that were made before the operation ended.
-fn drop_placeholder(operation: &RecordedOperation, row: &mut EventRow, tables: &mut InternTables) {
+/// Removes the result in `row` if its operation did not succeed. That result is a placeholder, unless
+/// it lists the steps that were made before the operation ended.
+fn drop_placeholder(row: &mut EventRow, tables: &mut InternTables) {
     if !matches!(row.kind, EventType::Fail | EventType::Info) {
         return;
     }
     let steps = match &**tables.names.get(row.f) {
-        "txn" | "poll" => {
-            recorded_steps(&tables.values.get(operation.argument), &tables.values.get(row.value))
-        }
+        "txn" | "poll" => recorded_steps(&tables.values.get(row.value)),
         _ => None,
     };
     row.value = steps.map_or(ValueId::NIL, |steps| tables.values.intern(&steps));
 }
 
-/// Returns the steps that `result` lists, if any. A `send` at offset 0 may consist of unset fields, so
-/// the step of `argument` at its position replaces it.
-fn recorded_steps(argument: &Value, result: &Value) -> Option<Value> {
-    let steps = result.as_list().filter(|steps| !steps.is_empty())?;
-    let invoked = argument.as_list().filter(|invoked| invoked.len() == steps.len());
-    let recorded = |(position, step): (usize, &Value)| match step.as_list()? {
-        [f, _, Value::List(sent)]
-            if f.as_text() == Some("send") && sent.first() == Some(&Value::Int(0)) =>
-        {
-            Some(invoked?[position].clone())
-        }
-        _ => Some(step.clone()),
-    };
-    let steps: Option<Vec<Value>> = steps.iter().enumerate().map(recorded).collect();
-    steps.map(Value::list)
+/// Returns the steps that `result` lists, if any. A `send` at offset 0 may consist of unset fields. All
+/// sends are then omitted, so that the checker takes them from the invocation.
+fn recorded_steps(result: &Value) -> Option<Value> {
+    let steps = result.as_list()?.iter().map(Value::as_list);
+    let mut steps: Vec<&[Value]> = steps.collect::<Option<_>>()?;
+    let is_send = |step: &[Value]| step.first().and_then(Value::as_text) == Some("send");
+    let is_at_zero = |step: &[Value]| matches!(step, [_, _, Value::List(sent)] if sent.first() == Some(&Value::Int(0)));
+    if steps.iter().any(|step| is_send(step) && is_at_zero(step)) {
+        steps.retain(|step| !is_send(step));
+    }
+    let steps = Vec::from_iter(steps.into_iter().map(|step| Value::list(step.iter().cloned())));
+    (!steps.is_empty()).then(|| Value::list(steps))
 }
