@@ -488,11 +488,14 @@ impl<'a> LevelChecker<'a> {
             let LevelResult::Violated(proof) = result else { continue };
             let mut violation = self.explain_violation(*level, proof, budget);
             // With repeated elements, an anomaly may prove less than its kind usually does.
-            let is_ambiguous = |(other, result): &(Level, LevelResult)| {
-                *other == violation.level
-                    && matches!(result, LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)))
-            };
-            if self.results.iter().any(is_ambiguous) {
+            let is_unproven = self.results.iter().any(|(other, result)| match result {
+                LevelResult::Holds(_)
+                | LevelResult::Unknown(StopReason::Limit(Limit::Ambiguous)) => {
+                    *other == violation.level
+                }
+                _ => false,
+            });
+            if is_unproven {
                 violation.level = *level;
             }
             let known = violations.iter().position(|other| *other == violation);
