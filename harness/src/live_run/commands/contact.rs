@@ -34,6 +34,7 @@ struct Interval {
 #[derive(Clone, Debug)]
 pub(super) struct EffectiveFault {
     pub(super) injected: Instant,
+    pub(super) healed: Option<Instant>,
     /// The nodes that it hit, without removed ones, or `None` if it may have hit any.
     nodes: Option<BTreeSet<Node>>,
     /// Whether it changed the nodes' files, after which they may rightly refuse to start.
@@ -68,6 +69,7 @@ impl EffectiveFault {
             };
             EffectiveFault {
                 injected: origin + Duration::from_nanos(injection_end(fault)),
+                healed: fault.to_ns.map(|time| origin + Duration::from_nanos(time)),
                 nodes: nodes.map(|nodes| &nodes - &removed),
                 is_damage,
                 is_crash,
@@ -335,6 +337,7 @@ mod tests {
                 [kind @ (b'!' | b'?'), digit] => {
                     let nodes = Some([Node(u16::from(digit - b'0'))].into());
                     faults.push(EffectiveFault {
+                        healed: None,
                         injected: now,
                         nodes,
                         is_damage: *kind == b'?',

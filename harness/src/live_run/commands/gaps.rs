@@ -73,7 +73,11 @@ impl CommandGaps {
         let mut crashes = faults.iter().filter(|fault| fault.is_crash).peekable();
         crashes.peek()?;
         let is_spanned = |crash: &EffectiveFault| {
-            self.complete_executions.iter().any(|lifetime| lifetime.contains(&crash.injected))
+            // An execution that ends before the restart cannot have read the recovered data.
+            self.complete_executions.iter().any(|lifetime| {
+                lifetime.contains(&crash.injected)
+                    && crash.healed.is_some_and(|healed| lifetime.contains(&healed))
+            })
         };
         let note = "no passing execution spanned a kill or power loss, so durability was checked \
                     only if the tests read the data of earlier executions";
@@ -91,5 +95,40 @@ fn list(tests: &BTreeSet<String>) -> Option<String> {
             Some(format!("{names} and {} more", count - MAX_NAMED_TESTS))
         }
         _ => Some(names),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::run::fault_log::FaultSpan;
+
+    #[test]
+    fn only_an_execution_from_before_a_kill_until_after_the_restart_spans_it() {
+        let origin = Instant::now();
+        let at = |nanoseconds: u64| origin + Duration::from_nanos(nanoseconds);
+        for restart in [Some(40), None] {
+            let kill = FaultSpan {
+                id: 1,
+                kind: "kill".to_owned(),
+                asked: "kill n1".to_owned(),
+                done: "kill n1".to_owned(),
+                sentence: String::new(),
+                from_ns: 20,
+                to_ns: restart,
+                took_effect: true,
+                took_effect_ns: Some(20),
+                observed: String::new(),
+            };
+            let faults = EffectiveFault::list(&[kill], origin);
+            for (start, end) in [(10, 15), (10, 30), (10, 50), (30, 35), (30, 50), (50, 55)] {
+                let mut gaps = CommandGaps::default();
+                gaps.add_complete_execution(at(start)..at(end));
+                let is_spanned = (start, end) == (10, 50) && restart.is_some();
+                assert_eq!(gaps.durability_note(&faults).is_none(), is_spanned, "{start}..{end}");
+            }
+        }
     }
 }
