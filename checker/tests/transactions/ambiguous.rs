@@ -188,6 +188,25 @@ fn a_dirty_read_may_return_an_aborted_copy_of_an_element() {
 }
 
 #[test]
+fn a_counterexample_does_not_name_a_level_that_another_matching_satisfies() {
+    let first = r#"[["r",0,[]],["r",0,[]],["r",0,[1]],["append",0,1]]"#;
+    let second = r#"[["r",0,[1]],["append",0,0],["append",0,1],["append",0,0]]"#;
+    let third = r#"[["append",0,1],["append",0,0]]"#;
+    let report = check_and_verify(&json_lines(&[
+        (1, "invoke", first),
+        (0, "invoke", second),
+        (1, "ok", first),
+        (0, "ok", second),
+        (2, "invoke", third),
+        (2, "ok", third),
+    ]));
+    assert!(holds(&report, "read-uncommitted".parse().unwrap()));
+    let read_committed = "read-committed".parse().unwrap();
+    let violation = report.violation(read_committed).unwrap();
+    assert_eq!((violation.anomaly, violation.level), (Anomaly::FutureRead, read_committed));
+}
+
+#[test]
 fn a_dirty_read_may_not_have_more_copies_than_others_appended() {
     let (reader, writer) = (r#"[["r","x",[1,1]],["append","x",1]]"#, r#"[["append","x",1]]"#);
     let text = json_lines(&[
