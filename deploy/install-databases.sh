@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs databases for `rashomon test --store NAME` on Debian and Ubuntu, and the tools for network faults.
+# Installs databases for `rashomon test --store NAME` on Debian and Ubuntu, and iproute2, which their network needs.
 #
 #     deploy/install-databases.sh              # all
 #     deploy/install-databases.sh etcd redis   # only these
@@ -21,7 +21,7 @@ declare -A packages=(
 )
 
 [ $# -gt 0 ] || set -- "${!packages[@]}"
-wanted=(iproute2 nftables iptables)
+wanted=(iproute2)
 for store in "$@"; do
   if [ -z "${packages[$store]:-}" ]; then
     echo "error: unknown database $store; choose from $(printf '%s\n' "${!packages[@]}" | sort | xargs)" >&2

@@ -1,9 +1,8 @@
 //! Delays packets by holding them in a kernel queue until this process releases them.
 //!
-//! An iptables rule in the sender's host sends every packet of a delayed link to an `NFQUEUE`. A
+//! An nftables rule in the sender's host sends every packet of a delayed link to an `NFQUEUE`. A
 //! worker thread releases the packets in order when they are due. This needs neither netem, which
-//! is often missing, nor root outside a sandbox. If the thread exits, packets pass without delay
-//! (`--queue-bypass`).
+//! is often missing, nor root outside a sandbox. If the thread exits, packets pass without delay.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -15,11 +14,13 @@ use std::time::{Duration, Instant};
 
 use nfq::{Message, Queue, Verdict};
 
-use super::external_tool::{IPTABLES, ToolCommand};
+use super::link_end::LinkEnd;
 use super::network::Network;
+use super::nftables::{Table, Transaction};
 use super::packet_filter::Link;
 use super::{CONTROL, HostsError};
 
+const TABLE: Table = Table { family: libc::NFPROTO_IPV4, name: "delays" };
 /// Interval at which the queues are polled, which bounds the extra delay.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Maximum number of queued packets per link. Further packets are dropped, as by a full buffer.
@@ -70,7 +71,11 @@ impl PacketDelays {
             self.send(WorkerCommand::SetDelay(link, delay))?;
             if !self.links_with_rule.contains(&link) {
                 self.links_with_rule.insert(link);
-                QueueRuleLocation::of(&self.network, link).add_rule_command()?.run_async().await?;
+                let (end, mut changes) =
+                    (LinkEnd::of(&self.network, link), Transaction::new(TABLE));
+                let rule = end.matching_rule(&self.network, &mut changes).queue(queue_number(link));
+                changes.add_rules(end.chain, &[rule]);
+                changes.commit(end.host).await?;
             }
         }
         Ok(())
@@ -87,12 +92,10 @@ impl PacketDelays {
             delayed_bytes.store(0, Ordering::Relaxed);
         }
         while let Some(link) = self.links_with_rule.pop_first() {
-            let location = QueueRuleLocation::of(&self.network, link);
-            let flushed =
-                ToolCommand::in_namespace(&location.host, IPTABLES, ["-w", "-F", location.chain])?
-                    .run_async()
-                    .await;
-            result = result.and(flushed.map(drop));
+            // The chains stay, because deleting one would drop the packets that are still queued.
+            let mut changes = Transaction::new(TABLE);
+            changes.flush_rules();
+            result = result.and(changes.commit(LinkEnd::of(&self.network, link).host).await);
         }
         // Release again, because packets kept being queued until the rules were removed. TCP does
         // not retransmit a packet that is still queued on its own host, so the connection would
@@ -138,34 +141,9 @@ impl Drop for PacketDelays {
     }
 }
 
-/// The network namespace and iptables chain in which a link's packets are queued. This is the
-/// sender's `OUTPUT` chain. Clients have no namespace of their own, so their packets are queued in
-/// the receiver's `INPUT` chain.
-struct QueueRuleLocation {
-    host: String,
-    chain: &'static str,
-    address_flag: &'static str,
-    peer: String,
-    queue: u16,
-}
-
-impl QueueRuleLocation {
-    fn of(network: &Network, (from, to): Link) -> Self {
-        let (host, chain, address_flag, peer, queue) = match from {
-            CONTROL => (to, "INPUT", "-s", from, from.0 + 256),
-            _ => (from, "OUTPUT", "-d", to, to.0),
-        };
-        let peer = network.address_list(peer, ",");
-        QueueRuleLocation { host: network.node_namespace(host), chain, address_flag, peer, queue }
-    }
-
-    /// Returns the `iptables` command that adds the queueing rule.
-    fn add_rule_command(&self) -> Result<ToolCommand, HostsError> {
-        let queue = self.queue.to_string();
-        let rule = ["-A", self.chain, self.address_flag, &self.peer, "-j", "NFQUEUE"];
-        let rule = rule.into_iter().chain(["--queue-num", &queue, "--queue-bypass"]);
-        ToolCommand::in_namespace(&self.host, IPTABLES, ["-w"].into_iter().chain(rule))
-    }
+/// Returns the number of a link's queue, which is unique on the host of its [`LinkEnd`].
+fn queue_number((from, to): Link) -> u16 {
+    if from == CONTROL { from.0 + 256 } else { to.0 }
 }
 
 /// The kernel queue of one link, and the packets held in it.
@@ -182,9 +160,8 @@ struct DelayQueue {
 
 impl DelayQueue {
     fn open(network: &Network, link: Link) -> Result<Self, HostsError> {
-        let location = QueueRuleLocation::of(network, link);
-        let number = location.queue;
-        let queue = Network::run_in_namespace(&location.host, move || {
+        let number = queue_number(link);
+        let queue = Network::run_in_namespace(&LinkEnd::of(network, link).host, move || {
             let mut queue = Queue::open()?;
             queue.bind(number)?;
             queue.set_copy_range(number, COPY_BYTES)?;

@@ -1,4 +1,4 @@
-//! Builds the commands of the networking tools, such as `ip` and `nft`.
+//! Builds the commands of the networking tools, such as `ip` and `tc`.
 
 use std::ffi::OsStr;
 
@@ -7,7 +7,7 @@ use tokio::process::Command;
 use super::HostsError;
 use crate::os::tool::{self, Tool, ToolError};
 
-pub(super) use crate::os::tool::{IP, IPTABLES, NFT, SS, TC, UNSHARE};
+pub(super) use crate::os::tool::{IP, SS, TC, UNSHARE};
 
 impl From<ToolError> for HostsError {
     fn from(error: ToolError) -> Self {

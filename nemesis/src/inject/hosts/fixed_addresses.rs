@@ -7,9 +7,14 @@
 use std::net::Ipv4Addr;
 
 use super::HostsError;
-use super::external_tool::{IP, NFT, ToolCommand};
+use super::external_tool::{IP, ToolCommand};
 use super::network::Network;
+use super::nftables::{Chain, Field, Rule, Table, Transaction};
 use crate::language::nodes::Node;
+
+const TABLE: Table = Table { family: libc::NFPROTO_IPV4, name: "fixed_address" };
+const PREROUTING: Chain =
+    Chain { name: "prerouting", kind: "nat", hook: libc::NF_INET_PRE_ROUTING, priority: -100 };
 
 /// Checks that each of `addresses` can belong to a host, and is given only once.
 pub(super) fn check(addresses: &[(Node, Ipv4Addr)]) -> Result<(), HostsError> {
@@ -41,19 +46,13 @@ pub(super) async fn configure(network: &Network, node: Node) -> Result<(), Hosts
     }
     ToolCommand::new(IP, ["-n", &host, "-batch", "-"])?.with_input(commands).run_async().await?;
     let Some(fixed) = own().next() else { return Ok(()) };
-    // `socket transparent 0` matches if an ordinary socket would receive the packet.
-    let table = format!(
-        "table ip fixed_address {{
-           chain prerouting {{
-             type nat hook prerouting priority -100; policy accept;
-             socket transparent 0 accept
-             ip daddr {} dnat to {fixed}
-           }}
-         }}
-        ",
-        network.address(node)
-    );
-    ToolCommand::in_namespace(&host, NFT, ["-f", "-"])?.with_input(table).run_async().await?;
+    let rules = [
+        Rule::default().has_socket().accept(),
+        Rule::default().equals(Field::Destination, &network.address(node).octets()).dnat_to(fixed),
+    ];
+    let mut changes = Transaction::new(TABLE);
+    changes.add_rules(PREROUTING, &rules);
+    changes.commit(host.clone()).await?;
     // A packet that connection tracking finds out of its window would not be redirected, and the
     // host would then reset a healthy connection.
     let setting = "/proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal";

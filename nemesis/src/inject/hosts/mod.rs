@@ -18,8 +18,10 @@ mod external_tool;
 mod fixed_addresses;
 mod half_open;
 mod host_names;
+mod link_end;
 mod mount_watch;
 mod network;
+mod nftables;
 mod packet_filter;
 mod sandbox;
 mod tcp_reset;
@@ -51,7 +53,7 @@ use confinement::KeptOverlays;
 use delay::PacketDelays;
 use external_tool::IP;
 use network::Network;
-use packet_filter::{Link, NftSet};
+use packet_filter::{FAULTS, LINKS, Link};
 
 #[doc(hidden)]
 pub use command_host::{CommandHost, DataCounters, PublishedPort};
@@ -582,13 +584,12 @@ impl Hosts {
     /// Fails if the counters cannot be read.
     pub async fn impacts(&self) -> Result<Vec<LinkImpact>, HostsError> {
         let ActiveLinkFaults { limits, reset, half_open, .. } = &self.link_faults;
-        let lost = packet_filter::read_counters(&self.network).await?;
+        let lost = packet_filter::read_counters(&self.network, &FAULTS).await?;
         let throttled = bandwidth::throttled_bytes(&self.network, limits).await?;
         let rejected = tcp_reset::rejected_bytes(&self.network, reset).await?;
         let impact = |link: Link| {
-            let lost = NftSet::FAULTS.map(|set| lost.get(&(set, link)));
             let counts = [throttled.get(&link), rejected.get(&link)].into_iter().flatten().copied();
-            let counts = counts.chain(lost.into_iter().flatten().map(|dropped| dropped.bytes));
+            let counts = counts.chain(lost.get(&link).map(|dropped| dropped.bytes));
             LinkImpact {
                 from: link.0,
                 to: link.1,
@@ -632,15 +633,15 @@ impl Hosts {
     /// Fails if the link is unknown or the counters cannot be read.
     pub async fn traffic(&self, from: Node, to: Node) -> Result<Traffic, HostsError> {
         self.check_links_exist(&Grudge::from_iter([(from, to)]))?;
-        let counters = packet_filter::read_counters(&self.network).await?;
-        let of = |set| counters.get(&(set, (from, to))).copied().unwrap_or_default();
-        let passed = of(NftSet::Links);
-        let lost = NftSet::FAULTS.map(of);
+        let mut passed = packet_filter::read_counters(&self.network, &[LINKS]).await?;
+        let mut lost = packet_filter::read_counters(&self.network, &FAULTS).await?;
+        let passed = passed.remove(&(from, to)).unwrap_or_default();
+        let lost = lost.remove(&(from, to)).unwrap_or_default();
         Ok(Traffic {
             packets: passed.packets,
             bytes: passed.bytes,
-            lost_packets: lost.iter().map(|dropped| dropped.packets).sum(),
-            lost_bytes: lost.iter().map(|dropped| dropped.bytes).sum(),
+            lost_packets: lost.packets,
+            lost_bytes: lost.bytes,
         })
     }
 

@@ -11,27 +11,28 @@ use std::os::fd::OwnedFd;
 use super::CommandHost;
 use super::ipv6_relay::Ipv6Relay;
 use crate::inject::hosts::HostsError;
-use crate::inject::hosts::external_tool::{IP, NFT, ToolCommand};
+use crate::inject::hosts::external_tool::{IP, ToolCommand};
 use crate::inject::hosts::network::Network;
+use crate::inject::hosts::nftables::Field::{self, Destination, DestinationPort, Protocol};
+use crate::inject::hosts::nftables::{
+    Chain, Element, Rule, Set, SetKind, Table, Transaction, concatenate,
+};
 use crate::language::nodes::Node;
 
 /// Limit on the ports that are reserved and relayed, each of which takes two file descriptors.
 pub(super) const MAX_BOUND_PORTS: usize = 128;
 
-const TABLE: &str = r#"table ip published {
-  map exact { type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service; }
-  map loopback { type inet_proto . inet_service : ipv4_addr . inet_service; }
-  chain output {
-    type nat hook output priority -100; policy accept;
-    meta l4proto { tcp, udp } dnat ip to ip daddr . meta l4proto . th dport map @exact
-    ip daddr 127.0.0.0/8 meta l4proto { tcp, udp } dnat ip to meta l4proto . th dport map @loopback
-  }
-  chain postrouting {
-    type nat hook postrouting priority 100; policy accept;
-    oifname "eth0" ct status dnat masquerade
-  }
-}
-"#;
+const TABLE: Table = Table { family: libc::NFPROTO_IPV4, name: "published" };
+const OUTPUT: Chain =
+    Chain { name: "output", kind: "nat", hook: libc::NF_INET_LOCAL_OUT, priority: -100 };
+const POSTROUTING: Chain =
+    Chain { name: "postrouting", kind: "nat", hook: libc::NF_INET_POST_ROUTING, priority: 100 };
+const LOOPBACK: Set =
+    Set { name: "loopback", key: &[Protocol, DestinationPort], kind: SetKind::Destinations };
+const EXACT: Set =
+    Set { name: "exact", key: &[Destination, Protocol, DestinationPort], ..LOOPBACK };
+/// The bit in a connection's status which says that its destination was changed (`IPS_DST_NAT`).
+const DNAT: [u8; 4] = 0x20_u32.to_ne_bytes();
 
 /// The first setting lets packets from 127.0.0.1 leave the host. Without the second, a packet that
 /// connection tracking finds out of its window would not be translated, and reset its connection.
@@ -63,8 +64,9 @@ pub(super) struct LocalPort {
 }
 
 impl LocalPort {
-    fn key(self) -> String {
-        format!("{} . {}", if self.is_udp { "udp" } else { "tcp" }, self.number)
+    fn key(self) -> Vec<u8> {
+        let protocol = if self.is_udp { libc::IPPROTO_UDP } else { libc::IPPROTO_TCP };
+        concatenate(&[&[protocol as u8], &self.number.to_be_bytes()])
     }
 
     /// Binds the port, as Docker does. Otherwise a command could start a server of its own on it,
@@ -126,19 +128,30 @@ impl Routes {
         routes
     }
 
-    fn nft_script(&self) -> String {
-        let element = |map: &str, key: String, target: &SocketAddrV4| {
-            let (address, port) = (target.ip(), target.port());
-            format!("add element ip published {map} {{ {key} : {address} . {port} }}\n")
+    /// Returns the changes that create the nftables table for the IPv4 routes.
+    fn table(&self) -> Transaction {
+        let mapping = |key: Vec<u8>, target: &SocketAddrV4| {
+            let value = concatenate(&[&target.ip().octets(), &target.port().to_be_bytes()]);
+            Element::Mapping { key, value }
         };
-        let mut script = TABLE.to_owned();
-        for ((address, local), target) in &self.exact {
-            script += &element("exact", format!("{address} . {}", local.key()), target);
+        let exact = self.exact.iter().map(|((address, local), target)| {
+            mapping(concatenate(&[&address.octets(), &local.key()]), target)
+        });
+        let loopback = self.loopback.iter().map(|(local, target)| mapping(local.key(), target));
+        let mut changes = Transaction::new(TABLE);
+        changes.add_set(EXACT);
+        changes.add_elements(EXACT, &exact.collect::<Vec<_>>());
+        changes.add_set(LOOPBACK);
+        changes.add_elements(LOOPBACK, &loopback.collect::<Vec<_>>());
+        for protocol in [libc::IPPROTO_TCP, libc::IPPROTO_UDP] {
+            let to_any = Rule::default().protocol(protocol);
+            let to_loopback = to_any.clone().equals(Destination, &[127]);
+            changes.add_rules(OUTPUT, &[to_any.dnat_by(EXACT), to_loopback.dnat_by(LOOPBACK)]);
         }
-        for (local, target) in &self.loopback {
-            script += &element("loopback", local.key(), target);
-        }
-        script
+        let leaving = Rule::default().equals(Field::OutputInterface, b"eth0\0");
+        let translated = leaving.masked_equals(Field::ConnectionStatus, &DNAT, &DNAT);
+        changes.add_rules(POSTROUTING, &[translated.masquerade()]);
+        changes
     }
 }
 
@@ -158,8 +171,7 @@ pub(super) async fn publish(
         let arguments = ["-n", &host, "addr", "add", &subnet, "dev", "lo"];
         ToolCommand::new(IP, arguments)?.run_async().await?;
     }
-    let script = routes.nft_script();
-    ToolCommand::in_namespace(&host, NFT, ["-f", "-"])?.with_input(script).run_async().await?;
+    routes.table().commit(host.clone()).await?;
     for setting in SETTINGS {
         Network::run_in_namespace(&host, || std::fs::write(setting, "1"))?.map_err(|error| {
             HostsError::failed(&format!("writing {setting}"), error.to_string())
