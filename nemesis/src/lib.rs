@@ -81,6 +81,8 @@ pub use os::process_group::ProcessGroup;
 #[doc(hidden)]
 pub use os::runner;
 #[doc(hidden)]
+pub use os::tool::{Tool, can_mount_volumes, lacks_link_tools};
+#[doc(hidden)]
 pub use random::disk_faults::DiskFaults;
 pub use random::generate::{FaultKind, FaultKinds};
 pub use random::plan::{FaultPlan, Steps};

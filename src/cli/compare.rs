@@ -25,7 +25,7 @@ use rashomon_report::terminal::Detail;
 use super::setup::heal;
 use super::shared::live_run::{RecoveryTimeout, print_new_warnings, run_and_save};
 use super::shared::signals::Signals;
-use super::shared::system::{self, SelectedStore};
+use super::shared::system::{self, SelectedStore, enter_sandbox};
 use super::test::{parse_rate, parse_seed};
 use super::{is_quiet, look, print_error, print_results, print_text, printable, write_stderr};
 use crate::compare::{CONTENTION_SUFFIX, DATA_FILE, PAGE_FILE, simulate_all};
@@ -111,9 +111,10 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
             return Exit::Usage;
         }
     };
-    let needs = arguments.stores.iter().find(|store| !arguments.sim && store.0.needs_hosts());
+    let live = arguments.stores.iter().filter(|_| !arguments.sim);
+    let live: Vec<_> = live.map(|store| &*store.0).collect();
     let needs_disks = shared.schedule.clone().is_some_and(|it| FaultPlan::Given(it).needs_disks());
-    if let Some(exit) = needs.and_then(|store| store.enter_sandbox(needs_disks)) {
+    if let Some(exit) = enter_sandbox(&live, needs_disks) {
         return exit;
     }
     for store in &arguments.stores {

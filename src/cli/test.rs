@@ -15,7 +15,7 @@ use rashomon_systems::NO_NODES;
 use super::print_error;
 use super::shared::command_options::CommandOptions;
 use super::shared::live_run::{LiveRunOptions, execute_plan};
-use super::shared::system::{self, ScheduleArgument, SelectedStore};
+use super::shared::system::{self, ScheduleArgument, SelectedStore, enter_sandbox};
 use crate::exit::Exit;
 
 /// Run a cluster, inject faults, and check the client history
@@ -189,7 +189,7 @@ pub(super) fn run(arguments: &TestArguments) -> Exit {
         }
     };
     // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
-    store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
+    enter_sandbox(&[&*store.0], plan.faults.needs_disks()).unwrap_or_else(|| {
         request.notes_for(&*store.0, &plan).iter().for_each(|note| print_stderr!("note: {note}"));
         execute_plan(&*store.0, &plan, &arguments.output, |runner| runner)
     })

@@ -7,13 +7,18 @@ use std::num::NonZeroU16;
 
 use rashomon_checker::verdict::FindingKind;
 use rashomon_nemesis::{
-    Directive, DiskFaults, Fault, FaultKind, FaultPlan, Node, NodeFault, Schedule, Shutdown,
+    Directive, DiskFaults, Fault, FaultKind, FaultKinds, FaultPlan, LinkFault, Node, NodeFault,
+    Schedule, Shutdown,
 };
 
 use super::{Plan, as_given};
 use crate::operation::Operation;
 use crate::system::{Profile, System, Unsuitable};
 use crate::workload::WorkloadName;
+
+/// The reason why a store lacks some link faults, to follow its name.
+const NEEDS_LINK_TOOLS: &str =
+    "needs `tc` and `ss` for link faults; install all of iproute2 (on Fedora: iproute-tc)";
 
 /// Where a store's nodes run and keep their data, which decides the faults that can act on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,10 +65,11 @@ impl MissingOperation {
 /// The features of this machine that faults in the sandbox need.
 #[derive(Clone, Copy, Debug)]
 struct Machine {
-    /// Whether volumes can be mounted, which needs root.
+    /// Whether volumes can be mounted, which needs root, e2fsprogs and loop devices.
     has_volumes: bool,
     /// Whether processes can be traced and their clocks changed, which needs x86-64.
     can_trace: bool,
+    lacks_link_tools: bool,
 }
 
 /// What a store can do on this machine, at one cluster size.
@@ -126,8 +132,9 @@ impl Capabilities {
             replicas: Node::first(nodes).collect(),
             hosting: Hosting::Processes,
             machine: Machine {
-                has_volumes: rashomon_nemesis::is_real_root(),
+                has_volumes: rashomon_nemesis::can_mount_volumes(),
                 can_trace: cfg!(target_arch = "x86_64"),
+                lacks_link_tools: rashomon_nemesis::lacks_link_tools(),
             },
             admin_actions: Vec::new(),
             custom_faults: Vec::new(),
@@ -140,9 +147,18 @@ impl Capabilities {
         self.hosting == Hosting::Sandbox && self.machine.can_trace
     }
 
+    /// Returns a clause that names the missing tools if they rule out one of `kinds`, or else nothing.
+    pub(super) fn tools_needed_for(&self, kinds: &FaultKinds) -> String {
+        let lacks_tools = self.hosting == Hosting::Sandbox && self.machine.lacks_link_tools;
+        match lacks_tools && kinds.0.contains(&FaultKind::Link) {
+            true => format!("; it {NEEDS_LINK_TOOLS}"),
+            false => String::new(),
+        }
+    }
+
     /// Returns the disk faults that act on the nodes from outside, if the store has none of its own.
     pub(crate) fn disk_faults(&self) -> Option<DiskFaults> {
-        let Machine { has_volumes, can_trace } = self.machine;
+        let Machine { has_volumes, can_trace, .. } = self.machine;
         let can_cut_power = self.hosting == Hosting::Sandbox && (has_volumes || can_trace);
         let has_own = self.profile.faults.0.contains(&FaultKind::Disk);
         (can_cut_power && !has_own).then_some(DiskFaults { fills_disks: has_volumes })
@@ -176,17 +192,23 @@ impl Capabilities {
                 "does not support this fault, which only the built-in stores have"
             }
             (Fault::Node(NodeFault::Fill, _), Hosting::Sandbox) if !machine.has_volumes => {
-                "supports this fault only as root; try a crash point with `then fail ENOSPC`"
+                "supports this fault only as root, with e2fsprogs and loop devices; try a crash \
+                 point with `then fail ENOSPC`"
             }
             (Fault::Shutdown(Shutdown::Unplug, _), Hosting::Sandbox)
                 if !machine.has_volumes && !machine.can_trace =>
             {
-                "supports this fault only as root, or on x86-64"
+                "supports this fault only as root with e2fsprogs, or on x86-64"
             }
             (Fault::Node(NodeFault::Leap(_) | NodeFault::Drift(_), _), Hosting::Sandbox)
                 if !machine.can_trace =>
             {
                 "supports this fault only on x86-64"
+            }
+            (Fault::Link(LinkFault::Limit(_) | LinkFault::Strand, _), Hosting::Sandbox)
+                if machine.lacks_link_tools =>
+            {
+                NEEDS_LINK_TOOLS
             }
             (_, Hosting::Sandbox) => return None,
             _ if is_listed && !matches!(fault, Fault::Node(NodeFault::Squeeze, _)) => return None,
@@ -366,8 +388,6 @@ impl Capabilities {
 mod tests {
     use std::time::Duration;
 
-    use rashomon_nemesis::FaultKinds;
-
     use super::*;
     use crate::guarantees::Guarantees;
 
@@ -392,7 +412,8 @@ mod tests {
             survives_disk_loss: false,
             trusts_clocks: false,
         };
-        let machine = Machine { has_volumes: machine.0, can_trace: machine.1 };
+        let machine =
+            Machine { has_volumes: machine.0, can_trace: machine.1, lacks_link_tools: false };
         Capabilities { hosting, machine, ..Capabilities::of_profile(profile, nodes) }
     }
 

@@ -192,18 +192,18 @@ impl Request {
     /// because the system does not support it, and one that names the disk faults if only some work.
     #[doc(hidden)]
     pub fn notes(&self, plan: &Plan) -> Vec<String> {
-        self.describe_omissions(plan, false)
+        self.describe_omissions(plan, None)
     }
 
     /// Like [`notes`](Self::notes), but knows which omitted faults `system` has on request.
     #[doc(hidden)]
     pub fn notes_for(&self, system: &dyn System, plan: &Plan) -> Vec<String> {
         let capabilities = Capabilities::of(system, Some(plan.nodes)).ok();
-        let disk_faults = capabilities.as_ref().and_then(Capabilities::disk_faults);
-        self.describe_omissions(plan, disk_faults.is_some())
+        self.describe_omissions(plan, capabilities.as_ref())
     }
 
-    fn describe_omissions(&self, plan: &Plan, has_disk_on_request: bool) -> Vec<String> {
+    fn describe_omissions(&self, plan: &Plan, capabilities: Option<&Capabilities>) -> Vec<String> {
+        let has_disk_on_request = capabilities.and_then(Capabilities::disk_faults).is_some();
         let (store, mut skipped) = (super::as_given(&plan.store), self.skipped_faults(plan));
         let omits_disk = has_disk_on_request && skipped.0.remove(&FaultKind::Disk);
         let on_request = || {
@@ -213,10 +213,15 @@ impl Request {
         };
         let has_no_faults = self.nemesis.is_none() && plan.faults.kinds().0.is_empty();
         let no_faults = || format!("no faults: {store} supports neither partitions nor kills");
+        let tools = capabilities.map(|store| store.tools_needed_for(&skipped)).unwrap_or_default();
         let skipping =
-            || format!("--nemesis all: skipping {skipped}, which {store} does not support");
+            || format!("--nemesis all: skipping {skipped}, which {store} does not support{tools}");
         let disk = plan.faults.disk_faults().map(|disk| {
-            let omitted = if disk.fills_disks { "" } else { "; full-disk needs root" };
+            let omitted = if disk.fills_disks {
+                ""
+            } else {
+                "; full-disk needs root, e2fsprogs and loop devices"
+            };
             format!("--nemesis disk: using {disk}{omitted}")
         });
         let notes = [
@@ -265,8 +270,9 @@ fn supported_fault_kinds(
         return Ok(kinds);
     }
     let (name, possible) = (super::as_given(&profile.name), &profile.faults);
+    let tools = capabilities.tools_needed_for(&unsupported);
     Err(Unsuitable(format!(
-        "--nemesis {unsupported}: not supported by {name}, which supports {possible}"
+        "--nemesis {unsupported}: not supported by {name}, which supports {possible}{tools}"
     )))
 }
 
@@ -289,7 +295,11 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
             super::as_given(&name)
         )));
     }
-    let profile = system.profile(nodes).map_err(|error| Unsuitable(format!("--nodes: {error}")))?;
+    let mut profile =
+        system.profile(nodes).map_err(|error| Unsuitable(format!("--nodes: {error}")))?;
+    if system.hosting() == Hosting::Sandbox && rashomon_nemesis::lacks_link_tools() {
+        profile.faults.0.remove(&FaultKind::Link);
+    }
     Ok((nodes, profile))
 }
 

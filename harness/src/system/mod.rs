@@ -17,7 +17,7 @@ use std::time::Duration;
 use rashomon_checker::verdict::Finding;
 use rashomon_nemesis::{
     Action, CrashPoint, FaultKind, FaultKinds, FaultPlan, Guest, GuestCommand, Hit, InjectError,
-    JournalError, KeptFaults, LinkError, Node,
+    JournalError, KeptFaults, LinkError, Node, Tool,
 };
 
 use crate::guarantees::Guarantees;
@@ -95,6 +95,12 @@ pub trait System: Send + Sync {
     /// Fails with installation instructions if the binary is not installed.
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         Ok(None)
+    }
+
+    /// Returns the programs that must be installed before the nodes can start.
+    #[doc(hidden)]
+    fn missing_programs(&self) -> Vec<Tool> {
+        Vec::new()
     }
 
     /// Returns whether each client is a separate process, which makes clients expensive.

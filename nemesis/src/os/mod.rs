@@ -13,5 +13,5 @@ pub(crate) mod process;
 pub(crate) mod process_group;
 #[doc(hidden)]
 pub mod runner;
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux runs the tools"))]
 pub(crate) mod tool;

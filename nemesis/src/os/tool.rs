@@ -1,11 +1,12 @@
 //! Finds and runs the external tools that set up networks and disks, such as `ip` and `mount`.
 
 use std::ffi::OsStr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::process::Command;
 
+use crate::os::namespace::is_real_root;
 use crate::os::runner::{self, Background, CommandError, Options};
 
 /// Timeout for a tool. It is long, so that only a hang reaches it, even on a busy machine.
@@ -13,20 +14,18 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// An external tool and the package that provides it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Tool {
-    pub(crate) name: &'static str,
+pub struct Tool {
+    /// The name of its file.
+    pub name: &'static str,
     /// The package name in Debian, Ubuntu and most other distributions.
-    pub(crate) package: &'static str,
+    pub package: &'static str,
 }
 
 pub(crate) const FSFREEZE: Tool = Tool { name: "fsfreeze", package: "util-linux" };
 pub(crate) const IP: Tool = Tool { name: "ip", package: "iproute2" };
-pub(crate) const IPTABLES: Tool = Tool { name: "iptables", package: "iptables" };
 pub(crate) const LOSETUP: Tool = Tool { name: "losetup", package: "mount" };
 pub(crate) const MKFS_EXT4: Tool = Tool { name: "mkfs.ext4", package: "e2fsprogs" };
 pub(crate) const MOUNT: Tool = Tool { name: "mount", package: "mount" };
-pub(crate) const NFT: Tool = Tool { name: "nft", package: "nftables" };
-#[cfg(target_os = "linux")]
 pub(crate) const NSENTER: Tool = Tool { name: "nsenter", package: "util-linux" };
 pub(crate) const SS: Tool = Tool { name: "ss", package: "iproute2" };
 pub(crate) const STRACE: Tool = Tool { name: "strace", package: "strace" };
@@ -49,7 +48,28 @@ impl ToolError {
     }
 }
 
+/// Returns whether nodes can get disks of their own. Otherwise power loss is simulated.
+pub fn can_mount_volumes() -> bool {
+    let has_loop_devices =
+        ["/dev/loop-control", "/dev/loop0"].iter().any(|device| Path::new(device).exists());
+    is_real_root() && has_loop_devices && Tool::missing(&[MKFS_EXT4, LOSETUP]).is_empty()
+}
+
+/// Returns whether iproute2 is installed without `tc` or `ss`, which only the faults `limit` and
+/// `half-open` need. Fedora and Alpine package them separately.
+pub fn lacks_link_tools() -> bool {
+    IP.find().is_ok() && !Tool::missing(&[TC, SS]).is_empty()
+}
+
 impl Tool {
+    /// The tools without which no node can start in a sandbox.
+    pub const SANDBOX: [Tool; 4] = [UNSHARE, NSENTER, MOUNT, IP];
+
+    /// Returns those of `tools` that are not installed.
+    pub fn missing(tools: &[Tool]) -> Vec<Tool> {
+        tools.iter().copied().filter(|tool| tool.find().is_err()).collect()
+    }
+
     /// Returns the tool's path. Also searches the standard system directories, because `/usr/sbin`
     /// and `/sbin` are not in an ordinary Debian user's `PATH`.
     pub(crate) fn find(self) -> Result<PathBuf, ToolError> {

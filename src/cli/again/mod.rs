@@ -16,7 +16,7 @@ use rashomon_simulator::replay::Stored;
 
 use self::repeat::repeat_until_violation;
 use super::shared::live_run::{LiveRunOptions, execute_plan};
-use super::shared::system::{SelectedStore, change_directory};
+use super::shared::system::{SelectedStore, change_directory, enter_sandbox};
 use super::{one_line, print_error, printable, sim};
 use crate::exit::Exit;
 
@@ -122,7 +122,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     let plan = &stored.plan;
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
-    store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
+    enter_sandbox(&[&*store.0], plan.faults.needs_disks()).unwrap_or_else(|| {
         warnings.iter().for_each(|warning| print_stderr!("warning: {}", printable(warning)));
         if is_simulated {
             print_stderr!(

@@ -14,19 +14,23 @@ use crate::campaign_runner::jobs::{
     ALL_FAULTS, Job, JobKind, Rejected, build_live_run_plan, has_all_faults_instead_of_walk,
     needs_disks, skip_rejected,
 };
-use crate::cli::shared::system::SelectedStore;
+use crate::cli::shared::system::{self, SelectedStore};
 use crate::cli::sim::SettingsArguments;
 use crate::exit::Exit;
 
-/// Re-executes the command in a sandbox if the nodes of `job` need network namespaces, and returns
-/// its exit code. Returns `None` if this process should run the job.
-pub(super) fn enter_sandbox(job: &Job) -> Option<Exit> {
-    match &job.work {
-        JobKind::Live(store, request) => {
-            SelectedStore(store.clone()).enter_sandbox(needs_disks(request))
+/// Re-executes the command in a sandbox if the nodes of any of `jobs` need network namespaces, and
+/// returns its exit code. Returns `None` if this process should run the jobs.
+pub(super) fn enter_sandbox(jobs: &[Job]) -> Option<Exit> {
+    let (mut stores, mut has_disks) = (Vec::new(), false);
+    for job in jobs {
+        if let JobKind::Live(store, request) = &job.work
+            && store.needs_hosts()
+        {
+            stores.push(&**store);
+            has_disks |= needs_disks(request);
         }
-        JobKind::Sim(_) | JobKind::Hunt(_) => None,
     }
+    system::enter_sandbox(&stores, has_disks)
 }
 
 /// Returns the requested jobs, and notes on how they differ from what the user may expect. A

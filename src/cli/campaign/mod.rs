@@ -262,7 +262,7 @@ pub(super) fn run(arguments: CampaignArguments) -> Exit {
     };
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
-    if let Some(exit) = jobs.iter().find_map(enter_sandbox) {
+    if let Some(exit) = enter_sandbox(&jobs) {
         return exit;
     }
     notes.iter().for_each(|note| print_stderr!("{note}"));

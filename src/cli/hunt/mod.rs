@@ -31,7 +31,7 @@ use super::print_error;
 use super::shared::command_options::CommandOptions;
 use super::shared::known::KnownOption;
 use super::shared::live_run::RecoveryTimeout;
-use super::shared::system::{self, SelectedStore};
+use super::shared::system::{self, SelectedStore, enter_sandbox};
 use super::test::StoreOptions;
 use crate::campaign_runner::jobs::{Job, JobKind};
 use crate::campaign_runner::{
@@ -127,13 +127,9 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
             return Exit::Usage;
         }
     };
-    if let Err(error) = store.0.program() {
-        print_error(&error, None);
-        return Exit::Infrastructure;
-    }
     // Entering the sandbox re-executes the command, so print nothing before this point: it would
     // appear twice.
-    store.enter_sandbox(false).unwrap_or_else(|| {
+    enter_sandbox(&[&*store.0], false).unwrap_or_else(|| {
         store.0.setup_notes().iter().for_each(|note| print_stderr!("note: {note}"));
         limit.iter().for_each(|(_, note)| print_stderr!("note: {note}"));
         let jobs = limit.map(|(jobs, _)| jobs).or(arguments.jobs);

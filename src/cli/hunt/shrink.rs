@@ -18,6 +18,7 @@ use crate::campaign_runner::{CampaignExecutor, CampaignLimits};
 use crate::cli::again::{print_commands_to_be_executed, read_plan};
 use crate::cli::campaign::interrupts::InterruptibleRuntime;
 use crate::cli::campaign::{Failure, prepare_output_directory, report_failure};
+use crate::cli::shared::system::enter_sandbox;
 use crate::cli::{print_error, print_json, print_text};
 use crate::exit::Exit;
 
@@ -68,7 +69,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     };
     // Entering the sandbox re-executes the command, so print nothing before this point: it would
     // appear twice.
-    let entered = store.enter_sandbox(plan.faults.needs_disks());
+    let entered = enter_sandbox(&[&*store.0], plan.faults.needs_disks());
     entered.map_or_else(shrink, Ok).unwrap_or_else(|error| report_failure(&error))
 }
 

@@ -6,12 +6,15 @@
 //! outer process writes one byte per signal, because its direct children (`unshare` and a shell) do
 //! not forward signals.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 
+use rashomon_harness::system::{System, SystemError};
 use rashomon_nemesis::hosts::{privileged_sandbox, sandbox, sandbox_with_user_ids};
+use rashomon_nemesis::{Tool, can_mount_volumes};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
@@ -27,6 +30,27 @@ const INSIDE_SANDBOX_VARIABLE: &str = "RASHOMON_SANDBOX";
 const STARTED: u8 = b'S';
 const INTERRUPT: u8 = b'I';
 const TERMINATE: u8 = b'T';
+
+/// Checks that all programs of the sandbox and of `stores` are installed, and fetches the stores'
+/// images, which the sandbox cannot reach.
+pub(super) fn prepare(stores: &[&dyn System]) -> Result<(), SystemError> {
+    let mut missing = Tool::missing(&Tool::SANDBOX);
+    missing.extend(stores.iter().flat_map(|store| store.missing_programs()));
+    if missing.is_empty() {
+        return stores.iter().try_for_each(|store| store.program().and_then(|_| store.prepare()));
+    }
+    let names: BTreeSet<String> = missing.iter().map(|tool| format!("`{}`", tool.name)).collect();
+    let packages: BTreeSet<&str> =
+        missing.iter().flat_map(|tool| tool.package.split(' ')).collect();
+    let verb = if names.len() == 1 { "is" } else { "are" };
+    let (names, packages) = (Vec::from_iter(names).join(", "), Vec::from_iter(packages).join(" "));
+    let mut message =
+        format!("{names} {verb} not installed\non Debian and Ubuntu: apt-get install {packages}");
+    if stores.iter().any(|store| store.program().is_err()) {
+        message += "\nif a database is installed elsewhere, give its path with `program=PATH`";
+    }
+    Err(SystemError::Missing(message))
+}
 
 /// Re-executes the command line inside a sandbox, and returns its exit code. Returns `None` if this
 /// process is already inside the sandbox.
@@ -68,7 +92,7 @@ fn watch_outer_process() {
 async fn run_in_sandbox(needs_disks: bool, needs_user_ids: bool) -> Result<Exit, Box<dyn Error>> {
     let program = std::env::current_exe()?;
     // Mounting disks requires real root, not root in a user namespace.
-    let is_root = needs_disks && rustix::process::geteuid().is_root();
+    let is_root = needs_disks && can_mount_volumes();
     let command = match (is_root, needs_user_ids) {
         (true, _) => privileged_sandbox(&program)?,
         (false, true) => sandbox_with_user_ids(&program)?,

@@ -34,6 +34,22 @@ pub(crate) fn change_directory(directory: &Path) -> io::Result<()> {
 #[derive(Clone)]
 pub(crate) struct SelectedStore(pub(crate) Arc<dyn System>);
 
+/// Re-executes the command in a sandbox if the nodes of any of `stores` need their own network
+/// namespaces, and returns its exit code. Returns `None` if this process should run the command. If
+/// `needs_disks` is set and disks can be mounted, the sandbox keeps the root privileges for that.
+pub(crate) fn enter_sandbox(stores: &[&dyn System], needs_disks: bool) -> Option<Exit> {
+    #[cfg(target_os = "linux")]
+    if stores.iter().any(|store| store.needs_hosts()) {
+        if let Err(error) = super::sandbox::prepare(stores) {
+            crate::cli::print_error(&error, None);
+            return Some(Exit::Infrastructure);
+        }
+        let needs_user_ids = stores.iter().any(|store| store.needs_user_ids());
+        return super::sandbox::enter(needs_disks, needs_user_ids);
+    }
+    None
+}
+
 impl SelectedStore {
     /// Returns the cluster size (`requested`, or the store's default) and the store's capabilities
     /// at that size.
@@ -42,22 +58,6 @@ impl SelectedStore {
         requested: Option<u16>,
     ) -> Result<(u16, Profile), String> {
         plan::profile(&*self.0, requested).map_err(|error| error.0)
-    }
-
-    /// Re-executes the command in a sandbox if the nodes need their own network namespaces, and
-    /// returns its exit code. Returns `None` if this process should run the command. If
-    /// `needs_disks` is set and the user is root, the sandbox keeps root privileges, which mounting
-    /// disks requires.
-    pub(crate) fn enter_sandbox(&self, needs_disks: bool) -> Option<Exit> {
-        #[cfg(target_os = "linux")]
-        if self.0.needs_hosts() {
-            if let Err(error) = self.0.prepare() {
-                crate::cli::print_error(&error, None);
-                return Some(Exit::Infrastructure);
-            }
-            return super::sandbox::enter(needs_disks, self.0.needs_user_ids());
-        }
-        None
     }
 
     /// Returns the store with `command` as its client. Only a store defined by a TOML file supports

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::system::SystemError;
+use rashomon_nemesis::Tool;
 use rashomon_nemesis::runner;
 use tokio::process::Command;
 
@@ -53,6 +54,14 @@ impl Binary {
     fn resolve_file(&self, setting: &str, path: &str) -> Result<PathBuf, String> {
         let path = std::fs::canonicalize(path).map_err(|error| format!("{setting}: {error}"))?;
         require_file(if path.is_dir() { path.join(self.file) } else { path })
+    }
+
+    /// Returns the binary with its package, unless [`Self::find`] finds it.
+    pub(crate) fn missing(&self, common: &CommonSettings, directories: Vec<PathBuf>) -> Vec<Tool> {
+        match self.find(common, directories) {
+            Ok(_) => Vec::new(),
+            Err(_) => vec![Tool { name: self.file, package: self.package }],
+        }
     }
 
     /// Returns the path of the binary: the user's choice, or else the first match in `PATH` or in

@@ -32,7 +32,7 @@ use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
 };
 use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::{FaultKind, FaultKinds, Node};
+use rashomon_nemesis::{FaultKind, FaultKinds, Node, Tool};
 
 use crate::client::api::{ClusterHandle, DatabaseApi, Endpoint, Endpoints, NotServing};
 use crate::programs::{command_line, supporting_files};
@@ -230,6 +230,12 @@ impl System for StoreFileDefinition {
             survives_disk_loss: true,
             trusts_clocks: false,
         })
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        let missing = Tool::missing(&["skopeo", "umoci"].map(|name| Tool { name, package: name }));
+        // Only an image that is not in the cache needs them.
+        if missing.is_empty() || self.prepare().is_ok() { Vec::new() } else { missing }
     }
 
     #[cfg(target_os = "linux")]

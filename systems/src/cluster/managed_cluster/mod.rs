@@ -240,7 +240,7 @@ impl ManagedCluster {
         let stages = database.start_groups(plan.nodes);
         let mut hosts = Hosts::open(stages.concat()).await.map_err(InjectError::from)?;
         hosts.add_fixed_addresses(&database.fixed_addresses()).await.map_err(InjectError::from)?;
-        let has_disks = plan.faults.needs_disks() && rashomon_nemesis::is_real_root();
+        let has_disks = plan.faults.needs_disks() && rashomon_nemesis::can_mount_volumes();
         if has_disks {
             Node::first(plan.nodes)
                 .try_for_each(|node| attach_disk(&mut hosts, directory, node))?;

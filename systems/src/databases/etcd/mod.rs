@@ -43,7 +43,7 @@ use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation, transcript,
 };
 use rashomon_harness::workload::{LOCKS, LONG_WATCHES};
-use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
+use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node, Tool};
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
@@ -226,6 +226,10 @@ impl System for Etcd {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         SERVER_BINARY.find(&self.common, Vec::new()).map(Some)
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        SERVER_BINARY.missing(&self.common, Vec::new())
     }
 
     fn inputs(&self) -> Inputs {

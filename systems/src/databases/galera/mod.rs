@@ -31,7 +31,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation, transcript,
 };
-use rashomon_nemesis::{Launch, Node};
+use rashomon_nemesis::{Launch, Node, Tool};
 
 use crate::SystemEntry;
 use crate::client::api::{
@@ -198,6 +198,12 @@ impl System for Galera {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         self.with_paths_and_config().map(|galera| galera.common.program)
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        let server = SERVER_BINARY.missing(&self.common, SERVER_DIRS.map(PathBuf::from).into());
+        let library_dirs = LIBRARY_DIRS.map(PathBuf::from).into();
+        [server, GALERA_LIBRARY.missing(&CommonSettings::default(), library_dirs)].concat()
     }
 
     fn inputs(&self) -> Inputs {

@@ -36,7 +36,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
 };
-use rashomon_nemesis::{Launch, Node, ProcessClock};
+use rashomon_nemesis::{Launch, Node, ProcessClock, Tool};
 use serde_json::Value as Json;
 
 use crate::SystemEntry;
@@ -267,6 +267,10 @@ impl System for Nats {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         SERVER_BINARY.find(&self.common, binary_search_dirs()).map(Some)
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        SERVER_BINARY.missing(&self.common, binary_search_dirs())
     }
 
     fn inputs(&self) -> Inputs {

@@ -26,7 +26,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
 };
-use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
+use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node, Tool};
 use serde_json::{Map, Value as Json, json};
 
 use crate::SystemEntry;
@@ -54,7 +54,7 @@ pub(crate) const PATRONI: SystemEntry = SystemEntry {
 const SERVER_BINARY: Binary = Binary {
     title: "Patroni",
     file: "patroni",
-    package: "patroni",
+    package: "patroni python3-etcd",
     stresses: &[Stress::Snapshots, Stress::Statements, Stress::Connections],
 };
 
@@ -205,6 +205,13 @@ impl System for Patroni {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         self.find_binaries().map(|binaries| Some(binaries.patroni))
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        let no_settings = CommonSettings::default();
+        let postgres = postgres::SERVER_BINARY.missing(&no_settings, postgres::debian_bin_dirs());
+        let etcd = etcd::SERVER_BINARY.missing(&no_settings, Vec::new());
+        [SERVER_BINARY.missing(&self.common, Vec::new()), postgres, etcd].concat()
     }
 
     fn inputs(&self) -> Inputs {

@@ -27,7 +27,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
 };
-use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
+use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node, Tool};
 
 use crate::SystemEntry;
 use crate::client::api::{
@@ -183,6 +183,10 @@ impl System for Postgres {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         SERVER_BINARY.find(&self.common, debian_bin_dirs()).map(Some)
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        SERVER_BINARY.missing(&self.common, debian_bin_dirs())
     }
 
     fn inputs(&self) -> Inputs {

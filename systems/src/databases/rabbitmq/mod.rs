@@ -30,7 +30,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
 };
-use rashomon_nemesis::{Launch, Node};
+use rashomon_nemesis::{Launch, Node, Tool};
 
 use crate::SystemEntry;
 use crate::client::api::race::{RACE, race};
@@ -190,6 +190,10 @@ impl System for RabbitMq {
         let server = self.find_server_script()?;
         let server = std::fs::canonicalize(&server).unwrap_or(server);
         Ok(server.ancestors().nth(2).map(Path::to_owned))
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        SERVER_BINARY.missing(&self.common, vec![DEBIAN_BIN_DIR.into()])
     }
 
     fn inputs(&self) -> Inputs {

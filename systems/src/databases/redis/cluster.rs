@@ -22,7 +22,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
 };
-use rashomon_nemesis::{Launch, Node};
+use rashomon_nemesis::{Launch, Node, Tool};
 use redis::{Cmd, RedisError, cmd};
 
 use super::client::{RedisConnection, STATUS_TIMEOUT};
@@ -112,6 +112,10 @@ impl System for RedisCluster {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         self.0.program()
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        self.0.missing_programs()
     }
 
     fn inputs(&self) -> Inputs {

@@ -27,7 +27,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
 };
-use rashomon_nemesis::{Launch, Node};
+use rashomon_nemesis::{Launch, Node, Tool};
 
 pub(crate) use cluster::REDIS_CLUSTER;
 
@@ -201,6 +201,10 @@ impl System for Redis {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         SERVER_BINARY.find(&self.common, Vec::new()).map(Some)
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        SERVER_BINARY.missing(&self.common, Vec::new())
     }
 
     fn inputs(&self) -> Inputs {

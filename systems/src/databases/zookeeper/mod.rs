@@ -28,7 +28,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
 };
-use rashomon_nemesis::{Launch, Node};
+use rashomon_nemesis::{Launch, Node, Tool};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -196,6 +196,11 @@ impl System for ZooKeeper {
         SERVER_BINARY.find(&self.common, binary_search_dirs()).map(Some)
     }
 
+    fn missing_programs(&self) -> Vec<Tool> {
+        let java = JAVA.missing(&CommonSettings::default(), java_dirs());
+        [SERVER_BINARY.missing(&self.common, binary_search_dirs()), java].concat()
+    }
+
     fn inputs(&self) -> Inputs {
         self.common.inputs(self.program())
     }
@@ -223,8 +228,11 @@ impl System for ZooKeeper {
 }
 
 fn java() -> Result<PathBuf, SystemError> {
-    let home = std::env::var_os("JAVA_HOME").map(|home| PathBuf::from(home).join("bin"));
-    JAVA.find(&CommonSettings::default(), home.into_iter().collect())
+    JAVA.find(&CommonSettings::default(), java_dirs())
+}
+
+fn java_dirs() -> Vec<PathBuf> {
+    std::env::var_os("JAVA_HOME").iter().map(|home| PathBuf::from(home).join("bin")).collect()
 }
 
 /// Returns the directory of Debian's `zookeeper.jar`.
