@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::hosts::{Hosts, HostsError};
+use rashomon_nemesis::hosts::Hosts;
 use rashomon_nemesis::{
     CleanupJournal, FsyncFault, FsyncInjector, Launch, MARK, Node, NodeProcess, Volume, heal,
 };
+use rashomon_prerequisite::{Need, has};
 
 /// Environment variable that makes this test binary act as a harness to be killed. Its value is the
 /// harness's directory.
@@ -25,8 +26,11 @@ const DAEMON: &str = "trap '' HUP; sleep 600 & echo started; exec sleep 600";
 /// A server that appends to a file forever.
 const WRITER: &str = "while :; do echo line >> \"$0\"; done";
 
-fn is_root() -> bool {
-    rustix::process::geteuid().is_root()
+/// What the tests need to also create a disk, a network and a tracer.
+const PRIVILEGED: [Need; 3] = [Need::Disks, Need::Sandbox, Need::Program("strace")];
+
+fn is_privileged() -> bool {
+    PRIVILEGED.iter().all(|need| need.probe().is_some())
 }
 
 /// One of each kind of resource that a harness can own.
@@ -56,7 +60,7 @@ async fn acquire_resources(directory: &Path) -> Resources {
         let log = directory.join(format!("{}.log", node.node()));
         until(|| fs::read_to_string(&log).is_ok_and(|log| log.contains("started")));
     }
-    if !is_root() {
+    if !is_privileged() {
         return Resources { nodes, fsyncs: None, volume: None, hosts: None };
     }
     let (at, image) = (directory.join("disk"), directory.join("disk.img"));
@@ -68,13 +72,8 @@ async fn acquire_resources(directory: &Path) -> Resources {
     let late = FsyncFault::Late(Duration::from_secs(1));
     let fsyncs = Some(FsyncInjector::attach(pid, late, &journal).expect("attach strace"));
     volume.freeze().expect("the operation succeeds as root");
-    let hosts = match Hosts::open_with_journal(Node::first(2), &journal).await {
-        Err(HostsError::Missing { program, .. }) => {
-            rashomon_prerequisite::missing(format!("{program} is not installed"));
-            None
-        }
-        hosts => Some(hosts.expect("the operation succeeds as root")),
-    };
+    let hosts = Hosts::open_with_journal(Node::first(2), &journal).await;
+    let hosts = Some(hosts.expect("the operation succeeds as root"));
     Resources { nodes, fsyncs, volume: Some(volume), hosts }
 }
 
@@ -143,7 +142,7 @@ async fn a_normal_shutdown_releases_all_resources() {
     assert!(!root.join("leases.jsonl").exists(), "all journal entries were released");
     for orphan in orphans {
         let pid = orphan.split(' ').next().expect("a number");
-        assert!(Command::new("kill").args(["-9", pid]).status().expect("kill").success());
+        assert!(rashomon_prerequisite::kill().args(["-9", pid]).status().expect("kill").success());
     }
 }
 
@@ -188,7 +187,7 @@ fn heal_cleans_up_after_a_kill_at_any_time() {
         let _heal_on_drop = HealOnDrop(&file);
         let harness = start_harness(&root);
         // Kill the harness shortly after the journal reaches a random number of lines.
-        let lines = rng.random_range(0..=if is_root() { 6 } else { 3 });
+        let lines = rng.random_range(0..=if has(&PRIVILEGED) { 6 } else { 3 });
         let text = || fs::read_to_string(&file).unwrap_or_default();
         until(|| text().lines().count() >= lines);
         let after = Duration::from_millis(rng.random_range(0..60));
@@ -227,7 +226,7 @@ fn heal_removes_every_resource_of_a_killed_harness() {
     // Expect at least four leftovers, the sleeping processes. As root there are four more: a writer
     // blocked on the frozen disk, the tracer, the mount and its loop device.
     let before = leftovers(&root);
-    assert!(before.len() >= if is_root() { 8 } else { 4 }, "{before:#?}");
+    assert!(before.len() >= if has(&PRIVILEGED) { 8 } else { 4 }, "{before:#?}");
 
     // The kernel resumes stopped processes when their process group is orphaned, so stop this one
     // only after the harness is dead.
@@ -236,7 +235,7 @@ fn heal_removes_every_resource_of_a_killed_harness() {
         .find(|line| line.contains("\"n2\""))
         .and_then(|line| line.split("\"pid\":").nth(1)?.split(',').next());
     let paused = paused.expect("n2 is in the journal");
-    let stop = Command::new("kill").args(["-STOP", paused]).status();
+    let stop = rashomon_prerequisite::kill().args(["-STOP", paused]).status();
     assert!(stop.expect("run kill").success());
     let stat = || fs::read_to_string(format!("/proc/{paused}/stat")).unwrap_or_default();
     until(|| stat().contains(") T "));
@@ -249,7 +248,7 @@ fn heal_removes_every_resource_of_a_killed_harness() {
     );
     assert_eq!(
         actions.iter().any(|what| what.starts_with("unmounted ")),
-        is_root(),
+        is_privileged(),
         "{actions:#?}"
     );
     assert!(switch.iter().all(|switch| !switch.exists()), "{actions:#?}");
@@ -259,7 +258,4 @@ fn heal_removes_every_resource_of_a_killed_harness() {
     );
     assert!(!file.exists());
     assert_eq!(heal(&file).expect("heal succeeds"), [""; 0]);
-    if !is_root() {
-        rashomon_prerequisite::missing("it needs root");
-    }
 }

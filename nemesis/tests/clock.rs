@@ -10,6 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rashomon_nemesis::{ClockError, Percent, ProcessClock};
+use rashomon_prerequisite::{Need, has};
 
 const SECOND: i64 = 1_000_000_000;
 const HOUR: i64 = 3_600 * SECOND;
@@ -255,7 +256,8 @@ async fn strobe_alternates_between_both_offsets_and_ends_unskewed() {
 fn a_stopped_process_is_skewed_and_stays_stopped() {
     let mut reporter = ClockReporter::own();
     let signal = |name: &str| {
-        let kill = Command::new("kill").args([name, &reporter.child.id().to_string()]).status();
+        let kill =
+            rashomon_prerequisite::kill().args([name, &reporter.child.id().to_string()]).status();
         assert!(kill.expect("run kill").success());
     };
     let state = |pid: u32| {
@@ -297,10 +299,13 @@ fn out_of_range_times_and_exited_processes_are_rejected() {
 
 /// Starts a server and returns its process and port, or `None` if it is not installed.
 fn serve(
-    program: &str,
+    program: &'static str,
     arguments: impl Fn(u16) -> Vec<String>,
     log: &Path,
 ) -> Option<(Child, u16)> {
+    if !has(&[Need::Program(program)]) {
+        return None;
+    }
     let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
     let port = listener.local_addr().expect("a local address").port();
     drop(listener);
@@ -308,14 +313,7 @@ fn serve(
     let errors = log.try_clone().expect("clone the log handle");
     let mut command = Command::new(program);
     command.args(arguments(port)).stdin(Stdio::null()).stdout(log).stderr(errors);
-    match command.spawn() {
-        Ok(child) => Some((child, port)),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            rashomon_prerequisite::missing(format!("{program} is not installed"));
-            None
-        }
-        Err(error) => panic!("{program}: {error}"),
-    }
+    Some((command.spawn().expect("the server starts"), port))
 }
 
 /// Kills a server when dropped.
@@ -400,7 +398,7 @@ fn etcd_sees_a_clock_jump() {
     let mut clock = ProcessClock::of(server.0.id()).expect("access the child process");
     clock.jump(24 * HOUR).expect("change the clock");
     // On SIGTERM, etcd logs its shutdown with a timestamp.
-    let kill = Command::new("kill").args(["-TERM", &server.0.id().to_string()]).status();
+    let kill = rashomon_prerequisite::kill().args(["-TERM", &server.0.id().to_string()]).status();
     assert!(kill.expect("run kill").success());
     server.0.wait().expect("wait for the process");
     let log_text = log_text();

@@ -10,6 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, FsyncInjector, Volume};
+use rashomon_prerequisite::{Need, has};
 use tempfile::TempDir;
 
 /// A generous timeout that only a failing test reaches.
@@ -24,22 +25,13 @@ struct Disk {
 impl Disk {
     /// Reports a missing prerequisite and returns `None` without root or loop devices.
     fn new() -> Option<Self> {
+        if !has(&[Need::Disks]) {
+            return None;
+        }
         let directory = tempfile::tempdir().expect("create a temporary directory");
         let (at, image) = (directory.path().join("data"), directory.path().join("image"));
-        match Volume::create(&at, &image, 32 << 20, &CleanupJournal::none()) {
-            Ok(volume) => Some(Disk { volume, directory }),
-            Err(DiskError::Root { .. }) => {
-                rashomon_prerequisite::missing("it needs root");
-                None
-            }
-            Err(error @ DiskError::Tool { .. }) if !has_loop_devices() => {
-                rashomon_prerequisite::missing(format!(
-                    "this machine has no loop devices ({error})"
-                ));
-                None
-            }
-            Err(error) => panic!("{error}"),
-        }
+        let volume = Volume::create(&at, &image, 32 << 20, &CleanupJournal::none());
+        Some(Disk { volume: volume.expect("a volume"), directory })
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -48,10 +40,6 @@ impl Disk {
 }
 
 /// Containers may have no loop devices, even for root.
-fn has_loop_devices() -> bool {
-    Path::new("/dev/loop-control").exists()
-}
-
 /// Appends `data` to a file and syncs it.
 fn write(path: &Path, data: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().create(true).append(true).open(path)?;
@@ -180,6 +168,9 @@ struct Redis {
 
 impl Redis {
     fn start(data: &Path, fsync: &str) -> Option<Self> {
+        if !has(&[Need::Database("redis")]) {
+            return None;
+        }
         let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
         let port = listener.local_addr().expect("a local address").port();
         drop(listener);
@@ -187,14 +178,7 @@ impl Redis {
         command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
         command.args(["--appendonly", "yes", "--appendfsync", fsync]).arg("--dir").arg(data);
         command.stdin(Stdio::null()).stdout(Stdio::null()).current_dir("/");
-        let child = match command.spawn() {
-            Ok(child) => child,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                rashomon_prerequisite::missing("redis-server is not installed");
-                return None;
-            }
-            Err(error) => panic!("{error}"),
-        };
+        let child = command.spawn().expect("Redis starts");
         let began = Instant::now();
         loop {
             if let Ok(stream) = TcpStream::connect(("127.0.0.1", port)) {
@@ -269,15 +253,11 @@ fn fsync_faults_apply_only_while_injected() {
     };
     assert_eq!(set().0, "+OK");
     let delay = Duration::from_millis(400);
-    let fault = match FsyncInjector::attach(pid, FsyncFault::Late(delay), &CleanupJournal::none()) {
-        Err(DiskError::Missing { program, package }) => {
-            rashomon_prerequisite::missing(format!(
-                "{program} is not installed (package {package})"
-            ));
-            return;
-        }
-        fault => fault.expect("attach strace"),
-    };
+    if !has(&[Need::Program("strace"), Need::Root]) {
+        return;
+    }
+    let fault = FsyncInjector::attach(pid, FsyncFault::Late(delay), &CleanupJournal::none())
+        .expect("attach strace");
     let error = FsyncInjector::attach(pid, FsyncFault::Lying, &CleanupJournal::none())
         .expect_err("the process is already traced");
     assert!(matches!(error, DiskError::Untraced { .. }), "{error}");
@@ -310,12 +290,11 @@ fn power_loss_exposes_a_no_op_fsync() {
     let Some(mut redis) = Redis::start(disk.volume.path(), "always") else { return };
     assert_eq!(redis.query("SET before kept"), "+OK");
     let pid = redis.child.id();
-    let fault = match FsyncInjector::attach(pid, FsyncFault::Lying, &CleanupJournal::none()) {
-        Err(DiskError::Missing { program, .. }) => {
-            return rashomon_prerequisite::missing(format!("{program} is not installed"));
-        }
-        fault => fault.expect("attach strace"),
-    };
+    if !has(&[Need::Program("strace"), Need::Root]) {
+        return;
+    }
+    let fault = FsyncInjector::attach(pid, FsyncFault::Lying, &CleanupJournal::none())
+        .expect("attach strace");
     assert_eq!(redis.query("SET key kept"), "+OK");
     disk.volume.cut_power().expect("the operation succeeds as root");
     drop((fault, redis));

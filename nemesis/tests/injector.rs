@@ -241,6 +241,11 @@ async fn healing_undoes_all_faults_and_reports_affected_links() {
 
 /// Returns the state letter of a process, such as `S` for sleeping or `T` for stopped.
 fn state(pid: u32) -> String {
+    // Linux has `ps` only in an optional package.
+    if cfg!(target_os = "linux") {
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+        return stat.rsplit_once(") ").map_or("", |(_, fields)| &fields[..1]).to_owned();
+    }
     let command = Command::new("ps").args(["-o", "state=", "-p", &pid.to_string()]).output();
     String::from_utf8_lossy(&command.expect("run ps").stdout).trim().chars().take(1).collect()
 }

@@ -14,5 +14,6 @@ mod own_stores;
 mod report;
 mod search;
 mod simulation;
+#[path = "../support/mod.rs"]
 mod support;
 mod verdict;

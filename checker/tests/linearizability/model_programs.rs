@@ -6,6 +6,7 @@ use std::time::Duration;
 use rashomon_checker::linearizability::{Limit, Options};
 use rashomon_checker::model::ModelProgram;
 use rashomon_checker::{Report, Spec, VerdictKind};
+use rashomon_prerequisite::{Need, has};
 
 /// Checks one successful operation for each of `functions`, on the key that precedes any `-` in its
 /// name. The model rejects `bad`, answers `big` with `states`, and accepts everything else.
@@ -106,8 +107,9 @@ for it in map(json.loads, sys.stdin):
         format!("{}\n{}\n", event("invoke"), event(outcome))
     };
     let history: String = operations.iter().enumerate().map(events).collect();
+    let python = Need::Python.probe().expect("the test declares Python");
     let program =
-        ModelProgram::new(format!("python3 model.py '{{{init}}}' {says_past}"), directory.path());
+        ModelProgram::new(format!("{python} model.py '{{{init}}}' {says_past}"), directory.path());
     let limits = Options { limit: Limit::Steps(20_000), ..Options::default() };
     let report = Spec::new()
         .model_program(program)
@@ -119,6 +121,9 @@ for it in map(json.loads, sys.stdin):
 
 #[test]
 fn past_spares_the_search_every_subset_of_the_timeouts() {
+    if !has(&[Need::Python]) {
+        return;
+    }
     let timeouts = (1..20).map(|power| ("add", 1 << power, "info"));
     let history = [vec![("add", 1, "ok")], timeouts.collect(), vec![("read", 0, "ok")]].concat();
     let verdict = |says_past| check_counter(&history, "", says_past).0.unwrap().verdict();
@@ -127,6 +132,9 @@ fn past_spares_the_search_every_subset_of_the_timeouts() {
 
 #[test]
 fn overwrites_shortens_the_counterexample() {
+    if !has(&[Need::Python]) {
+        return;
+    }
     let rounds = (1..200)
         .flat_map(|it| [("set", 2 * it, "ok"), ("add", 1, "ok"), ("read", 2 * it + 1, "ok")]);
     let history = Vec::from_iter(rounds.chain([("read", 397, "ok")]));
@@ -138,6 +146,9 @@ fn overwrites_shortens_the_counterexample() {
 
 #[test]
 fn a_wrong_overwrites_hint_is_an_error_that_quotes_the_request() {
+    if !has(&[Need::Python]) {
+        return;
+    }
     let history = [("add", 1, "ok"), ("add", 2, "ok"), ("read", 3, "ok")];
     let error = check_counter(&history, r#""overwrites":["add"]"#, false).0.unwrap_err();
     assert!(error.contains("next states depend on the state"), "{error}");
@@ -150,6 +161,9 @@ fn a_wrong_overwrites_hint_is_an_error_that_quotes_the_request() {
 /// Without them, as the shrinker tries, the appends have 5,040 orders.
 #[test]
 fn an_explanation_makes_few_requests_and_never_costs_the_verdict() {
+    if !has(&[Need::Python]) {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let script = r#"
         while read -r line; do

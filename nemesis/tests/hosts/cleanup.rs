@@ -10,15 +10,15 @@ use std::time::{Duration, Instant};
 
 use rashomon_nemesis::hosts::{self, Hosts, HostsError, sandbox};
 use rashomon_nemesis::{Action, Injector, Launch, Node, NodeProcess};
+use rashomon_prerequisite::{Need, has};
 
 use crate::support::{
     INSIDE, arguments, as_nobody, combined_output, copy_test_binary, inside, mark,
-    marked_processes, missing_prerequisite, rerun, run, sandboxed,
+    marked_processes, rerun, run, sandboxed,
 };
 
 /// Timeout for processes to exit. Only a failing test reaches it.
 const TIMEOUT: Duration = Duration::from_secs(20);
-const REQUIRED_TOOLS: &[&str] = &["ip", "nft", "iptables", "tc"];
 
 /// Starts two hosts, each with a process that would outlive the harness, and injects every kind of
 /// link fault and a pause.
@@ -81,11 +81,8 @@ fn root_needs_no_sandbox_and_leaves_nothing() {
     if inside(name) {
         return run(check_cleanup());
     }
-    if !rustix::process::geteuid().is_root() {
-        return rashomon_prerequisite::missing("it needs root");
-    }
-    if let Some(missing_prerequisite) = missing_prerequisite(REQUIRED_TOOLS) {
-        return rashomon_prerequisite::missing(missing_prerequisite);
+    if !has(&[Need::Sandbox, Need::Root]) {
+        return;
     }
     let mut unshared = Command::new("unshare");
     unshared.arg("--net").arg(std::env::current_exe().expect("the path of the test binary"));
@@ -156,8 +153,8 @@ fn killing_the_harness_destroys_its_sandbox() {
             std::future::pending::<()>().await;
         });
     }
-    if let Some(missing_prerequisite) = missing_prerequisite(REQUIRED_TOOLS) {
-        return rashomon_prerequisite::missing(missing_prerequisite);
+    if !has(&[Need::Sandbox]) {
+        return;
     }
     let (mark, directory) =
         (mark(name), tempfile::tempdir().expect("create a temporary directory"));
@@ -190,8 +187,8 @@ fn killing_the_harness_destroys_its_sandbox() {
 /// run of days exhausts the process ids.
 #[test]
 fn zombies_do_not_pile_up() {
-    if let Some(missing_prerequisite) = missing_prerequisite(REQUIRED_TOOLS) {
-        return rashomon_prerequisite::missing(missing_prerequisite);
+    if !has(&[Need::Sandbox]) {
+        return;
     }
     // The main process executes `sleep`, which never reaps children.
     let orphans = "(for _ in 1 2 3; do (sleep 0.01 &); done; sleep 0.5; cat /proc/[0-9]*/stat) & exec sleep 1";
@@ -206,7 +203,7 @@ fn zombies_do_not_pile_up() {
 #[test]
 fn a_late_connection_to_a_removed_host_does_not_fail_at_once() {
     let test = "cleanup::a_late_connection_to_a_removed_host_does_not_fail_at_once";
-    sandboxed(test, &["ip", "nft"], || async {
+    sandboxed(test, &[], || async {
         let hosts = Hosts::open(Node::first(1)).await.expect("a host");
         let address = (hosts.address(Node(1)), 2181).into();
         drop(hosts);

@@ -170,7 +170,7 @@ async fn leader_and_followers(cluster: &Cluster) -> (Node, [Node; 2]) {
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn an_isolated_etcd_leader_serves_stale_reads() {
     let name = "etcd::an_isolated_etcd_leader_serves_stale_reads";
-    sandboxed(name, &["etcd", "ip", "nft"], || async {
+    sandboxed(name, &[rashomon_prerequisite::Need::Database("etcd")], || async {
         let mut cluster = Cluster::start().await;
         let (old, [a, b]) = leader_and_followers(&cluster).await;
         until("write", || cluster.write(old, 1)).await;
@@ -205,7 +205,7 @@ fn an_isolated_etcd_leader_serves_stale_reads() {
 #[test]
 fn etcd_tolerates_pauses_delays_kills_and_one_way_cuts() {
     let name = "etcd::etcd_tolerates_pauses_delays_kills_and_one_way_cuts";
-    sandboxed(name, &["etcd", "ip", "nft", "iptables"], || async {
+    sandboxed(name, &[rashomon_prerequisite::Need::Database("etcd")], || async {
         let mut cluster = Cluster::start().await;
         let (leader, [a, b]) = leader_and_followers(&cluster).await;
         until("write", || cluster.write(leader, 1)).await;

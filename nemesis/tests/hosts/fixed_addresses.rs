@@ -10,7 +10,6 @@ use rashomon_nemesis::hosts::{CONTROL, Hosts};
 use crate::links::{SILENCE_TIMEOUT, TIMEOUT, impact, inject, receive, round_trip, send, transfer};
 use crate::support::sandboxed;
 
-const TOOLS: &[&str] = &["ip", "nft", "iptables", "tc", "ss"];
 const N1: Node = Node(1);
 const N2: Node = Node(2);
 /// This node has no fixed address.
@@ -52,7 +51,7 @@ async fn heal(hosts: &mut Hosts, from: Node, fault: &str) {
 
 #[test]
 fn nodes_and_clients_reach_a_fixed_address() {
-    sandboxed("fixed_addresses::nodes_and_clients_reach_a_fixed_address", TOOLS, || async {
+    sandboxed("fixed_addresses::nodes_and_clients_reach_a_fixed_address", &[], || async {
         // Two networks have the same fixed addresses.
         for hosts in &[hosts().await, hosts().await] {
             let (usual, any) = (hosts.address(N2), Ipv4Addr::UNSPECIFIED);
@@ -86,7 +85,7 @@ fn nodes_and_clients_reach_a_fixed_address() {
 
 #[test]
 fn packet_faults_apply_to_every_address() {
-    sandboxed("fixed_addresses::packet_faults_apply_to_every_address", TOOLS, || async {
+    sandboxed("fixed_addresses::packet_faults_apply_to_every_address", &[], || async {
         let mut hosts = hosts().await;
         let usual = [N1, N2].map(|node| hosts.address(node));
         for (source, target) in
@@ -113,7 +112,7 @@ fn packet_faults_apply_to_every_address() {
 
 #[test]
 fn connection_faults_apply_to_every_address() {
-    sandboxed("fixed_addresses::connection_faults_apply_to_every_address", TOOLS, || async {
+    sandboxed("fixed_addresses::connection_faults_apply_to_every_address", &[], || async {
         let mut hosts = hosts().await;
         let (usual, fixed) = (hosts.address(N2), FIXED[1].1);
         for (from, target, bound) in [

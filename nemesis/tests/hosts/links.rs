@@ -9,8 +9,6 @@ use rashomon_nemesis::{Action, Grudge, LinkFault, LinkImpact, Node};
 
 use crate::support::sandboxed;
 
-const NETWORK: &[&str] = &["ip", "nft"];
-const QUEUE: &[&str] = &["ip", "nft", "iptables"];
 const N1: Node = Node(1);
 const N2: Node = Node(2);
 /// Timeout for an expected event. Only a failing test reaches it.
@@ -78,7 +76,7 @@ pub(crate) fn receive(socket: &UdpSocket) -> Option<u32> {
 
 #[test]
 fn a_one_way_cut_drops_only_that_direction() {
-    sandboxed("links::a_one_way_cut_drops_only_that_direction", NETWORK, || async {
+    sandboxed("links::a_one_way_cut_drops_only_that_direction", &[], || async {
         let mut hosts = two_hosts().await;
         let [a, b, c] = [N1, N2, CONTROL].map(|node| socket(&hosts, node));
         let all: Vec<u32> = (0..20).collect();
@@ -111,7 +109,7 @@ fn a_one_way_cut_drops_only_that_direction() {
 
 #[test]
 fn a_lossy_link_drops_the_given_percentage() {
-    sandboxed("links::a_lossy_link_drops_the_given_percentage", NETWORK, || async {
+    sandboxed("links::a_lossy_link_drops_the_given_percentage", &[], || async {
         let mut hosts = two_hosts().await;
         let [a, b] = [N1, N2].map(|node| socket(&hosts, node));
         for (share, at_least, at_most) in [(30, 200, 400), (1, 1, 60), (100, 1000, 1000)] {
@@ -154,7 +152,7 @@ pub(crate) fn round_trip(from: &UdpSocket, to: &UdpSocket) -> Duration {
 
 #[test]
 fn a_slow_link_adds_the_given_delay() {
-    sandboxed("links::a_slow_link_adds_the_given_delay", QUEUE, || async {
+    sandboxed("links::a_slow_link_adds_the_given_delay", &[], || async {
         let mut hosts = two_hosts().await;
         let [a, b, c] = [N1, N2, CONTROL].map(|node| socket(&hosts, node));
         let ms = Duration::from_millis;
@@ -187,7 +185,7 @@ fn a_slow_link_adds_the_given_delay() {
 
 #[test]
 fn held_packets_arrive_in_order_after_healing() {
-    sandboxed("links::held_packets_arrive_in_order_after_healing", QUEUE, || async {
+    sandboxed("links::held_packets_arrive_in_order_after_healing", &[], || async {
         let mut hosts = two_hosts().await;
         let [a, b] = [N1, N2].map(|node| socket(&hosts, node));
         inject(&mut hosts, "hold n1 -> n2").await;
@@ -230,40 +228,36 @@ pub(crate) fn transfer(from: &mut TcpStream, to: &mut TcpStream, bytes: usize) -
 
 #[test]
 fn a_limited_link_carries_no_more_than_its_rate() {
-    sandboxed(
-        "links::a_limited_link_carries_no_more_than_its_rate",
-        &["ip", "nft", "tc"],
-        || async {
-            let mut hosts = two_hosts().await;
-            let (mut near, mut far) = connection(&hosts, N1, N2);
+    sandboxed("links::a_limited_link_carries_no_more_than_its_rate", &[], || async {
+        let mut hosts = two_hosts().await;
+        let (mut near, mut far) = connection(&hosts, N1, N2);
+        inject(&mut hosts, "limit n1 -> n2 to 200kB/s").await;
+        // Allow for an initial burst of up to one second: the token bucket plus one
+        // maximum-size packet.
+        let forward = transfer(&mut near, &mut far, 500_000);
+        assert!(forward >= Duration::from_millis(1_500), "500 kB at 200 kB/s in {forward:?}");
+        let reverse = transfer(&mut far, &mut near, 500_000);
+        assert!(
+            reverse < forward,
+            "the reverse link must not be limited: {reverse:?}, {forward:?}"
+        );
+        assert!(
+            impact(&hosts.impacts().await.expect("read the counters"), N1, N2).bytes >= 500_000
+        );
+        inject(&mut hosts, "limit n1 -> n2 to 50MB/s").await;
+        assert!(transfer(&mut near, &mut far, 500_000) < forward);
+        for _ in 0..2 {
             inject(&mut hosts, "limit n1 -> n2 to 200kB/s").await;
-            // Allow for an initial burst of up to one second: the token bucket plus one
-            // maximum-size packet.
-            let forward = transfer(&mut near, &mut far, 500_000);
-            assert!(forward >= Duration::from_millis(1_500), "500 kB at 200 kB/s in {forward:?}");
-            let reverse = transfer(&mut far, &mut near, 500_000);
-            assert!(
-                reverse < forward,
-                "the reverse link must not be limited: {reverse:?}, {forward:?}"
-            );
-            assert!(
-                impact(&hosts.impacts().await.expect("read the counters"), N1, N2).bytes >= 500_000
-            );
-            inject(&mut hosts, "limit n1 -> n2 to 50MB/s").await;
-            assert!(transfer(&mut near, &mut far, 500_000) < forward);
-            for _ in 0..2 {
-                inject(&mut hosts, "limit n1 -> n2 to 200kB/s").await;
-                hosts.heal().await.expect("healed");
-            }
-            assert!(transfer(&mut near, &mut far, 500_000) < forward);
-            assert_eq!(hosts.impacts().await.expect("read the counters"), []);
-        },
-    );
+            hosts.heal().await.expect("healed");
+        }
+        assert!(transfer(&mut near, &mut far, 500_000) < forward);
+        assert_eq!(hosts.impacts().await.expect("read the counters"), []);
+    });
 }
 
 #[test]
 fn a_reset_aborts_the_next_message() {
-    sandboxed("links::a_reset_aborts_the_next_message", NETWORK, || async {
+    sandboxed("links::a_reset_aborts_the_next_message", &[], || async {
         let mut hosts = two_hosts().await;
         let (mut near, mut far) = connection(&hosts, N1, N2);
         inject(&mut hosts, "reset n1 -> n2").await;
@@ -290,7 +284,7 @@ fn a_reset_aborts_the_next_message() {
 #[test]
 fn a_half_open_connection_is_closed_only_at_the_receiver() {
     let name = "links::a_half_open_connection_is_closed_only_at_the_receiver";
-    sandboxed(name, &["ip", "nft", "ss"], || async {
+    sandboxed(name, &[], || async {
         let mut hosts = two_hosts().await;
         let (mut near, mut far) = connection(&hosts, N1, N2);
         inject(&mut hosts, "half-open n1 -> n2").await;
@@ -315,7 +309,7 @@ fn a_half_open_connection_is_closed_only_at_the_receiver() {
 
 #[test]
 fn invalid_nodes_are_rejected_and_networks_are_isolated() {
-    sandboxed("links::invalid_nodes_are_rejected_and_networks_are_isolated", NETWORK, || async {
+    sandboxed("links::invalid_nodes_are_rejected_and_networks_are_isolated", &[], || async {
         let mut hosts = two_hosts().await;
         let unknown = Grudge::from_iter([(N1, Node(3))]);
         let error = hosts.inject(LinkFault::Cut, &unknown).await.expect_err("n3 does not exist");

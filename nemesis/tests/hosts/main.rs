@@ -10,4 +10,5 @@ mod etcd;
 mod fixed_addresses;
 mod links;
 mod processes;
+mod rules;
 mod support;

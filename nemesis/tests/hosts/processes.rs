@@ -38,32 +38,28 @@ fn state(pid: u32) -> &'static str {
 
 #[test]
 fn a_daemon_is_paused_and_killed_with_its_node() {
-    sandboxed(
-        "processes::a_daemon_is_paused_and_killed_with_its_node",
-        &["ip", "nft", "setsid"],
-        || async {
-            let directory = tempfile::tempdir().expect("create a temporary directory");
-            let hosts = Hosts::open(Node::first(2)).await.expect("two hosts");
-            let (first, one) = start(&hosts, Node(1), directory.path()).await;
-            let (second, other) = start(&hosts, Node(2), directory.path()).await;
-            let mut injector = Injector::new(hosts, [first, second]);
-            let pause = KeptFaults::from_iter([(Node(1), NodeFault::Pause)]);
-            let throttle = KeptFaults::from_iter([(Node(1), NodeFault::Throttle(Percent::WHOLE))]);
-            let none = KeptFaults::default();
-            for (action, kept, expected) in [
-                ("pause n1, n2", &none, ["stopped", "stopped"]),
-                ("slow-cpu n1 at 99%", &none, ["stopped", "stopped"]),
-                ("resume", &pause, ["stopped", "running"]),
-                ("resume", &throttle, ["running", "running"]),
-                ("kill n2", &none, ["running", "gone"]),
-            ] {
-                injector.apply_keeping(&action.parse().expect(action), kept).await.expect(action);
-                // Poll, because a process that is blocked in the kernel does not stop immediately.
-                // The timeout of the sandboxed test bounds this loop.
-                while [one, other].map(state) != expected {
-                    tokio::time::sleep(Duration::from_millis(5)).await;
-                }
+    sandboxed("processes::a_daemon_is_paused_and_killed_with_its_node", &[], || async {
+        let directory = tempfile::tempdir().expect("create a temporary directory");
+        let hosts = Hosts::open(Node::first(2)).await.expect("two hosts");
+        let (first, one) = start(&hosts, Node(1), directory.path()).await;
+        let (second, other) = start(&hosts, Node(2), directory.path()).await;
+        let mut injector = Injector::new(hosts, [first, second]);
+        let pause = KeptFaults::from_iter([(Node(1), NodeFault::Pause)]);
+        let throttle = KeptFaults::from_iter([(Node(1), NodeFault::Throttle(Percent::WHOLE))]);
+        let none = KeptFaults::default();
+        for (action, kept, expected) in [
+            ("pause n1, n2", &none, ["stopped", "stopped"]),
+            ("slow-cpu n1 at 99%", &none, ["stopped", "stopped"]),
+            ("resume", &pause, ["stopped", "running"]),
+            ("resume", &throttle, ["running", "running"]),
+            ("kill n2", &none, ["running", "gone"]),
+        ] {
+            injector.apply_keeping(&action.parse().expect(action), kept).await.expect(action);
+            // Poll, because a process that is blocked in the kernel does not stop immediately.
+            // The timeout of the sandboxed test bounds this loop.
+            while [one, other].map(state) != expected {
+                tokio::time::sleep(Duration::from_millis(5)).await;
             }
-        },
-    );
+        }
+    });
 }

@@ -8,6 +8,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use rashomon_nemesis::hosts::sandbox;
+use rashomon_prerequisite::{Need, has};
 
 /// Environment variable of a re-executed test. Its value is the test's name and a unique suffix.
 pub(crate) const INSIDE: &str = "RASHOMON_TEST_INSIDE";
@@ -20,13 +21,13 @@ const NOBODY: &str = "65534";
 /// prerequisite.
 pub(crate) fn sandboxed<F: Future<Output = ()>>(
     test: &str,
-    needs: &[&str],
+    needs: &[Need],
     body: impl FnOnce() -> F,
 ) {
     if inside(test) {
         return run(body());
     }
-    let Some(missing_prerequisite) = missing_prerequisite(needs) else {
+    if has(&[&[Need::Sandbox], needs].concat()) {
         let mark = mark(test);
         let directory = tempfile::tempdir().expect("create a temporary directory");
         let program = copy_test_binary(directory.path());
@@ -42,9 +43,7 @@ pub(crate) fn sandboxed<F: Future<Output = ()>>(
             Vec::<u32>::new(),
             "processes of {test} are still running"
         );
-        return;
-    };
-    rashomon_prerequisite::missing(missing_prerequisite);
+    }
 }
 
 /// Returns `true` if this process is the re-executed instance of `test`.
@@ -63,30 +62,6 @@ pub(crate) fn run(body: impl Future<Output = ()>) {
     let body =
         async { tokio::time::timeout(DEADLINE, body).await.expect("the test finishes in time") };
     runtime.expect("a runtime").block_on(body);
-}
-
-/// Returns the reason why a test cannot run: a tool in `needs` is missing, or no sandbox can be
-/// created.
-pub(crate) fn missing_prerequisite(needs: &[&str]) -> Option<String> {
-    if let Some(missing) = needs.iter().find(|program| !installed(program)) {
-        return Some(format!("`{missing}` is not installed"));
-    }
-    let tried = sandbox(Path::new("/bin/true")).map(|sandbox| as_nobody(&sandbox).output());
-    match tried {
-        Err(error) => Some(error.to_string()),
-        Ok(Err(error)) => Some(error.to_string()),
-        Ok(Ok(output)) if !output.status.success() => {
-            Some(format!("no sandbox: {}", combined_output(&output).trim()))
-        }
-        Ok(Ok(_)) => None,
-    }
-}
-
-/// Returns `true` if `program` is on the `PATH`, or in `/usr/sbin` or `/sbin`.
-fn installed(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let directories = std::env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]);
-    directories.map(|directory| directory.join(program)).any(|file| file.is_file())
 }
 
 /// Copies the test binary into `directory`, makes it executable for all users, and returns its
@@ -118,8 +93,8 @@ pub(crate) fn as_nobody(command: &Command) -> Command {
 }
 
 /// Returns the arguments that make the test binary run only `test`.
-pub(crate) fn arguments(test: &str) -> [&str; 4] {
-    [test, "--exact", "--nocapture", "--test-threads=1"]
+pub(crate) fn arguments(test: &str) -> [&str; 5] {
+    [test, "--exact", "--include-ignored", "--nocapture", "--test-threads=1"]
 }
 
 /// Runs `test` through `command`, which must already name the test binary.

@@ -260,14 +260,14 @@ mod tests {
         let files = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
         let files: Vec<_> = files.collect();
         assert!(!files.is_empty());
-        match Command::new("node").arg("--test").args(&files).output() {
-            Ok(output) => assert!(
-                output.status.success(),
-                "{}{}",
-                String::from_utf8_lossy(&output.stdout),
-                String::from_utf8_lossy(&output.stderr),
-            ),
-            Err(error) => rashomon_prerequisite::missing(format!("cannot run `node`: {error}")),
+        if !rashomon_prerequisite::has(&[rashomon_prerequisite::Need::Script(
+            "node -e 'require(`node:test`)'",
+        )]) {
+            return;
         }
+        let output = Command::new("node").arg("--test").args(&files).output().unwrap();
+        let [stdout, stderr] =
+            [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+        assert!(output.status.success(), "{stdout}{stderr}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::TestDir;
+use crate::support::{Need, TestDir};
 
 /// Runs a test, repeats it with `again`, and returns both plans.
 fn original_and_repeated_plans(dir: &TestDir, arguments: &[&str]) -> [String; 2] {
@@ -152,8 +152,8 @@ fn a_copy_of_a_run_is_repeated_without_its_project_until_a_violation() {
     use rashomon_harness::run::run_dir::RunDir;
     use rashomon_harness::system::transcript::{Purpose, Sent, Server};
 
-    let Some(python) = crate::support::python() else { return };
-    let (project, elsewhere) = (TestDir::new(), TestDir::new());
+    let Some(project) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    let (python, elsewhere) = (project.python(), project.sibling());
     fs::create_dir(project.path().join("bin")).unwrap();
     for (name, text) in FLAKY_STORE {
         project.write(name, text.replace("PYTHON", &python));
@@ -203,7 +203,7 @@ fn options_for_a_live_runs_directory_are_rejected_elsewhere() {
 fn relative_paths_keep_their_meaning_when_the_saved_files_are_used() {
     use std::os::unix::fs::PermissionsExt;
 
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     fs::create_dir(dir.path().join("t")).unwrap();
     let check = dir.write("t/eventually_check", "#!/bin/sh\nexit 1");
     fs::set_permissions(check, fs::Permissions::from_mode(0o755)).unwrap();
@@ -211,9 +211,6 @@ fn relative_paths_keep_their_meaning_when_the_saved_files_are_used() {
     let options = "nodes = 1\ntime-limit = '1s'\nschedule = 'at 100ms kill n1 for 100ms'";
     dir.write("c.toml", format!("store = 'store.toml'\ncommands = 't'\nseeds = '1..1'\n{options}"));
     let first = dir.rashomon(&["campaign", "c.toml", "--out", "first"]);
-    if crate::support::lacks_network_namespaces(&first) {
-        return;
-    }
     assert_eq!(first.code(), Some(1), "{}", first.full_output());
     let mut runs = fs::read_dir(dir.path().join("first")).unwrap().map(|run| run.unwrap().path());
     let run = runs.find(|run| !run.is_symlink() && run.join("plan.toml").is_file()).unwrap();

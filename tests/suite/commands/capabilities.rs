@@ -2,7 +2,7 @@
 //! anything starts, and narrows a default with a note.
 
 use crate::own_stores::store_files::{Node, read, with_guide_files};
-use crate::support::{CommandOutput, TestDir, lacks_network_namespaces, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const REQUESTS: &str = r#"
 [read]
@@ -58,8 +58,8 @@ fn every_command_refuses_what_cannot_be_tested_before_anything_starts() {
 
 #[test]
 fn every_command_narrows_its_defaults_to_an_external_store_without_cas() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Python]).map(with_guide_files) else { return };
+    let python = dir.python();
     let node = Node::start(&dir, &python);
     let nodes = format!("nodes = [\"{}\"]\noperation_timeout_ms = 10000\n", node.address);
     dir.write("tables.toml", format!("{nodes}{REQUESTS}"));
@@ -85,19 +85,19 @@ fn every_command_narrows_its_defaults_to_an_external_store_without_cas() {
 
 #[test]
 fn warnings_name_an_outage_and_a_fault_without_effect() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]).map(with_guide_files) else {
+        return;
+    };
+    let python = dir.python();
     let start =
         format!("start = \"mkdir -p {{data}}/db && {python} store.py {{address}} {{nodes}}\"");
     dir.write("store.toml", format!("{start}{REQUESTS}"));
     let schedule = "at 0.5s pause n1 for 2s; at 2.6s flip n1";
     let options = "--nodes 1 --concurrency 2 --time-limit 3.5s --operation-timeout 10s";
     let run = rashomon(&dir, &format!("test --store store.toml {options} --schedule '{schedule}'"));
-    if !lacks_network_namespaces(&run) {
-        assert_output(&run, 0, &["warning the store was mostly unavailable", "not tested: flip"]);
-        assert!(run.stdout.lines().nth(1).is_some_and(|it| it.starts_with("warning")));
-        assert!(read(&dir, "runs/latest/report.html").contains("mostly unavailable"));
-    }
+    assert_output(&run, 0, &["warning the store was mostly unavailable", "not tested: flip"]);
+    assert!(run.stdout.lines().nth(1).is_some_and(|it| it.starts_with("warning")));
+    assert!(read(&dir, "runs/latest/report.html").contains("mostly unavailable"));
 }
 
 #[test]

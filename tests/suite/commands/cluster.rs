@@ -37,9 +37,7 @@ fn a_cluster_serves_requests_until_it_is_interrupted() {
     assert!(http_request(url, "PUT", r#"{"value": 5}"#).starts_with("HTTP/1.1 200"));
     assert!(http_request(url, "GET", "").contains('5'));
     let id = up.id().to_string();
-    assert!(
-        Command::new("kill").args(["-INT", &id]).status().expect("`kill` is installed").success()
-    );
+    assert!(rashomon_prerequisite::kill().args(["-INT", &id]).status().expect("a shell").success());
     assert_eq!(up.wait().expect("the process exits").code(), Some(0));
     assert_eq!(dir.processes_after(Duration::from_secs(60)), [""; 0]);
 }

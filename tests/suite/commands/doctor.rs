@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 fn findings(finished: &CommandOutput) -> Vec<Value> {
     assert_eq!(finished.code(), Some(0), "{}", finished.full_output());
@@ -24,7 +24,8 @@ fn find_finding<'a>(findings: &'a [Value], area: &str, faults: &str) -> &'a Valu
 
 #[test]
 fn doctor_probes_faults_and_explains_unavailable_ones() {
-    let finished = TestDir::new().rashomon(&["doctor", "--json"]);
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
+    let finished = dir.rashomon(&["doctor", "--json"]);
     let findings = findings(&finished);
     for (area, faults) in [
         ("links", "cut, hold, slow, lose, limit, reset, strand"),
@@ -50,7 +51,8 @@ fn doctor_probes_faults_and_explains_unavailable_ones() {
         let has_remedy = ["needs", "install", "only"].iter().any(|word| message.contains(word));
         assert!(finding["can"] == true || has_remedy, "{finding}");
     }
-    let run = TestDir::new().rashomon(&["doctor"]);
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
+    let run = dir.rashomon(&["doctor"]);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("network faults for built-in stores"), "{}", run.stdout);
 }
@@ -68,7 +70,7 @@ fn the_store_option_limits_doctor_to_what_that_store_needs() {
 fn doctor_prints_the_binary_of_a_store_and_its_version() {
     use std::os::unix::fs::PermissionsExt;
 
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let program = dir.write("etcd", "#!/bin/sh\necho etcd Version: 9.9\n");
     std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755))
         .expect("the file can be made executable");
@@ -78,30 +80,22 @@ fn doctor_prints_the_binary_of_a_store_and_its_version() {
     assert!(!run.stdout.contains("built-in stores"), "{}", run.stdout);
 }
 
-/// Hides `nft` in a private mount namespace, as if it were not installed.
+/// Hides `ip` in a private mount namespace, as if it were not installed.
 #[cfg(target_os = "linux")]
 #[test]
 fn a_missing_binary_is_reported_with_its_package() {
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     // The sbin directories are not on every user's `PATH`.
-    let hide = "for program in $(PATH=$PATH:/usr/sbin:/sbin; command -v nft); do \
+    let hide = "for program in $(PATH=$PATH:/usr/sbin:/sbin; command -v ip); do \
                 mount --bind /dev/null \"$(readlink -f \"$program\")\" || exit 42; done; exec \"$@\"";
     let mut command = Command::new("unshare");
     command.args(["--user", "--map-root-user", "--mount", "sh", "-c", hide, "sh"]);
     command.arg(env!("CARGO_BIN_EXE_rashomon")).args(["doctor", "--json"]).stdin(Stdio::null());
-    let output = match command.output() {
-        Ok(output) if output.status.code() == Some(0) => output,
-        failure => return rashomon_prerequisite::missing(format!("no namespaces: {failure:?}")),
-    };
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
-    let finished = CommandOutput { status: output.status, stdout, stderr };
+    let finished = dir.spawn(&mut command).finish();
     let findings = findings(&finished);
     let hosts: Vec<&Value> = findings.iter().filter(|f| f["area"] == "hosts").collect();
-    assert_eq!(hosts.len(), 1, "without nft there must be one finding: {hosts:#?}");
+    assert_eq!(hosts.len(), 1, "without ip there must be one finding: {hosts:#?}");
     assert_eq!(hosts[0]["can"], false);
     let message = hosts[0]["said"].as_str().expect("a message");
-    let missing = message.contains("`nft` is not installed") && message.contains("nftables");
-    // Another missing prerequisite may be reported first.
-    let other = ["no sandbox", "`ip` is not installed"].iter().any(|words| message.contains(words));
-    assert!(missing || other, "{message}");
+    assert!(message.contains("`ip` is not installed") && message.contains("iproute2"), "{message}");
 }

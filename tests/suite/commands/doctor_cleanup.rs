@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use procfs::process::{Process, all_processes};
 
-use crate::support::TestDir;
+use crate::support::{Need, TestDir};
 
 /// Timeout for every wait in this module. Only a hang reaches this limit.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -68,8 +68,8 @@ impl Doctor {
     /// code, if any.
     fn stop_with(&mut self, signal: &str) -> Option<i32> {
         let group = format!("-{}", self.child.id());
-        let sent = Command::new("kill").args([signal, "--", &group]).status();
-        assert!(sent.expect("`kill` is installed").success());
+        let sent = rashomon_prerequisite::kill().args([signal, &group]).status();
+        assert!(sent.expect("a shell").success());
         let started = Instant::now();
         loop {
             if let Some(status) = self.child.try_wait().expect("the child can be waited for") {
@@ -136,10 +136,7 @@ fn leftovers(directory: &Path) -> Vec<String> {
 /// Returns the moments at which to send a signal: text to wait for in the journal, and a further
 /// delay.
 fn signal_moments() -> Vec<(&'static str, Duration)> {
-    let is_root = rustix::process::geteuid().is_root();
-    if !is_root {
-        rashomon_prerequisite::missing("mounts need root");
-    }
+    let is_root = rashomon_prerequisite::has(&[Need::Disks]);
     let ms = Duration::from_millis;
     let unprivileged = [("harness", ms(0)), ("took\":2", ms(0)), ("gave_back\":2", ms(700))];
     let root_only = [0, 150, 400, 800].map(|after| ("mount", ms(after)));
@@ -154,7 +151,7 @@ fn an_interrupted_doctor_leaves_nothing_behind() {
     // like SIGKILL.
     for (number, (words, delay)) in signal_moments().into_iter().enumerate().skip(1) {
         let (signal, code) = [("-INT", 130), ("-TERM", 143)][number % 2];
-        let dir = TestDir::new();
+        let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
         let mut doctor = Doctor::start(&dir);
         if !doctor.wait_for_journal(words, delay) {
             continue;
@@ -176,7 +173,7 @@ fn an_interrupted_doctor_leaves_nothing_behind() {
 fn heal_cleans_up_after_a_doctor_killed_at_any_moment() {
     let mut found = 0;
     for (words, delay) in signal_moments() {
-        let dir = TestDir::new();
+        let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
         let mut doctor = Doctor::start(&dir);
         if !doctor.wait_for_journal(words, delay) {
             continue;
@@ -200,7 +197,7 @@ fn heal_cleans_up_after_a_doctor_killed_at_any_moment() {
 /// Kills `doctor` as soon as it has mounted a disk, and returns whether `heal` unmounted it. On a
 /// busy machine no fixed delay hits that moment.
 fn kill_while_mounted_and_heal() -> bool {
-    let dir = TestDir::new();
+    let dir = TestDir::with(&[Need::Sandbox]).expect("the test has checked its needs");
     let mut doctor = Doctor::start(&dir);
     if !doctor.wait_until(|directory| mounts(directory).next().is_some(), Duration::ZERO) {
         return false;

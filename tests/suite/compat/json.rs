@@ -13,8 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    RELEASES, Workspace, assert_no_failures, current_binary, data, lacks_python, read,
-    recording_binary,
+    RELEASES, Workspace, assert_no_failures, current_binary, data, needs_of, read, recording_binary,
 };
 
 /// Paths of objects whose keys are data, such as node names, and not field names.
@@ -157,7 +156,9 @@ fn failures(group: &str) -> Vec<String> {
         toml::from_str(&read(&data("json/cases.toml"))).expect("valid cases");
     assert!(groups.keys().eq(["check", "listings", "live", "simulated"]), "a group has no test");
     let mut failures = Vec::new();
-    for case in groups[group].iter().filter(|case| !lacks_python(&case.command)) {
+    for case in
+        groups[group].iter().filter(|case| rashomon_prerequisite::has(needs_of(&case.command)))
+    {
         if let Some(binary) = recording_binary() {
             case.record(&binary);
         }

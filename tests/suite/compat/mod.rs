@@ -28,7 +28,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 use std::{env, fs};
 
-use crate::support::{CommandOutput, TestDir, python, search_path};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// The commit of each release, oldest first.
 const RELEASES: [&str; 4] = ["92e839f", "41b64f6", "d8b315d", "eff7e0c"];
@@ -64,8 +64,8 @@ fn recording_binary() -> Option<PathBuf> {
     Some(fs::canonicalize(path).expect("RASHOMON_COMPAT_RECORD is the path of a binary"))
 }
 
-/// Returns `true`, and reports the skip, if `command` needs Python and there is none.
-fn lacks_python(command: &str) -> bool {
+/// Returns what `command` needs from the machine.
+fn needs_of(command: &str) -> &'static [Need] {
     let needs_python = [
         "/commands",
         "/own-",
@@ -75,9 +75,15 @@ fn lacks_python(command: &str) -> bool {
         "echo.py",
         "/maelstrom-echo",
     ];
-    (!command.starts_with("rashomon check") || command.contains("python3"))
-        && needs_python.iter().any(|name| command.contains(name))
-        && python().is_none()
+    let has_nodes = !command.starts_with("rashomon check")
+        && needs_python.iter().any(|name| command.contains(name));
+    if has_nodes || command.contains("rashomon doctor") {
+        &[Need::Sandbox, Need::Python]
+    } else if command.contains("python3") {
+        &[Need::Python]
+    } else {
+        &[]
+    }
 }
 
 /// A temporary copy of the releases' stored files, in which shell commands can call `rashomon`.
@@ -89,16 +95,16 @@ struct Workspace {
 impl Workspace {
     /// Copies the files of every release.
     fn new() -> Self {
-        Self::with(current_binary(), &RELEASES)
+        Self::with(current_binary(), &RELEASES, TestDir::new())
     }
 
     /// Copies the files of the releases that `command` names.
     fn for_command(binary: &Path, command: &str) -> Self {
-        Self::with(binary, &releases_in(command))
+        let dir = TestDir::with(needs_of(command)).expect("the test has checked its needs");
+        Self::with(binary, &releases_in(command), dir)
     }
 
-    fn with(binary: &Path, releases: &[&str]) -> Self {
-        let dir = TestDir::new();
+    fn with(binary: &Path, releases: &[&str], dir: TestDir) -> Self {
         for release in releases {
             copy_directory(&data("stored").join(release), &dir.path().join(release))
                 .expect("the stored files can be copied");
@@ -106,7 +112,7 @@ impl Workspace {
         let bin = dir.path().join("bin");
         fs::create_dir(&bin).expect("the directory is writable");
         symlink(binary, bin.join("rashomon")).expect("the directory is writable");
-        let inherited = search_path();
+        let inherited = dir.search_path();
         let search_path = env::join_paths([bin].into_iter().chain(env::split_paths(&inherited)));
         Workspace { dir, search_path: search_path.expect("no directory name contains a colon") }
     }

@@ -14,7 +14,7 @@ use reqwest::StatusCode;
 use serde_json::Value;
 
 use super::{
-    RELEASES, Workspace, assert_no_failures, current_binary, data, lacks_python, read, releases_in,
+    RELEASES, Workspace, assert_no_failures, current_binary, data, needs_of, read, releases_in,
 };
 
 /// The prefix of rows that start a node on a stored data directory and read its keys.
@@ -135,11 +135,6 @@ impl Group {
             Group::OtherBuiltIn
         }
     }
-
-    /// Returns whether the nodes are other programs, most of which need network namespaces.
-    fn has_external_nodes(self) -> bool {
-        matches!(self, Group::StoreFile | Group::OwnWorkload | Group::PowerLoss | Group::Hunt)
-    }
 }
 
 struct Row {
@@ -179,13 +174,6 @@ impl Row {
     fn failure_of_command(&self, workspace: &Workspace) -> Option<String> {
         let Row { command, exit, text, .. } = self;
         let run = workspace.shell(command);
-        let lacks_namespaces = ["no sandbox", "not permitted", "unshare"]
-            .iter()
-            .any(|message| run.stderr.contains(message));
-        if self.group.has_external_nodes() && run.code() == Some(4) && lacks_namespaces {
-            rashomon_prerequisite::missing(run.stderr.trim());
-            return None;
-        }
         let has_text = run.stdout.contains(text) || run.stderr.contains(text);
         (run.code() != Some(*exit) || !has_text)
             .then(|| format!("{command}\nexpected exit {exit} and {text:?}: {}", run.full_output()))
@@ -228,7 +216,11 @@ fn rows() -> Vec<Row> {
 
 fn assert_rows_pass(release: &str, group: Group) {
     let mut rows = rows();
-    rows.retain(|row| row.release == release && row.group == group && !lacks_python(&row.command));
+    rows.retain(|row| {
+        row.release == release
+            && row.group == group
+            && rashomon_prerequisite::has(needs_of(&row.command))
+    });
     assert_no_failures(&rows.iter().filter_map(Row::failure).collect::<Vec<_>>());
 }
 

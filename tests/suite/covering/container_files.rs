@@ -6,7 +6,7 @@ use std::process::Command;
 
 use super::secrets::file_names;
 use super::store::{Programs, as_ordinary_user, is_root};
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// The services keep their data in a new file, and in a file of the image.
 const COMPOSE: &str = r"
@@ -31,7 +31,7 @@ struct Project<'a> {
 
 impl<'a> Project<'a> {
     fn new(programs: &'a Programs, has_disks: bool) -> Self {
-        let dir = TestDir::new();
+        let dir = programs.directory.sibling();
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o777)).unwrap();
         dir.write("journal.py", include_str!("store/journal.py"));
         let compose = COMPOSE.replace("IMAGE", &programs.image());
@@ -137,8 +137,8 @@ fn again_asks_for_a_mounted_file_that_the_run_did_not_save() {
 #[ignore = "slow tier"]
 fn every_way_of_syncing_and_every_disk_fault_works_for_each_user() {
     let Some(programs) = Programs::shared() else { return };
-    if !is_root() {
-        return rashomon_prerequisite::missing("real disks need root");
+    if !rashomon_prerequisite::has(&[Need::Disks]) {
+        return;
     }
     for has_disks in [false, true] {
         let project = Project::new(&programs, has_disks);

@@ -6,8 +6,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::store::{Programs, SOURCES, is_root};
-use crate::support::{CommandOutput, TestDir};
+use super::store::{Programs, SOURCES};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// The nodes damage everything that they mount. `probe` prints what it sees, and has no part in the
 /// store.
@@ -82,7 +82,7 @@ fn snapshot(directory: &Path) -> BTreeMap<PathBuf, (Vec<u8>, u32, u32)> {
 }
 
 fn run(programs: &Programs, prefix: &str, store: &str) -> (CommandOutput, TestDir) {
-    let dir = TestDir::new();
+    let dir = programs.directory.sibling();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o777)).unwrap();
     ["app", "canary"].iter().for_each(|it| fs::create_dir(dir.path().join(it)).unwrap());
     SOURCES.iter().for_each(|(name, text)| _ = dir.write(&format!("app/{name}"), text));
@@ -106,9 +106,8 @@ fn run(programs: &Programs, prefix: &str, store: &str) -> (CommandOutput, TestDi
 #[test]
 fn services_run_as_in_docker_and_leave_the_mounted_files_unchanged() {
     let Some(programs) = Programs::shared() else { return };
-    if !is_root() || !["/usr/bin/newuidmap", "/etc/subuid"].iter().all(|it| Path::new(it).exists())
-    {
-        return rashomon_prerequisite::missing("needs root and the package uidmap");
+    if !rashomon_prerequisite::has(&[Need::UserIds]) {
+        return;
     }
     for prefix in [r#"exec "$@""#, AS_NOBODY, &format!("{WITH_IDS} {AS_NOBODY}")] {
         let (output, dir) = run(&programs, prefix, "store.toml");
@@ -138,7 +137,7 @@ fn roles_get_variables_mounts_and_host_names_with_or_without_an_image() {
         format!("{image}\nstart = \"sh -c '{script}'\""),
         format!("{image}\ncommand = ['sh', '-c', '{script}']"),
     ] {
-        let dir = TestDir::new();
+        let dir = programs.directory.sibling();
         dir.write("file", "mounted\n");
         let common = "confine = true\nhost_names = true\nenv = { A = 'a', B = 'b' }\nread.request = 'GET /'\nwrite.request = 'PUT /'";
         let role =
@@ -171,7 +170,7 @@ services:
         echo '{"antithesis_setup":{"status":"complete"}}' >>$$ANTITHESIS_OUTPUT_DIR/sdk.jsonl
         exec sleep 1000
 "#;
-    let dir = TestDir::new();
+    let dir = programs.directory.sibling();
     dir.write("compose.yaml", compose.replace("IMAGE", &programs.image()));
     fs::create_dir(dir.path().join("main")).unwrap();
     let script = dir.write("main/eventually_check", "#!/bin/sh\ntest -e \"$EXPECTED\"\n");

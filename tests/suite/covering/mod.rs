@@ -32,6 +32,7 @@ use std::sync::Mutex;
 use std::time::Instant;
 use std::{env, thread};
 
+use crate::support::Need;
 use array::{CELLS, Cell, DIMENSIONS};
 use generator::matches;
 use rules::Outcome;
@@ -62,11 +63,10 @@ fn cells_satisfy_the_rules() {
     let selection = env::var(SELECTION).unwrap_or_else(|_| "all".to_owned());
     let mut cells = select(&selection);
     assert!(!cells.is_empty(), "{SELECTION} selects none of the {} cells", CELLS.len());
-    if !store::is_root() {
-        rashomon_prerequisite::missing("the cells with user=root need root");
+    if !rashomon_prerequisite::has(&[Need::Disks]) {
         cells.retain(|cell| cell.is("user=ordinary"));
     }
-    cells.retain(|cell| suites::can_run(cell, &programs));
+    cells.retain(|cell| suites::can_run(cell));
     let outcomes = run_all(&cells, &programs);
     let failed = outcomes.iter().filter(|(_, outcome)| !outcome.failures.is_empty());
     let mut failures: Vec<String> = failed

@@ -108,7 +108,7 @@ pub(super) fn write_files(dir: &TestDir) {
 }
 
 fn create_project(programs: &Programs) -> TestDir {
-    let dir = TestDir::new();
+    let dir = programs.directory.sibling();
     write_files(&dir);
     write_all(&dir, &PROJECT);
     let compose = COMPOSE.replace("VARIABLES", SERVICE_VARIABLES).replace("KEYS", SERVICE_KEYS);
@@ -181,7 +181,7 @@ fn assert_violation_without_secrets(output: &CommandOutput, directory: &Path) {
 #[test]
 fn a_run_saves_only_written_and_needed_files_and_names_those_that_it_withholds() {
     let Some(programs) = Programs::shared() else { return };
-    let (dir, home) = (create_project(&programs), TestDir::new());
+    let (dir, home) = (create_project(&programs), programs.directory.sibling());
     dir.write("fails", "");
     let output = dir.spawn(&mut command(&programs, &home, &format!("test {OPTIONS}"))).finish();
     assert_violation_without_secrets(&output, &dir.path().join("runs"));
@@ -210,7 +210,7 @@ fn json_keeps_its_syntax_names_and_numbers() {
 #[test]
 fn an_error_in_a_compose_file_quotes_no_secret() {
     let Some(programs) = Programs::shared() else { return };
-    let (dir, home) = (create_project(&programs), TestDir::new());
+    let (dir, home) = (create_project(&programs), programs.directory.sibling());
     for (store, name) in [("compose.yaml", "DB_PASSWORD"), ("store.toml", "WORD")] {
         let services = format!("services: {{db: {{image: db, expose: ['${name}']}}}}\n");
         dir.write("compose.yaml", services + DEFINITIONS);
@@ -226,7 +226,7 @@ fn an_error_in_a_compose_file_quotes_no_secret() {
 #[test]
 fn a_resumed_campaign_hides_the_secrets_that_its_killed_run_left() {
     let Some(programs) = Programs::shared() else { return };
-    let (dir, home) = (create_project(&programs), TestDir::new());
+    let (dir, home) = (create_project(&programs), programs.directory.sibling());
     let out = dir.path().join("out");
     let arguments = format!("campaign {OPTIONS} --seeds 1..1 --out out --junit out/junit.xml");
     let running = dir.spawn(&mut command(&programs, &home, &arguments));

@@ -6,8 +6,9 @@
 
 use super::array::{Cell, DIMENSIONS};
 use super::dimensions::Response;
-use super::store::{self, Programs};
+use super::store::Programs;
 use super::{run_cell, suites};
+use crate::support::Need;
 
 /// The dimensions with too many values for the slice.
 const LARGE_DIMENSIONS: [&str; 2] = ["workload", "fault"];
@@ -122,11 +123,11 @@ cells! {
 }
 
 fn check(cell: &Cell, expected: Expected) {
-    if cell.is("user=root") && !store::is_root() {
-        return rashomon_prerequisite::missing("this cell needs root");
+    if cell.is("user=root") && !rashomon_prerequisite::has(&[Need::Disks]) {
+        return;
     }
     let Some(programs) = Programs::shared() else { return };
-    if !suites::can_run(cell, &programs) {
+    if !suites::can_run(cell) {
         return;
     }
     let mut outcome = run_cell(cell, &programs);

@@ -12,8 +12,8 @@ use rashomon_harness::workload::{self, WorkloadName};
 
 use super::array::Cell;
 use super::secrets;
-use crate::support::TestDir;
 use crate::support::certificates;
+use crate::support::{Need, TestDir};
 
 pub(super) const SOURCES: [(&str, &str); 7] = [
     ("client.py", include_str!("store/client.py")),
@@ -26,6 +26,10 @@ pub(super) const SOURCES: [(&str, &str); 7] = [
 ];
 /// The user and group ID of the ordinary user, if the tests run as root.
 const NOBODY: u32 = 65534;
+
+/// A Python that every user can run, unlike one in root's home directory.
+const PUBLIC_PYTHON: Need =
+    Need::Script("/usr/bin/python3 -c 'import os, sys; os.splice; print(sys.executable)'");
 
 /// The programs that all cells use, in places that an ordinary user can reach.
 pub(super) struct Programs {
@@ -52,7 +56,7 @@ impl Programs {
     }
 
     fn new(binary: &Path) -> Option<Self> {
-        let directory = TestDir::new();
+        let directory = TestDir::with(&[Need::Sandbox, Need::Images, Need::Python, PUBLIC_PYTHON])?;
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
         let rashomon = directory.path().join("rashomon");
         // A copy that this process had open for writing could not be executed while another
@@ -61,23 +65,12 @@ impl Programs {
             let copied = Command::new("cp").arg(binary).arg(&rashomon).status();
             assert!(copied.is_ok_and(|it| it.success()), "cannot copy {}", binary.display());
         }
-        let works = |program: &str, arguments: &[&str]| {
-            let output = as_ordinary_user(&mut Command::new(program)).args(arguments).output();
-            output.is_ok_and(|it| it.status.success())
-        };
-        let has_splice = |python: &String| works(python, &["-c", "from os import splice"]);
-        let python =
-            ["/usr/bin/python3", "python3"].map(str::to_owned).into_iter().find(has_splice);
-        let has_sandbox = works("unshare", &["--user", "--map-root-user", "--net", "true"])
-            && works("sh", &["-c", "PATH=$PATH:/usr/sbin:/sbin; nft -v && iptables -V && tc -V"])
-            && works("sh", &["-c", "skopeo -v && umoci -v"]);
-        if python.is_none() || !has_sandbox {
-            rashomon_prerequisite::missing(
-                "an ordinary user needs Python 3.10, user namespaces, nft, iptables, tc, skopeo and umoci",
-            );
-            return None;
-        }
-        Some(Programs { rashomon, python: python?, directory, image: OnceLock::new() })
+        Some(Programs {
+            rashomon,
+            python: PUBLIC_PYTHON.probe()?,
+            directory,
+            image: OnceLock::new(),
+        })
     }
 
     /// Returns the path of an image in which the reference store can run.
@@ -111,7 +104,7 @@ pub(super) struct Store<'a> {
 
 impl<'a> Store<'a> {
     pub(super) fn new(cell: &'a Cell, programs: &Programs) -> Self {
-        let mut store = Store { cell, external: None, dir: TestDir::new() };
+        let mut store = Store { cell, external: None, dir: programs.directory.sibling() };
         store.give_to_user(store.dir.path());
         SOURCES.iter().for_each(|(name, text)| _ = store.dir.write(name, text));
         if cell.is("secrets=planted") {

@@ -5,28 +5,22 @@ use rashomon_harness::results::Results;
 
 use crate::support::{CommandOutput, TestDir, violations_in};
 
-fn test(dir: &TestDir, store: &str, arguments: &[&str]) -> Option<CommandOutput> {
+fn test(dir: &TestDir, store: &str, arguments: &[&str]) -> CommandOutput {
     let common = ["--nodes", "3", "--rate", "150"];
     dir.test_database(store, &[&common, arguments].concat())
 }
 
 #[test]
 fn etcd_is_linearizable_under_partitions_kills_pauses_and_clock_drift() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     let schedule = "then wait 1s; then cut leader | rest; then wait 2s; then heal; then wait 1s; \
                     then kill leader; then wait 1s; then restart; then wait 1s; \
                     then pause random 1; then wait 1s; then resume; \
                     then drift leader at 150%; then wait 1s; then steady";
-    let run_for = |time_limit| {
-        let run = test(&dir, "etcd", &["--time-limit", time_limit, "--schedule", schedule])?;
-        assert_eq!(run.code(), Some(0), "{}", run.full_output());
-        Some(run)
-    };
-    let Some(mut run) = run_for("10s") else { return };
-    // On a busy machine each step can take seconds, and the run ends before the last ones.
-    if run.stdout.contains("these faults never took effect") {
-        run = run_for("40s").expect("etcd has already run");
-    }
+    // On a busy machine each step can take seconds, so the run is much longer than its waits.
+    let options = ["--nodes", "3", "--rate", "50", "--time-limit", "40s", "--schedule", schedule];
+    let run = dir.test_database("etcd", &options);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("4, all took effect"), "{}", run.full_output());
     assert!(run.stdout.contains("operations are linearizable"), "{}", run.full_output());
     assert!(dir.latest_run().join("nodes/n1/log").is_file(), "the node's log was not saved");
@@ -36,11 +30,11 @@ fn etcd_is_linearizable_under_partitions_kills_pauses_and_clock_drift() {
 #[test]
 #[ignore = "slow tier"]
 fn compacting_the_log_makes_a_member_that_was_cut_off_need_a_snapshot() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     let schedule = "then transfer to n1; then wait for membership within 3s; then cut n3 | rest; \
                     then admin compact-log on n1; then wait 7s; then heal";
     let arguments = ["--time-limit", "11s", "--rate", "10", "--schedule", schedule];
-    let Some(run) = dir.test_database("etcd:snapshots=frequent", &arguments) else { return };
+    let run = dir.test_database("etcd:snapshots=frequent", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let log = std::fs::read_to_string(dir.latest_run().join("nodes/n3/log")).expect("a log");
     assert!(log.contains("applying snapshot"), "{}", run.full_output());
@@ -50,10 +44,10 @@ fn compacting_the_log_makes_a_member_that_was_cut_off_need_a_snapshot() {
 #[test]
 #[ignore = "slow tier"]
 fn etcd_is_linearizable_during_membership_changes() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     let schedule = "at 5.5s add; at 8s transfer to n2; at 10s retire leader";
     let arguments = ["--time-limit", "14s", "--schedule", schedule];
-    let Some(run) = test(&dir, "etcd", &arguments) else { return };
+    let run = test(&dir, "etcd", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stderr.contains("add n4: done"), "{}", run.full_output());
     assert!(run.stdout.contains("operations are linearizable"), "{}", run.full_output());
@@ -63,11 +57,7 @@ fn etcd_is_linearizable_during_membership_changes() {
 /// that peer has replayed its log.
 #[test]
 fn a_member_that_fails_to_join_is_removed_again() {
-    let dir = TestDir::new();
-    let brief = ["--time-limit", "1s", "--nemesis", "none"];
-    if test(&dir, "etcd", &brief).is_none() {
-        return;
-    }
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     let script = r#"#!/bin/sh
 case $2 in *.taken) mkdir -p "$(sed -n 's/^data-dir: //p' "$2")/member/snap"; exit 1 ;; esac
 exec etcd "$@"
@@ -75,7 +65,7 @@ exec etcd "$@"
     let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
     std::fs::set_permissions(dir.write("etcd.sh", script), executable).unwrap();
     let store = "etcd:program=./etcd.sh,strict-reconfig-check=false";
-    let run = test(&dir, store, &["--time-limit", "2s", "--schedule", "at 200ms add"]).unwrap();
+    let run = test(&dir, store, &["--time-limit", "2s", "--schedule", "at 200ms add"]);
     // The run is UNKNOWN if its only fault did not take effect.
     assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
     let log = std::fs::read_to_string(dir.latest_run().join("nodes/n1/log")).unwrap();
@@ -89,7 +79,8 @@ fn a_member_that_is_killed_before_it_joins_stays_removed() {
     let store = "etcd:heartbeat-interval=20,strict-reconfig-check=false";
     let schedule = "at 200ms hold leader | rest; at 210ms add; at 400ms kill n4; at 600ms heal";
     let arguments = ["--time-limit", "7s", "--schedule", schedule];
-    let Some(run) = test(&TestDir::new(), store, &arguments) else { return };
+    let Some(dir) = TestDir::for_database("etcd") else { return };
+    let run = test(&dir, store, &arguments);
     assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
 }
 
@@ -98,7 +89,7 @@ fn a_member_that_is_killed_before_it_joins_stays_removed() {
 #[test]
 #[ignore = "slow tier"]
 fn stale_serializable_reads_of_etcd_are_caught() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     let schedule = "every 3s from 1s until 9s cut leader | rest for 2s";
     let (store, arguments) =
         ("etcd:reads=serializable", ["--time-limit", "10s", "--schedule", schedule]);
@@ -108,7 +99,7 @@ fn stale_serializable_reads_of_etcd_are_caught() {
         assert!(proofs.iter().any(|words| run.stdout.contains(words)), "{}", run.full_output());
         assert!(run.stdout.contains("documented serializable reads"), "{}", run.full_output());
     }
-    let Some(by_own_claims) = test(&dir, store, &arguments) else { return };
+    let by_own_claims = test(&dir, store, &arguments);
     assert_eq!(
         by_own_claims.code(),
         Some(0),
@@ -120,15 +111,13 @@ fn stale_serializable_reads_of_etcd_are_caught() {
 /// The user's configuration applies, except for names, addresses and paths.
 #[test]
 fn etcd_runs_with_the_configuration_of_the_user() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     let config = "name: mine\nheartbeat-interval: 50 # ms\nelection-timeout: 500\n\
                   listen-client-urls: https://10.9.8.7:1\n";
     let wal = dir.path().join("wal");
     dir.write("mine.yml", format!("{config}wal-dir: {}\n", wal.display()));
     let arguments = ["--config", "mine.yml", "--time-limit", "1s", "--nemesis", "none"];
-    let Some(run) = test(&dir, "etcd:reads=linearizable", &arguments) else {
-        return;
-    };
+    let run = test(&dir, "etcd:reads=linearizable", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(!wal.exists(), "the run wrote to the user's WAL directory");
     let node = dir.latest_run().join("nodes/n2");
@@ -151,12 +140,12 @@ fn etcd_runs_with_the_configuration_of_the_user() {
 #[test]
 #[ignore = "slow tier"]
 fn etcd_can_be_tested_with_a_store_file() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/etcd.toml");
     // On a busy machine an election takes several attempts.
     let schedule = "at 0.5s cut leader | rest; at 9.5s heal";
     let arguments = ["-v", "--time-limit", "10s", "--workload", "delete", "--schedule", schedule];
-    let Some(run) = test(&dir, file, &arguments) else { return };
+    let run = test(&dir, file, &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("(leader) and"), "{}", run.full_output());
     // Another election may follow when the old leader rejoins.
@@ -169,7 +158,7 @@ fn etcd_can_be_tested_with_a_store_file() {
 #[test]
 #[ignore = "slow tier"]
 fn the_smoke_test_detects_a_failed_cas_that_the_store_file_treats_as_ok() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     let right = include_str!("../../../examples/etcd.toml")
         .replace(r#""VALUE","value":"{old|base64}""#, r#""MOD","mod_revision":"{version}""#)
         .replace("[read]\n", "[read]\nversion = \"/kvs/0/mod_revision\"\n");
@@ -179,7 +168,7 @@ fn the_smoke_test_detects_a_failed_cas_that_the_store_file_treats_as_ok() {
     dir.write("right.toml", right);
     dir.write("wrong.toml", wrong);
     let arguments = ["--nemesis", "none", "--time-limit", "1s"];
-    let Some(run) = test(&dir, "right.toml", &arguments) else { return };
+    let run = test(&dir, "right.toml", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let run = dir.rashomon(&[&["test", "--store", "wrong.toml"], &arguments[..]].concat());
     assert_eq!(run.code(), Some(4), "{}", run.full_output());
@@ -189,10 +178,10 @@ fn the_smoke_test_detects_a_failed_cas_that_the_store_file_treats_as_ok() {
 #[test]
 #[ignore = "slow tier"]
 fn transactions_of_etcd_are_strictly_serializable() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     let schedule = "at 1s cut leader | rest; at 3s heal";
     let arguments = ["--workload", "list-append", "--time-limit", "4s", "--schedule", schedule];
-    let Some(run) = test(&dir, "etcd", &arguments) else { return };
+    let run = test(&dir, "etcd", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(
         run.stdout.contains("satisfy every guarantee: strict-serializable"),
@@ -204,10 +193,8 @@ fn transactions_of_etcd_are_strictly_serializable() {
 #[test]
 #[ignore = "slow tier"]
 fn faults_omitted_from_nemesis_all_are_reported_once() {
-    let dir = TestDir::new();
-    let Some(run) = test(&dir, "etcd", &["--time-limit", "1s", "--nemesis", "all"]) else {
-        return;
-    };
+    let Some(dir) = TestDir::for_database("etcd") else { return };
+    let run = test(&dir, "etcd", &["--time-limit", "1s", "--nemesis", "all"]);
     let note = "--nemesis all: skipping disk, which not every store claims to survive";
     assert_eq!(run.stderr.matches(note).count(), 1, "{}", run.full_output());
 }
@@ -228,7 +215,7 @@ fn options_that_etcd_does_not_support_are_rejected() {
 #[test]
 #[ignore = "slow tier"]
 fn locks_leases_and_watches_of_etcd_survive_a_node_crash() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     for (workload, f, tested) in [
         ("lock", "add", &["linearizable"][..]),
         ("lease", "renew", &["no-early-expiry", "no-revived-leases"]),
@@ -237,7 +224,7 @@ fn locks_leases_and_watches_of_etcd_survive_a_node_crash() {
     ] {
         let arguments = ["--workload", workload, "--time-limit", "4s", "--json"];
         let fault = ["--schedule", "at 3s kill n2"];
-        let Some(run) = test(&dir, "etcd", &[&arguments[..], &fault].concat()) else { return };
+        let run = test(&dir, "etcd", &[&arguments[..], &fault].concat());
         assert_eq!(run.code(), Some(0), "{}", run.full_output());
         let results: Results = serde_json::from_str(&run.stdout).expect("results");
         assert!(results.functions.iter().any(|it| it.f == f && it.ok > 0), "{}", run.full_output());
@@ -254,7 +241,8 @@ fn locks_leases_and_watches_of_etcd_survive_a_node_crash() {
 #[ignore = "slow tier"]
 fn etcd_locks_give_mutual_exclusion_without_faults() {
     let arguments = ["--workload", "lock", "--time-limit", "1s", "--nemesis", "none", "-v"];
-    let Some(run) = test(&TestDir::new(), "etcd:fencing=off", &arguments) else { return };
+    let Some(dir) = TestDir::for_database("etcd") else { return };
+    let run = test(&dir, "etcd:fencing=off", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(!run.stdout.contains("does not ensure mutual exclusion"), "{}", run.full_output());
 }
@@ -264,10 +252,7 @@ fn etcd_locks_give_mutual_exclusion_without_faults() {
 fn a_failed_start_quotes_the_cause_and_not_the_usage_text() {
     use std::os::unix::fs::PermissionsExt;
 
-    let dir = TestDir::new();
-    if test(&dir, "etcd", &["--time-limit", "1s", "--nemesis", "none"]).is_none() {
-        return;
-    }
+    let Some(dir) = TestDir::for_database("etcd") else { return };
     dir.write("etcd", "#!/bin/sh\nexec etcd --no-such-flag\n");
     let executable = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(dir.path().join("etcd"), executable).unwrap();
@@ -283,6 +268,7 @@ fn a_failed_start_quotes_the_cause_and_not_the_usage_text() {
 fn a_member_is_reachable_again_after_its_links_were_slow() {
     let schedule = "at 500ms slow n1 | rest by 200ms for 1s";
     let arguments = ["--workload", "set", "--time-limit", "3s", "--schedule", schedule];
-    let Some(run) = TestDir::new().test_database("etcd", &arguments) else { return };
+    let Some(dir) = TestDir::for_database("etcd") else { return };
+    let run = dir.test_database("etcd", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
 }

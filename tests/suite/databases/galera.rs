@@ -18,11 +18,7 @@ fn assert_violation(dir: &TestDir, store: &str, arguments: &[&str], words: &str)
 
 #[test]
 fn galera_with_sync_wait_is_linearizable() {
-    TestDir::new().assert_valid_without_faults(
-        "galera:wsrep_sync_wait=1",
-        "register",
-        "linearizable",
-    );
+    TestDir::assert_valid_without_faults("galera:wsrep_sync_wait=1", "register", "linearizable");
 }
 
 #[test]
@@ -30,7 +26,8 @@ fn galera_with_sync_wait_is_linearizable() {
 fn galera_without_sync_wait_has_stale_reads() {
     let common = ["--workload", "register", "--rate", "400", "--time-limit", "6s"];
     let arguments = [&common[..], &["--nemesis", "none", "--expect", "linearizable"]].concat();
-    assert_violation(&TestDir::new(), "galera", &arguments, "but that was stale");
+    let Some(dir) = TestDir::for_database("galera") else { return };
+    assert_violation(&dir, "galera", &arguments, "but that was stale");
 }
 
 /// MariaDB's documentation once recommended this setting for Galera, on the grounds that other
@@ -38,7 +35,7 @@ fn galera_without_sync_wait_has_stale_reads() {
 #[test]
 #[ignore = "slow tier"]
 fn delayed_log_flushes_lose_transactions_when_all_nodes_are_killed() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("galera") else { return };
     dir.write("late.cnf", "[mysqld]\ninnodb_flush_log_at_trx_commit = 0\n");
     let common = ["--workload", "set", "--time-limit", "4s"];
     let schedule = ["--schedule", "at 3s kill everyone for 100ms"];
@@ -51,8 +48,8 @@ fn delayed_log_flushes_lose_transactions_when_all_nodes_are_killed() {
 fn galera_with_sync_wait_is_linearizable_under_kills_and_partitions() {
     let schedule = "at 1s kill random 1 for 1s; at 8s cut random 1 | rest; at 10s heal";
     let arguments = ["--workload", "register", "--time-limit", "12s", "--schedule", schedule];
-    let dir = TestDir::new();
-    let Some(run) = dir.test_database("galera:wsrep_sync_wait=1", &arguments) else { return };
+    let Some(dir) = TestDir::for_database("galera") else { return };
+    let run = dir.test_database("galera:wsrep_sync_wait=1", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
 }
 

@@ -6,10 +6,10 @@ use crate::support::TestDir;
 #[test]
 #[ignore = "slow tier"]
 fn nats_writes_survive_node_kills() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("nats") else { return };
     let schedule = "at 1s kill random 1 for 1s; at 4s kill random 1 for 1s";
     let arguments = ["--workload", "register", "--time-limit", "7s", "--schedule", schedule];
-    let Some(run) = dir.test_database("nats", &arguments) else { return };
+    let run = dir.test_database("nats", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("2, all took effect"), "{}", run.full_output());
     assert!(run.stdout.contains("satisfy every guarantee"), "{}", run.full_output());
@@ -20,11 +20,11 @@ fn nats_writes_survive_node_kills() {
 #[test]
 #[ignore = "slow tier"]
 fn nats_is_not_linearizable_with_slow_links() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("nats") else { return };
     // The delay makes replicas learn of a write after the client does.
     let schedule = "at 1s slow leader | rest by 200ms; at 7s heal";
     let arguments = ["--time-limit", "8s", "--expect", "linearizable", "--schedule", schedule];
-    let Some(run) = dir.test_database("nats", &arguments) else { return };
+    let run = dir.test_database("nats", &arguments);
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
     assert!(run.stdout.contains("<- cannot be linearized"), "{}", run.full_output());
 }
@@ -32,13 +32,13 @@ fn nats_is_not_linearizable_with_slow_links() {
 /// The user's configuration applies, except for names, addresses and paths.
 #[test]
 fn nats_runs_with_the_configuration_of_the_user() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("nats") else { return };
     let config = "server_name: mine\nmax_payload: 2MB\ncluster {\n  name: other\n}\n\
                   jetstream { # store_dir: the streams\n store_dir: mine, max_mem: 64MB }\nlisten: 10.9.8.7:1\n";
     dir.write("mine.conf", config);
     let arguments = ["--time-limit", "1s", "--nemesis", "none", "--workload", "bank"];
     let store = "nats:replicas=1,config=mine.conf";
-    let Some(run) = dir.test_database(store, &arguments) else { return };
+    let run = dir.test_database(store, &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let node = dir.latest_run().join("nodes/n2");
     let merged = std::fs::read_to_string(node.join("nats.conf")).expect("the merged configuration");
@@ -51,7 +51,8 @@ fn nats_runs_with_the_configuration_of_the_user() {
 #[test]
 fn a_nats_stream_meets_the_guarantees_of_a_log() {
     let arguments = ["--workload", "log", "--time-limit", "2s", "--nemesis", "none", "-v"];
-    let Some(run) = TestDir::new().test_database("nats", &arguments) else { return };
+    let Some(dir) = TestDir::for_database("nats") else { return };
+    let run = dir.test_database("nats", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     for property in ["no-lost-messages", "in-order", "nothing-skipped"] {
         let is_tested = |line: &str| line.contains(property) && line.contains("held, tested");

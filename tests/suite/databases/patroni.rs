@@ -5,7 +5,7 @@ use crate::support::{CommandOutput, TestDir, violations_in};
 
 /// Partitions the primary until the other nodes have replaced it. Returns `None` if Patroni is not
 /// installed.
-fn fail_over(dir: &TestDir, store: &str, seed: &str) -> Option<CommandOutput> {
+fn fail_over(dir: &TestDir, store: &str, seed: &str) -> CommandOutput {
     let common = ["--workload", "set", "--time-limit", "32s", "--expect", "no-lost-writes"];
     let schedule = ["--seed", seed, "--schedule", "at 2s cut leader | rest"];
     dir.test_database(store, &[&common[..], &schedule].concat())
@@ -20,13 +20,13 @@ fn has_two_leaders(run: &CommandOutput) -> bool {
 
 #[test]
 fn patroni_is_serializable_without_a_failover() {
-    TestDir::new().assert_valid_without_faults("patroni", "list-append", "serializable");
+    TestDir::assert_valid_without_faults("patroni", "list-append", "serializable");
 }
 
 #[test]
 #[ignore = "slow tier"]
 fn a_failover_loses_acknowledged_transactions() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("patroni") else { return };
     let runs = violations_in(3, |seed| fail_over(&dir, "patroni", seed));
     assert!(runs.is_empty() || !runs.iter().all(has_two_leaders), "no run recovered");
     for run in runs.iter().filter(|run| !has_two_leaders(run)) {
@@ -38,11 +38,9 @@ fn a_failover_loses_acknowledged_transactions() {
 #[test]
 #[ignore = "slow tier"]
 fn synchronous_mode_loses_no_acknowledged_transactions() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("patroni") else { return };
     let test = |seed| fail_over(&dir, "patroni:synchronous_mode=on", seed);
-    let Some(runs) = ["1", "2", "3"].map(test).into_iter().collect::<Option<Vec<_>>>() else {
-        return;
-    };
+    let runs = ["1", "2", "3"].map(test);
     assert!(!runs.iter().all(has_two_leaders), "no run recovered");
     for run in runs.iter().filter(|run| !has_two_leaders(run)) {
         assert_eq!(run.code(), Some(0), "{}", run.full_output());

@@ -7,7 +7,7 @@ use crate::support::{TestDir, violations_in};
 /// Asserts that `level` violates `expected` with one of `anomalies`. Samples several runs, so that
 /// transactions conflict even on a busy machine.
 fn assert_anomaly(level: &str, workload: &str, expected: &str, anomalies: &[&str]) {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("postgres") else { return };
     let store = format!("postgres:isolation={level}");
     let common = ["--workload", workload, "--time-limit", "3s", "--nemesis", "none"];
     let common = [&common[..], &["--expect", expected, "--seed"]].concat();
@@ -34,7 +34,7 @@ fn repeatable_read_allows_write_skew() {
 #[test]
 #[ignore = "slow tier"]
 fn a_configuration_that_loses_acknowledged_transactions_is_caught() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("postgres") else { return };
     dir.write("fast.conf", "synchronous_commit = off\nwal_writer_delay = 2s\n");
     let schedule = "every 800ms from 700ms until 3s kill random 1 for 50ms";
     let arguments = ["--workload", "list-append", "--time-limit", "4s", "--rate", "400"];
@@ -46,10 +46,10 @@ fn a_configuration_that_loses_acknowledged_transactions_is_caught() {
 
 #[test]
 fn transactions_stay_serializable_when_the_server_is_killed() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("postgres") else { return };
     let schedule = "at 1s kill random 1; at 2s restart";
     let arguments = ["--workload", "list-append", "--time-limit", "4s", "--schedule", schedule];
-    let Some(run) = dir.test_database("postgres", &arguments) else { return };
+    let run = dir.test_database("postgres", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("satisfy every guarantee: serializable"), "{}", run.full_output());
 }
@@ -59,11 +59,8 @@ fn transactions_stay_serializable_when_the_server_is_killed() {
 #[test]
 #[ignore = "slow tier"]
 fn a_rejected_configuration_ends_the_run_with_the_error_of_the_server() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("postgres") else { return };
     let arguments = ["--workload", "bank", "--time-limit", "1s", "--nemesis", "none"];
-    if dir.test_database("postgres", &arguments).is_none() {
-        return;
-    }
     dir.write("typo.conf", "synchronous_comit = off\n");
     let run =
         dir.rashomon(&[&["test", "--store", "postgres:config=typo.conf"], &arguments[..]].concat());
@@ -76,7 +73,8 @@ fn a_rejected_configuration_ends_the_run_with_the_error_of_the_server() {
 fn a_kill_that_leaves_the_lock_file_empty_is_not_a_violation() {
     let schedule = "at 500ms kill n1 for 300ms; at 600ms when n1 calls write on postmaster.pid then kill n1 for 50ms";
     let arguments = ["--time-limit", "3s", "--schedule", schedule];
-    let Some(run) = TestDir::new().test_database("postgres", &arguments) else { return };
+    let Some(dir) = TestDir::for_database("postgres") else { return };
+    let run = dir.test_database("postgres", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
 }
 
@@ -98,11 +96,12 @@ pub(crate) fn assert_statements_work(store: &str, workload: &str, schedule: &str
     let step = |(index, action)| format!("at {}ms admin {action} on n1", 100 + 150 * index);
     let mut steps: Vec<_> = actions.iter().enumerate().map(step).collect();
     steps.extend((!schedule.is_empty()).then(|| schedule.to_owned()));
-    let (dir, steps) = (TestDir::new(), steps.join("; "));
+    let Some(dir) = TestDir::for_database(store) else { return };
+    let steps = steps.join("; ");
     dir.write("known.toml", known);
     let options = "--time-limit 4s --operation-timeout 3s --known known.toml --workload";
     let options: Vec<_> = options.split(' ').chain([workload, "--schedule", &steps]).collect();
-    let Some(run) = dir.test_database(store, &options) else { return };
+    let run = dir.test_database(store, &options);
     assert_eq!(run.code(), Some(0), "{store}, {workload}: {}", run.full_output());
     let history = std::fs::read_to_string(dir.latest_run().join("history.jsonl")).unwrap();
     let mistake = history.lines().find(|line| MISTAKES.iter().any(|it| line.contains(it)));

@@ -6,7 +6,7 @@ use crate::support::{TestDir, violations_in};
 #[test]
 #[ignore = "slow tier"]
 fn a_partitioned_primary_loses_acknowledged_writes() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("redis") else { return };
     let schedule = "at 1s cut leader | rest; at 7s heal";
     let common = ["--workload", "set", "--time-limit", "8s", "--schedule", schedule];
     let common = [&common[..], &["--expect", "no-lost-writes", "--seed"]].concat();
@@ -21,10 +21,10 @@ fn a_partitioned_primary_loses_acknowledged_writes() {
 #[test]
 #[ignore = "slow tier"]
 fn redis_cluster_loses_writes_acknowledged_by_a_partitioned_primary() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("redis") else { return };
     let store = "redis-cluster";
     let without_faults = ["--workload", "append", "--time-limit", "3s", "--nemesis", "none"];
-    let Some(run) = dir.test_database(store, &without_faults) else { return };
+    let run = dir.test_database(store, &without_faults);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let common = ["--workload", "set", "--time-limit", "8s", "--expect", "no-lost-writes"];
     let cut = [&common[..], &["--schedule", "at 1s cut n1 | rest; at 7s heal", "--seed"]].concat();
@@ -39,14 +39,14 @@ fn redis_cluster_loses_writes_acknowledged_by_a_partitioned_primary() {
 #[test]
 #[ignore = "slow tier"]
 fn a_primary_without_persistence_wipes_its_replicas_when_killed() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("redis") else { return };
     // Settings that refer to another deployment must be ignored.
     let config = "save \"\"\nappendonly no\ndir /no/such/folder\nreplicaof 10.9.8.7 6379\n";
     let file = dir.write("memory.conf", config);
     let common = ["--workload", "set", "--time-limit", "4s", "--expect", "no-lost-writes"];
     let schedule = ["--schedule", "at 2s kill leader for 100ms"];
     let store = "redis:config=memory.conf";
-    let Some(run) = dir.test_database(store, &[&common[..], &schedule].concat()) else { return };
+    let run = dir.test_database(store, &[&common[..], &schedule].concat());
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
     assert!(run.stdout.contains("restarted at"), "{}", run.full_output());
     let after_run = std::fs::read_to_string(file).expect("the file exists");
@@ -55,12 +55,12 @@ fn a_primary_without_persistence_wipes_its_replicas_when_killed() {
 
 #[test]
 fn a_cluster_ignores_the_configured_state_file() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("redis") else { return };
     let file = dir.path().join("nodes.conf");
     dir.write("mine.conf", format!("cluster-config-file {}\n", file.display()));
     let arguments = ["--time-limit", "2s", "--nemesis", "none"];
     let store = "redis-cluster:config=mine.conf";
-    let Some(run) = dir.test_database(store, &arguments) else { return };
+    let run = dir.test_database(store, &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(!file.exists());
 }

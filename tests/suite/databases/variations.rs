@@ -9,7 +9,8 @@ fn assert_valid(store: &str, settings: &[String], workload: &str) {
     let store = format!("{store}{separator}{}", settings.join(","));
     let options = "--nemesis none --time-limit 3s --rate 100 --operation-timeout 10s --workload";
     let arguments: Vec<&str> = options.split(' ').chain([workload]).collect();
-    let Some(run) = TestDir::new().test_database(&store, &arguments) else { return };
+    let Some(dir) = TestDir::for_database(&store) else { return };
+    let run = dir.test_database(&store, &arguments);
     assert_eq!(run.code(), Some(0), "{store}, {workload}: {}", run.full_output());
 }
 
@@ -44,7 +45,8 @@ fn redis_is_linearizable_on_one_node_with_varied_requests() {
     let options = "--nodes 1 --nemesis none --time-limit 2s --operation-timeout 10s \
                    --workload register --expect linearizable";
     let arguments: Vec<&str> = options.split(' ').collect();
-    let Some(run) = TestDir::new().test_database(store, &arguments) else { return };
+    let Some(dir) = TestDir::for_database(store) else { return };
+    let run = dir.test_database(store, &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
 }
 

@@ -4,25 +4,25 @@
 use crate::support::{CommandOutput, TestDir};
 
 /// Runs a ten-second test.
-fn test(dir: &TestDir, store: &str, arguments: &[&str]) -> Option<CommandOutput> {
+fn test(dir: &TestDir, store: &str, arguments: &[&str]) -> CommandOutput {
     let common = ["--time-limit", "10s"];
     dir.test_database(store, &[&common, arguments].concat())
 }
 
 #[test]
 fn zookeeper_with_sync_is_linearizable() {
-    TestDir::new().assert_valid_without_faults("zookeeper:sync=true", "register", "linearizable");
+    TestDir::assert_valid_without_faults("zookeeper:sync=true", "register", "linearizable");
 }
 
 /// The cases run in sequence, because a small machine can handle only three JVMs at a time.
 #[test]
 #[ignore = "slow tier"]
 fn zookeeper_meets_its_documented_guarantees() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::for_database("zookeeper") else { return };
     let linearizable = ["--expect", "linearizable", "--schedule"];
 
     let cut = [&linearizable[..], &["at 1s cut leader | rest; at 8s heal"]].concat();
-    let Some(run) = test(&dir, "zookeeper:sync=true", &cut) else { return };
+    let run = test(&dir, "zookeeper:sync=true", &cut);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("1, all took effect"), "{}", run.full_output());
     assert!(run.stdout.contains("operations are linearizable"), "{}", run.full_output());
@@ -31,7 +31,7 @@ fn zookeeper_meets_its_documented_guarantees() {
     let slow = [&linearizable[..], &["at 1s slow leader | rest by 50ms; at 9s heal"]].concat();
     // Sometimes the minimal counterexample is instead two reads that observe two writes in opposite
     // orders.
-    let run = test(&dir, "zookeeper", &slow).expect("ZooKeeper is installed");
+    let run = test(&dir, "zookeeper", &slow);
     let proofs = ["but that was stale", "must have been written before the other"];
     let is_proven = proofs.iter().any(|words| run.stdout.contains(words));
     assert!(run.code() == Some(1) && is_proven, "{}", run.full_output());
@@ -40,11 +40,11 @@ fn zookeeper_meets_its_documented_guarantees() {
     let local = "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true\n";
     dir.write("local.cfg", format!("tickTime=1000\ninitLimit=10\nsyncLimit=5\n{local}"));
     let roam = ["--roam", "--schedule", "at 1s slow n1 | rest by 100ms; at 9s heal"];
-    let run = test(&dir, "zookeeper:config=local.cfg", &roam).expect("ZooKeeper is installed");
+    let run = test(&dir, "zookeeper:config=local.cfg", &roam);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
 
     let kill = ["--workload", "list-append", "--schedule", "at 1s kill leader for 1s"];
-    let run = test(&dir, "zookeeper", &kill).expect("ZooKeeper is installed");
+    let run = test(&dir, "zookeeper", &kill);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let expected = "satisfy every guarantee: strict-serializable";
     assert!(run.stdout.contains(expected), "{}", run.full_output());

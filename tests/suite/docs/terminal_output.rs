@@ -13,7 +13,7 @@ use super::snapshot::{
     REMEDY, assert_same_text, assert_snapshot, is_updating, masked, read_snapshot, transcript,
 };
 use super::{BINARY, page};
-use crate::support::{CommandOutput, TestDir, search_path};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// The line before a code block whose commands are run.
 const TESTED: &str = "<!-- tested -->\n";
@@ -93,7 +93,7 @@ impl Determinism {
 
 fn run_in_shell(dir: &TestDir, script: &str) -> CommandOutput {
     let binaries = Path::new(BINARY).parent().expect("a directory").display();
-    let path = format!("{binaries}:{}", search_path().display());
+    let path = format!("{binaries}:{}", dir.search_path().display());
     dir.spawn(Command::new("sh").args(["-c", script]).env("PATH", &path)).finish()
 }
 
@@ -103,27 +103,23 @@ fn run_in_shell(dir: &TestDir, script: &str) -> CommandOutput {
 /// A command must exit with 0, or with 1 if its comment contains "exit code 1". On a busy machine,
 /// a live run may instead be inconclusive (3) or miss its planted bug (0). Other tests check that
 /// planted bugs are found.
-fn run_tested_commands(name: &str, count_min: usize) -> String {
+fn run_tested_commands(dir: &TestDir, name: &str, count_min: usize) -> String {
     let text = fs::read_to_string(page(name)).expect("the page exists");
     let tested = Vec::from_iter(examples(&text).into_iter().filter(|example| example.is_tested));
     assert!(tested.len() >= count_min, "{name} has only {} tested commands", tested.len());
-    let (dir, mut determinism) = (TestDir::new(), Determinism::default());
+    let mut determinism = Determinism::default();
     let (mut transcripts, mut last_live_code) = (Vec::new(), 0);
     for Example { line, shown, .. } in tested {
         let expected = i32::from(line.contains("exit code 1"));
         if let Some(command) = determinism.fixed_form(&line) {
-            let run = run_in_shell(&dir, &command);
+            let run = run_in_shell(dir, &command);
             assert_eq!(run.code(), Some(expected), "{name}: {line}\n{}", run.full_output());
             assert_shown(name, shown, run.stdout.trim_end());
             transcripts.push(transcript(&command, &run));
             continue;
         }
-        if line.contains(".toml") && !cfg!(target_os = "linux") {
-            rashomon_prerequisite::missing("Linux, to start the nodes of a store file");
-            continue;
-        }
         let script = if IS_SLOW_TIER { line.clone() } else { cheap_form(&line) };
-        let run = run_in_shell(&dir, &script);
+        let run = run_in_shell(dir, &script);
         let code = run.code().unwrap_or(-1);
         let accepted = match line.split(' ').nth(1) {
             Some("test" | "hunt") => {
@@ -182,7 +178,7 @@ fn run_all(commands: &[String]) -> String {
 
 #[test]
 fn the_quick_commands_of_the_readme_work() {
-    let transcript = run_tested_commands("README.md", 3);
+    let transcript = run_tested_commands(&TestDir::new(), "README.md", 3);
     assert_snapshot("readme", &transcript);
     let readme = fs::read_to_string(page("README.md")).expect("the page exists");
     let (_, rest) = readme.split_once("```text\n").expect("the comparison's table");
@@ -192,7 +188,8 @@ fn the_quick_commands_of_the_readme_work() {
 
 #[test]
 fn the_commands_of_the_tutorial_work() {
-    assert_snapshot("tutorial", &run_tested_commands("docs/tutorial.md", 6));
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    assert_snapshot("tutorial", &run_tested_commands(&dir, "docs/tutorial.md", 6));
 }
 
 #[test]
@@ -219,7 +216,7 @@ fn a_campaign_without_a_violation() {
 
 #[test]
 fn a_campaign_with_one_kind_of_violation() {
-    let output = run_tested_commands("docs/campaigns.md", 1);
+    let output = run_tested_commands(&TestDir::new(), "docs/campaigns.md", 1);
     assert!(output.contains(" of 1 kind in "), "{output}");
     assert_snapshot("campaign-one-kind", &output);
 }

@@ -5,7 +5,7 @@
 
 use std::process::Command;
 
-use crate::support::{CommandOutput, TestDir, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const STORE: &str = r#"
 start = "PYTHON -I -S durable.py {address} {data} STORAGE BUG"
@@ -25,13 +25,9 @@ const SEED: &str = "3";
 
 /// Runs the store once. Returns `None` if a prerequisite is missing.
 fn run(storage: &str, bug: &str, schedule: &str) -> Option<CommandOutput> {
-    let (dir, python) = (TestDir::new(), python()?);
+    let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
+    let python = dir.python();
     let unshare = ["--user", "--map-root-user"];
-    let probe = Command::new("unshare").args(unshare).arg("true").output();
-    if !probe.is_ok_and(|output| output.status.success()) {
-        rashomon_prerequisite::missing("user namespaces are not available");
-        return None;
-    }
     dir.write("durable.py", include_str!("../nodes/durable.py"));
     let store = STORE.replace("STORAGE", storage).replace("BUG", bug).replace("PYTHON", &python);
     // Without a status request, a node that accepts connections counts as serving.
@@ -43,11 +39,6 @@ fn run(storage: &str, bug: &str, schedule: &str) -> Option<CommandOutput> {
     command.args(["--concurrency", "3", "--rate", "100", "--time-limit", "3s"]);
     command.args(["--schedule", schedule, "--seed", SEED]);
     let run = dir.spawn(&mut command).finish();
-    let missing = ["not installed", "no sandbox"];
-    if run.code() == Some(4) && missing.iter().any(|word| run.stderr.contains(word)) {
-        rashomon_prerequisite::missing(run.stderr.trim());
-        return None;
-    }
     Some(run)
 }
 

@@ -10,7 +10,7 @@ fn assert_only_the_bug_is_caught(bug: &str, runs: u32, options: &str, steps: &st
     let without_bug: Vec<&str> =
         ["test", "--schedule", steps].into_iter().chain(options.split_whitespace()).collect();
     violations_in(runs, |seed| {
-        Some(dir.rashomon(&[&without_bug[..], &["--bug", bug, "--seed", seed]].concat()))
+        dir.rashomon(&[&without_bug[..], &["--bug", bug, "--seed", seed]].concat())
     });
     let run = dir.rashomon(&without_bug);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());

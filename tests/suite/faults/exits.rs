@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const START: &str = "start = 'sh node.sh {data}'\n";
 /// `heal` restarts the node, which then has two seconds to evaluate its assertion after the fault.
@@ -15,18 +15,9 @@ fn test(dir: &TestDir, schedule: &str) -> CommandOutput {
     dir.rashomon(&[&Vec::from_iter(load.split(' '))[..], &[schedule]].concat())
 }
 
-/// Returns whether `run` was possible on this machine.
-fn has_sandbox(run: &CommandOutput) -> bool {
-    let is_missing = matches!(run.code(), Some(2 | 4)) && run.stderr.contains("no sandbox");
-    if is_missing {
-        rashomon_prerequisite::missing(run.stderr.trim());
-    }
-    !is_missing
-}
-
 #[test]
 fn an_unrecognised_exit_is_unknown_until_the_printed_declaration_is_pasted() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let node = r#"while echo entry 2>/dev/null >>$1/log; do
   echo '{"assert_type":"always","message":"m","condition":true}' >>"$ANTITHESIS_SDK_LOCAL_OUTPUT"
   sleep 0.05
@@ -35,9 +26,6 @@ echo "panic: slot $$ is already taken"; exit 2"#;
     dir.write("node.sh", node);
     dir.write("store.toml", START);
     let run = test(&dir, FAILED_WRITE);
-    if !has_sandbox(&run) {
-        return;
-    }
     let check = dir.rashomon(&["check", "runs/latest/history.jsonl"]);
     for output in [&run, &check] {
         assert_eq!(output.code(), Some(3), "{}", output.full_output());
@@ -55,22 +43,18 @@ echo "panic: slot $$ is already taken"; exit 2"#;
 
 #[test]
 fn a_program_with_a_sanitizer_runs_under_the_supervisor_with_its_own_options() {
-    let dir = TestDir::new();
+    let sanitizer = Need::Script("echo 'int main(){}' | cc -fsanitize=address -xc -o /dev/null -");
+    let Some(dir) = TestDir::with(&[Need::Sandbox, sanitizer]) else { return };
     dir.write("driver.c", "int main(void) { return 0; }");
     let mut compiler = Command::new("cc");
     compiler.args(["-fsanitize=address", "-o", "driver", "driver.c"]).current_dir(dir.path());
-    if !compiler.output().is_ok_and(|output| output.status.success()) {
-        return rashomon_prerequisite::missing("no C compiler has AddressSanitizer");
-    }
+    assert!(compiler.status().unwrap().success());
     let driver = dir.path().join("driver");
     let command = format!("echo \"$ASAN_OPTIONS\"; echo entry >>log; {}", driver.display());
     let schedule = "at 0.2s when n1 calls write on log then continue";
     let mut rashomon = Command::new(env!("CARGO_BIN_EXE_rashomon"));
     rashomon.args(["test", "--time-limit", "3s", "--schedule", schedule, "--", &command]);
     let run = dir.spawn(rashomon.env("ASAN_OPTIONS", "detect_leaks=1:exitcode=9")).finish();
-    if !has_sandbox(&run) {
-        return;
-    }
     assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
     let log = fs::read_to_string(dir.latest_run().join("commands.log")).unwrap();
     assert!(log.contains("and passed\ndetect_leaks=1:exitcode=9:detect_leaks=0\n"), "{log}");

@@ -114,7 +114,7 @@ fn a_store_that_makes_two_changes_at_once_is_caught() {
     let bug = ["--bug", "two-changes-at-once", "--workload", "append", "--time-limit", "6s"];
     // The requests must arrive, and clients must write, before the leader notices that it has lost
     // its majority. On a busy machine some runs miss that window.
-    violations_in(4, |_| Some(run(&dir, "raft", &bug, steps)));
+    violations_in(4, |_| run(&dir, "raft", &bug, steps));
     let correct = run(&dir, "raft", &bug[2..], steps);
     assert_eq!(correct.code(), Some(0), "{}", correct.full_output());
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, RunningCommand, TestDir};
+use crate::support::{CommandOutput, Need, RunningCommand, TestDir};
 
 /// A client that keeps the data in a file, and a node that only accepts connections. n2 crashes
 /// once, after the workload has started.
@@ -65,18 +65,18 @@ fn test(dir: &TestDir, store: &str, nodes: &str, schedule: &str) -> CommandOutpu
 }
 
 /// Runs two nodes of [`STORE`], with more lines in the store file.
-fn test_crashing_store(lines: &str, schedule: &str) -> (Vec<Value>, CommandOutput) {
-    let dir = TestDir::new();
+fn test_crashing_store(lines: &str, schedule: &str) -> Option<(Vec<Value>, CommandOutput)> {
+    let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
     dir.write("store.py", STORE);
     let file = "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'\n";
     dir.write("store.toml", format!("{file}{lines}"));
     let run = test(&dir, "store.toml", "2", schedule);
-    (findings(&dir), run)
+    Some((findings(&dir), run))
 }
 
 #[test]
 fn a_crash_is_not_hidden_by_a_later_kill() {
-    let (found, run) = test_crashing_store("", "at 3s kill n1, n2");
+    let Some((found, run)) = test_crashing_store("", "at 3s kill n1, n2") else { return };
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
     for text in [&run.stdout, &run.stderr] {
         assert!(
@@ -92,20 +92,22 @@ fn a_crash_is_not_hidden_by_a_later_kill() {
 }
 
 /// Runs [`STORE`] with one piece of its text replaced.
-fn test_changed_store(old: &str, new: &str, nodes: &str) -> CommandOutput {
-    let dir = TestDir::new();
+fn test_changed_store(old: &str, new: &str, nodes: &str) -> Option<CommandOutput> {
+    let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
     assert!(STORE.contains(old));
     dir.write("store.py", STORE.replace(old, new));
     dir.write(
         "store.toml",
         "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'\n",
     );
-    test(&dir, "store.toml", nodes, "at 3s pause n1")
+    Some(test(&dir, "store.toml", nodes, "at 3s pause n1"))
 }
 
 #[test]
 fn a_node_stopped_from_outside_fails_the_run_without_a_violation() {
-    let run = test_changed_store("os._exit(134)", "os.kill(os.getpid(), 15)", "2");
+    let Some(run) = test_changed_store("os._exit(134)", "os.kill(os.getpid(), 15)", "2") else {
+        return;
+    };
     assert_eq!(run.code(), Some(4), "{}", run.full_output());
     assert!(run.stdout.starts_with("UNKNOWN    the run failed"), "{}", run.full_output());
 }
@@ -113,7 +115,9 @@ fn a_node_stopped_from_outside_fails_the_run_without_a_violation() {
 #[test]
 fn an_extra_line_from_a_client_is_not_taken_as_the_next_response() {
     let twice = r#"sys.stdout.write((json.dumps(answer) + "\n") * (1 + (op["f"] == "cas" and os.path.exists("begun")))); sys.stdout.flush()"#;
-    let run = test_changed_store("print(json.dumps(answer), flush=True)", twice, "1");
+    let Some(run) = test_changed_store("print(json.dumps(answer), flush=True)", twice, "1") else {
+        return;
+    };
     assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
     assert!(
         run.stdout.contains(" indeterminate)") || run.stdout.contains(" failed)"),
@@ -125,7 +129,7 @@ fn an_extra_line_from_a_client_is_not_taken_as_the_next_response() {
 #[test]
 fn a_store_file_declares_log_patterns_and_expected_exits() {
     let lines = "log_patterns = ['^panic']\nexpected_exits = [{ status = 134 }]";
-    let (found, run) = test_crashing_store(lines, "at 3s pause n1");
+    let Some((found, run)) = test_crashing_store(lines, "at 3s pause n1") else { return };
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
     assert!(!run.stdout.contains("n2 does not answer"), "not restarted: {}", run.full_output());
     assert_eq!(found.len(), 1, "{found:?}");
@@ -167,8 +171,8 @@ host, port = address.split(":")
 http.server.ThreadingHTTPServer((host, int(port)), Handler).serve_forever()
 "#;
 
-fn test_set_store(defect: &str, tables: &str, arguments: &[&str]) -> CommandOutput {
-    let dir = TestDir::new();
+fn test_set_store(defect: &str, tables: &str, arguments: &[&str]) -> Option<CommandOutput> {
+    let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
     dir.write("store.py", SET_STORE);
     dir.write(
         "store.toml",
@@ -179,7 +183,7 @@ fn test_set_store(defect: &str, tables: &str, arguments: &[&str]) -> CommandOutp
     );
     let load =
         "test --store store.toml --workload set --rate 20 --time-limit 60s --until-violation";
-    dir.rashomon(&[&load.split(' ').collect::<Vec<_>>(), arguments].concat())
+    Some(dir.rashomon(&[&load.split(' ').collect::<Vec<_>>(), arguments].concat()))
 }
 
 #[test]
@@ -190,7 +194,7 @@ fn writes_that_the_survivors_of_a_crash_lack_are_lost_only_if_they_have_the_lead
     std::thread::scope(|scope| {
         for (leader, is_lost) in [(&*with_log, true), (leader, false), ("", false)] {
             scope.spawn(move || {
-                let run = test_set_store("crash", leader, &arguments);
+                let Some(run) = test_set_store("crash", leader, &arguments) else { return };
                 let verdict = run.stdout.lines().next().unwrap_or_default();
                 assert_eq!(verdict.contains("no-lost-"), is_lost, "{}", run.full_output());
                 assert!(run.stdout.contains("2: panic: history reversed"), "{}", run.full_output());
@@ -201,14 +205,18 @@ fn writes_that_the_survivors_of_a_crash_lack_are_lost_only_if_they_have_the_lead
 
 #[test]
 fn a_graceful_stop_does_not_excuse_a_segmentation_fault() {
-    let run = test_set_store("stop", "", &["--nodes", "1", "--schedule", "at 1s stop n1 for 0.1s"]);
+    let Some(run) =
+        test_set_store("stop", "", &["--nodes", "1", "--schedule", "at 1s stop n1 for 0.1s"])
+    else {
+        return;
+    };
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
     assert!(run.stdout.contains("n1 crashed with signal 11"), "{}", run.full_output());
 }
 
 #[test]
 fn exits_of_built_in_nodes_that_faults_cause_are_not_violations() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     // Disk faults end a node only when it writes, so they wait for a working cluster.
     let schedule = "then wait 200ms; then kill n1; then restart; then stop n2; then restart; \
                     then unplug n3; then restart; then wait for 2 writes within 20s; \
@@ -234,7 +242,7 @@ fn exits_of_built_in_nodes_that_faults_cause_are_not_violations() {
 
 #[test]
 fn a_run_continues_without_a_node_that_rejects_corrupted_files() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     dir.write("store.py", STORE);
     // `store.py` crashes on purpose if its node name is n2. The script passes the name `node`
     // instead, so that only the injected faults stop n2.
@@ -251,7 +259,7 @@ fn a_run_continues_without_a_node_that_rejects_corrupted_files() {
 }
 
 /// Starts two nodes of [`STORE`] outside Rashomon, runs a test against them, and kills them.
-fn test_running_nodes(faults: &str, schedule: &str) -> (TestDir, CommandOutput) {
+fn test_running_nodes(faults: &str, schedule: &str) -> Option<(TestDir, CommandOutput)> {
     struct Nodes(Vec<RunningCommand>);
     impl Drop for Nodes {
         fn drop(&mut self) {
@@ -261,7 +269,7 @@ fn test_running_nodes(faults: &str, schedule: &str) -> (TestDir, CommandOutput) 
             }
         }
     }
-    let dir = TestDir::new();
+    let dir = TestDir::with(&[Need::Python])?;
     dir.write("store.py", STORE);
     let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
     let addresses = ports.map(|port| port.local_addr().expect("an address").to_string());
@@ -280,7 +288,7 @@ fn test_running_nodes(faults: &str, schedule: &str) -> (TestDir, CommandOutput) 
         format!("nodes = {addresses:?}\nclient = 'python3 store.py client'\n[faults]\n{faults}");
     dir.write("store.toml", file);
     let run = test(&dir, "store.toml", "2", schedule);
-    (dir, run)
+    Some((dir, run))
 }
 
 #[test]
@@ -290,7 +298,7 @@ fn fault_commands_that_do_nothing_have_no_effect() {
     // The fault commands do nothing, so no effect may be observed. Each fault is healed at once;
     // otherwise a stall on a busy machine could be mistaken for the fault's effect.
     let schedule = "at 0.5s cut n1 | n2; at 0.5s heal; at 1s kill n1; at 1s restart; at 2s pause n1; at 2s resume";
-    let (dir, run) = test_running_nodes(&commands.concat(), schedule);
+    let Some((dir, run)) = test_running_nodes(&commands.concat(), schedule) else { return };
     let unobserved =
         events(&dir).iter().filter(|it| it.to_string().contains("no effect was observed")).count();
     assert_eq!(unobserved, 3, "{}", run.full_output());
@@ -298,10 +306,12 @@ fn fault_commands_that_do_nothing_have_no_effect() {
 
 #[test]
 fn a_partition_takes_effect_if_it_drops_packets() {
-    let (dir, run) = test_running_nodes(
+    let Some((dir, run)) = test_running_nodes(
         "cut = 'true'\nheal = 'true'\ndropped = 'echo 21'",
         "at 1s cut n1 | n2; at 1s heal",
-    );
+    ) else {
+        return;
+    };
     assert!(
         events(&dir).iter().any(|it| it.to_string().contains("42 packets were dropped")),
         "{}",
@@ -312,7 +322,7 @@ fn a_partition_takes_effect_if_it_drops_packets() {
 #[test]
 fn a_signal_reaches_the_run_in_the_sandbox_and_is_not_a_crash() {
     for (signal, code) in [("TERM", 143), ("INT", 130)] {
-        let dir = TestDir::new();
+        let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
         dir.write("store.py", STORE);
         dir.write(
             "store.toml",

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::{TestDir, python};
+use crate::support::{Need, TestDir};
 
 /// Three registers that do not replicate, behind a node that only listens.
 const STORE: &str = r#"
@@ -50,7 +50,8 @@ ThreadingHTTPServer((sys.argv[1], int(sys.argv[2])), Handler).serve_forever()
 "#;
 
 fn with_store() -> Option<TestDir> {
-    let (dir, python) = (TestDir::new(), python()?);
+    let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
+    let python = dir.python();
     dir.write("register.py", REGISTER);
     dir.write("store.toml", STORE.replace("PYTHON", &python));
     Some(dir)
@@ -62,7 +63,7 @@ fn a_run_and_its_stored_files_use_the_names() {
     let schedule = "at 0s cut db_1 | rest; at 0.5s pause everyone for 0.1s; \
                     at 1s kill db-n1 for 0.1s; at 1.5s kill n1 for 0.1s";
     let arguments = ["--time-limit", "4s", "--recovery-timeout", "3s", "--schedule", schedule];
-    let Some(run) = dir.test_database("store.toml", &arguments) else { return };
+    let run = dir.test_database("store.toml", &arguments);
     let output = run.full_output();
     assert_eq!(run.code(), Some(1), "{output}");
     for words in [

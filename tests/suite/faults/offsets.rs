@@ -8,23 +8,20 @@ use rashomon_checker::history::read_file;
 use rashomon_harness::run::fault_log::faults;
 use rashomon_nemesis::{CrashPoint, SeenPoint};
 
-use crate::support::{CommandOutput, TestDir, lacks_network_namespaces, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const PROGRAM: &str = include_str!("../nodes/calls.py");
 const CALLS: [&str; 8] =
     ["mkdir", "create", "write", "fsync", "rename", "truncate", "fdatasync", "unlink"];
 
-/// Runs `schedule` until the first violation. Returns `None` if a prerequisite is missing.
-fn run_until_violation(dir: &TestDir, schedule: &str) -> Option<CommandOutput> {
+/// Runs `schedule` until the first violation.
+fn run_until_violation(dir: &TestDir, schedule: &str) -> CommandOutput {
     let flags = "test --store store.toml --nodes 1 --concurrency 1 --time-limit 100s \
                  --until-violation --schedule";
     let arguments = Vec::from_iter(flags.split(' ').chain([schedule]));
     let run = dir.rashomon(&arguments);
-    if lacks_network_namespaces(&run) {
-        return None;
-    }
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
-    Some(run)
+    run
 }
 
 /// Returns the calls that have returned in each attempt that `log` shows.
@@ -40,7 +37,8 @@ fn effective_kills(dir: &TestDir) -> usize {
 
 #[test]
 fn a_stop_is_interrupted_before_each_call_and_only_a_real_crash_is_a_violation() {
-    let (dir, Some(python)) = (TestDir::new(), python()) else { return };
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    let python = dir.python();
     dir.write("calls.py", PROGRAM);
     dir.write("store.toml", format!("start = '{python} -I -S calls.py {{data}}'"));
     let cycle = |offset: usize, action: &str| {
@@ -54,7 +52,7 @@ fn a_stop_is_interrupted_before_each_call_and_only_a_real_crash_is_a_violation()
     // The last offset is beyond the last call, so that stop runs to its end.
     let kills: String = (0..=CALLS.len()).map(|offset| cycle(offset, "kill victim")).collect();
     let schedule = format!("then kill n1\n{kills}{}", cycle(3, "fail EIO"));
-    let Some(run) = run_until_violation(&dir, &schedule) else { return };
+    let run = run_until_violation(&dir, &schedule);
 
     let log = fs::read_to_string(dir.latest_run().join("nodes/n1/log")).unwrap();
     let expected = Vec::from_iter((0..=CALLS.len()).chain([3]).map(|count| &CALLS[..count]));
@@ -67,7 +65,8 @@ fn a_stop_is_interrupted_before_each_call_and_only_a_real_crash_is_a_violation()
 
 #[test]
 fn a_command_is_interrupted_before_each_of_its_calls() {
-    let (dir, Some(python)) = (TestDir::new(), python()) else { return };
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    let python = dir.python();
     fs::create_dir(dir.path().join("commands")).unwrap();
     let command = dir.write("commands/parallel_driver_calls", format!("#!{python} -IS\n{PROGRAM}"));
     fs::set_permissions(command, fs::Permissions::from_mode(0o755)).unwrap();
@@ -79,7 +78,7 @@ fn a_command_is_interrupted_before_each_of_its_calls() {
         )
     };
     let schedule: String = (1..=CALLS.len()).map(cycle).collect();
-    let Some(run) = run_until_violation(&dir, &schedule) else { return };
+    let run = run_until_violation(&dir, &schedule);
 
     let log = fs::read_to_string(dir.latest_run().join("commands.log")).unwrap();
     let mut attempts = completed_calls(&log);

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use crate::support::{CommandOutput, TestDir, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const REQUESTS: &str = r#"
 [read]
@@ -32,17 +32,14 @@ pub(super) fn run(
     settings: &str,
     schedule: &str,
 ) -> Option<CommandOutput> {
-    let (dir, python) = (TestDir::new(), python()?);
+    let dir = match disk {
+        Disk::Real => TestDir::with(&[Need::Sandbox, Need::Python, Need::Disks])?,
+        Disk::Simulated => TestDir::with(&[Need::Sandbox, Need::Python])?,
+    };
+    let python = dir.python();
     dir.write("files.py", include_str!("../nodes/files.py"));
     let start = format!("{python} -I -S files.py {{address}} {{data}} {arguments}");
     dir.write("store.toml", format!("start = \"{start}\"\n{settings}\n{REQUESTS}"));
-    let users = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
-    let is_root = users.split_whitespace().eq(["0", "0", "4294967295"])
-        && rustix::process::geteuid().is_root();
-    if disk == Disk::Real && !is_root {
-        rashomon_prerequisite::missing("real disks need root");
-        return None;
-    }
     // In a user namespace, power losses are simulated even for root.
     let mut command = Command::new(if disk == Disk::Real { "env" } else { "unshare" });
     command.args(["--user", "--map-root-user"].iter().filter(|_| disk == Disk::Simulated));
@@ -50,11 +47,6 @@ pub(super) fn run(
     command.args("test --store store.toml --nodes 1 --workload set --concurrency 2".split(' '));
     command.args("--rate 100 --time-limit 2s --seed 3 --schedule".split(' ')).arg(schedule);
     let mut run = dir.spawn(&mut command).finish();
-    let missing = ["not installed", "no sandbox", "unshare: ", "`mount ", "mkfs.ext4"];
-    if run.code() != Some(0) && missing.iter().any(|word| run.stderr.contains(word)) {
-        rashomon_prerequisite::missing(run.stderr.trim());
-        return None;
-    }
     // Undo the wrapping of lines.
     for text in [&mut run.stdout, &mut run.stderr] {
         *text = text.split_whitespace().collect::<Vec<_>>().join(" ");

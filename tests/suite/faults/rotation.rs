@@ -1,6 +1,6 @@
 //! After a fault, every node of a store file with `lead` steps leads once and is read again.
 
-use crate::support::{TestDir, lacks_network_namespaces, python};
+use crate::support::{Need, TestDir};
 
 const HAND_OVER: &str = "ln -s {number} next && mv -T next leader";
 const KILL: &str = "at 1.2s kill n2 for 50ms";
@@ -9,7 +9,8 @@ const KILL: &str = "at 1.2s kill n2 for 50ms";
 /// asked to take over.
 #[track_caller]
 fn assert_rotation(bug: &str, lead: &str, options: &[&str], code: i32, asked: &str) {
-    let (dir, Some(python)) = (TestDir::new(), python()) else { return };
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    let python = dir.python();
     dir.write("forwarding.py", include_str!("../nodes/forwarding.py"));
     std::os::unix::fs::symlink("1", dir.path().join("leader")).expect("a link");
     let record = dir.write("asked", "");
@@ -25,9 +26,6 @@ members.lead = [{{ run = "echo {{node}} >>asked; {lead}" }}]
     dir.write("store.toml", store);
     let test = "test --store store.toml --workload set --rate 30 --time-limit 2s".split(' ');
     let run = dir.rashomon(&Vec::from_iter(test.chain(options.iter().copied())));
-    if lacks_network_namespaces(&run) {
-        return;
-    }
     assert_eq!(run.code(), Some(code), "{}", run.full_output());
     let record = std::fs::read_to_string(record).expect("the file exists");
     let mut nodes = Vec::from_iter(record.lines());

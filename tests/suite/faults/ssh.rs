@@ -7,7 +7,7 @@ use std::path::Path;
 
 use rashomon_nemesis::hosts::privileged_sandbox;
 
-use crate::support::TestDir;
+use crate::support::{Need, TestDir};
 
 const NODES: &str = r#"
 nodes = ["10.9.0.1:2379", "10.9.0.2:2379", "10.9.0.3:2379"]
@@ -22,22 +22,17 @@ logs = "cat /run/{node}.log"
 #[test]
 #[ignore = "slow tier"]
 fn faults_are_injected_and_healed_over_ssh() {
-    let probe_script =
-        "for it in sshd ssh etcd nft ps; do PATH=$PATH:/usr/sbin command -v $it || exit 1; done";
-    let sandbox = || privileged_sandbox(Path::new("sh")).ok();
-    let probe = sandbox().and_then(|mut it| it.args(["-c", probe_script]).output().ok());
-    if !probe.is_some_and(|probe| probe.status.success()) {
-        rashomon_prerequisite::missing("it needs root, sshd, etcd and nft");
+    let programs = ["sshd", "ssh", "etcd", "nft", "ps"].map(Need::Program);
+    let Some(dir) = TestDir::with(&[&[Need::Sandbox, Need::Root], &programs[..]].concat()) else {
         return;
-    }
-    let dir = TestDir::new();
+    };
     let etcd = include_str!("../../../examples/etcd.toml");
     let etcd = etcd.split_once("\n[vary]").expect("the settings of `start` vary").0;
     dir.write("remote.toml", NODES.to_owned() + &etcd[etcd.find("\n[").expect("a TOML table")..]);
     // The last three faults stay active, so the end of the run must heal them.
     let schedule = "at 0.5s cut leader | rest; at 6.5s heal; at 7s stop n1; at 8s restart; \
                     at 9s cut n1 | rest; at 9s pause n2; at 9s kill n3";
-    let mut command = sandbox().expect("the probe created a sandbox");
+    let mut command = privileged_sandbox(Path::new("sh")).expect("the probe created a sandbox");
     command.args([
         "-c",
         include_str!("ssh.sh"),

@@ -11,8 +11,8 @@ use rashomon_harness::run::messages::{Event, Writer, read};
 use rashomon_harness::run::run_dir::RunDir;
 use serde_json::Value;
 
-use crate::support::browser::{self, Browser};
-use crate::support::{CommandOutput, TestDir};
+use crate::support::browser::start_browser;
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// A node that implements `echo`, and `broadcast` without retries. It also reads a missing key from
 /// `lin-kv`.
@@ -48,11 +48,7 @@ const PARTITIONED: &str =
 
 /// Runs the node and asserts the exit code. Returns `None` without Python.
 fn run(words: &str, code: i32) -> Option<(TestDir, CommandOutput)> {
-    if !Command::new("python3").arg("-V").output().is_ok_and(|it| it.status.success()) {
-        rashomon_prerequisite::missing("python3 is not installed");
-        return None;
-    }
-    let dir = TestDir::new();
+    let dir = TestDir::with(&[Need::Python])?;
     let node = dir.write("node.py", NODE);
     fs::set_permissions(node, PermissionsExt::from_mode(0o755))
         .expect("the file can be made executable");
@@ -139,11 +135,7 @@ fn the_report_shows_the_messages_of_a_violation_also_when_rebuilt() {
     let checked = dir.rashomon(&["check", "runs"]);
     assert_eq!(checked.code(), Some(1), "{}", checked.full_output());
     assert!(!checked.full_output().contains("000000.jsonl"), "{}", checked.full_output());
-    let Some(binary) = browser::find() else {
-        rashomon_prerequisite::missing("Chromium is not installed");
-        return;
-    };
-    let mut browser = Browser::start(&binary);
+    let Some(mut browser) = start_browser() else { return };
     browser.open(&dir.latest_run().join("report.html"));
     let is_rendered =
         "document.querySelector('#messages [open] g.lost').getBoundingClientRect().width > 0";

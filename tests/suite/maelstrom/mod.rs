@@ -8,7 +8,7 @@ mod verdicts;
 
 use std::os::unix::fs::PermissionsExt;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const NODE: &str = include_str!("../nodes/node.py");
 const KAFKA: &str = include_str!("../nodes/kafka.py");
@@ -20,8 +20,8 @@ fn with_default_node() -> Option<TestDir> {
 }
 
 fn with_node(node: &str) -> Option<TestDir> {
-    let python = crate::support::python()?;
-    let dir = TestDir::new();
+    let dir = TestDir::with(&[Need::Python])?;
+    let python = dir.python();
     write_executable(&dir, "node.py", &format!("#!{python}\n{node}"));
     Some(dir)
 }

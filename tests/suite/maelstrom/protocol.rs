@@ -2,10 +2,9 @@
 //! are accepted, and how mistakes are reported.
 
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// A correct echo node. A test redefines `init` or `handle`.
 const PRELUDE: &str = r#"
@@ -42,11 +41,7 @@ fn run(
     code: i32,
     words: &str,
 ) -> Option<(TestDir, CommandOutput)> {
-    if !Command::new("python3").arg("-V").output().is_ok_and(|it| it.status.success()) {
-        rashomon_prerequisite::missing("python3 is not installed");
-        return None;
-    }
-    let dir = TestDir::new();
+    let dir = TestDir::with(&[Need::Python])?;
     let path = dir.write("node.py", format!("#!/usr/bin/env python3{PRELUDE}{node}{MAIN}"));
     std::fs::set_permissions(path, PermissionsExt::from_mode(0o755))
         .expect("the file can be made executable");

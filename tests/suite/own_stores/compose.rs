@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::support::{CommandOutput, TestDir, lacks_network_namespaces};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// Builds the OCI layout `image`, with a shell and a few tools of this machine.
 const BUILD_IMAGE: &str = r#"
@@ -51,35 +51,29 @@ services:
 volumes: {empty: , memory: {driver_opts: {type: tmpfs}}}
 "#;
 
-pub(super) fn with_image() -> Option<TestDir> {
-    let dir = TestDir::new();
+pub(super) fn with_image(more: &[Need]) -> Option<TestDir> {
+    let dir = TestDir::with(&[&[Need::Sandbox, Need::Images], more].concat())?;
     let shell = |script| dir.spawn(Command::new("sh").args(["-ec", script])).finish();
-    if shell("skopeo -v; umoci -v").code() != Some(0) {
-        rashomon_prerequisite::missing("needs skopeo and umoci");
-        return None;
-    }
     let built = shell(BUILD_IMAGE);
     assert_eq!(built.code(), Some(0), "{}", built.full_output());
     Some(dir)
 }
 
-/// Runs `rashomon` with its cache in `dir`. Returns `None` if it cannot create a sandbox.
-pub(super) fn run(dir: &TestDir, words: &str, more: &[&str]) -> Option<CommandOutput> {
+/// Runs `rashomon` with its cache in `dir`.
+pub(super) fn run(dir: &TestDir, words: &str, more: &[&str]) -> CommandOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
     command.args(words.split(' ')).args(more).env("XDG_CACHE_HOME", dir.path().join("cache"));
-    Some(dir.spawn(&mut command).finish()).filter(|run| !lacks_network_namespaces(run))
+    dir.spawn(&mut command).finish()
 }
 
 #[test]
 fn services_start_share_files_and_stop_as_in_docker() {
-    let Some(dir) = with_image() else { return };
+    let Some(dir) = with_image(&[]) else { return };
     dir.write("compose.yaml", COMPOSE);
     dir.write("file", "original");
     fs::create_dir_all(dir.path().join("shared/out")).unwrap();
     let schedule = ["--schedule", "at 100ms stop everyone for 100ms"];
-    let Some(run) = run(&dir, "test --store compose.yaml --time-limit 3s", &schedule) else {
-        return;
-    };
+    let run = run(&dir, "test --store compose.yaml --time-limit 3s", &schedule);
     // The services make no assertions, so there is no evidence for VALID.
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
     let log =
@@ -93,7 +87,7 @@ fn services_start_share_files_and_stop_as_in_docker() {
 
 #[test]
 fn every_command_prints_the_default_targets() {
-    let Some(dir) = with_image() else { return };
+    let Some(dir) = with_image(&[]) else { return };
     // The services exit at once, which ends each command.
     dir.write(
         "compose.yaml",
@@ -108,7 +102,7 @@ fn every_command_prints_the_default_targets() {
         "hunt --store store.toml --jobs 1 --time-budget 1s --out hunt",
         "compare store.toml store.toml:CODE=2 --time-limit 1s",
     ] {
-        let Some(run) = run(&dir, words, &[]) else { return };
+        let run = run(&dir, words, &[]);
         let choice = "clients use db; random faults hit db, worker";
         assert!(run.stderr.contains(choice), "{words}: {}", run.full_output());
     }
@@ -129,11 +123,9 @@ fn assert_no_node_number(text: &str) {
 
 #[test]
 fn a_plan_hits_the_same_service_or_is_refused() {
-    let Some(dir) = with_image() else { return };
+    let Some(dir) = with_image(&[]) else { return };
     dir.write("compose.yaml", ["services:\n", DB, CACHE].concat());
-    let Some(first) = run(&dir, "test -v --store compose.yaml --time-limit 2s", &KILL_DB) else {
-        return;
-    };
+    let first = run(&dir, "test -v --store compose.yaml --time-limit 2s", &KILL_DB);
     assert_eq!(first.code(), Some(1), "{}", first.full_output());
     let plan = fs::read_to_string(dir.latest_run().join("plan.toml")).unwrap();
     assert_no_node_number(&(first.full_output() + &plan));
@@ -153,7 +145,7 @@ fn a_plan_hits_the_same_service_or_is_refused() {
     ] {
         dir.write("compose.yaml", format!("services:\n{}", services.concat()));
         dir.write("regress.toml", plan);
-        let again = run(&dir, "again -v regress.toml", &[]).expect("the first run had a sandbox");
+        let again = run(&dir, "again -v regress.toml", &[]);
         let output = again.full_output();
         assert_eq!(again.code(), Some(code), "{output}");
         assert!(Vec::from_iter(output.split_whitespace()).join(" ").contains(words), "{output}");
@@ -163,14 +155,14 @@ fn a_plan_hits_the_same_service_or_is_refused() {
 #[test]
 #[ignore = "slow tier"]
 fn searches_print_the_names_of_services() {
-    let Some(dir) = with_image() else { return };
+    let Some(dir) = with_image(&[]) else { return };
     dir.write("compose.yaml", ["services:\n", DB, CACHE].concat());
     for (words, more) in [
         ("test --store compose.yaml --time-limit 2s", &KILL_DB[..]),
         ("shrink runs/latest --time-budget 5s", &[]),
         ("campaign --store compose.yaml --seeds 1..1 --time-limit 2s --out campaign", &KILL_DB),
     ] {
-        let Some(run) = run(&dir, words, more) else { return };
+        let run = run(&dir, words, more);
         assert_eq!(run.code(), Some(1), "{words}: {}", run.full_output());
         assert_no_node_number(&run.full_output());
     }
@@ -178,16 +170,13 @@ fn searches_print_the_names_of_services() {
 
 #[test]
 fn a_failed_assertion_names_its_setup_service() {
-    let Some(dir) = with_image() else { return };
+    let Some(dir) = with_image(&[]) else { return };
     let assertion = r#"{"antithesis_assert":{"assert_type":"always","message":"m","id":"m","hit":true,"condition":false}}"#;
     dir.write("assertion", format!("{assertion}\n"));
     let setup = "  init: {image: ./image, user: root, volumes: ['./assertion:/assertion:ro'], \
         command: [sh, -c, 'cat /assertion >>$$ANTITHESIS_OUTPUT_DIR/sdk.jsonl']}\n";
     dir.write("compose.yaml", ["services:\n", CACHE, setup].concat());
-    let Some(run) = run(&dir, "test --store compose.yaml --time-limit 1s --nemesis none", &[])
-    else {
-        return;
-    };
+    let run = run(&dir, "test --store compose.yaml --time-limit 1s --nemesis none", &[]);
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
     assert!(run.stdout.contains("init failed an assertion"), "{}", run.full_output());
     assert_no_node_number(&run.full_output());
@@ -198,10 +187,10 @@ fn a_failed_assertion_names_its_setup_service() {
 
 #[test]
 fn a_shard_stores_the_plan_that_releases_store() {
-    let Some(dir) = with_image() else { return };
+    let Some(dir) = with_image(&[]) else { return };
     dir.write("compose.yaml", ["services:\n", DB, CACHE].concat());
     let words = "campaign --store compose.yaml --seeds 1..1 --time-limit 2s --shard 2/2 --out out";
-    let Some(run) = run(&dir, words, &KILL_DB) else { return };
+    let run = run(&dir, words, &KILL_DB);
     let stored = rashomon_harness::campaign::Loaded::plan_in(&dir.path().join("out"));
     let stored = stored.unwrap_or_else(|error| panic!("{error}: {}", run.full_output()));
     let command = &stored.parts[0].command;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// A directory that stands in for the files of a production server, and must not change.
 struct Canary {
@@ -58,7 +58,8 @@ fn contents(path: &Path) -> Contents {
 /// Runs `store` and asserts that the canary is unchanged. In `config` and `included`, `@` is
 /// replaced by the canary's path. `included` is written to `included.conf`.
 fn assert_confined(store: &str, workload: &str, config: &str, included: &str) {
-    let (dir, canary) = (TestDir::new(), Canary::new());
+    let Some(dir) = TestDir::for_database(store) else { return };
+    let canary = Canary::new();
     // A long file name must not lengthen the server's socket path, which is limited to 107 bytes.
     let name = "a-configuration-with-a-name-that-is-longer-than-most-are.conf";
     dir.write(name, canary.expand(config));
@@ -66,7 +67,7 @@ fn assert_confined(store: &str, workload: &str, config: &str, included: &str) {
     let schedule = "at 1s kill n1; at 1.1s restart";
     let arguments = ["--config", name, "--workload", workload, "--schedule", schedule];
     let arguments = [&arguments[..], &["--time-limit", "3s", "--rate", "30"]].concat();
-    let Some(run) = dir.test_database(store, &arguments) else { return };
+    let run = dir.test_database(store, &arguments);
     canary.assert_unchanged();
     // On a loaded machine, too few operations may succeed for a verdict.
     assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
@@ -152,7 +153,7 @@ fn run_script(
     settings: &str,
     fault: &str,
     script: &str,
-) -> Option<(CommandOutput, [String; 3])> {
+) -> (CommandOutput, [String; 3]) {
     dir.rashomon(&["init", "store.toml", "store.py"]);
     let file = fs::read_to_string(dir.path().join("store.toml")).unwrap();
     let file = file.replace("python3 store.py", "sh start.sh {node} {data} python3 store.py");
@@ -160,15 +161,16 @@ fn run_script(
     dir.write("start.sh", format!("node=$1 data=$2\n{script}\nshift 2\nexec \"$@\"\n"));
     let schedule = format!("at 0.5s {fault} n2; at 0.6s restart");
     let arguments = ["--schedule", &schedule, "--time-limit", "2s"];
-    let run = dir.test_database("store.toml", &arguments)?;
+    let run = dir.test_database("store.toml", &arguments);
     let log =
         |node| fs::read_to_string(dir.latest_run().join(format!("nodes/{node}/log"))).unwrap();
-    Some((run, ["n1", "n2", "n3"].map(log)))
+    (run, ["n1", "n2", "n3"].map(log))
 }
 
 #[test]
 fn a_confined_node_cannot_change_a_file_by_any_path() {
-    let (dir, canary) = (TestDir::new(), Canary::new());
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    let canary = Canary::new();
     std::os::unix::fs::symlink(canary.expand("@/log"), dir.path().join("link")).unwrap();
     let script = canary.expand(
         "mount -o remount,bind,rw @\n\
@@ -184,7 +186,7 @@ fn a_confined_node_cannot_change_a_file_by_any_path() {
     let users = fs::read_to_string("/proc/self/uid_map").unwrap();
     let has_disks = users.contains("4294967295") && fs::File::open("/dev/loop-control").is_ok();
     let fault = if has_disks && rustix::process::geteuid().is_root() { "unplug" } else { "kill" };
-    let Some((run, logs)) = run_script(&dir, "confine = true", fault, &script) else { return };
+    let (run, logs) = run_script(&dir, "confine = true", fault, &script);
     canary.assert_unchanged();
     assert!(dir.path().join("store.toml").exists(), "{}", run.full_output());
     assert!(!fs::read_to_string(dir.path().join("store.py")).unwrap().ends_with("\nx\n"));
@@ -196,7 +198,8 @@ fn a_confined_node_cannot_change_a_file_by_any_path() {
 
 #[test]
 fn private_files_belong_to_one_node_and_survive_its_restart() {
-    let (dir, canary) = (TestDir::new(), Canary::new());
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    let canary = Canary::new();
     let name = canary.directory.path().file_name().unwrap().to_str().unwrap();
     let (top, temporary) = (format!("/{name}/a"), format!("/tmp/{name}-"));
     let settings = format!("confine = true\nprivate_directories = ['@/data', '@/a/b', '{top}']");
@@ -205,11 +208,7 @@ fn private_files_belong_to_one_node_and_survive_its_restart() {
         "echo before: $(ls @/data)\n\
          for prefix in {prefixes}; do echo $node >> ${{prefix}}file; echo has: $(cat ${{prefix}}file); done"
     );
-    let Some((run, logs)) =
-        run_script(&dir, &canary.expand(&settings), "kill", &canary.expand(&script))
-    else {
-        return;
-    };
+    let (run, logs) = run_script(&dir, &canary.expand(&settings), "kill", &canary.expand(&script));
     canary.assert_unchanged();
     for path in [PathBuf::from(top), format!("{temporary}file").into(), dir.path().join("file")] {
         assert!(!path.exists(), "{}", path.display());
@@ -222,10 +221,9 @@ fn private_files_belong_to_one_node_and_survive_its_restart() {
 
 #[test]
 fn a_store_file_is_not_confined_by_default() {
-    let dir = TestDir::new();
-    if run_script(&dir, "", "kill", "touch $node").is_some() {
-        assert!(dir.path().join("n3").exists());
-    }
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    run_script(&dir, "", "kill", "touch $node");
+    assert!(dir.path().join("n3").exists());
 }
 
 #[test]

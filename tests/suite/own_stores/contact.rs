@@ -5,7 +5,7 @@ use std::fs;
 use std::process::Command;
 
 use super::compose::{run, with_image};
-use crate::support::{CommandOutput, TestDir, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// A counter in memory on TCP and UDP port 7000, which answers each request with `ROLE COUNT`. After a
 /// restart, a `slow` node drops its first requests, and a `mute` one drops all. A `writer` has a log.
@@ -74,8 +74,8 @@ fn assert_outcome(output: &CommandOutput, code: i32, text: &str) {
 
 /// Tests a server with `role` and a client with `habit`, and checks the run's history too.
 fn check(role: &str, habit: &str, schedule: &str, code: i32, text: &str) {
-    let Some(python) = python() else { return };
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    let python = dir.python();
     dir.write("server.py", SERVER);
     dir.write("client.py", CLIENT);
     let start = format!("{python} -S server.py {role} {{data}}");
@@ -87,7 +87,7 @@ fn check(role: &str, habit: &str, schedule: &str, code: i32, text: &str) {
         format!("test --store store.toml --nodes {nodes} --time-limit {length} --rate 1");
     words += &format!(" --recovery-timeout {patience} --unavailable exit=75");
     let more = ["--schedule", schedule, "--", &python, "-S", "client.py", habit];
-    let Some(output) = run(&dir, &words, &more) else { return };
+    let output = run(&dir, &words, &more);
     assert_outcome(&output, code, text);
     let checked = dir.rashomon(&["check", "runs/latest/history.jsonl"]);
     assert_eq!(checked.code(), Some(code), "{}", checked.full_output());
@@ -188,14 +188,12 @@ except OSError:
 
 #[test]
 fn published_ports_lead_to_their_services_and_refuse_while_those_are_down() {
-    let Some(python) = python() else { return };
-    let Some(dir) = with_image() else { return };
+    let Some(dir) = with_image(&[Need::Python, Need::Program("cc")]) else { return };
+    let python = dir.python();
     dir.write("server.c", PORT_SERVER);
     let mut compiler = Command::new("cc");
     compiler.args(["-o", "server", "server.c"]).current_dir(dir.path());
-    if !compiler.status().is_ok_and(|status| status.success()) {
-        return rashomon_prerequisite::missing("needs a C compiler");
-    }
+    assert!(compiler.status().unwrap().success());
     dir.write("client.py", PORT_CLIENT);
     dir.write(
         "compose.yaml",
@@ -208,10 +206,7 @@ fn published_ports_lead_to_their_services_and_refuse_while_those_are_down() {
      ports: ['127.0.0.2:17000:7000', '192.0.2.1:17003-17004:7000', {target: 7000, published: 17005, protocol: udp}]}",
     );
     let more = ["--schedule", "at 0s kill a", "--", &python, "-S", "client.py"];
-    let Some(output) = run(&dir, "test --store compose.yaml --time-limit 2s --rate 1", &more)
-    else {
-        return;
-    };
+    let output = run(&dir, "test --store compose.yaml --time-limit 2s --rate 1", &more);
     assert_outcome(&output, 0, "VALID");
     let log = fs::read_to_string(dir.latest_run().join("commands.log")).unwrap();
     let answers = Vec::from_iter(log.lines().filter(|line| line.starts_with("tcp")));
@@ -219,8 +214,7 @@ fn published_ports_lead_to_their_services_and_refuse_while_those_are_down() {
     let up = format!("tcp a a b b b {refused} udp b");
     let down = format!("tcp {refused} {refused} b b b {refused} udp b");
     assert_eq!([answers[0], answers[2], answers[answers.len() - 1]], [&up, &down, &up], "{log}");
-    match log.lines().find(|line| line.starts_with("ipv6")) {
-        Some(line) => assert_eq!(line, "ipv6 a b"),
-        None => rashomon_prerequisite::missing("needs IPv6"),
+    if rashomon_prerequisite::has(&[Need::Script("ls /proc/net/if_inet6")]) {
+        assert_eq!(log.lines().find(|line| line.starts_with("ipv6")), Some("ipv6 a b"));
     }
 }

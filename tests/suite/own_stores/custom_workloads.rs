@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::support::browser::is_in_viewport;
 use crate::support::browser::start_browser;
-use crate::support::{TestDir, lacks_network_namespaces, python};
+use crate::support::{Need, TestDir};
 
 const REGISTER: &str = r#"
 import json, sys
@@ -50,7 +50,8 @@ fn random_history(rng: &mut ChaCha8Rng) -> String {
 #[test]
 #[ignore = "slow tier"]
 fn a_model_program_finds_the_violations_that_the_built_in_model_finds() {
-    let (dir, Some(python)) = (TestDir::new(), python()) else { return };
+    let Some(dir) = TestDir::with(&[Need::Python]) else { return };
+    let python = dir.python();
     dir.write("model.py", REGISTER);
     fs::create_dir(dir.path().join("all")).unwrap();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
@@ -110,7 +111,8 @@ fn a_broken_model_program_is_an_error_with_its_standard_error() {
 
 /// Returns a directory with the files of `rashomon init lock`, or `None` without Python.
 fn lock_example() -> Option<TestDir> {
-    let (dir, python) = (TestDir::new(), python()?);
+    let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
+    let python = dir.python();
     assert_eq!(dir.rashomon(&["init", "lock"]).code(), Some(0));
     let store = fs::read_to_string(dir.path().join("store.toml")).unwrap();
     dir.write("store.toml", store.replace("python3", &python));
@@ -123,7 +125,7 @@ const PAUSES: [&str; 4] =
 
 #[test]
 fn compare_runs_the_store_files_own_workload() {
-    let Some(dir) = lock_example().filter(|_| cfg!(target_os = "linux")) else { return };
+    let Some(dir) = lock_example() else { return };
     let run = dir.rashomon(&["compare", "store.toml", "--nemesis", "none", "--time-limit", "2s"]);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("fenced-writes workload"), "{}", run.full_output());
@@ -140,7 +142,7 @@ fn compare_runs_the_store_files_own_workload() {
 #[test]
 fn the_lock_example_is_valid_with_fencing() {
     let Some(dir) = lock_example() else { return };
-    let Some(run) = dir.test_database("store.toml", &PAUSES) else { return };
+    let run = dir.test_database("store.toml", &PAUSES);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(dir.latest_run().to_string_lossy().contains("-lock-fenced-writes-"));
     assert!(
@@ -159,7 +161,7 @@ fn without_fencing_the_report_shows_the_violation_with_the_logs() {
         "service.py",
         service.replace("\"%s %s: %d %s\"", &format!("\"rollback {markup} %s %s: %d %s\"")),
     );
-    let Some(run) = dir.test_database("store.toml:fencing=false", &PAUSES) else { return };
+    let run = dir.test_database("store.toml:fencing=false", &PAUSES);
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
     assert!(
         run.stdout.contains("wrote {\"token\"") && !run.stdout.contains("ballot"),
@@ -221,9 +223,6 @@ fn a_broken_workload_program_is_an_error_with_its_standard_error() {
     ] {
         dir.write("workload.py", workload.replace(right, wrong));
         let run = dir.rashomon(&["test", "--store", "store.toml", "--nemesis", "none"]);
-        if lacks_network_namespaces(&run) {
-            return;
-        }
         assert_eq!(run.code(), Some(4), "{}", run.full_output());
         assert!(run.stderr.contains(words), "{}", run.full_output());
         assert!(!run.stdout.contains("VALID"), "{}", run.stdout);
@@ -235,10 +234,8 @@ fn a_client_that_misnames_its_result_is_an_error() {
     let Some(dir) = lock_example() else { return };
     dir.write("client.sh", r#"while read line; do echo '{"type":"ok","result":1}'; done"#);
     let run = dir.rashomon(&["test", "--store", "store.toml", "--client", "sh client.sh"]);
-    if !lacks_network_namespaces(&run) {
-        assert_eq!(run.code(), Some(4), "{}", run.full_output());
-        assert!(run.stderr.contains(r#""result" should be "value""#), "{}", run.full_output());
-    }
+    assert_eq!(run.code(), Some(4), "{}", run.full_output());
+    assert!(run.stderr.contains(r#""result" should be "value""#), "{}", run.full_output());
 }
 
 #[test]
@@ -249,7 +246,7 @@ fn a_workload_that_ends_before_the_first_fault_has_tested_nothing() {
     let next = r#"next_operation(message["client"], number)"#;
     dir.write("workload.py", workload.replace(next, &format!("{next} if number < 20 else None")));
     let arguments = ["--time-limit", "4s", "--schedule", "at 3s kill n1 for 100ms"];
-    let Some(run) = dir.test_database("store.toml", &arguments) else { return };
+    let run = dir.test_database("store.toml", &arguments);
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
     assert!(
         run.stdout.contains("no operation succeeded after the first fault"),

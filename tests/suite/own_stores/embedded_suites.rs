@@ -8,8 +8,8 @@ use std::thread;
 
 use serde_json::Value;
 
-use super::test_commands::{expect, has_sandbox, read, write_script};
-use crate::support::TestDir;
+use super::test_commands::{expect, read, write_script};
+use crate::support::{Need, TestDir};
 
 const SHORT: &str = "--rate 10 --time-limit 1s";
 const KILL: &str = "--schedule 'at 300ms kill n1 for 50ms'";
@@ -34,10 +34,7 @@ fn expect_without_root(dir: &TestDir, line: &str, code: i32) -> String {
 
 #[test]
 fn a_suite_sees_its_whole_project_and_changes_only_a_copy() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let project = dir.path().canonicalize().unwrap();
     let script = format!(
         r#"set -ex
@@ -67,9 +64,6 @@ fn a_suite_sees_its_whole_project_and_changes_only_a_copy() {
 
 #[test]
 fn the_working_directory_is_the_data_directory() {
-    if !has_sandbox() {
-        return;
-    }
     // Renaming and linking need one mount, and a project may have a `.tmp` of its own. Without
     // `sync`, the power loss may leave no file to reopen.
     let script = r#"set -ex
@@ -81,7 +75,7 @@ fn the_working_directory_is_the_data_directory() {
     let options = "--rate 10 --time-limit 3s \
                    --schedule 'then wait for 1 writes within 2s; then power-loss n1 for 50ms'";
     for (name, commands) in [("test.sh", "-- ./test.sh"), ("t/serial_driver_a", "--commands t")] {
-        let dir = TestDir::new();
+        let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
         write_script(&dir, name, script);
         expect_without_root(&dir, &format!("test {options} {commands}"), 0);
         assert!(["db", "linked"].iter().all(|name| !dir.path().join(name).exists()));
@@ -90,9 +84,6 @@ fn the_working_directory_is_the_data_directory() {
 
 #[test]
 fn a_templates_data_directory_holds_only_its_own_files() {
-    if !has_sandbox() {
-        return;
-    }
     let first = r#"set -ex; [ -z "$(ls -A "$RASHOMON_DATA")" ]; chmod 700 .; echo row >db"#;
     let check = |dir: &TestDir, options: &str| {
         let driver = r#"[ "$(ls -A)" = db ] && [ "$(stat -c %a .)" = 700 ] || exit 1
@@ -108,7 +99,7 @@ fn a_templates_data_directory_holds_only_its_own_files() {
         assert_eq!(Vec::from_iter(names), ["db", "tmp"], "{output}");
         output
     };
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     dir.write("store.toml", "commands = 't'");
     let output = check(&dir, &format!("{POWER_LOSS} --seed 1 --store store.toml"));
     assert!(!output.contains(".rashomon-"), "{output}");
@@ -120,12 +111,9 @@ fn a_templates_data_directory_holds_only_its_own_files() {
 
 #[test]
 fn the_data_placeholder_names_the_commands_data_directory() {
-    if !has_sandbox() {
-        return;
-    }
     let script = r#"echo row >>"$DB" && [ "$DB" = "$RASHOMON_DATA/db" ]"#;
     for (name, commands) in [("test.sh", "-- ./test.sh"), ("t/serial_driver_a", "--commands t")] {
-        let dir = TestDir::new();
+        let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
         write_script(&dir, name, script);
         dir.write("store.toml", "env = { DB = '{data}/db' }");
         expect(&dir, &format!("test {SHORT} {KILL} --store store.toml {commands}"), 0, &[]);
@@ -135,10 +123,7 @@ fn the_data_placeholder_names_the_commands_data_directory() {
 
 #[test]
 fn a_command_in_the_root_directory_finds_the_paths_that_it_mentions() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let options = format!("{SHORT} {KILL} -- 'bin/sh -c true && echo row >>$RASHOMON_DATA/db'");
     let mut command = Command::new("sh");
     let in_root = format!(r#"out=$PWD/runs; cd / && exec "$0" test --out "$out" {options}"#);
@@ -148,10 +133,7 @@ fn a_command_in_the_root_directory_finds_the_paths_that_it_mentions() {
 
 #[test]
 fn a_crash_point_may_name_a_file_that_looks_like_a_tools() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     write_script(&dir, "test.sh", "echo row >>my.db; echo row >>coverage.db");
     let schedule = "--schedule 'when n1 calls write on coverage.db then kill n1 for 50ms'";
     expect(&dir, &format!("test {SHORT} {schedule} -- ./test.sh"), 0, &[]);
@@ -159,10 +141,7 @@ fn a_crash_point_may_name_a_file_that_looks_like_a_tools() {
 
 #[test]
 fn nemesis_all_says_how_to_get_disk_faults() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let run = dir.rashomon(&["test", "--time-limit", "1s", "--nemesis", "all", "--", "false"]);
     let notes = Vec::from_iter(run.stderr.lines().filter(|line| line.contains("skipping")));
     let about_disks = Vec::from_iter(notes.iter().filter(|note| note.contains("disk")));
@@ -184,26 +163,19 @@ fn valid_needs_data_that_is_used_again_after_the_restart() {
     ];
     let check = |fault: &str| {
         for (script, code) in cases {
-            let dir = TestDir::new();
+            let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
             write_script(&dir, "test.sh", &format!("{caches}\n{script}"));
             let line = format!("test {SHORT} {fault} -- ./test.sh");
             let output = expect_without_root(&dir, &line, code);
             assert_eq!(output.contains(NOT_REOPENED), code == 3, "{script}\n{output}");
         }
     };
-    if has_sandbox() {
-        thread::scope(|scope| {
-            [KILL, POWER_LOSS].map(|fault| _ = scope.spawn(move || check(fault)))
-        });
-    }
+    thread::scope(|scope| [KILL, POWER_LOSS].map(|fault| _ = scope.spawn(move || check(fault))));
 }
 
 #[test]
 fn damage_aims_at_the_suites_data() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     dir.write("untouched.db", "12:00:00\n".repeat(1_000));
     let script = r#"mkdir -p .pytest_cache; echo row >>my.db
         for file in .pytest_cache/ids $TMPDIR/a.o test.log untouched.db; do
@@ -220,10 +192,7 @@ fn damage_aims_at_the_suites_data() {
 
 #[test]
 fn random_disk_faults_discard_what_a_suite_has_not_synced() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     write_script(&dir, "test.sh", APPEND);
     dir.write("my.db", "header\n");
     let options = "--rate 20 --time-limit 3s --nemesis disk --nemesis-interval 200ms";
@@ -237,10 +206,7 @@ fn random_disk_faults_discard_what_a_suite_has_not_synced() {
 #[test]
 #[ignore = "slow tier"]
 fn random_disk_faults_use_the_disks_that_this_user_can_have() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     write_script(&dir, "test.sh", APPEND);
     dir.write("my.db", "header\n");
     let line = "test --rate 20 --time-limit 3s --nemesis disk --seed 1 -- ./test.sh my.db";

@@ -12,6 +12,8 @@ mod embedded;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod embedded_suites;
 #[cfg(target_os = "linux")]
+mod missing_programs;
+#[cfg(target_os = "linux")]
 mod process_namespaces;
 #[cfg(target_os = "linux")]
 mod restarts;

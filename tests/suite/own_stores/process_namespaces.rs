@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use crate::support::{CommandOutput, TestDir, lacks_network_namespaces};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// Builds the OCI layout `image`. `fail` crashes in the way that its argument names.
 const BUILD_IMAGE: &str = r#"
@@ -68,12 +68,8 @@ struct Project(TestDir);
 
 impl Project {
     fn new() -> Option<Self> {
-        let dir = TestDir::new();
+        let dir = TestDir::with(&[Need::Sandbox, Need::Images, Need::Program("cc")])?;
         let shell = |script| dir.spawn(Command::new("sh").args(["-ec", script])).finish();
-        if shell("skopeo -v; umoci -v; cc --version; setpriv -V").code() != Some(0) {
-            rashomon_prerequisite::missing("needs skopeo, umoci, cc and setpriv");
-            return None;
-        }
         let built = shell(BUILD_IMAGE);
         assert_eq!(built.code(), Some(0), "{}", built.full_output());
         Some(Project(dir))
@@ -81,7 +77,7 @@ impl Project {
 
     /// Tests `services` in a user namespace with one user, after running the shell command `prepare`
     /// there. Returns `None` if there can be no sandbox.
-    fn test(&self, prepare: &str, services: &str, options: &[&str]) -> Option<CommandOutput> {
+    fn test(&self, prepare: &str, services: &str, options: &[&str]) -> CommandOutput {
         let Project(dir) = self;
         dir.write("compose.yaml", format!("services:{services}"));
         let mut command = Command::new("unshare");
@@ -89,11 +85,7 @@ impl Project {
         command.arg(env!("CARGO_BIN_EXE_rashomon")).args(["test", "--store", "compose.yaml"]);
         command.args(options).env("XDG_CACHE_HOME", dir.path().join("cache"));
         let run = dir.spawn(&mut command).finish();
-        if run.stderr.starts_with("unshare:") {
-            rashomon_prerequisite::missing("needs user namespaces");
-            return None;
-        }
-        Some(run).filter(|run| !lacks_network_namespaces(run))
+        run
     }
 
     fn log(&self, service: &str) -> String {
@@ -133,7 +125,7 @@ fn a_service_sees_only_its_own_processes() {
         trap 'echo forwarded; : >/tmp/up; exec sleep 1000' USR1; kill -USR1 1; while :; do sleep 0.05; done
 "#;
     let options = ["--time-limit", "1s", "--schedule", "at 100ms stop first for 100ms"];
-    let Some(run) = project.test("", services, &options) else { return };
+    let run = project.test("", services, &options);
     // The services make no assertions, so there is no evidence for VALID.
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
     let first = project.log("first");
@@ -154,7 +146,7 @@ fn a_crash_of_process_1_is_reported_with_its_signal() {
     let traced = cfg!(target_arch = "x86_64").then(|| format!("list crash-points; {RESTART}"));
     for schedule in [RESTART].into_iter().chain(traced.as_deref()) {
         let options = ["--time-limit", "2s", "--recovery-timeout", "1s", "--schedule", schedule];
-        let Some(run) = project.test("", &services, &options) else { return };
+        let run = project.test("", &services, &options);
         assert_eq!(run.code(), Some(1), "{}", run.full_output());
         let history = fs::read_to_string(project.0.latest_run().join("history.jsonl")).unwrap();
         for (name, _, signal) in crashes {
@@ -182,7 +174,7 @@ fn a_command_inside_a_service_joins_its_namespace_and_ends_with_it() {
 "#;
     let schedule = "at 300ms kill db for 100ms; at 1s stop db for 100ms";
     let options = ["--time-limit", "2s", "--schedule", schedule];
-    let Some(run) = project.test("", services, &options) else { return };
+    let run = project.test("", services, &options);
     assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
     assert!(run.stdout.contains("1 command passed"), "{}", run.full_output());
 }
@@ -193,7 +185,7 @@ fn services_share_a_namespace_if_the_kernel_refuses_new_ones() {
     let services = "\n  db: {image: ./image, command: [sh, -c, 'echo $$$$; exec sleep 1000']}";
     let only_the_sandbox = "echo 1 >/proc/sys/user/max_pid_namespaces";
     let options = ["--time-limit", "1s", "--schedule", "at 100ms stop db for 100ms"];
-    let Some(run) = project.test(only_the_sandbox, services, &options) else { return };
+    let run = project.test(only_the_sandbox, services, &options);
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
     assert!(run.stdout.contains("see each other's processes"), "{}", run.full_output());
     assert!(project.log("db").lines().next().unwrap().parse::<u32>().unwrap() > 1);
@@ -207,7 +199,7 @@ fn a_run_without_a_seccomp_listener_has_a_note_and_still_skips_changes_of_user()
     let script = "set\"\"priv --reuid=999 id -u; : >/tmp/up; trap exit TERM; sleep 1000 & wait";
     let options = ["--time-limit", "1s", "--schedule", RESTART];
     let services = service("db", script) + &service("other", script);
-    let Some(run) = project.test(prepare, &services, &options) else { return };
+    let run = project.test(prepare, &services, &options);
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
     let notes = run.stdout.matches("refuses a seccomp listener").count();
     assert_eq!(notes, 1, "{}", run.full_output());
@@ -223,7 +215,7 @@ fn an_entry_point_that_cannot_leave_root_is_started_as_its_user_or_reported() {
                          set\"\"priv --reuid=999 sleep 0; done; done; id -u";
     let serving = |name, script| service(name, &format!("{script}; : >/tmp/up; exec sleep 1000"));
     let services = serving("wrapped", "wrapper id -u") + &serving("busy", many_commands);
-    let Some(run) = project.test("", &services, &options) else { return };
+    let run = project.test("", &services, &options);
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
     for (name, user) in [("wrapped", "999"), ("busy", "0")] {
         assert_eq!(project.log(name).lines().next(), Some(user), "{name}");
@@ -232,7 +224,7 @@ fn an_entry_point_that_cannot_leave_root_is_started_as_its_user_or_reported() {
     let forking = r#"export S="set""priv --reuid=999 sh -c \"\$$S\"; :"; sh -c "$$S""#;
     let options = ["--time-limit", "3s", "--schedule", RESTART];
     for services in [service("db", forking), service_that_later_runs("db", "exec en\"\"try id")] {
-        let Some(run) = project.test("", &services, &options) else { return };
+        let run = project.test("", &services, &options);
         assert_eq!(run.code(), Some(4), "{}", run.full_output());
         assert!(run.full_output().contains("set `user` to \"999\""), "{}", run.full_output());
     }

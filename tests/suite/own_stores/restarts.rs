@@ -1,7 +1,7 @@
 //! Tests of restart policies, and of health checks during recovery.
 
 use super::compose::{run, with_image};
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// A Compose file with a service that is up while it holds the lock on `/shared/up`.
 const DATABASE: &str = r#"
@@ -17,13 +17,13 @@ services:
 /// Runs the database and the service `other`, with the flags `more`. They make no assertions, so a
 /// run without a violation is UNKNOWN.
 fn test(other: &str, more: &[&str]) -> Option<CommandOutput> {
-    let dir = with_image()?;
+    let dir = with_image(&[])?;
     dir.write("compose.yaml", format!("{DATABASE}  other:\n    <<: *common\n{other}"));
     dir.write(
         "store.toml",
         "compose = 'compose.yaml'\nservices = { clients = ['db'], faults = ['db'] }",
     );
-    run(&dir, "test --store store.toml --time-limit 2s", more)
+    Some(run(&dir, "test --store store.toml --time-limit 2s", more))
 }
 
 #[track_caller]
@@ -66,7 +66,7 @@ fn a_service_must_pass_its_health_check_again_after_the_faults() {
 
 #[test]
 fn a_policy_does_not_hide_a_replica_that_fails_to_recover_while_its_peer_is_down() {
-    let Some(dir) = with_image() else { return };
+    let Some(dir) = with_image(&[]) else { return };
     // Its second start fails, and its third succeeds.
     let replica = "{image: ./image, user: root, restart: always, volumes: [/data], command: [sh, -c, \
         '[ -e /data/ran ] && [ ! -e /data/failed ] && { : >/data/failed; echo cannot replay; exit 1; }; \
@@ -74,9 +74,7 @@ fn a_policy_does_not_hide_a_replica_that_fails_to_recover_while_its_peer_is_down
     dir.write("compose.yaml", format!("services: {{a: {replica}, b: {replica}}}"));
     dir.write("store.toml", "compose = 'compose.yaml'\nservices = { clients = ['a', 'b'] }");
     let words = "test --store store.toml --time-limit 2s";
-    let Some(run) = run(&dir, words, &["--schedule", "at 100ms kill a,b for 100ms"]) else {
-        return;
-    };
+    let run = run(&dir, words, &["--schedule", "at 100ms kill a,b for 100ms"]);
     assert_outcome(&run, 1, &["cannot replay"]);
 }
 
@@ -99,7 +97,7 @@ fn a_service_that_restarts_for_ever_fails_the_start() {
 
 #[test]
 fn a_campaign_retries_a_failed_start_without_the_files_of_the_first_attempt() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     dir.write("node.sh", "echo runs with files: $(ls /run/rashomon | wc -l); exit 7");
     let requests = "read.request = 'GET /'\nwrite.request = 'PUT /'";
     dir.write(
@@ -107,6 +105,6 @@ fn a_campaign_retries_a_failed_start_without_the_files_of_the_first_attempt() {
         format!("start = 'sh node.sh'\nconfine = false\nport = 7000\n{requests}"),
     );
     let words = "campaign --store store.toml --nodes 1 --seeds 1..2 --jobs 1 --time-limit 1s";
-    let Some(run) = run(&dir, words, &["--nemesis", "kill", "--out", "out"]) else { return };
+    let run = run(&dir, words, &["--nemesis", "kill", "--out", "out"]);
     assert_outcome(&run, 4, &["exit status: 7", "runs with files: 1"]);
 }

@@ -8,11 +8,10 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{CommandOutput, TestDir, lacks_network_namespaces, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// Returns a test directory with the example files from the guide.
-pub(crate) fn with_guide_files() -> TestDir {
-    let dir = TestDir::new();
+pub(crate) fn with_guide_files(dir: TestDir) -> TestDir {
     let init = dir.rashomon(&["init", "store.py", "store.toml", "client.py", "client.js"]);
     assert_eq!(init.code(), Some(0), "{}", init.full_output());
     dir
@@ -61,8 +60,10 @@ fn test_with(dir: &TestDir, node: &Node, client: &str, seconds: &str) -> Command
 
 #[test]
 fn a_store_file_is_enough_to_test_a_store_under_faults() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]).map(with_guide_files) else {
+        return;
+    };
+    let python = dir.python();
     let good = read(&dir, "store.toml").replace("python3", &python);
     dir.write("stale.toml", good.replace("{nodes}", "{nodes} --stale"));
     dir.write("store.toml", good);
@@ -72,9 +73,6 @@ fn a_store_file_is_enough_to_test_a_store_under_faults() {
     {
         let arguments = ["test", "--store", store, "--time-limit", "2s", "--schedule", schedule];
         let run = dir.rashomon(&arguments);
-        if lacks_network_namespaces(&run) {
-            return;
-        }
         assert_eq!(run.code(), Some(code), "{}", run.full_output());
         assert!(run.stdout.contains(words), "{}", run.full_output());
         assert!(run.stdout.contains("1, all took effect"), "{}", run.full_output());
@@ -84,8 +82,10 @@ fn a_store_file_is_enough_to_test_a_store_under_faults() {
 #[test]
 #[ignore = "slow tier"]
 fn membership_changes_run_the_commands_of_the_store_file() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]).map(with_guide_files) else {
+        return;
+    };
+    let python = dir.python();
     let members = "[members]\n\
                    add = [{ run = \"sh -c 'echo add {node} to {count} >> orders'\" }]\n\
                    remove = [{ run = \"sh -c 'echo remove {node} of {count} >> orders'\" }]\n\
@@ -97,10 +97,6 @@ fn membership_changes_run_the_commands_of_the_store_file() {
     // are skipped.
     let arguments = ["test", "--store", "store.toml", "--time-limit", "8s", "--schedule", schedule];
     let run = dir.rashomon(&arguments);
-    let missing = ["not installed", "no sandbox", "not permitted", "unshare"];
-    if run.code() == Some(4) && missing.iter().any(|word| run.stderr.contains(word)) {
-        return rashomon_prerequisite::missing(run.stderr.trim());
-    }
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let commands = read(&dir, "orders");
     assert!(commands.starts_with("add n4 to 4\nremove n2 of 3\nn3 leads\n"), "{commands}");
@@ -109,14 +105,14 @@ fn membership_changes_run_the_commands_of_the_store_file() {
 #[test]
 #[ignore = "slow tier"]
 fn python_and_javascript_clients_work_with_external_nodes() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Python, Need::Program("node")]).map(with_guide_files)
+    else {
+        return;
+    };
+    let python = dir.python();
     let node = Node::start(&dir, &python);
     // The second run starts with the data that the first one left in the store.
     for client in [&*format!("{python} client.py {{address}}"), "node client.js {address}"] {
-        if client.starts_with("node ") && Command::new("node").arg("--version").output().is_err() {
-            return rashomon_prerequisite::missing("Node.js is not installed");
-        }
         let run = test_with(&dir, &node, client, "1s");
         assert_eq!(run.code(), Some(0), "{}", run.full_output());
         assert!(run.stdout.contains("operations are linearizable"), "{}", run.full_output());
@@ -140,8 +136,8 @@ impl Drop for PidFileGuard {
 #[test]
 #[ignore = "slow tier"]
 fn fault_commands_inject_faults_into_external_nodes() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Python]).map(with_guide_files) else { return };
+    let python = dir.python();
     let node = Node::start(&dir, &python);
     dir.write("pid", node.process.id().to_string());
     let _started = PidFileGuard(dir.path().join("pid"));
@@ -173,8 +169,8 @@ fn fault_commands_inject_faults_into_external_nodes() {
 #[test]
 #[ignore = "slow tier"]
 fn a_client_that_crashes_hangs_or_prints_garbage_does_not_change_the_verdict() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Python]).map(with_guide_files) else { return };
+    let python = dir.python();
     let node = Node::start(&dir, &python);
     let print_response = "    print(json.dumps(answer), flush=True)";
     let faulty_print = "    import random, time
@@ -201,8 +197,8 @@ fn a_client_that_crashes_hangs_or_prints_garbage_does_not_change_the_verdict() {
 /// A mistake in the store file is reported before the run, and not as a violation.
 #[test]
 fn store_file_errors_include_a_remedy() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Python]).map(with_guide_files) else { return };
+    let python = dir.python();
     let node = Node::start(&dir, &python);
     let good = read(&dir, "store.toml");
     let requests = good.split_once("[read]").expect("a [read] table").1;
@@ -225,7 +221,7 @@ fn store_file_errors_include_a_remedy() {
 #[test]
 #[ignore = "slow tier"]
 fn an_unresponsive_node_does_not_hang_the_run() {
-    let dir = with_guide_files();
+    let dir = with_guide_files(TestDir::new());
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let nodes = format!("nodes = [\"{}\"]\n", silent.local_addr().expect("a local address"));
     let requests =
@@ -241,7 +237,7 @@ fn an_unresponsive_node_does_not_hang_the_run() {
 
 #[test]
 fn init_never_overwrites_and_invalid_store_arguments_are_rejected() {
-    let dir = with_guide_files();
+    let dir = with_guide_files(TestDir::new());
     for (file, words) in [
         ("store.toml", "cannot write store.toml"),
         ("client.rb", "unknown template client.rb; the templates are"),
@@ -262,7 +258,7 @@ fn init_never_overwrites_and_invalid_store_arguments_are_rejected() {
 fn the_guide_shows_the_files_that_init_writes() {
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/your-store.md");
     let guide = fs::read_to_string(guide).expect("the guide exists");
-    let dir = with_guide_files();
+    let dir = with_guide_files(TestDir::new());
     for name in ["store.toml", "client.py"] {
         assert!(
             guide.contains(read(&dir, name).trim()),
@@ -273,8 +269,8 @@ fn the_guide_shows_the_files_that_init_writes() {
 
 #[test]
 fn the_client_can_be_given_on_the_command_line_instead() {
-    let Some(python) = python() else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Python]).map(with_guide_files) else { return };
+    let python = dir.python();
     let node = Node::start(&dir, &python);
     dir.write("mine.toml", format!("nodes = [\"{}\"]\n", node.address));
     let common = ["test", "--store", "mine.toml", "--concurrency", "2", "--time-limit", "1s"];

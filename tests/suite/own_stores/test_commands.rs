@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::own_stores::store_files::with_guide_files;
-use crate::support::{CommandOutput, TestDir, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// Defines `say FIELDS`, which writes an assertion.
 const PRELUDE: &str = "#!/bin/sh\nsay() { echo \"{$1}\" >>\"$ANTITHESIS_SDK_LOCAL_OUTPUT\"; }\n";
@@ -24,15 +24,6 @@ pub(super) fn write_script(dir: &TestDir, name: &str, text: &str) {
     fs::create_dir_all(dir.path().join(name).parent().unwrap()).unwrap();
     let path = dir.write(name, format!("{PRELUDE}{text}\n"));
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
-}
-
-pub(super) fn has_sandbox() -> bool {
-    let status = Command::new("unshare").args(["--user", "--map-root-user", "true"]).status();
-    let has_sandbox = status.is_ok_and(|it| it.success());
-    if !has_sandbox {
-        rashomon_prerequisite::missing("user namespaces");
-    }
-    has_sandbox
 }
 
 /// Runs the command `line`, and asserts its exit code and that its output has each of `expected`.
@@ -75,7 +66,7 @@ fn every_event_gives_the_same_verdict_from_every_source_and_from_the_history() {
     let store = "start = './node.sh {data}'\nsetup = [{ run = 'test -d {data}/started' }]";
     let check_source = |(file, before, after, options): (&str, &str, &str, &str)| {
         for (event, code, text) in &events {
-            let dir = TestDir::new();
+            let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
             write_script(&dir, file, &format!("{before}\n{HOLDS}\n{event}\n{after}"));
             dir.write("store.toml", store);
             expect(&dir, &format!("test {KILL} {options}"), *code, &[text]);
@@ -84,9 +75,7 @@ fn every_event_gives_the_same_verdict_from_every_source_and_from_the_history() {
             expect(&dir, "check moved.jsonl", *code, &[]);
         }
     };
-    if has_sandbox() {
-        thread::scope(|scope| sources.map(|it| _ = scope.spawn(move || check_source(it))));
-    }
+    thread::scope(|scope| sources.map(|it| _ = scope.spawn(move || check_source(it))));
 }
 
 #[test]
@@ -181,8 +170,10 @@ fn the_operations_of_commands_are_checked_against_the_model() {
 
 #[test]
 fn a_built_in_workload_collects_the_assertions_of_nodes() {
-    let Some(python) = python().filter(|_| has_sandbox()) else { return };
-    let dir = with_guide_files();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]).map(with_guide_files) else {
+        return;
+    };
+    let python = dir.python();
     write_script(&dir, "node.sh", &format!("{FAILS}; exec {python} \"$@\""));
     let store = fs::read_to_string(dir.path().join("store.toml")).unwrap();
     dir.write("store.toml", store.replace("\"python3 ", "\"./node.sh "));
@@ -193,10 +184,7 @@ fn a_built_in_workload_collects_the_assertions_of_nodes() {
 
 #[test]
 fn a_failure_can_be_repeated_counted_and_listed_as_known() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     // A kill leaves the lock behind. The pause lets the workload end without one.
     let script = format!("{PASS_AT_FIRST}\nmkdir lock || exit 1; sleep 1.5; rmdir lock");
     write_script(&dir, "it's a test", &script);
@@ -224,10 +212,7 @@ fn a_failure_can_be_repeated_counted_and_listed_as_known() {
 
 #[test]
 fn a_failure_that_a_fault_excuses_is_listed_and_is_no_evidence() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     write_script(&dir, "t/first_write", "seq 10000 >file; cp file $RASHOMON_SCRATCH");
     write_script(&dir, "t/eventually_read", &format!("{HOLDS}; cmp file $RASHOMON_SCRATCH/file"));
     let schedule = "--schedule 'then kill n1; then truncate n1; then restart'";
@@ -237,10 +222,7 @@ fn a_failure_that_a_fault_excuses_is_listed_and_is_no_evidence() {
 
 #[test]
 fn a_fault_right_after_a_restart_hits_the_node_and_every_command() {
-    if !has_sandbox() {
-        return;
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     write_script(&dir, "t/first_create", "echo row >file");
     write_script(&dir, "t/parallel_driver_wait", "echo row >>file; sleep 1000");
     write_script(&dir, "t/eventually_pass", "echo row >>file");
@@ -253,8 +235,8 @@ fn a_fault_right_after_a_restart_hits_the_node_and_every_command() {
 
 /// Returns a directory with the example of `docs/your-tests.md`.
 fn with_sqlite_bank() -> Option<TestDir> {
-    python().filter(|_| has_sandbox())?;
-    let (dir, example) = (TestDir::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("examples"));
+    let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
+    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples");
     let copied = dir.spawn(Command::new("cp").arg("-RT").arg(example.join("sqlite-bank")).arg("."));
     assert_eq!(copied.finish().code(), Some(0));
     Some(dir)

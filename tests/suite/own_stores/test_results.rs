@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// Defines `report CASES`, which writes JUnit XML, and `fails NAME MESSAGE`, which prints a case.
 /// Each execution talks to the node, and `$answer` is `up` if it has answered.
@@ -289,13 +289,8 @@ fn a_declared_outage_without_a_fault_is_a_violation() {
 
 /// Returns a Python that has pytest.
 fn python_with_pytest() -> Option<&'static str> {
-    let python = "/usr/bin/python3";
-    let probe = Command::new(python).args(["-c", "import pytest"]).output();
-    if !probe.is_ok_and(|probe| probe.status.success()) {
-        rashomon_prerequisite::missing("pytest");
-        return None;
-    }
-    Some(python)
+    rashomon_prerequisite::has(&[Need::Script("/usr/bin/python3 -c 'import pytest'")])
+        .then_some("/usr/bin/python3")
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::support::{CommandOutput, TestDir, lacks_network_namespaces, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const ID_STORE: &str = r#"
 confine = true
@@ -45,7 +45,8 @@ heal = "sh -c 'echo heal {node} >> events'"
 "#;
 
 fn with_id_store() -> Option<TestDir> {
-    let (dir, python) = (TestDir::new(), python()?);
+    let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
+    let python = dir.python();
     dir.write("ids.py", include_str!("../nodes/ids.py"));
     dir.write("store.toml", ID_STORE.replace("PYTHON", &python));
     Some(dir)
@@ -61,7 +62,7 @@ fn roles_start_in_order_and_clients_connect_only_to_gateways() {
     let schedule = "at 0.5s kill n2 for 0.2s; at 1s inject mark on leader for 0.2s; at 2s inject mark on role:server";
     let arguments =
         ["--time-limit", "3s", "--rate", "60", "--schedule", schedule, "--operation-timeout", "2s"];
-    let Some(run) = dir.test_database("store.toml", &arguments) else { return };
+    let run = dir.test_database("store.toml", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let events = read(&dir.path().join("events"));
     let (restarts, others): (Vec<&str>, Vec<&str>) =
@@ -93,7 +94,7 @@ fn killing_a_role_causes_a_violation_of_a_built_in_model() {
         "--schedule",
         "at 1s kill role:server for 0.1s",
     ];
-    let Some(run) = dir.test_database("store.toml", &arguments) else { return };
+    let run = dir.test_database("store.toml", &arguments);
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
     let checked = dir.rashomon(&["check", "runs/latest/history.jsonl"]);
     assert_eq!(checked.code(), Some(1), "{}", checked.full_output());
@@ -140,12 +141,11 @@ start = "BIN/postgres -D {data}/db -h {host} -k '' -F"
 #[test]
 #[ignore = "slow tier"]
 fn an_sql_url_enables_the_transaction_workloads() {
-    let Some(installed) =
-        fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten().next()
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Script("ls /usr/lib/postgresql/*")])
     else {
-        return rashomon_prerequisite::missing("PostgreSQL is not installed");
+        return;
     };
-    let dir = TestDir::new();
+    let installed = fs::read_dir("/usr/lib/postgresql").unwrap().next().unwrap().unwrap();
     dir.write(
         "store.toml",
         POSTGRES.replace("BIN", &installed.path().join("bin").to_string_lossy()),
@@ -156,9 +156,7 @@ fn an_sql_url_enables_the_transaction_workloads() {
         ("repeatable-read", "write-skew", "30s", 1),
     ] {
         let arguments = [&common[..], &["--workload", workload, "--time-limit", limit]].concat();
-        let Some(run) = dir.test_database(&format!("store.toml:level={level}"), &arguments) else {
-            return;
-        };
+        let run = dir.test_database(&format!("store.toml:level={level}"), &arguments);
         assert_eq!(run.code(), Some(code), "{}", run.full_output());
     }
 }
@@ -175,11 +173,14 @@ fn test_image(dir: &TestDir, image: &str, arguments: &[&str]) -> CommandOutput {
 #[test]
 #[ignore = "slow tier"]
 fn a_node_runs_from_an_archive_or_a_registry() {
-    let needed = ["skopeo", "umoci", "docker-registry", "etcd", "dpkg"];
-    if let Some(missing) = needed.iter().find(|it| !Path::new("/usr/bin").join(it).exists()) {
-        return rashomon_prerequisite::missing(format!("{missing} is not installed"));
-    }
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[
+        Need::Sandbox,
+        Need::Images,
+        Need::Program("docker-registry"),
+        Need::Script("dpkg -S /usr/bin/etcd"),
+    ]) else {
+        return;
+    };
     let shell = |script: &str| {
         let finished = dir.spawn(Command::new("sh").args(["-c", script])).finish();
         assert_eq!(finished.code(), Some(0), "{}", finished.full_output());
@@ -188,9 +189,6 @@ fn a_node_runs_from_an_archive_or_a_registry() {
     let schedule = "at 1s when n1 calls fdatasync on wal/* then kill n1 for 0.2s";
     let arguments = ["--nodes", "1", "--time-limit", "4s", "--schedule", schedule];
     let run = test_image(&dir, "etcd.tar", &arguments);
-    if lacks_network_namespaces(&run) {
-        return;
-    }
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("all took effect"), "{}", run.full_output());
     let log = read(&dir.latest_run().join("nodes/n1/log"));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// A campaign of short simulated runs on two stores, one of which has a planted bug.
 const CAMPAIGN: &[&str] = &[
@@ -132,18 +132,14 @@ fn keep_valid_keeps_the_directory_of_a_live_run() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_cluster_that_fails_to_start_is_an_infrastructure_error() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let requests = "[read]\nrequest = \"GET /{key}\"\n[write]\nrequest = \"PUT /{key}\"\nbody = \"{value}\"\n\
                     [cas]\nrequest = \"POST /{key}\"\nbody = \"[{old}, {new}]\"\n";
     dir.write("broken.toml", format!("start = \"false\"\n{requests}"));
     let broken = ["campaign", "--store=broken.toml", "--seeds=1..1", "--retries=1", "--out=broken"];
     let run = dir.rashomon(&broken);
     assert_eq!(run.code(), Some(4), "{}", run.full_output());
-    let Ok(log) = fs::read_to_string(dir.path().join("broken/runs.jsonl")) else {
-        assert!(run.stderr.contains("rashomon doctor"), "{}", run.full_output());
-        rashomon_prerequisite::missing(run.stderr.trim());
-        return;
-    };
+    let log = fs::read_to_string(dir.path().join("broken/runs.jsonl")).expect("a log");
     let record: Value = serde_json::from_str(log.trim()).expect("a record");
     assert_eq!((&record["ending"], &record["tries"]), (&"infrastructure".into(), &2.into()));
 }

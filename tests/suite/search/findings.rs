@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::own_stores::store_files::read;
-use crate::support::{CommandOutput, TestDir, lacks_network_namespaces, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const STORE: &str = r#"
 start = "PYTHON -I -S crashing.py {address} {data} {defect}"
@@ -27,15 +27,14 @@ fail = ["409"]
 const SHORT_RUN: &str = "--nodes 1 --nemesis none --rate 60 --time-limit 2s --recovery-timeout 1s";
 
 fn project() -> Option<TestDir> {
-    let dir = TestDir::new();
+    let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
     dir.write("crashing.py", include_str!("../nodes/crashing.py"));
-    dir.write("kv.toml", STORE.replace("PYTHON", &python()?));
+    dir.write("kv.toml", STORE.replace("PYTHON", &dir.python()));
     Some(dir)
 }
 
-fn run(dir: &TestDir, line: &str) -> Option<CommandOutput> {
-    let output = dir.rashomon(&Vec::from_iter(line.split(' ')));
-    (!lacks_network_namespaces(&output)).then_some(output)
+fn run(dir: &TestDir, line: &str) -> CommandOutput {
+    dir.rashomon(&Vec::from_iter(line.split(' ')))
 }
 
 #[track_caller]
@@ -52,9 +51,7 @@ fn json(output: &CommandOutput) -> Value {
 fn two_crashes_are_two_findings_and_knowing_one_does_not_hide_the_other() {
     let Some(dir) = project() else { return };
     let campaign = format!("campaign --store kv.toml:defect=two-crashes {SHORT_RUN} --jobs 1");
-    let Some(first) = run(&dir, &format!("{campaign} --seeds 1..2 --out out --json")) else {
-        return;
-    };
+    let first = run(&dir, &format!("{campaign} --seeds 1..2 --out out --json"));
     let findings = json(&first)["findings"].as_array().unwrap().clone();
     let titles = Vec::from_iter(findings.iter().map(|it| it["title"].as_str().unwrap()));
     let expected = ["journal slot overflow", "index checksum is wrong"];
@@ -66,16 +63,12 @@ fn two_crashes_are_two_findings_and_knowing_one_does_not_hide_the_other() {
     dir.write("both.toml", entries.concat() + fixed);
     let resumed =
         |known| format!("{campaign} --seeds 1..2 --out out --junit j.xml --known {known}");
-    assert_exits(
-        &run(&dir, &resumed("one.toml")).unwrap(),
-        1,
-        "1 kind in 2 runs, apart from 1 known",
-    );
+    assert_exits(&run(&dir, &resumed("one.toml")), 1, "1 kind in 2 runs, apart from 1 known");
     assert!(read(&dir, "j.xml").contains(r#"failures="1" errors="0" time"#));
-    assert_exits(&run(&dir, &resumed("both.toml")).unwrap(), 0, "unmatched  long fixed");
+    assert_exits(&run(&dir, &resumed("both.toml")), 0, "unmatched  long fixed");
     assert!(read(&dir, "j.xml").contains(r#"skipped="2""#));
-    assert_exits(&run(&dir, "merge out --known both.toml").unwrap(), 0, "2 known issues");
-    assert_exits(&run(&dir, "merge out").unwrap(), 1, "2 violations of 2 kinds");
+    assert_exits(&run(&dir, "merge out --known both.toml"), 0, "2 known issues");
+    assert_exits(&run(&dir, "merge out"), 1, "2 violations of 2 kinds");
 
     let entry = entries[0].replace("two-crashes", "overflow").replace("settings", "# settings");
     dir.write("one.toml", entry);
@@ -83,11 +76,7 @@ fn two_crashes_are_two_findings_and_knowing_one_does_not_hide_the_other() {
         [("overflow", 0, "KNOWN  ", "<skipped"), ("checksum", 1, "not known", "<failure")]
     {
         let test = format!("test --store kv.toml:defect={defect} {SHORT_RUN}");
-        assert_exits(
-            &run(&dir, &format!("{test} --known one.toml --junit j.xml")).unwrap(),
-            code,
-            text,
-        );
+        assert_exits(&run(&dir, &format!("{test} --known one.toml --junit j.xml")), code, text);
         assert!(read(&dir, "j.xml").contains(element));
     }
 }
@@ -98,8 +87,7 @@ fn stale_reads_are_no_second_bug_whatever_the_workload_calls_its_reads() {
     dir.write("known.toml", "[[issue]]\nname = 'n'\nsymptom = 'stale-read'\n");
     for workload in ["register", "append"] {
         let test = "test --bug follower-read --nemesis none --time-limit 2s --rate 500 --roam";
-        let output =
-            run(&dir, &format!("{test} --workload {workload} --known known.toml")).unwrap();
+        let output = run(&dir, &format!("{test} --workload {workload} --known known.toml"));
         let all = output.full_output();
         assert!(matches!(output.code(), Some(0 | 1 | 3)) && !all.contains("stale update"), "{all}");
     }
@@ -113,7 +101,7 @@ fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
         let test =
             format!("test --store kv.toml:defect={defect} --nodes 1 --nemesis none --seed 1");
         let options = "--rate 5000 --workload register:keys=1 --time-limit 3s --known known.toml";
-        let Some(output) = run(&dir, &format!("{test} {options}")) else { return };
+        let output = run(&dir, &format!("{test} {options}"));
         assert_exits(&output, code, text);
     }
 }
@@ -122,7 +110,7 @@ fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
 fn an_abort_during_a_stop_is_a_dated_violation_and_after_the_test_a_warning() {
     let Some(dir) = project() else { return };
     let options = "--store kv.toml:defect=abort-at-stop --nodes 1 --rate 30 --time-limit 1s";
-    let Some(test) = run(&dir, &format!("test {options} --nemesis none")) else { return };
+    let test = run(&dir, &format!("test {options} --nemesis none"));
     assert_exits(&test, 0, "after the test, n1 crashed with signal 6");
 
     let campaign = format!("campaign {options} --seeds 1..1 --out out --json --schedule");
@@ -136,21 +124,21 @@ fn an_abort_during_a_stop_is_a_dated_violation_and_after_the_test_a_warning() {
 }
 
 /// Hunts the store with one crash for at most `budget`, and returns the finding.
-fn hunt(dir: &TestDir, budget: &str) -> Option<Value> {
+fn hunt(dir: &TestDir, budget: &str) -> Value {
     let hunt =
         "hunt --store kv.toml:defect=overflow --nodes 1 --jobs 1 --seed 1 --recovery-timeout 1s";
     let options = format!("--out out --until-violation --time-budget {budget} --json");
-    let summary = json(&run(dir, &format!("{hunt} {options}"))?);
+    let summary = json(&run(dir, &format!("{hunt} {options}")));
     let [finding] = &summary["findings"].as_array().unwrap()[..] else { panic!("{summary}") };
     assert_eq!(finding["title"], "crash without faults: panic: journal slot overflow");
-    Some(finding.clone())
+    finding.clone()
 }
 
 #[test]
 #[ignore = "slow tier"]
 fn a_hunt_minimises_the_load_and_measures_the_rate() {
     let Some(dir) = project() else { return };
-    let Some(finding) = hunt(&dir, "20m") else { return };
+    let finding = hunt(&dir, "20m");
     let runs = read(&dir, "out/runs.jsonl");
     assert!(runs.lines().next().unwrap().contains("--rate 10000 "), "{runs}");
     // Four runs suffice if all of them reproduce the finding.
@@ -161,18 +149,18 @@ fn a_hunt_minimises_the_load_and_measures_the_rate() {
 #[test]
 fn a_hunt_hands_over_its_finding() {
     let Some(dir) = project() else { return };
-    let Some(finding) = hunt(&dir, "3s") else { return };
+    let finding = hunt(&dir, "3s");
     let directory = format!("out/{}", finding["run"].as_str().unwrap());
     let path = format!("{directory}/finding.md");
     assert!(read(&dir, &path).contains("panic: journal slot overflow"));
     assert!(read(&dir, "out/index.html").contains("finding.md"));
     dir.write(&path, "my notes");
     dir.write("known.toml", finding["known_issue"].as_str().unwrap());
-    assert_exits(&run(&dir, "merge out").unwrap(), 1, "1 finding in 1 run");
+    assert_exits(&run(&dir, "merge out"), 1, "1 finding in 1 run");
     assert_eq!(read(&dir, &path), "my notes");
     assert!(read(&dir, "out/known-issues.toml").contains(finding["known_issue"].as_str().unwrap()));
     // The crash ended the hunt in its first run, which has no faults.
-    let merged = run(&dir, "merge out --known known.toml").unwrap();
+    let merged = run(&dir, "merge out --known known.toml");
     assert_exits(&merged, 3, "Known issue: crash");
     assert_exits(&merged, 3, "no fault took effect");
     assert!(!dir.path().join("out/known-issues.toml").exists());
@@ -191,7 +179,7 @@ fn a_bad_file_of_known_issues_is_refused_by_every_command() {
         for (file, message) in
             [("known.toml", "known.toml:4: unknown fault"), ("none", "cannot read none")]
         {
-            assert_exits(&run(&dir, &format!("{command} --known {file}")).unwrap(), 2, message);
+            assert_exits(&run(&dir, &format!("{command} --known {file}")), 2, message);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 fn json(run: &CommandOutput) -> Value {
     serde_json::from_str(&run.stdout).unwrap_or_else(|_| panic!("no JSON\n{}", run.full_output()))
@@ -102,7 +102,7 @@ fn a_hunt_draws_its_seed_and_keeps_it_when_it_is_resumed() {
 
 #[test]
 fn quiet_summaries_are_only_their_last_line() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     for (command, verdict) in [
         ("hunt --sim --seed 7 --time-budget 3s --out hunt", "VALID "),
         ("merge hunt", "VALID "),

@@ -9,6 +9,7 @@ use super::*;
 use crate::language::fault::crash_point::CallError;
 use crate::os::child::SpawnEnvironment;
 use crate::os::process::NodeProcess;
+use rashomon_prerequisite::{Need, has};
 
 /// Only a hang reaches this limit.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -21,9 +22,9 @@ struct TestNode {
 
 impl TestNode {
     /// Returns a node with an empty data directory, or `None` if `tool` is not installed.
-    fn needing(tool: &str) -> Option<Self> {
-        if Command::new(tool).arg("--version").output().is_err() {
-            rashomon_prerequisite::missing(format!("{tool} is not installed"));
+    fn needing(tool: &'static str) -> Option<Self> {
+        let need = if tool == "python3" { Need::Python } else { Need::Program(tool) };
+        if !has(&[need]) {
             return None;
         }
         // Use an in-memory file system, as a run does, so that syncs are fast.

@@ -59,6 +59,9 @@ fn the_installed_toolchains_fail_in_ways_that_are_recognised() {
     /// The exit status of `record.py` if a compiler or an interpreter is not installed.
     const MISSING_TOOLCHAIN: i32 = 77;
 
+    if !rashomon_prerequisite::has(&[rashomon_prerequisite::Need::Python]) {
+        return;
+    }
     let sources = "sanitized.cpp fail.c fail.go fail.rs fail.py fail.js Fail.java fail.escript";
     let temporary = tempfile::tempdir().unwrap();
     let directory = match std::env::var_os("UPDATE_EXPECTED") {

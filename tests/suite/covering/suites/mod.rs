@@ -17,13 +17,13 @@ pub(super) mod expectations;
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use tokio::net::TcpSocket;
 
 use super::array::Cell;
-use super::store::{Programs, Store, as_ordinary_user};
+use super::store::{Programs, Store};
+use crate::support::Need;
 
 /// A test runner, and the suite that is written for it.
 struct Runner {
@@ -52,7 +52,7 @@ const RUNNERS: [Runner; 4] = [
         file: "test_store.py",
         source: include_str!("test_store.py"),
         command: "PYTHON -m pytest",
-        probe: "PYTHON -c __import__('_pytest')",
+        probe: "/usr/bin/python3 -c 'import _pytest'",
         outage: "store unavailable",
     },
     Runner {
@@ -84,17 +84,8 @@ fn words(line: &str, programs: &Programs) -> Vec<String> {
 }
 
 /// Returns whether the cell has no suite or can run it, and reports a missing runner.
-pub(super) fn can_run(cell: &Cell, programs: &Programs) -> bool {
-    if cell.is("driver=!command") {
-        return true;
-    }
-    let probe = words(runner(cell).probe, programs);
-    let output = as_ordinary_user(&mut Command::new(&probe[0])).args(&probe[1..]).output();
-    let is_installed = output.is_ok_and(|output| output.status.success());
-    if !is_installed {
-        rashomon_prerequisite::missing(format!("this cell needs `{}`", probe.join(" ")));
-    }
-    is_installed
+pub(super) fn can_run(cell: &Cell) -> bool {
+    cell.is("driver=!command") || rashomon_prerequisite::has(&[Need::Script(runner(cell).probe)])
 }
 
 /// A cell's suite, whose file is in the store's directory.

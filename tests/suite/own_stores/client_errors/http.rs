@@ -11,7 +11,7 @@ use flate2::Compression;
 use flate2::read::GzEncoder;
 
 use super::{assert_outcome, test_and_check};
-use crate::support::{CommandOutput, TestDir, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const REQUESTS: &str = r#"
 info = ["^= Error:"]
@@ -133,7 +133,9 @@ fn a_damaged_body_is_a_violation() {
 /// Runs `workload` against `server.py`, whose nodes have the given `quirk`.
 #[track_caller]
 fn test_server(workload: &str, quirk: &str) -> Option<(CommandOutput, String)> {
-    let (python, dir, mut nodes) = (python()?, TestDir::new(), String::new());
+    let dir = TestDir::with(&[Need::Python])?;
+    let python = dir.python();
+    let mut nodes = String::new();
     let arguments = ["-c", include_str!("server.py"), quirk];
     let mut server = Command::new(python).args(arguments).stdout(Stdio::piped()).spawn().unwrap();
     BufReader::new(server.stdout.take().unwrap()).read_line(&mut nodes).unwrap();

@@ -4,7 +4,7 @@
 mod http;
 mod programs;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// Runs a short test of `store.toml` without faults, and asserts that `rashomon check` reaches the
 /// same verdict from the stored history.
@@ -37,8 +37,9 @@ fn the_error_of_an_sql_server_that_rejects_the_session_is_shown() {
     use std::io::{BufRead, BufReader};
     use std::process::{Command, Stdio};
 
-    let Some(python) = crate::support::python() else { return };
-    let (dir, mut port) = (TestDir::new(), String::new());
+    let Some(dir) = TestDir::with(&[Need::Python]) else { return };
+    let mut port = String::new();
+    let python = dir.python();
     let script = include_str!("mysql_without_serializable.py");
     let server = Command::new(python).args(["-c", script]).stdout(Stdio::piped()).spawn();
     let mut server = server.expect("Python starts");

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use rashomon_harness::workload::{LOCKS, LONG_WATCHES, WorkloadName};
 
 use super::{assert_outcome, test_and_check};
-use crate::support::{CommandOutput, TestDir, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// A workload whose model requires that a lock is released by the process that acquired it.
 const OWNED_LOCK: &str = r#"
@@ -21,7 +21,8 @@ operations = [{ f = "acquire", value = "{client}" }, { f = "release", value = "{
 /// Runs `workload` through `client.py` with `quirks`, which may end in options after ` -- `.
 #[track_caller]
 fn test_with_quirks(workload: &str, quirks: &str, seconds: u32) -> Option<CommandOutput> {
-    let (python, dir) = (python()?, TestDir::new());
+    let dir = TestDir::with(&[Need::Python])?;
+    let python = dir.python();
     let (quirks, options) = quirks.split_once(" -- ").unwrap_or((quirks, ""));
     // The nodes only accept connections, because the program keeps the data.
     let nodes = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));

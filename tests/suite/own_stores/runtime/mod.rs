@@ -20,8 +20,8 @@ mod samples;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
+use crate::support::Need;
 use answers::{format_recording, parse_recording};
 use differences::{Comparison, Differences};
 use runners::{Rashomon, User, is_root};
@@ -41,16 +41,15 @@ fn read_data(name: &str) -> String {
 }
 
 fn assert_same_as_docker(user: User) {
-    let tools = Command::new("sh").args(["-ec", "skopeo -v; umoci -v; cc --version"]).output();
-    if !tools.is_ok_and(|found| found.status.success()) {
-        return rashomon_prerequisite::missing("needs skopeo, umoci and a C compiler");
+    if !rashomon_prerequisite::has(&samples::NEEDS) {
+        return;
     }
     let (samples, differences) = (Samples::read(), Differences::read());
     let recording = parse_recording(&read_data("answers.toml"));
     assert!(recording.keys().eq(samples.projects.keys()), "record the answers again");
     let (rashomon, mut comparison) = (Rashomon::new(&samples, user), Comparison::default());
     for (project, podman) in &recording {
-        let Some((answers, output)) = rashomon.run(project) else { return };
+        let (answers, output) = rashomon.run(project);
         differences.compare(podman, &answers, &output, user, &mut comparison);
     }
     let problems = differences.problems(comparison, user);
@@ -59,12 +58,7 @@ fn assert_same_as_docker(user: User) {
 
 /// Returns whether the tests can run as each kind of user, and reports it if not.
 fn can_change_user() -> bool {
-    let has_uidmap =
-        ["/usr/bin/newuidmap", "/etc/subuid"].iter().all(|path| Path::new(path).exists());
-    if !is_root() || !has_uidmap {
-        rashomon_prerequisite::missing("needs root and the package uidmap");
-    }
-    is_root() && has_uidmap
+    rashomon_prerequisite::has(&[Need::UserIds])
 }
 
 #[test]
@@ -87,12 +81,11 @@ fn without_subordinate_ids_only_owners_and_groups_differ() {
 #[test]
 #[ignore = "slow tier"]
 fn podman_gives_the_recorded_answers() {
-    let versions = runners::podman_versions().filter(|_| is_root());
-    let Some(versions) = versions else {
-        return rashomon_prerequisite::missing(
-            "needs root, podman, runc, catatonit and docker-compose",
-        );
-    };
+    if !rashomon_prerequisite::has(&[&samples::NEEDS[..], &[Need::Root, runners::PODMAN]].concat())
+    {
+        return;
+    }
+    let versions = runners::podman_versions();
     let samples = Samples::read();
     let images = samples.build_images();
     let run = |name: &String| (name.clone(), runners::run_in_podman(&samples, name, images.path()));

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::answers::{Answers, SAMPLE, parse_log};
 use super::samples::Samples;
-use crate::support::{TestDir, lacks_network_namespaces};
+use crate::support::{Need, TestDir};
 
 /// Runs `"$@"` as `nobody`, with `$IDS` as the subordinate IDs. It needs its own mount namespace.
 const AS_NOBODY: &str = r#"echo "$IDS" >"$HOME/ids"
@@ -66,7 +66,7 @@ impl<'a> Rashomon<'a> {
 
     /// Returns the answers, and Rashomon's output with the report's note on differences. Returns
     /// `None` if it cannot create a sandbox.
-    pub(super) fn run(&self, project: &str) -> Option<(Answers, String)> {
+    pub(super) fn run(&self, project: &str) -> (Answers, String) {
         let archive = |name: &str| format!("{}/{name}.tar", self.home.path().display());
         let dir = self.samples.write_project(project, &archive);
         let services = self.samples.services(project);
@@ -89,9 +89,6 @@ impl<'a> Rashomon<'a> {
         command.args(["--schedule", "at 0ms stop everyone for 100ms"]);
         command.env("HOME", self.home.path()).env_remove("XDG_CACHE_HOME");
         let run = dir.spawn(&mut command).finish();
-        if lacks_network_namespaces(&run) {
-            return None;
-        }
         // The probes make no assertions, so there is no evidence for VALID.
         assert_eq!(run.code(), Some(3), "{project}: {}", run.full_output());
         let mut logs = read_logs(&dir.latest_run().join("nodes"), |node| node.join("log"));
@@ -101,17 +98,17 @@ impl<'a> Rashomon<'a> {
         let report = fs::read_to_string(dir.latest_run().join("report.html")).unwrap();
         let note = report.find("these differ from Docker").expect("the report has the note");
         let note = report[note..].split('<').next().unwrap();
-        Some((to_answers(logs, &services), run.full_output() + note))
+        (to_answers(logs, &services), run.full_output() + note)
     }
 }
 
-/// Returns the versions of the tools that [`run_in_podman`] needs, or `None` if one is missing.
-pub(super) fn podman_versions() -> Option<String> {
-    let script = "podman --version; runc --version; docker-compose --version; catatonit --version";
-    let found = Command::new("sh").args(["-ec", script]).output().ok()?;
-    let text = String::from_utf8_lossy(&found.stdout);
-    let versions = Vec::from_iter(text.lines().filter(|line| line.contains(" version ")));
-    found.status.success().then(|| versions.join(", "))
+pub(super) const PODMAN: Need =
+    Need::Script("podman --version; runc --version; docker-compose --version; catatonit --version");
+
+/// Returns the versions of the programs in [`PODMAN`].
+pub(super) fn podman_versions() -> String {
+    let text = PODMAN.probe().expect("the test has checked its needs");
+    Vec::from_iter(text.lines().filter(|line| line.contains(" version "))).join(", ")
 }
 
 /// Runs `project` with Docker Compose against a private Podman service. Needs root.

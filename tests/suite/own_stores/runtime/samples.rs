@@ -9,7 +9,10 @@ use std::process::Command;
 use serde::Deserialize;
 
 use super::read_data;
-use crate::support::TestDir;
+use crate::support::{Need, TestDir};
+
+/// What building and running the samples needs.
+pub(super) const NEEDS: [Need; 3] = [Need::Sandbox, Need::Images, Need::Program("cc")];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -70,7 +73,7 @@ impl Samples {
 
     /// Builds the archive `NAME.tar` of each image.
     pub(super) fn build_images(&self) -> TestDir {
-        let dir = TestDir::new();
+        let dir = TestDir::with(&NEEDS).expect("the test has checked its needs");
         set_mode(dir.path(), 0o755);
         dir.write("probe.c", include_str!("probe.c"));
         for (name, settings) in &self.images {
@@ -97,7 +100,7 @@ impl Samples {
 
     /// Writes `project` to a new directory. `image` gives the name of an image for the runtime.
     pub(super) fn write_project(&self, project: &str, image: &dyn Fn(&str) -> String) -> TestDir {
-        let dir = TestDir::new();
+        let dir = TestDir::with(&NEEDS).expect("the test has checked its needs");
         set_mode(dir.path(), 0o755);
         let (mut top_level, mut volumes) = (self.top_level.clone(), BTreeSet::new());
         let (mut services, mut files) = (String::new(), self.files.clone());

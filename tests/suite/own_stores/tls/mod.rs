@@ -5,8 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use crate::support::certificates;
-use crate::support::{CommandOutput, TestDir, lacks_network_namespaces, python};
+use crate::support::{CommandOutput, Need, TestDir};
 
 const REQUESTS: &str = r#"
 read = { request = "GET /{key}" }
@@ -20,8 +19,7 @@ const CLIENT: &str = "ca = 'db-ca.pem', certificate = 'client.pem', key = 'clien
 const TOKEN: &str = r#"canary-0123\"{$'canary"#;
 
 /// Returns a directory with the server and its certificates.
-fn directory() -> TestDir {
-    let dir = TestDir::new();
+fn with_files(dir: TestDir) -> TestDir {
     dir.write("server.py", include_str!("server.py"));
     certificates::write(&dir, "db", &["localhost", "n1.test", "n2.test"], 4000);
     certificates::write(&dir, "old", &["localhost"], 2001);
@@ -83,8 +81,8 @@ fn assert_absent(path: &Path, text: &str) {
 
 #[test]
 fn external_nodes_are_verified_in_every_supported_way() {
-    let Some(python) = python() else { return };
-    let dir = directory();
+    let Some(dir) = TestDir::with(&[Need::Python]).map(with_files) else { return };
+    let python = dir.python();
     let mutual = format!("{SERVER} ca=client-ca.pem");
     for (server, prefix, tls) in [
         (SERVER, "https://localhost", ""),
@@ -106,7 +104,8 @@ fn external_nodes_are_verified_in_every_supported_way() {
 
 #[test]
 fn a_tls_failure_is_a_setup_error_that_names_the_reason() {
-    let Some(python) = python() else { return };
+    let Some(dir) = TestDir::with(&[Need::Python]) else { return };
+    let python = dir.python();
     let (mutual, ca) = (format!("{SERVER} ca=client-ca.pem"), "tls.ca = 'db-ca.pem'");
     let foreign = "tls = { ca = 'db-ca.pem', certificate = 'db.pem', key = 'db.key' }";
     let cases = [
@@ -121,9 +120,9 @@ fn a_tls_failure_is_a_setup_error_that_names_the_reason() {
     for first in ["", "ready = 'GET /ready'"] {
         std::thread::scope(|scope| {
             for (server, prefix, tls, words) in cases {
-                let python = &python;
+                let (dir, python) = (&dir, &python);
                 scope.spawn(move || {
-                    let dir = directory();
+                    let dir = with_files(dir.sibling());
                     let nodes = Nodes::start(&dir, python, server);
                     let store = format!("{}\n{first}\n{tls}{REQUESTS}", nodes.list(prefix));
                     assert_outcome(&test(&dir, &store, &[]), 4, words);
@@ -135,8 +134,8 @@ fn a_tls_failure_is_a_setup_error_that_names_the_reason() {
 
 #[test]
 fn started_nodes_get_certificates_and_a_wrong_one_fails_before_the_step_timeout() {
-    let Some(python) = python() else { return };
-    let dir = directory();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]).map(with_files) else { return };
+    let python = dir.python();
     let verify = "import ssl, socket, sys; c = ssl.create_default_context(cafile=sys.argv[1]); \
                   c.verify_flags |= ssl.VERIFY_X509_STRICT; c.load_cert_chain(*sys.argv[2:4]); \
                   [c.wrap_socket(socket.create_connection((sys.argv[4], 8080)), server_hostname=it) \
@@ -158,9 +157,6 @@ run = "{python} -c '{verify}' {{tls_ca}} {{tls_certificate}} {{tls_key}} {names}
         )
     };
     let valid = test(&dir, &store("certificate={tls_certificate} key={tls_key}", ""), &[]);
-    if lacks_network_namespaces(&valid) {
-        return;
-    }
     assert_outcome(&valid, 0, "are linearizable");
     assert_absent(&dir.latest_run(), "PRIVATE KEY");
     let wrong = test(&dir, &store(SERVER, "ready = 'GET /ready'"), &[]);
@@ -170,8 +166,9 @@ run = "{python} -c '{verify}' {{tls_ca}} {{tls_certificate}} {{tls_key}} {names}
 
 #[test]
 fn the_value_of_a_variable_reaches_the_store_but_no_file_or_message() {
-    let Some(python) = python() else { return };
-    let (dir, variables) = (directory(), [("TOKEN", TOKEN), ("WORD", "canary-word")]);
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]).map(with_files) else { return };
+    let python = dir.python();
+    let variables = [("TOKEN", TOKEN), ("WORD", "canary-word")];
     let store = |first: &str, rest: &str| {
         format!(
             r#"headers.Token = "{{env:TOKEN}}"
@@ -191,9 +188,6 @@ start = '{first}echo {{env:WORD}} > {{data}}/word && {python} server.py {{addres
     };
     let setup = "setup = [{ request = 'PUT /ready?{env:WORD}', body = '1', ok = ['2xx', '500'] }]";
     let violation = test(&dir, &store("", setup), &variables);
-    if lacks_network_namespaces(&violation) {
-        return;
-    }
     check(violation, 1, "VIOLATION");
     for (file, text) in [("server.json", "{env:WORD}"), ("nodes/n1/data/word", "***********")] {
         assert!(fs::read_to_string(dir.latest_run().join(file)).unwrap().contains(text), "{file}");
@@ -213,21 +207,16 @@ start = '{first}echo {{env:WORD}} > {{data}}/word && {python} server.py {{addres
 /// Tests an SQL server that accepts only TLS with a client certificate. In `lines`, `BIN` stands for
 /// the directory of the last path that the command `programs` prints, and `FILES` for a command that
 /// installs the server's certificate.
-fn sql_uses_tls(programs: &str, lines: &str) {
-    let found = Command::new("sh").args(["-c", programs]).output().unwrap();
-    if !found.status.success() {
-        return rashomon_prerequisite::missing(format!("`{programs}` found nothing"));
-    }
-    let (dir, bin) = (directory(), String::from_utf8_lossy(&found.stdout));
+fn sql_uses_tls(programs: &'static str, lines: &str) {
+    let server = Need::Script(programs);
+    let Some(dir) = TestDir::with(&[Need::Sandbox, server]).map(with_files) else { return };
+    let bin = server.probe().unwrap();
     let bin = Path::new(bin.lines().last().unwrap()).parent().unwrap().to_str().unwrap();
     let store = |certificate: &str| {
         let lines = lines.replace("BIN", bin).replace("FILES", certificate);
         format!("tls.issue = true\n{lines}")
     };
     let valid = test(&dir, &store("cp {tls_certificate} {data}/c && cp {tls_key} {data}/k"), &[]);
-    if lacks_network_namespaces(&valid) {
-        return;
-    }
     assert_outcome(&valid, 0, "are linearizable");
     let foreign = "cp db.pem {data}/c && install -m 600 db.key {data}/k";
     assert_outcome(&test(&dir, &store(foreign), &[]), 4, "unknown issuer");

@@ -1,6 +1,6 @@
 //! Tests leader changes and membership recovery in stores that a store file describes.
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// Runs the template store of `rashomon init`, with `tables` appended to its store file.
 fn test_template(dir: &TestDir, tables: &str, schedule: &str) -> CommandOutput {
@@ -14,7 +14,7 @@ fn test_template(dir: &TestDir, tables: &str, schedule: &str) -> CommandOutput {
 
 #[test]
 fn recovery_runs_no_membership_step_for_certain_members() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     let members = r#"
 [members]
 add = [{ run = "echo add {node} >>steps; test {number} -gt 3 && mkdir joined-{node}" }]
@@ -35,14 +35,15 @@ lead = [{ run = "echo lead {node} >>steps; false" }]
 #[ignore = "slow tier"]
 fn a_node_whose_addition_always_fails_is_reported_without_a_violation() {
     let members = "\n[members]\nadd = [{ run = \"false\" }]\nremove = [{ run = \"false\" }]\n";
-    let run = test_template(&TestDir::new(), members, "at 0.2s add; at 1s pause n2 for 0.2s");
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
+    let run = test_template(&dir, members, "at 0.2s add; at 1s pause n2 for 0.2s");
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("the final reads omit n4"), "{}", run.full_output());
 }
 
 #[test]
 fn a_paused_leader_without_a_term_is_replaced_although_it_keeps_its_claim() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     // n3 always claims to lead. n1 does so once the custom fault has created the file.
     let tables = r#"
 [leader]

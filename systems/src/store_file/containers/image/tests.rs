@@ -6,6 +6,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::*;
+use rashomon_prerequisite::{Need, has};
 
 /// Builds small images in a temporary directory, which also has the cache.
 struct Workshop(TempDir);
@@ -13,11 +14,8 @@ struct Workshop(TempDir);
 impl Workshop {
     /// Creates two layers. Returns `None` if a tool is missing.
     fn new() -> Option<Self> {
-        for tool in ["skopeo", "umoci"] {
-            if let Err(error) = run_tool(tool, &["--version"], Path::new("/")) {
-                rashomon_prerequisite::missing(error);
-                return None;
-            }
+        if !has(&[Need::Images]) {
+            return None;
         }
         let workshop = Workshop(tempfile::tempdir().unwrap());
         workshop.shell(

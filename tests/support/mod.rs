@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::transcript::Server;
 
-pub(crate) use prerequisites::{lacks_network_namespaces, python, search_path};
+pub(crate) use rashomon_prerequisite::Need;
 
 /// Timeout for a single command. Only a hang reaches this limit.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(240);
@@ -28,15 +28,13 @@ pub(crate) const fn seeds(all: u64) -> u64 {
 
 /// Samples a timing-dependent violation by calling `run` with every seed from 1 to `runs`. Asserts
 /// that each run is valid or a violation, and that at least one is a violation. Returns the
-/// violations, or an empty list if `run` lacks a prerequisite.
+/// violations.
 #[track_caller]
 pub(crate) fn violations_in(
     runs: u32,
-    mut run: impl FnMut(&str) -> Option<CommandOutput>,
+    mut run: impl FnMut(&str) -> CommandOutput,
 ) -> Vec<CommandOutput> {
-    let sample: Option<Vec<CommandOutput>> =
-        (1..=runs).map(|seed| run(&seed.to_string())).collect();
-    let Some(mut sample) = sample else { return Vec::new() };
+    let mut sample: Vec<CommandOutput> = (1..=runs).map(|seed| run(&seed.to_string())).collect();
     for run in &sample {
         assert!(matches!(run.code(), Some(0 | 1)), "{}", run.full_output());
     }
@@ -49,6 +47,7 @@ pub(crate) fn violations_in(
 /// A temporary working directory for the commands of one test.
 pub(crate) struct TestDir {
     directory: tempfile::TempDir,
+    needs: Vec<Need>,
 }
 
 /// The exit status and output of a finished command.
@@ -82,8 +81,9 @@ pub(crate) struct RunningCommand {
 }
 
 impl TestDir {
+    /// Creates a directory for a test that needs nothing from the machine; see [`Self::with`].
     pub(crate) fn new() -> Self {
-        TestDir { directory: tempfile::tempdir().expect("a temporary directory") }
+        Self::with(&[]).expect("nothing is needed")
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -106,9 +106,11 @@ impl TestDir {
         self.start(arguments).finish()
     }
 
-    /// Runs `rashomon test` on an external database. Reports a missing prerequisite and returns
-    /// `None` if the database is not installed or network namespaces are unavailable.
-    pub(crate) fn test_database(&self, store: &str, arguments: &[&str]) -> Option<CommandOutput> {
+    /// Runs `rashomon test` on a database or a store file, whose cluster must start.
+    pub(crate) fn test_database(&self, store: &str, arguments: &[&str]) -> CommandOutput {
+        if let Some(database) = prerequisites::database_of(store) {
+            self.assert_declared(database);
+        }
         // Run only one cluster of a heavy database at a time, so that a small machine is not
         // overloaded.
         static HEAVY_CLUSTER: Mutex<()> = Mutex::new(());
@@ -122,22 +124,18 @@ impl TestDir {
             let versions = Server::read(&RunDir::open(self.latest_run())).versions;
             assert!(!versions.is_empty(), "the run did not record the version of {store}");
         }
-        if run.code() != Some(4) {
-            return Some(run);
-        }
-        let missing = ["not installed", "not found", "no sandbox", "not permitted", "unshare"];
-        assert!(missing.iter().any(|word| run.stderr.contains(word)), "{}", run.full_output());
-        rashomon_prerequisite::missing(run.stderr.trim());
-        None
+        assert_ne!(run.code(), Some(4), "{}", run.full_output());
+        run
     }
 
     /// Smoke-tests a database: asserts that its cluster starts and meets the `expected` guarantee
     /// under `workload`.
-    pub(crate) fn assert_valid_without_faults(&self, store: &str, workload: &str, expected: &str) {
+    pub(crate) fn assert_valid_without_faults(store: &str, workload: &str, expected: &str) {
         let options = "--nemesis none --time-limit 2s --rate 50 --operation-timeout 10s --seed 1";
         let arguments = ["--workload", workload, "--expect", expected];
         let arguments: Vec<&str> = arguments.into_iter().chain(options.split(' ')).collect();
-        let Some(run) = self.test_database(store, &arguments) else { return };
+        let Some(dir) = Self::for_database(store) else { return };
+        let run = dir.test_database(store, &arguments);
         assert_eq!(run.code(), Some(0), "{}", run.full_output());
     }
 
@@ -157,9 +155,10 @@ impl TestDir {
     /// Starts `command` in this directory.
     pub(crate) fn spawn(&self, command: &mut Command) -> RunningCommand {
         if !command.get_envs().any(|(name, _)| name == "PATH") {
-            command.env("PATH", search_path());
+            command.env("PATH", self.search_path());
         }
         let mut child = command
+            .env(prerequisites::COMPLAINT, self.path().join(prerequisites::COMPLAINT))
             .current_dir(self.path())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -197,8 +196,8 @@ impl RunningCommand {
     /// Sends a signal, given by name: `INT`, `TERM` or `KILL`.
     pub(crate) fn signal(&self, name: &str) {
         let id = self.id().to_string();
-        let sent = Command::new("kill").args([&format!("-{name}"), &id]).status();
-        assert!(sent.expect("`kill` is installed").success(), "cannot signal {id}");
+        let sent = rashomon_prerequisite::kill().args([&format!("-{name}"), &id]).status();
+        assert!(sent.expect("a shell").success(), "cannot signal {id}");
     }
 
     pub(crate) fn finish(mut self) -> CommandOutput {
