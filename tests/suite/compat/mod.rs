@@ -13,7 +13,17 @@ mod moved;
 #[cfg(target_os = "linux")]
 #[allow(deprecated, unused_imports, reason = "importing each path is the test")]
 mod paths {
+    /// Names each of a type's methods and constants.
+    macro_rules! members {
+        ($owner:ty: $($member:ident)*) => {
+            const _: fn() = || {
+                $(let _ = <$owner>::$member;)*
+            };
+        };
+    }
+
     include!("../../data/compat/paths.rs");
+    include!("../../data/compat/hidden.rs");
 }
 mod restored;
 mod schemas;
@@ -31,7 +41,7 @@ use std::{env, fs};
 use crate::support::{CommandOutput, Need, TestDir};
 
 /// The commit of each release, oldest first.
-const RELEASES: [&str; 4] = ["92e839f", "41b64f6", "d8b315d", "eff7e0c"];
+const RELEASES: [&str; 5] = ["92e839f", "41b64f6", "d8b315d", "eff7e0c", "7ba2a00"];
 
 /// Returns the path of `name` in the directory of pinned data.
 fn data(name: &str) -> PathBuf {

@@ -23,19 +23,16 @@ const READ_NODE: &str = "read-node ";
 /// Time allowed for a node to start and respond. Only a hang reaches this limit.
 const NODE_DEADLINE: Duration = Duration::from_secs(120);
 
-/// Declares a test for each release and group, and lists these pairs in `TESTED`. The attribute in
-/// square brackets, if any, applies to every test.
+/// Declares a test for each release and group, and lists these pairs in `TESTED`.
 macro_rules! tests {
-    (@test [$($attribute:meta)?] $name:ident $release:literal $group:ident) => {
-        #[test]
-        $(#[$attribute])?
-        fn $name() {
-            assert_rows_pass($release, Group::$group);
-        }
-    };
-    ($attribute:tt $($name:ident: $release:literal $group:ident,)*) => {
+    ($($name:ident: $release:literal $group:ident,)*) => {
         pub(super) const TESTED: &[(&str, Group)] = &[$(($release, Group::$group)),*];
-        $(tests!(@test $attribute $name $release $group);)*
+        $(
+            #[test]
+            fn $name() {
+                assert_rows_pass($release, Group::$group);
+            }
+        )*
     };
 }
 
@@ -44,7 +41,6 @@ mod opened {
     use super::{Group, assert_rows_pass};
 
     tests! {
-        []
         files_of_92e839f: "92e839f" Files,
         simulations_of_92e839f: "92e839f" Simulation,
         data_directories_of_92e839f: "92e839f" Node,
@@ -57,6 +53,9 @@ mod opened {
         files_of_eff7e0c: "eff7e0c" Files,
         simulations_of_eff7e0c: "eff7e0c" Simulation,
         data_directories_of_eff7e0c: "eff7e0c" Node,
+        files_of_7ba2a00: "7ba2a00" Files,
+        simulations_of_7ba2a00: "7ba2a00" Simulation,
+        data_directories_of_7ba2a00: "7ba2a00" Node,
     }
 }
 
@@ -65,7 +64,6 @@ mod repeated {
     use super::{Group, assert_rows_pass};
 
     tests! {
-        [ignore = "run by .ci/run"]
         raft_of_92e839f: "92e839f" Raft,
         other_built_in_stores_of_92e839f: "92e839f" OtherBuiltIn,
         raft_of_41b64f6: "41b64f6" Raft,
@@ -81,6 +79,10 @@ mod repeated {
         store_files_of_eff7e0c: "eff7e0c" StoreFile,
         own_workloads_of_eff7e0c: "eff7e0c" OwnWorkload,
         hunt_of_eff7e0c: "eff7e0c" Hunt,
+        raft_of_7ba2a00: "7ba2a00" Raft,
+        store_files_of_7ba2a00: "7ba2a00" StoreFile,
+        own_workloads_of_7ba2a00: "7ba2a00" OwnWorkload,
+        hunt_of_7ba2a00: "7ba2a00" Hunt,
     }
 }
 
