@@ -65,6 +65,10 @@ pub(crate) fn unpack_cached(name: &str, directory: &Path) -> Result<Image, Strin
     let with_context = |message: String| format!("image {name}: {message}");
     let in_sandbox = std::env::var_os("RASHOMON_SANDBOX").is_some();
     let reference = Reference::parse(name, directory);
+    #[cfg(test)]
+    if let Reference::Name(_) = reference {
+        return Err(with_context("unit tests use no registry, daemon or cached download".into()));
+    }
     let version = reference.file_version().ok();
     let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
     // A node that restarts keeps its image, even if the archive is rebuilt during the run.
