@@ -101,8 +101,10 @@ impl Socket {
     /// Sends `requests`, and returns the body of each answer with data, or the first error.
     pub(super) fn exchange(&mut self, requests: Chained<'_>) -> io::Result<Vec<Vec<u8>>> {
         let requests = requests.finalize();
-        // A transaction must be sent in one piece.
-        sockopt::set_socket_send_buffer_size(&self.0, requests.payload().len())?;
+        // A transaction must be sent in one piece. Only root may exceed the machine's limit.
+        let size = requests.payload().len();
+        sockopt::set_socket_send_buffer_size_force(&self.0, size)
+            .or_else(|_| sockopt::set_socket_send_buffer_size(&self.0, size))?;
         rustix::net::send(&self.0, requests.payload(), SendFlags::empty())?;
         let (mut buffer, mut answers) = (vec![0; MAX_ANSWER_BYTES], Vec::new());
         loop {
@@ -127,7 +129,7 @@ impl Socket {
 fn failed(action: &str, error: &io::Error) -> HostsError {
     let hint = match Errno::from_io_error(error) {
         Some(Errno::NOENT | Errno::OPNOTSUPP | Errno::PROTONOSUPPORT | Errno::AFNOSUPPORT) => {
-            "; the kernel may lack a part of nftables, which `rashomon doctor` names"
+            "; the kernel may lack one of the nftables options that docs/databases.md lists"
         }
         Some(Errno::MSGSIZE) => "; raise the limit with `sysctl net.core.wmem_max=4194304`",
         _ => "",
