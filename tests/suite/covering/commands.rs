@@ -10,6 +10,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::array::Cell;
+use super::faults;
 use super::store::{Programs, Store};
 use super::suites::Suite;
 use crate::support::CommandOutput;
@@ -120,7 +121,11 @@ fn arguments(cell: &Cell, programs: &Programs) -> Vec<String> {
     let mut arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
     if let Some((option, value)) = &cell.fault().option {
         let leader = if cell.is("leader=undeclared") { "n1" } else { "leader" };
-        arguments.extend([(*option).to_owned(), value.replace("LEADER", leader)]);
+        let mut value = value.replace("LEADER", leader);
+        if cell.stretch > 1 {
+            value = faults::after_writes(&value, if cell.is("driver=command") { 1 } else { 3 });
+        }
+        arguments.extend([(*option).to_owned(), value]);
     }
     let workload = match cell.get("driver") {
         // The suite's own arguments follow.

@@ -75,6 +75,13 @@ pub(super) fn all() -> Vec<FaultChoice> {
     choices
 }
 
+/// Returns `schedule` with its fault after a number of `writes`, instead of at a time. On a busy
+/// machine, that time can come before the first operation.
+pub(super) fn after_writes(schedule: &str, writes: u32) -> String {
+    let wait = format!("then wait 500ms; then wait for {writes} writes within 4s; then");
+    schedule.replace(AT, &wait).replace("at 800ms", "then wait 200ms; then")
+}
+
 /// Returns the verbs of schedules, which the parser lists when it rejects another.
 fn verbs() -> Vec<&'static str> {
     match "no-such-verb".parse::<Fault>() {

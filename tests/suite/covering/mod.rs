@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `dimensions`, `faults` | what varies, and which combinations cannot work |
 //! | `generator`, `array` | the cells |
-//! | `slice` | the cells that `cargo test` runs |
+//! | `slice` | the cells that the gate runs |
 //! | `store`, `commands` | running a cell; the store's Python sources are in `store/` |
 //! | `suites` | the store's own tests for each runner, and the verdicts that they must get |
 //! | `rules`, `oracle`, `reports` | what every cell must satisfy |

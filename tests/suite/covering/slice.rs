@@ -1,4 +1,4 @@
-//! The cells that `cargo test` runs, each as a test with its own expected outcome.
+//! The cells that the gate runs, each as a test with its own expected outcome.
 //!
 //! Together they have every value of every small dimension. Each outcome is certain, even on a busy
 //! machine: a correct store gets a fault that always takes effect, and a bug gets a workload that
@@ -130,11 +130,7 @@ fn check(cell: &Cell, expected: Expected) {
     if !suites::can_run(cell) {
         return;
     }
-    let mut outcome = run_cell(cell, &programs);
-    // On a busy machine, a short run's fault can come before its first operation.
-    if matches!(expected, Expected::Valid) && outcome.is_unknown && outcome.failures.is_empty() {
-        outcome = run_cell(cell, &programs);
-    }
+    let outcome = run_cell(cell, &programs);
     assert!(outcome.failures.is_empty(), "{cell}\n{}", outcome.failures.join("\n"));
     let is_as_expected = match expected {
         Expected::Valid => outcome.is_valid,

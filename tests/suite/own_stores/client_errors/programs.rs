@@ -20,7 +20,7 @@ operations = [{ f = "acquire", value = "{client}" }, { f = "release", value = "{
 
 /// Runs `workload` through `client.py` with `quirks`, which may end in options after ` -- `.
 #[track_caller]
-fn test_with_quirks(workload: &str, quirks: &str, seconds: u32) -> Option<CommandOutput> {
+fn test_with_quirks(workload: &str, quirks: &str) -> Option<CommandOutput> {
     let dir = TestDir::with(&[Need::Python])?;
     let python = dir.python();
     let (quirks, options) = quirks.split_once(" -- ").unwrap_or((quirks, ""));
@@ -31,24 +31,21 @@ fn test_with_quirks(workload: &str, quirks: &str, seconds: u32) -> Option<Comman
     let client = format!("{python} -S client.py {quirks}");
     let tables = if workload == "owned" { OWNED_LOCK } else { "" };
     dir.write("store.toml", format!("nodes = {addresses:?}\nclient = {client:?}{tables}"));
-    let options = format!("--time-limit {seconds}s --rate 100 --concurrency 2 {options}");
+    // A quirk needs only a few operations, so a run has time to spare even on a busy machine.
+    let limit = if options.contains("--until-violation") { "2m" } else { "10s" };
+    let timeout = if quirks.contains("hangs") || quirks.contains("invents") { "1s" } else { "20s" };
+    let options = format!(
+        "--time-limit {limit} --operation-timeout {timeout} --rate 20 --concurrency 2 {options}"
+    );
     Some(test_and_check(&dir, workload, &options))
 }
 
-/// Asserts that a run has the exit `code` and prints all of `words`. A short run on a busy machine
-/// may test too little, so it is repeated for longer unless it found a violation.
+/// Asserts that a run has the exit `code` and prints all of `words`.
 #[track_caller]
 fn assert_verdict(workload: &str, quirks: &str, code: i32, words: &[&str]) {
-    for seconds in [2, 8, 30] {
-        let Some(run) = test_with_quirks(workload, quirks, seconds) else { return };
-        let text = run.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-        let is_expected = run.code() == Some(code) && words.iter().all(|it| text.contains(it));
-        if is_expected || seconds == 30 || !matches!(run.code(), Some(0 | 3)) {
-            for words in words {
-                assert_outcome(&run, &[code], words, &format!("{workload} {quirks}"));
-            }
-            return;
-        }
+    let Some(run) = test_with_quirks(workload, quirks) else { return };
+    for words in words {
+        assert_outcome(&run, &[code], words, &format!("{workload} {quirks}"));
     }
 }
 
@@ -81,14 +78,14 @@ fn every_way_to_lose_a_session_starts_a_new_process() {
 
 #[test]
 fn a_session_guarantee_is_tested_across_redirects() {
-    let quirks = "redirects lags={node} -- --expect read-your-writes";
+    let quirks = "redirects lags={node} -- --expect read-your-writes --until-violation";
     assert_verdict("append:keys=1", quirks, 1, &["read-your-writes is violated"]);
 }
 
 #[test]
 #[ignore = "slow tier"]
 fn a_roaming_client_keeps_its_process() {
-    let quirks = "lags={node} -- --roam --expect monotonic-reads";
+    let quirks = "lags={node} -- --roam --expect monotonic-reads --until-violation";
     assert_verdict("append:keys=1", quirks, 1, &["monotonic-reads is violated"]);
     assert_verdict("owned", "{address} -- --roam", 0, &["VALID"]);
 }
@@ -130,7 +127,12 @@ fn a_violation_has_a_warning_if_a_program_without_ids_was_killed() {
 
 #[test]
 fn a_damaged_value_is_a_violation() {
-    assert_verdict("set", r#"'damages="[1, 2"'"#, 1, &[r#"returned a damaged value: "[1, 2""#]);
+    assert_verdict(
+        "set",
+        r#"'damages="[1, 2"' -- --until-violation"#,
+        1,
+        &[r#"returned a damaged value: "[1, 2""#],
+    );
 }
 
 #[test]
