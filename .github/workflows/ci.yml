@@ -39,6 +39,7 @@ jobs:
       - uses: actions/checkout@v6
       - run: rustup toolchain install 1.90 --profile minimal
       - run: cargo +1.90 check --workspace --all-features --all-targets --locked
+      - run: cargo +1.90 check --workspace --all-features --test '*' --locked
 
   # The checker, the built-in stores and the simulator run on macOS.
   macos:
@@ -46,7 +47,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
-      - run: cargo test --locked --all-features -p rashomon-checker -p rashomon-stores -p rashomon-simulator
+      - run: .ci/tests -p rashomon-checker -p rashomon-stores -p rashomon-simulator --locked --all-features
       - run: cargo install --locked --path .
       - run: rashomon doctor
       - run: rashomon compare raft eventual --sim --seed 1
@@ -73,9 +74,9 @@ jobs:
       # Ubuntu restricts the user namespaces in which databases are tested.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: deploy/install-databases.sh postgres
-      - run: cargo test --locked --all-features -p rashomon-checker -p rashomon-stores -p rashomon-simulator
+      - run: .ci/tests -p rashomon-checker -p rashomon-stores -p rashomon-simulator --locked --all-features
       - run: >-
-          cargo test --locked --test suite --
+          cargo test --locked --test cli --test suite --
           check:: cluster:: compare:: compat::digests:: determinism:: embedded:: live_runs:: sim::
           doctor::doctor_probes_faults docs::terminal_output::the_quick_commands_of_the_readme_work
           store_files::a_store_file_is_enough postgres::transactions_stay_serializable

@@ -42,6 +42,7 @@ fn random_events(rng: &mut impl Rng) -> Vec<Event> {
 }
 
 #[test]
+#[ignore = "gate"]
 fn readers_handle_random_and_mutated_input() {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut histories = 0;
@@ -78,12 +79,14 @@ fn readers_handle_mutated_recorded_histories() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn random_events_round_trip() {
     let mut rng = ChaCha8Rng::seed_from_u64(3);
     (0..cases(20_000)).for_each(|_| attack_writers(&random_bytes(&mut rng, 400)));
 }
 
 #[test]
+#[ignore = "gate"]
 fn engines_agree_on_random_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     let mut verdicts = [0, 0];

@@ -140,6 +140,7 @@ fn is_linearizable(events: &[Value], model: &str) -> bool {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_read_could_have_returned_exactly_the_legal_values() {
     let (rng, mut checked) = (&mut ChaCha8Rng::seed_from_u64(2), 0);
     for _ in 0..1_500 {
@@ -165,6 +166,7 @@ fn a_read_could_have_returned_exactly_the_legal_values() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn the_initial_value_is_suggested_whenever_it_explains_the_history() {
     let (rng, mut checked) = (&mut ChaCha8Rng::seed_from_u64(3), 0);
     for _ in 0..600 {
@@ -187,6 +189,7 @@ fn the_initial_value_is_suggested_whenever_it_explains_the_history() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_valid_verdict_has_a_hint_exactly_when_it_depends_on_ignoring_nil() {
     let (rng, mut checked) = (&mut ChaCha8Rng::seed_from_u64(4), 0);
     for _ in 0..1_000 {

@@ -126,6 +126,7 @@ async fn a_normal_shutdown_releases_all_resources() {
     let directory = tempfile::tempdir().expect("create a temporary directory");
     let root = fs::canonicalize(directory.path()).expect("resolve the directory");
     let Resources { nodes, fsyncs, mut volume, hosts } = acquire_resources(&root).await;
+    assert_eq!(hosts.is_some(), has(&PRIVILEGED));
     drop(hosts);
     assert!(leftovers(&root).len() >= nodes.len(), "{:?}", leftovers(&root));
     drop(fsyncs);
@@ -177,6 +178,7 @@ fn start_harness(root: &Path) -> KillOnDrop {
 
 /// The kill may come just before or just after a resource is created.
 #[test]
+#[ignore = "gate"]
 fn heal_cleans_up_after_a_kill_at_any_time() {
     let mut rng = ChaCha8Rng::seed_from_u64(7);
     let mut written = 0;

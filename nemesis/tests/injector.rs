@@ -328,6 +328,7 @@ fn cpu_time(pid: u32) -> u64 {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
+#[ignore = "gate"]
 async fn a_throttled_node_gets_less_cpu_time_until_healed() {
     let directory = TempDir::new().expect("create a temporary directory");
     let links = Links::open(Node::first(2)).await.expect("links");

@@ -313,7 +313,7 @@ mod tests {
 
     /// A fault that etcd does not support is refused by `rashomon test`, but stored plans may have
     /// one, so `rashomon again` must accept such a plan.
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", any(feature = "databases", feature = "etcd")))]
     #[test]
     fn plan_with_unsupported_faults_can_be_repeated() {
         let steps = "at 1s stall leader by 120ms; at 2s slow-cpu leader at 10%";
@@ -331,6 +331,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "gate"]
         fn plan_round_trips_through_its_command_and_its_file(plan in any_plan()) {
             let command = plan.command();
             prop_assert_eq!(&plan_from_command(&command), &plan, "{}", command);

@@ -93,6 +93,7 @@ const EASIEST_BUGS: &[&str] =
     &["follower-read", "cache-kept", "larger-set-wins", "sibling-dropped"];
 
 #[test]
+#[ignore = "gate"]
 fn mutants_are_caught_from_the_client_history() {
     assert!(HARD_TO_FIND_BUGS.iter().all(|name| !planted_bug(name).is_control()));
     let is_shown = |shows| matches!(shows, BugSymptom::Anomaly(_) | BugSymptom::Broken(_));
@@ -154,6 +155,7 @@ fn invariant_violation_is_reported_even_if_the_first_search_times_out() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn harmless_changes_cause_no_false_positives() {
     for (store, control) in all_planted_bugs().filter(|(_, entry)| entry.is_control()) {
         let report = hunt(store, control, QUICK_LIMITS).expect("the simulation succeeds");

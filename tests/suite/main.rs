@@ -1,5 +1,5 @@
-//! End-to-end tests of the `rashomon` binary. They form a single test binary, so that linking
-//! happens only once.
+//! The end-to-end tests of the `rashomon` binary that plain `cargo test` leaves to `.ci/tests`. They
+//! form a single test binary, so that linking happens only once.
 
 mod commands;
 mod compat;
@@ -8,7 +8,6 @@ mod covering;
 mod databases;
 mod docs;
 mod faults;
-mod histories;
 mod maelstrom;
 mod own_stores;
 mod report;

@@ -12,6 +12,7 @@ use crate::thorough::cases;
 const HISTORIES: u64 = cases(60_000);
 
 #[test]
+#[ignore = "gate"]
 fn k_and_delta_are_as_defined() {
     let counts = compare_all(0..HISTORIES);
     let [known, stale, none, bounded] = counts;

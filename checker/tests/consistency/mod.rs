@@ -246,6 +246,7 @@ fn siblings_match_the_definitions() {
 /// Compares every consistency model on random histories. `cargo run --release --example fuzz_consistency` runs
 /// more cases.
 #[test]
+#[ignore = "gate"]
 fn consistency_models_match_the_definitions() {
     const HISTORIES: u64 = cases(100_000);
     let tally = hierarchy::compare_all(0..HISTORIES, 8);
@@ -259,6 +260,7 @@ fn consistency_models_match_the_definitions() {
 
 /// Checks a valid history of 100,000 operations by 20 processes on one key.
 #[test]
+#[ignore = "gate"]
 fn a_long_valid_history_is_decided() {
     let mut ops = Vec::new();
     let mut value = Value::Nil;

@@ -275,6 +275,7 @@ fn violations(siblings: bool, bug: Bug, skew: u64, clocks: Clocks) -> BTreeMap<G
 }
 
 #[test]
+#[ignore = "gate"]
 fn correct_stores_satisfy_their_guarantees() {
     assert_eq!(
         violations(false, Bug::None, 0, Clocks::PERFECT),

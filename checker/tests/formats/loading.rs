@@ -194,6 +194,7 @@ proptest! {
     /// keys. This must hold even with a coarse clock, where a process completes on one key and
     /// invokes on another at the same timestamp.
     #[test]
+    #[ignore = "gate"]
     fn a_subset_of_keys_matches_the_whole_history_on_those_keys(
         events in history(),
         count in 1..4u32,
@@ -270,6 +271,7 @@ proptest! {
     #![proptest_config(config(400))]
 
     #[test]
+    #[ignore = "gate"]
     fn jsonl_loads_the_same_directly_and_through_events(
         events in history(),
         mutations in mutations(),

@@ -115,6 +115,7 @@ proptest! {
 
     /// A file left by a killed recorder yields a prefix of the complete history.
     #[test]
+    #[ignore = "gate"]
     fn a_truncated_stream_yields_a_prefix(events in vec(event(), 1..4), values in vec(edn_value(), 1..4)) {
         let one_line = |text: &String| !text.trim_end().contains('\n') || text.lines().count() == values.len();
         let edn = edn_history(&values, &[9]);
@@ -197,6 +198,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "gate"]
     fn readers_do_not_panic_on_mutated_histories(
         events in vec(event(), 1..4),
         values in vec(edn_value(), 1..4),
@@ -226,6 +228,7 @@ proptest! {
 
     /// Lines in the native layout use the fast parser. A leading space forces the general parser.
     #[test]
+    #[ignore = "gate"]
     fn the_fast_and_general_parsers_agree(
         events in history(),
         mutations in mutations(),

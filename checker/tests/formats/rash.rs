@@ -80,6 +80,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "gate"]
     fn loads_the_same_directly_and_through_events(events in history(), mutations in mutations()) {
         let (bytes, _) = file(&[events]);
         check_both_ways(&bytes)?;
@@ -92,6 +93,7 @@ proptest! {
 
     /// A truncated file yields its complete blocks, with a warning about the rest.
     #[test]
+    #[ignore = "gate"]
     fn every_prefix_is_readable(blocks in blocks(), zeros in 0..40usize) {
         let (bytes, ends) = file(&blocks);
         for length in 16..bytes.len() {
@@ -218,6 +220,7 @@ fn values_too_deep_to_be_read_are_not_written() {
 
 /// The file is larger than any reader parses in one batch, and has blocks of various sizes.
 #[test]
+#[ignore = "gate"]
 fn a_file_with_many_blocks_is_read_correctly() {
     let events: Vec<Event> = (0..400_000).map(nth_event).collect();
     let mut writer = rash::Writer::new(Vec::new()).unwrap();

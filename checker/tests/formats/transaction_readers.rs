@@ -208,6 +208,7 @@ fn comparable(checked: Result<Report, CheckError>) -> serde_json::Value {
 }
 
 #[test]
+#[ignore = "gate"]
 fn both_readers_give_the_same_report_or_error() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("history");

@@ -65,6 +65,7 @@ fn every_model_guarantee_and_level_has_a_cell_or_a_reason_for_each_variation() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_tiny_history_of_each_cell_has_the_expected_verdict() {
     let mut cells = HashSet::new();
     let mut mismatches = Vec::new();

@@ -227,6 +227,7 @@ fn check_multi_register(events: &[Event], options: &Options) -> Verdict {
 }
 
 #[test]
+#[ignore = "gate"]
 fn hitting_a_limit_reports_the_location_and_the_remedy() {
     let mut events = Vec::new();
     push_expensive_to_check_key("k", 0, 40, &mut events);
@@ -379,6 +380,7 @@ impl Visitor for WitnessOracle<'_> {
 }
 
 #[test]
+#[ignore = "gate"]
 fn the_verifier_accepts_exactly_the_valid_witnesses() {
     let mut counts = [0, 0];
     for seed in 0..6_000 {

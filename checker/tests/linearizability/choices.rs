@@ -159,6 +159,7 @@ fn explain(events: &[Event], model: &str) -> Explanation {
 }
 
 #[test]
+#[ignore = "gate"]
 fn choices_in_short_histories_match_the_oracles() {
     const CASES: u64 = cases(1_250);
     let unexplained = Options { explanation_limit: Limit::Steps(0), ..only_elements() };

@@ -36,6 +36,7 @@ fn check(functions: &[&str], states: &str, limits: Options) -> Report {
 }
 
 #[test]
+#[ignore = "gate"]
 fn each_limit_gives_unknown_and_hides_no_proved_violation() {
     let small = Options { memory: 1 << 20, ..Options::default() };
     for (states, limits, expected) in [
@@ -58,6 +59,7 @@ fn each_limit_gives_unknown_and_hides_no_proved_violation() {
 
 /// The step from 100,000 states would take the program more than an hour.
 #[test]
+#[ignore = "gate"]
 fn the_time_limit_ends_a_step_from_many_states() {
     let time = Limit::Time(Duration::from_millis(500));
     let limits = Options { limit: time, explanation_limit: time, ..Options::default() };
@@ -68,6 +70,7 @@ fn the_time_limit_ends_a_step_from_many_states() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn states_may_be_nested_to_any_depth() {
     for (open, close) in [("{\"a\":", "}"), ("[", "]"), ("[\"a\",", "]"), ("[{\"a\":", "}]")] {
         let state = format!("{}1{}", open.repeat(20_000), close.repeat(20_000));
@@ -120,6 +123,7 @@ for it in map(json.loads, sys.stdin):
 }
 
 #[test]
+#[ignore = "gate"]
 fn past_spares_the_search_every_subset_of_the_timeouts() {
     if !has(&[Need::Python]) {
         return;
@@ -160,6 +164,7 @@ fn a_wrong_overwrites_hint_is_an_error_that_quotes_the_request() {
 /// The reads fix the order of seven concurrent appends, so the violation is cheap to prove.
 /// Without them, as the shrinker tries, the appends have 5,040 orders.
 #[test]
+#[ignore = "gate"]
 fn an_explanation_makes_few_requests_and_never_costs_the_verdict() {
     if !has(&[Need::Python]) {
         return;

@@ -42,6 +42,7 @@ fn verdict(properties: &[Property]) -> VerdictKind {
 }
 
 #[test]
+#[ignore = "gate"]
 fn the_verdict_matches_the_oracle() {
     let all = cases(15_000);
     let (mut verdicts, mut found) = (Vec::new(), BTreeSet::new());
@@ -65,6 +66,7 @@ fn the_verdict_matches_the_oracle() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_correct_log_is_never_a_violation_and_is_valid_after_final_reads() {
     let mut ends = BTreeSet::new();
     for seed in 0..cases(10_000) {
@@ -88,6 +90,7 @@ fn a_correct_log_is_never_a_violation_and_is_valid_after_final_reads() {
 /// A live run checks its history while it grows and reports safety violations at once, so no prefix
 /// of a correct history may have one.
 #[test]
+#[ignore = "gate"]
 fn safety_properties_hold_on_every_prefix_of_a_correct_history() {
     for seed in 0..cases(800) {
         let mut simulation = Simulation::new(seed, 0.0);

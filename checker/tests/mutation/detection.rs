@@ -107,16 +107,19 @@ fn assert_detected(title: &str, subjects: &[Subject], count: u64) {
 }
 
 #[test]
+#[ignore = "gate"]
 fn mutants_of_every_model_are_detected() {
     assert_detected("model", &subjects::all_models(), cases(5_000));
 }
 
 #[test]
+#[ignore = "gate"]
 fn mutants_of_every_guarantee_are_detected() {
     assert_detected("guarantee", &subjects::guarantees(), cases(3_000));
 }
 
 #[test]
+#[ignore = "gate"]
 fn mutants_of_every_isolation_level_are_detected() {
     assert_detected("isolation level", &subjects::levels(), cases(1_750));
     assert_detected("Elle's model", &subjects::elle_levels(), cases(500));
@@ -136,6 +139,7 @@ fn lists(report: &Report, f: &str, field: &str) -> bool {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_field_that_never_changes_the_verdict_is_listed_as_unchecked() {
     const HISTORIES: u64 = 50;
     let mut silent = Vec::new();

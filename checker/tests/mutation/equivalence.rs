@@ -144,6 +144,7 @@ fn summaries(spec: &Spec, ops: &[Op], has_plain_keys: bool) -> Vec<(String, Stri
 }
 
 #[test]
+#[ignore = "gate"]
 fn the_same_events_give_the_same_report() {
     let (mut violations, mut failures) = (0, Vec::new());
     let guarantees = subjects::guarantees().into_iter().filter(|it| {

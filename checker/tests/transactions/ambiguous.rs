@@ -23,6 +23,7 @@ fn holds(report: &Report, level: Level) -> bool {
 }
 
 #[test]
+#[ignore = "gate"]
 fn repeated_values_match_the_definition_of_every_level() {
     let mut refuted = 0;
     for seed in 0..cases(7_500) {
@@ -259,6 +260,7 @@ fn linear_limits(up_to: Isolation) -> Options {
 }
 
 #[test]
+#[ignore = "gate"]
 fn correct_stores_are_valid_within_linear_limits() {
     let workloads = [
         USUAL,

@@ -484,6 +484,7 @@ fn rollback(seed: u64) -> String {
 
 /// The vector clocks of the whole history would need several times this memory limit.
 #[test]
+#[ignore = "gate"]
 fn a_local_violation_is_found_with_little_memory() {
     let options = Options { memory: 500_000, ..Options::default() };
     let mut searched = 0;

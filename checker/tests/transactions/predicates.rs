@@ -18,6 +18,7 @@ pub(super) fn check_and_verify(text: &str) -> Report {
 }
 
 #[test]
+#[ignore = "gate"]
 fn every_level_matches_its_definition() {
     // The number of valid, violated and undecided answers.
     let mut counts = [0u64; 3];
@@ -47,6 +48,7 @@ fn every_level_matches_its_definition() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn serial_histories_are_valid() {
     for seed in 0..200 {
         // Most histories write each key once, like Elle's. The others overwrite keys many times.

@@ -93,8 +93,8 @@ pub(crate) fn as_nobody(command: &Command) -> Command {
 }
 
 /// Returns the arguments that make the test binary run only `test`.
-pub(crate) fn arguments(test: &str) -> [&str; 5] {
-    [test, "--exact", "--include-ignored", "--nocapture", "--test-threads=1"]
+pub(crate) fn arguments(test: &str) -> [&str; 4] {
+    [test, "--exact", "--nocapture", "--test-threads=1"]
 }
 
 /// Runs `test` through `command`, which must already name the test binary.

@@ -200,6 +200,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "gate"]
     fn generated_schedules_heal_every_fault_and_favour_the_leader(
         seed: u64, millis in 500u64..120_000, size in 1u16..9, chosen in 1usize..4,
     ) {

@@ -269,6 +269,7 @@ mod tests {
     use crate::scenario::environment::scheduled_kinds;
 
     #[test]
+    #[ignore = "gate"]
     fn schedules_are_valid_for_every_duration_and_cluster_size() {
         let kinds = scheduled_kinds(&FaultKinds(FaultKind::ALL.into()));
         for seed in 0..200 {

@@ -48,6 +48,7 @@ fn each_message_is_counted_once_under_every_link_fault() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn healing_one_node_leaves_other_nodes_faulty() {
     for (fault, undo) in [("kill", "restart"), ("pause", "resume"), ("fill", "clear")] {
         let majority = format!("at 1s {fault} n1, n2, n3");

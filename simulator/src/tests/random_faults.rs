@@ -63,6 +63,7 @@ fn assert_no_violation(results: &rashomon_harness::results::Results) {
 /// A node neither receives nor logs anything between a disk failure and its restart. Acknowledged
 /// writes survive, whichever prefix of the unsynced writes is kept.
 #[test]
+#[ignore = "gate"]
 fn node_stays_down_between_disk_failure_and_restart() {
     let (mut failures, mut repeated) = (0, 0);
     for seed in 1..=12 {
@@ -101,6 +102,7 @@ fn node_stays_down_between_disk_failure_and_restart() {
 
 /// Bit rot destroys at most a minority, those nodes never restart, and the others keep serving.
 #[test]
+#[ignore = "gate"]
 fn bit_rot_destroys_at_most_a_minority() {
     let mut losses: BTreeMap<u64, u64> = BTreeMap::new();
     for seed in 1..=16 {

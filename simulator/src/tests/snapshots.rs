@@ -128,6 +128,7 @@ fn messages_by_link(recorded: &Recorded) -> BTreeMap<Link, BTreeMap<u64, (u64, O
 /// another node's cut. In addition, each link must have recorded the messages that were sent before
 /// the cut and not received before it, except for those counted as missing.
 #[test]
+#[ignore = "gate"]
 fn every_cut_is_consistent_and_includes_messages_in_flight() {
     let (mut cuts, mut exact, mut in_flight) = (0, 0, 0);
     for seed in 1..=16 {

@@ -25,6 +25,7 @@ fn violated_guarantees(store: &str, name: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "gate"]
 fn each_isolation_level_holds_and_permits_its_known_anomalies() {
     let serializable = ["serializable", "strict-serializable"].map(str::to_owned);
     let mut more = BTreeSet::from(serializable.clone());

@@ -65,6 +65,7 @@ fn faults_that_a_store_does_not_claim_to_survive_are_left_out() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_resolved_scenario_has_timed_steps_and_gives_the_same_run() {
     let (mut runs, mut timed) = (0, 0);
     for (store, nodes) in [("raft", 5), ("paxos", 3), ("eventual", 3), ("single", 1)] {

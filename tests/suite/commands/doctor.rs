@@ -59,7 +59,7 @@ fn doctor_probes_faults_and_explains_unavailable_ones() {
 
 #[test]
 fn the_store_option_limits_doctor_to_what_that_store_needs() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let raft = findings(&dir.rashomon(&["doctor", "--store", "raft", "--json"]));
     let areas: BTreeSet<&str> = raft.iter().filter_map(|it| it["area"].as_str()).collect();
     assert_eq!(areas, BTreeSet::from(["links", "nodes"]));

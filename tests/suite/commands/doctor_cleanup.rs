@@ -186,8 +186,7 @@ fn heal_cleans_up_after_a_doctor_killed_at_any_moment() {
         assert_eq!(doctor.leftovers(), [""; 0], "at {words} plus {delay:?}: {stdout}");
     }
     assert!(found > 0, "nothing was left to be healed");
-    let is_root = rustix::process::geteuid().is_root();
-    if is_root && Path::new("/dev/loop-control").exists() {
+    if rashomon_prerequisite::has(&[Need::Disks]) {
         // The process may unmount the disk itself just before the signal arrives.
         let healed = (0..20).filter(|_| kill_while_mounted_and_heal()).count();
         assert!(healed > 0, "no mount was left to be healed");

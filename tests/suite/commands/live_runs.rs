@@ -16,38 +16,6 @@ fn json(path: &Path) -> Json {
 }
 
 #[test]
-fn a_correct_cluster_under_partitions_and_kills_is_valid() {
-    let dir = TestDir::new();
-    let run =
-        dir.rashomon(&["test", "--time-limit", "9s", "--seed", "1", "--nemesis", "partition,kill"]);
-    assert_eq!(run.code(), Some(0), "{}", run.full_output());
-    assert!(run.stdout.contains("VALID"), "{}", run.full_output());
-    assert_eq!(dir.processes_after(CLEANUP_TIMEOUT), [""; 0]);
-
-    let latest = dir.latest_run();
-    let results = json(&latest.join("results.json"));
-    assert_eq!(results["verdict"], "valid");
-    let faults = results["coverage"]["faults"].as_array().unwrap();
-    assert!(
-        faults.iter().any(|fault| fault["kind"] == "cut" && fault["took_effect"] == true),
-        "{results:#}"
-    );
-    assert!(
-        faults.iter().any(|fault| fault["kind"] == "kill" && fault["took_effect"] == true),
-        "{results:#}"
-    );
-    assert!(results["coverage"]["leaders"].as_array().unwrap().len() >= 2, "{results:#}");
-    assert!(results["recovery"]["took_ms"].is_u64(), "{results:#}");
-    for file in ["plan.toml", "history.jsonl", "report.html", "nodes/n1/log", "nodes/n5/log"] {
-        assert!(latest.join(file).is_file(), "{file} is missing");
-    }
-
-    let history = latest.join("history.jsonl");
-    let check = dir.rashomon(&["check".as_ref(), history.as_os_str()]);
-    assert_eq!(check.code(), Some(0), "{}", check.full_output());
-}
-
-#[test]
 #[ignore = "slow tier"]
 fn the_append_workload_is_valid_on_a_correct_store() {
     let dir = TestDir::new();
@@ -113,31 +81,6 @@ fn a_single_node_recovers_all_data_after_a_kill() {
     assert!(faults.iter().all(|fault| fault["kind"] == "kill"), "{results:#}");
     assert!(faults.iter().any(|fault| fault["took_effect"] == true), "{results:#}");
     assert_eq!(results["coverage"]["leaders"], Json::Array(Vec::new()));
-    assert_eq!(dir.processes_after(CLEANUP_TIMEOUT), [""; 0]);
-}
-
-/// The bug appears only when a client reads an overwritten value from a deposed leader. The run is
-/// therefore long enough for many partitions, and stops at the first violation.
-#[test]
-fn a_planted_stale_read_is_caught_and_explained() {
-    let dir = TestDir::new();
-    let command = "test --bug stale-read --until-violation --time-limit 180s --rate 300 --seed 1";
-    let run = dir.rashomon(&command.split(' ').collect::<Vec<_>>());
-    assert_eq!(run.code(), Some(1), "{}", run.full_output());
-    for words in [
-        "VIOLATION",
-        "cannot be linearized",
-        "why        n",
-        "again      rashomon again runs/",
-        "stopped early by a violation",
-    ] {
-        assert!(run.stdout.contains(words), "{words} is missing\n{}", run.full_output());
-    }
-    let results = json(&dir.latest_run().join("results.json"));
-    assert_eq!(results["verdict"], "violation");
-    let minimal = results["finding"]["minimal"].as_array().unwrap();
-    assert!((2..=10).contains(&minimal.len()), "{} operations\n{results:#}", minimal.len());
-    assert!(results["reproduce"].as_str().unwrap().contains("--bug stale-read"));
     assert_eq!(dir.processes_after(CLEANUP_TIMEOUT), [""; 0]);
 }
 

@@ -3,8 +3,7 @@
 
 use crate::support::{CommandOutput, TestDir, violations_in};
 
-/// Partitions the primary until the other nodes have replaced it. Returns `None` if Patroni is not
-/// installed.
+/// Partitions the primary until the other nodes have replaced it.
 fn fail_over(dir: &TestDir, store: &str, seed: &str) -> CommandOutput {
     let common = ["--workload", "set", "--time-limit", "32s", "--expect", "no-lost-writes"];
     let schedule = ["--seed", seed, "--schedule", "at 2s cut leader | rest"];

@@ -244,7 +244,7 @@ fn invalid_confinement_settings_are_explained() {
 
 #[test]
 fn a_missing_include_is_reported_with_its_line() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     dir.write("redis.conf", "appendonly yes\ninclude missing.conf\n");
     let run = dir.rashomon(&[
         "test",
@@ -257,9 +257,5 @@ fn a_missing_include_is_reported_with_its_line() {
     ]);
     assert_eq!(run.code(), Some(4), "{}", run.full_output());
     let expected = ["redis.conf", "line 2 includes", "missing.conf"];
-    assert!(
-        expected.iter().all(|text| run.stderr.contains(text)) || run.stderr.contains("no sandbox"),
-        "{}",
-        run.full_output()
-    );
+    assert!(expected.iter().all(|text| run.stderr.contains(text)), "{}", run.full_output());
 }

@@ -210,8 +210,8 @@ fn random_disk_faults_use_the_disks_that_this_user_can_have() {
     write_script(&dir, "test.sh", APPEND);
     dir.write("my.db", "header\n");
     let line = "test --rate 20 --time-limit 3s --nemesis disk --seed 1 -- ./test.sh my.db";
-    let has_root = rashomon_nemesis::is_real_root();
-    let note = if has_root { "using power-loss and full-disk" } else { "full-disk needs root" };
+    let has_disks = Need::Disks.probe().is_some();
+    let note = if has_disks { "using power-loss and full-disk" } else { "full-disk needs root" };
     expect(&dir, &format!("{line} sync"), 0, &[note]);
     expect(&dir, "again runs/latest", 0, &["power-loss"]);
     let line = line.replace("--seed", "--nemesis-interval 200ms --seed");

@@ -76,7 +76,7 @@ impl Project {
     }
 
     /// Tests `services` in a user namespace with one user, after running the shell command `prepare`
-    /// there. Returns `None` if there can be no sandbox.
+    /// there.
     fn test(&self, prepare: &str, services: &str, options: &[&str]) -> CommandOutput {
         let Project(dir) = self;
         dir.write("compose.yaml", format!("services:{services}"));

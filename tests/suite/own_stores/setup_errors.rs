@@ -7,7 +7,7 @@ use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 
-use crate::support::{CommandOutput, TestDir};
+use crate::support::{CommandOutput, Need, TestDir};
 
 /// Runs a workload with a client program that keeps the data itself.
 fn test(dir: &TestDir, client: &str, workload: &str) -> CommandOutput {
@@ -27,7 +27,8 @@ import sys
 for line in sys.stdin:
     print('{"type":"fail","error":"unknown operation"}', flush=True)
 "#;
-    let run = test(&TestDir::new(), client, "queue");
+    let Some(dir) = TestDir::with(&[Need::Python]) else { return };
+    let run = test(&dir, client, "queue");
     assert_eq!(run.code(), Some(4), "{}", run.full_output());
     let message = "the workload needs `drain`, which never succeeds: unknown operation";
     assert!(run.stderr.contains(message), "{}", run.full_output());
@@ -36,7 +37,7 @@ for line in sys.stdin:
 #[test]
 #[ignore = "slow tier"]
 fn data_left_by_the_smoke_test_causes_no_false_violation() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Python]) else { return };
     // `watch` runs twice, so that the second run also sees the events of the first.
     for workload in ["bank", "queue", "log", "lease", "watch", "watch"] {
         let run = test(&dir, include_str!("../nodes/collections.py"), workload);
@@ -53,7 +54,7 @@ fn data_left_by_the_smoke_test_causes_no_false_violation() {
 #[cfg(target_os = "linux")]
 #[test]
 fn forbidden_user_namespaces_are_an_infrastructure_error_with_a_hint() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     dir.write("store.toml", "start = 'true'\nclient = 'true'");
     for command in
         ["test --store store.toml", "compare store.toml raft", "doctor --store store.toml"]
@@ -87,7 +88,7 @@ fn hunt(dir: &TestDir, settings: &str, budget: &str) -> (CommandOutput, serde_js
 #[cfg(target_os = "linux")]
 #[ignore = "slow tier"]
 fn a_hunt_skips_the_workloads_that_the_client_does_not_implement() {
-    let dir = TestDir::new();
+    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     let settings = "start = 'python3 store.py {address} {nodes}'\n\
                     client = 'python3 client.py {address}'";
     let (run, summary) = hunt(&dir, settings, "1s");

@@ -1,7 +1,6 @@
 //! Opens HTML reports from disk in a browser with networking disabled. Without Chromium these tests
 //! report a missing prerequisite; the report crate's own tests need no browser.
 
-mod directories;
 mod explanations;
 mod first_screen;
 mod summary_page;

@@ -165,7 +165,7 @@ fn a_hunt_hands_over_its_finding() {
     assert_exits(&merged, 3, "no fault took effect");
     assert!(!dir.path().join("out/known-issues.toml").exists());
 
-    let elsewhere = TestDir::new();
+    let elsewhere = dir.sibling();
     fs::rename(dir.path().join(directory), elsewhere.path().join("copy")).unwrap();
     drop(dir);
     assert_exits(&elsewhere.rashomon(&["again", "copy"]), 1, "journal slot overflow");

@@ -20,7 +20,7 @@ use rayon::prelude::*;
 use serde_json::{Value, json};
 
 use super::{results, words};
-use crate::support::TestDir;
+use crate::support::{Need, TestDir};
 
 /// Runs `check --json` with `arguments`, and returns the report on each history.
 fn check(dir: &TestDir, arguments: &[&str], stdin: &Path) -> Vec<Value> {
@@ -159,10 +159,12 @@ fn every_route_gives_the_same_report_for_every_workload() {
         }
         checked_models.insert(workload.model);
     }
+    let Some(dir) = TestDir::with(&[Need::Python]) else { return };
     thread::scope(|scope| {
         for workload in live {
+            let dir = dir.sibling();
             scope.spawn(move || {
-                let (dir, node) = (TestDir::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+                let node = TcpListener::bind("127.0.0.1:0").unwrap();
                 let address = node.local_addr().unwrap();
                 dir.write("client.py", include_str!("../nodes/collections.py"));
                 dir.write(

@@ -98,6 +98,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "gate"]
     fn the_limits_grow_with_the_compressed_size() {
         let error_message = |result: io::Result<u64>| result.unwrap_err().to_string();
         assert_eq!(

@@ -84,6 +84,7 @@ fn as_events(accesses: &[Access]) -> String {
 }
 
 #[test]
+#[ignore = "gate"]
 fn the_verdict_with_equal_times_is_that_of_brute_force() {
     let mut by_client_order = 0;
     for seed in 0..cases(10_000) {
@@ -219,6 +220,7 @@ fn equal_times_order_transactions_only_within_a_client() {
 
 /// Ten clients each invoke an operation as their last one returns. Each takes about three ticks.
 #[test]
+#[ignore = "gate"]
 fn a_busy_queue_with_a_coarse_clock_is_valid() {
     let mut rng = ChaCha8Rng::seed_from_u64(0);
     let mut operations = Vec::new();

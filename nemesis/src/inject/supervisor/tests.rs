@@ -58,6 +58,7 @@ impl TestNode {
 }
 
 #[tokio::test]
+#[ignore = "gate"]
 async fn every_write_method_is_durable_exactly_with_a_successful_sync() {
     let writes = "write writev pwrite pwritev2 sendfile splice splice-at copy copy-at \
                   mmap mprotect mremap both";
@@ -154,6 +155,7 @@ async fn a_function_is_reached_in_a_process_that_makes_no_traced_call() {
 }
 
 #[tokio::test]
+#[ignore = "gate"]
 async fn a_crash_signal_that_a_thread_sends_to_its_process_is_not_overtaken_by_its_exit() {
     use std::os::unix::process::ExitStatusExt;
     for signal in own_signals::CRASH_SIGNALS.into_iter().cycle().take(15) {

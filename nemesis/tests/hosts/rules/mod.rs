@@ -66,7 +66,6 @@ fn nft_lists_the_intended_rules() {
 
 /// The changes and the counters of so many links take several messages.
 #[test]
-#[ignore = "gate"]
 fn every_link_of_the_largest_cluster_is_cut_and_counted() {
     sandboxed("rules::every_link_of_the_largest_cluster_is_cut_and_counted", &[], || async {
         let nodes = || Node::first(100);

@@ -64,8 +64,7 @@ impl<'a> Rashomon<'a> {
         Rashomon { samples, user, home, binary }
     }
 
-    /// Returns the answers, and Rashomon's output with the report's note on differences. Returns
-    /// `None` if it cannot create a sandbox.
+    /// Returns the answers, and Rashomon's output with the report's note on differences.
     pub(super) fn run(&self, project: &str) -> (Answers, String) {
         let archive = |name: &str| format!("{}/{name}.tar", self.home.path().display());
         let dir = self.samples.write_project(project, &archive);

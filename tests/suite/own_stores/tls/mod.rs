@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use crate::support::{CommandOutput, Need, TestDir};
+use crate::support::{CommandOutput, Need, TestDir, certificates};
 
 const REQUESTS: &str = r#"
 read = { request = "GET /{key}" }

@@ -20,6 +20,7 @@ fn varied_space() -> Space {
 }
 
 #[test]
+#[ignore = "gate"]
 fn every_trial_is_valid_and_survives_printing_and_storing() {
     let plain = run_fake_hunt_in(&Space::of(&[&store(false)]).unwrap(), 60, |_| false).1;
     let varied = run_fake_hunt_in(&varied_space(), 200, |_| false).1;
@@ -92,6 +93,7 @@ fn rates_range_from_far_below_the_best_throughput_to_saturation() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_slow_store_gets_runs_about_as_long_as_its_overhead() {
     let space = Space::of_size(&[&store(false)], Some(3)).unwrap();
     for (overhead, shortest, longest) in [(1, 3, 24), (8, 8, 45), (50, 50, 100), (200, 120, 120)] {
@@ -246,6 +248,7 @@ fn only_a_store_that_claims_to_survive_them_gets_power_losses_and_damaged_files(
 }
 
 #[test]
+#[ignore = "gate"]
 fn faults_that_reproduce_a_known_violation_are_chosen_less_often() {
     let fails = |trial: &Trial| has(&trial.timeline, "partition");
     let count = |log: Vec<Entry>| trials(&log).filter(|it| fails(it)).count();
@@ -257,6 +260,7 @@ fn faults_that_reproduce_a_known_violation_are_chosen_less_often() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn faults_that_rarely_reproduce_a_known_violation_are_still_chosen() {
     let has_partition = |trial: &Trial| has(&trial.timeline, "partition");
     let count = |log: Vec<Entry>| trials(&log).filter(|it| has_partition(it)).count();
@@ -325,6 +329,7 @@ fn no_trial_names_a_spared_node() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn the_runs_after_one_that_first_satisfies_an_assertion_get_its_faults_more_often() {
     use crate::workload::commands::{PropertyKind, PropertyStatus};
     let space = Space::of(&[&store(true)]).unwrap();

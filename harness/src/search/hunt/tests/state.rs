@@ -44,6 +44,7 @@ fn faults_of_a_known_issue_are_avoided_and_its_runs_are_not_findings() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn hunt_state_is_restored_from_its_log() {
     let store = store(true);
     let (hunt, log) = hunt(&store, 60, |trial| trial.timeline.has_power_loss());

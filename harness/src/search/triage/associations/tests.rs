@@ -184,6 +184,7 @@ fn runs_that_end_early_or_lack_evidence_suggest_nothing() {
 
 /// Grouping splits these failures by their faults, which must not then be stated.
 #[test]
+#[ignore = "gate"]
 fn random_outcomes_rarely_give_any_kind_an_association() {
     let (mut alarms, mut kinds_seen) = (0, 0);
     for seed in 0..200 {

@@ -90,6 +90,7 @@ fn hunt_of(runs: u64, space: &Space, mut fails: impl FnMut(&Trial) -> bool) -> (
 
 #[test]
 #[cfg_attr(not(target_arch = "x86_64"), ignore = "needs tracing")]
+#[ignore = "gate"]
 fn exactly_the_conditions_with_which_no_cluster_starts_are_dropped() {
     let conditions = [
         (Condition::Size(1), "clusters of 1 node"),

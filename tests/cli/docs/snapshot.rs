@@ -7,7 +7,7 @@ use crate::support::CommandOutput;
 
 /// The command that accepts the current output.
 pub(super) const REMEDY: &str =
-    "UPDATE_EXPECTED=1 cargo test --test suite docs::terminal_output -- --include-ignored";
+    "UPDATE_EXPECTED=1 cargo test --test cli docs::terminal_output -- --include-ignored";
 
 pub(super) fn is_updating() -> bool {
     std::env::var_os("UPDATE_EXPECTED").is_some()
@@ -19,7 +19,7 @@ pub(super) fn read_snapshot(name: &str) -> String {
 }
 
 fn file_of(name: &str) -> String {
-    format!("tests/suite/docs/expected/{name}.txt")
+    format!("tests/cli/docs/expected/{name}.txt")
 }
 
 /// Asserts that `actual` is the snapshot `name`, or updates the snapshot on request.

@@ -100,15 +100,13 @@ fn run_in_shell(dir: &TestDir, script: &str) -> CommandOutput {
 /// Runs the tested commands of the page `name` in one directory, and asserts that there are at least
 /// `count_min`. Returns the transcript of the deterministic ones.
 ///
-/// A command must exit with 0, or with 1 if its comment contains "exit code 1". On a busy machine,
-/// a live run may instead be inconclusive (3) or miss its planted bug (0). Other tests check that
-/// planted bugs are found.
+/// A command must exit with 0, or with 1 if its comment contains "exit code 1".
 fn run_tested_commands(dir: &TestDir, name: &str, count_min: usize) -> String {
     let text = fs::read_to_string(page(name)).expect("the page exists");
     let tested = Vec::from_iter(examples(&text).into_iter().filter(|example| example.is_tested));
     assert!(tested.len() >= count_min, "{name} has only {} tested commands", tested.len());
     let mut determinism = Determinism::default();
-    let (mut transcripts, mut last_live_code) = (Vec::new(), 0);
+    let mut transcripts = Vec::new();
     for Example { line, shown, .. } in tested {
         let expected = i32::from(line.contains("exit code 1"));
         if let Some(command) = determinism.fixed_form(&line) {
@@ -118,18 +116,8 @@ fn run_tested_commands(dir: &TestDir, name: &str, count_min: usize) -> String {
             transcripts.push(transcript(&command, &run));
             continue;
         }
-        let script = if IS_SLOW_TIER { line.clone() } else { cheap_form(&line) };
-        let run = run_in_shell(dir, &script);
-        let code = run.code().unwrap_or(-1);
-        let accepted = match line.split(' ').nth(1) {
-            Some("test" | "hunt") => {
-                last_live_code = code;
-                vec![expected, 0, 3]
-            }
-            Some("check") => vec![last_live_code],
-            _ => vec![expected],
-        };
-        assert!(accepted.contains(&code), "{name}: {line}\n{}", run.full_output());
+        let run = run_in_shell(dir, &live_form(&line, expected));
+        assert_eq!(run.code(), Some(expected), "{name}: {line}\n{}", run.full_output());
     }
     transcripts.join("\n")
 }
@@ -148,13 +136,24 @@ fn assert_shown(name: &str, shown: &str, stdout: &str) {
     }
 }
 
-/// Lowers the load and length of a live run, where the command `line` leaves them at their defaults.
-fn cheap_form(line: &str) -> String {
-    let Some(arguments) = line.strip_prefix("rashomon test") else { return line.to_owned() };
-    let defaults = [("--rate", "40"), ("--time-limit", "4s")];
-    let added = defaults.into_iter().filter(|(flag, _)| !arguments.contains(flag));
-    let added: String = added.map(|(flag, value)| format!(" {flag} {value}")).collect();
-    format!("rashomon test{added}{arguments}")
+/// Returns the form of the command `line` that gives the exit code `expected` even on a busy machine.
+/// A search for a violation ends when it finds one, and only a hang reaches its time limit.
+fn live_form(line: &str, expected: i32) -> String {
+    let mut words = shlex::split(line).expect("a shell command");
+    let options: &[&str] = match (&*words[0], &*words[1], expected) {
+        ("rashomon", "test", 1) => &["--until-violation", "--time-limit 3m"],
+        ("rashomon", "hunt", 1) => &["--until-violation", "--time-budget 3m"],
+        ("rashomon", "test", _) if !IS_SLOW_TIER => &["--rate 40", "--time-limit 20s"],
+        _ => return line.to_owned(),
+    };
+    for option in options {
+        let option: Vec<String> = option.split(' ').map(str::to_owned).collect();
+        if let Some(given) = words.iter().position(|word| *word == option[0]) {
+            words.drain(given..given + option.len());
+        }
+        words.extend(option);
+    }
+    shlex::try_join(words.iter().map(String::as_str)).expect("no word has a NUL")
 }
 
 /// Returns the deterministic commands that the README and the tutorial have outside tested blocks.
@@ -187,6 +186,7 @@ fn the_quick_commands_of_the_readme_work() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn the_commands_of_the_tutorial_work() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     assert_snapshot("tutorial", &run_tested_commands(&dir, "docs/tutorial.md", 6));
