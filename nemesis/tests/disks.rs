@@ -178,6 +178,7 @@ impl Redis {
         command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
         command.args(["--appendonly", "yes", "--appendfsync", fsync]).arg("--dir").arg(data);
         command.stdin(Stdio::null()).stdout(Stdio::null()).current_dir("/");
+        #[allow(clippy::zombie_processes, reason = "dropping the server waits for it")]
         let child = command.spawn().expect("Redis starts");
         let began = Instant::now();
         loop {

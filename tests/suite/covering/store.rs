@@ -12,8 +12,7 @@ use rashomon_harness::workload::{self, WorkloadName};
 
 use super::array::Cell;
 use super::secrets;
-use crate::support::{Need, TestDir};
-use crate::support::{Need, certificates};
+use crate::support::{Need, TestDir, certificates};
 
 pub(super) const SOURCES: [(&str, &str); 7] = [
     ("client.py", include_str!("store/client.py")),

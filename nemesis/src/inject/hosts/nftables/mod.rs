@@ -220,7 +220,7 @@ fn push_elements(list: ElementList<'_>, elements: &[Element]) {
                 push_nested(entry.as_vec_mut(), NFTA_SET_ELEM_KEY_END, &[(1, last)]);
             }
             Element::Mapping { value, .. } => {
-                entry = entry.nested_data().push_value(value).end_nested()
+                entry = entry.nested_data().push_value(value).end_nested();
             }
         }
         list = entry.end_nested();
