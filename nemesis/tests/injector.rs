@@ -578,11 +578,13 @@ async fn every_action_and_its_healing_has_a_description() {
         ),
     ];
     if cfg!(target_os = "linux") {
+        // The limit would kill a process that is still loading, as n2 is after its restart.
+        until("n1 to start", || starts(directory.path(), Node(1)) == 1).await;
         let memory = (
-            "squeeze n2",
-            "n2 cannot allocate more memory",
+            "squeeze n1",
+            "n1 cannot allocate more memory",
             "resume",
-            "n2: CPU and memory limits removed",
+            "n1: CPU and memory limits removed",
         );
         actions.push(memory);
     }

@@ -105,6 +105,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(feature = "databases")]
     fn stress_variants_keep_the_guarantees_unless_they_change_the_isolation_level() {
         let names = "etcd nats postgres patroni galera rabbitmq redis redis-cluster zookeeper";
         for name in names.split(' ') {

@@ -24,9 +24,9 @@ fn invalid_values_are_rejected_with_the_valid_ones() {
         (&["zoo", "--bug", "stale-raed"], "did you mean stale-read?"),
         (&["list"], "stores, workloads, faults, guarantees, models or bugs"),
         (&["test", "--workload", "queue"], "queue needs `enqueue`, which raft does not support"),
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", feature = "databases"))]
         (&["test", "--store", "rabbitmq", "--workload", "set"], "supported workloads: queue"),
-        #[cfg(target_os = "linux")]
+        #[cfg(all(target_os = "linux", feature = "databases"))]
         (&["sim", "--store", "etcd"], "etcd cannot be simulated; choose one of raft, "),
     ] {
         let run = dir.rashomon(arguments);

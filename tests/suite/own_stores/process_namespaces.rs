@@ -84,8 +84,7 @@ impl Project {
         command.args(["--map-root-user", "sh", "-ec", &format!("{prepare}\nexec \"$@\""), "sh"]);
         command.arg(env!("CARGO_BIN_EXE_rashomon")).args(["test", "--store", "compose.yaml"]);
         command.args(options).env("XDG_CACHE_HOME", dir.path().join("cache"));
-        let run = dir.spawn(&mut command).finish();
-        run
+        dir.spawn(&mut command).finish()
     }
 
     fn log(&self, service: &str) -> String {

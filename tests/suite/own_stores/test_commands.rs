@@ -260,14 +260,24 @@ fn a_hunt_finds_the_banks_loss_and_its_command_reproduces_it() {
     let hunt = expect(&dir, line, 1, &["power-loss", "Properties:"]);
     let mut finding = hunt.stdout.lines().skip_while(|line| !line.starts_with("Finding 1"));
     let again = finding.find_map(|line| line.strip_prefix("again")).unwrap();
+    // A long schedule is not printed, but is in the plan of the run to repeat.
+    let again = &match again.trim().strip_prefix("rashomon again ") {
+        Some(run) => {
+            let plan = fs::read_to_string(dir.path().join(run).join("plan.toml")).unwrap();
+            toml::from_str::<rashomon_harness::plan::Plan>(&plan).unwrap().command()
+        }
+        None => again.to_owned(),
+    };
     assert!(again.contains("power-loss"), "{again}");
     // A single power loss may find nothing to lose, so the command gets more, each after a write.
     let steps =
         "then wait for 2 writes within 10s; then power-loss n1; then restart; then repeat 10 times";
     let mut arguments = shlex::split(again).unwrap();
     for (flag, value) in [("--schedule", steps), ("--time-limit", "20s")] {
-        let position = arguments.iter().position(|word| word == flag).expect(again);
-        arguments[position + 1] = value.to_owned();
+        match arguments.iter().position(|word| word == flag) {
+            Some(position) => arguments[position + 1] = value.to_owned(),
+            None => arguments.extend([flag.to_owned(), value.to_owned()]),
+        }
     }
     let repeated = dir.rashomon(&arguments[1..]);
     assert_eq!(repeated.code(), Some(1), "{again}\n{}", repeated.full_output());

@@ -79,6 +79,7 @@ mod tests {
     use super::*;
 
     /// A file with every key that takes a node's placeholders. Each `@` is such a place.
+    #[cfg(feature = "postgres")]
     const EXTERNAL: &str = r#"nodes = ["127.0.0.1:1"]
 client = "./client @"
 sql = "postgres://{address}/db"
@@ -106,6 +107,7 @@ logs = "@"
 "#;
 
     #[test]
+    #[cfg(feature = "postgres")]
     fn a_placeholder_without_a_value_is_rejected_with_its_line_wherever_it_occurs() {
         let check = |text: &str| File::parse(text, &[]).map(drop).map_err(|it| format!("{it:?}"));
         assert_eq!(check(EXTERNAL), Ok(()));

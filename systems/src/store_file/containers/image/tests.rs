@@ -2,11 +2,11 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixListener;
 
+use rashomon_prerequisite::{Need, has};
 use serde_json::json;
 use tempfile::TempDir;
 
 use super::*;
-use rashomon_prerequisite::{Need, has};
 
 /// Builds small images in a temporary directory, which also has the cache.
 struct Workshop(TempDir);
