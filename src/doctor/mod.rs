@@ -20,6 +20,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_harness::system::System;
+use rashomon_nemesis::Tool;
 use scratch_dir::ScratchDir;
 use serde::{Deserialize, Serialize};
 
@@ -69,7 +70,7 @@ impl Area {
             Area::Hosts => "network faults for any store (network namespaces, without root)",
             Area::HostsAsRoot => "network faults for any store (network namespaces, as root)",
             Area::Clocks => "clock faults for any store",
-            Area::Disks => "disk faults for any store",
+            Area::Disks => "faults of real disks (on x86-64, `power-loss` works without them)",
         }
     }
 }
@@ -185,10 +186,10 @@ pub(crate) fn prevents_runs(finding: &ProbeReport) -> bool {
 }
 
 /// Checks that the binary of `system` is installed, and reports its version. Returns `None` if the
-/// store needs no binary.
+/// store has no binary of its own, and lacks no program.
 pub fn find_program(system: &dyn System) -> Option<ProbeReport> {
     let probe = match system.program() {
-        Ok(None) => return None,
+        Ok(None) => Err(Tool::installation_advice(&system.missing_programs())?.into()),
         Ok(Some(program)) => Ok(format!("{}{}", program.display(), version_suffix(&program))),
         Err(error) => Err(error.into()),
     };

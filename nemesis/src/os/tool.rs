@@ -1,5 +1,6 @@
 //! Finds and runs the external tools that set up networks and disks, such as `ip` and `mount`.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -68,6 +69,24 @@ impl Tool {
     /// Returns those of `tools` that are not installed.
     pub fn missing(tools: &[Tool]) -> Vec<Tool> {
         tools.iter().copied().filter(|tool| tool.find().is_err()).collect()
+    }
+
+    /// Returns a message with one command that installs all `missing` tools, if there are any.
+    pub fn installation_advice(missing: &[Tool]) -> Option<String> {
+        let names: BTreeSet<String> =
+            missing.iter().map(|tool| format!("`{}`", tool.name)).collect();
+        let packages: BTreeSet<&str> =
+            missing.iter().flat_map(|tool| tool.package.split(' ')).collect();
+        let verb = match names.len() {
+            0 => return None,
+            1 => "is",
+            _ => "are",
+        };
+        let names = names.into_iter().collect::<Vec<_>>().join(", ");
+        let packages = packages.into_iter().collect::<Vec<_>>().join(" ");
+        Some(format!(
+            "{names} {verb} not installed; on Debian and Ubuntu: apt-get install {packages}"
+        ))
     }
 
     /// Returns the tool's path. Also searches the standard system directories, because `/usr/sbin`

@@ -6,7 +6,6 @@
 //! outer process writes one byte per signal, because its direct children (`unshare` and a shell) do
 //! not forward signals.
 
-use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
@@ -36,16 +35,9 @@ const TERMINATE: u8 = b'T';
 pub(super) fn prepare(stores: &[&dyn System]) -> Result<(), SystemError> {
     let mut missing = Tool::missing(&Tool::SANDBOX);
     missing.extend(stores.iter().flat_map(|store| store.missing_programs()));
-    if missing.is_empty() {
+    let Some(mut message) = Tool::installation_advice(&missing) else {
         return stores.iter().try_for_each(|store| store.program().and_then(|_| store.prepare()));
-    }
-    let names: BTreeSet<String> = missing.iter().map(|tool| format!("`{}`", tool.name)).collect();
-    let packages: BTreeSet<&str> =
-        missing.iter().flat_map(|tool| tool.package.split(' ')).collect();
-    let verb = if names.len() == 1 { "is" } else { "are" };
-    let (names, packages) = (Vec::from_iter(names).join(", "), Vec::from_iter(packages).join(" "));
-    let mut message =
-        format!("{names} {verb} not installed\non Debian and Ubuntu: apt-get install {packages}");
+    };
     if stores.iter().any(|store| store.program().is_err()) {
         message += "\nif a database is installed elsewhere, give its path with `program=PATH`";
     }

@@ -5,10 +5,25 @@
 
 use std::path::{Path, PathBuf};
 
+use rashomon_nemesis::Tool;
+
 /// Commands that run another command, given as their argument.
 const WRAPPER_COMMANDS: [&str; 6] = ["env", "exec", "nice", "nohup", "setsid", "timeout"];
 /// Extensions of output files. Such files change in every test run, so they get no checksum.
 const OUTPUT_EXTENSIONS: [&str; 5] = ["log", "out", "err", "pid", "db"];
+
+/// Returns the interpreter that is the first word of `command`, if its package is known. A later
+/// word could depend on an earlier one, which may change the `PATH`.
+pub(crate) fn interpreter(command: &str) -> Option<Tool> {
+    const INTERPRETERS: [Tool; 4] = [
+        Tool { name: "java", package: "default-jre-headless" },
+        Tool { name: "node", package: "nodejs" },
+        Tool { name: "python3", package: "python3" },
+        Tool { name: "ruby", package: "ruby" },
+    ];
+    let first = command.split_whitespace().next()?;
+    INTERPRETERS.into_iter().find(|tool| tool.name == first)
+}
 
 /// Returns the program that `command` runs in `directory`, and the existing files among its arguments.
 pub(crate) fn referenced_files(command: &str, directory: &Path) -> Vec<PathBuf> {

@@ -233,9 +233,19 @@ impl System for StoreFileDefinition {
     }
 
     fn missing_programs(&self) -> Vec<Tool> {
-        let missing = Tool::missing(&["skopeo", "umoci"].map(|name| Tool { name, package: name }));
+        // An image or a variable may give a node programs that this process cannot see.
+        let nodes = self.file.topology.descriptions();
+        let local = nodes.filter(|node| node.image.is_none() && node.variables.is_empty());
+        let commands = local.filter_map(|node| node.start.as_ref()).chain(&self.file.client);
+        let mut needed: Vec<Tool> =
+            commands.filter_map(|command| command_line::interpreter(&command.text())).collect();
+        let for_images =
+            Tool::missing(&["skopeo", "umoci"].map(|name| Tool { name, package: name }));
         // Only an image that is not in the cache needs them.
-        if missing.is_empty() || self.prepare().is_ok() { Vec::new() } else { missing }
+        if !for_images.is_empty() && self.prepare().is_err() {
+            needed.extend(for_images);
+        }
+        Tool::missing(&needed)
     }
 
     #[cfg(target_os = "linux")]

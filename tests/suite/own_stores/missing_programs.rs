@@ -54,19 +54,23 @@ fn a_store_file_gets_its_faults_from_util_linux_and_iproute2_alone() {
 fn every_command_names_all_missing_programs_before_it_starts() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     dir.write("compose.yaml", "services: {db: {image: ./db.tar}}");
+    dir.write("store.toml", "start = 'python3 store.py {address}'\nclient = 'node client.js'");
     for (line, packages) in [
+        ("test --store store.toml", "iproute2 nodejs python3"),
         ("test --store etcd", "etcd-server iproute2"),
         ("hunt --store redis-cluster", "iproute2 redis-server"),
         ("campaign --store raft,etcd,nats --seeds 1..2", "etcd-server iproute2 nats-server"),
         ("compare raft redis etcd", "etcd-server iproute2 redis-server"),
         ("test --store compose.yaml -- true", "iproute2 skopeo umoci"),
     ] {
-        let hidden = "ip etcd nats-server redis-server skopeo umoci";
+        let hidden = "ip etcd nats-server node python3 redis-server skopeo umoci";
         let output = run_without(&dir, AS_USER, hidden, line, 4);
         assert!(output.contains(&format!("apt-get install {packages}")), "{line}: {output}");
         assert_eq!(output.matches("apt-get").count(), 1, "{line}: {output}");
         assert!(!dir.path().join("runs").exists(), "{line}");
     }
+    let output = run_without(&dir, AS_USER, "python3", "doctor --store store.toml", 4);
+    assert!(output.contains("`python3`"), "{output}");
 }
 
 #[test]
