@@ -233,10 +233,14 @@ impl System for StoreFileDefinition {
     }
 
     fn missing_programs(&self) -> Vec<Tool> {
-        // An image or a variable may give a node programs that this process cannot see.
-        let nodes = self.file.topology.descriptions();
-        let local = nodes.filter(|node| node.image.is_none() && node.variables.is_empty());
-        let commands = local.filter_map(|node| node.start.as_ref()).chain(&self.file.client);
+        // An image, a variable, `init` or a relative entry of the `PATH` may give a node programs
+        // that this process cannot see.
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let is_same_path = std::env::split_paths(&path).all(|entry| entry.is_absolute());
+        let nodes = self.file.topology.descriptions().filter(|node| {
+            is_same_path && node.image.is_none() && node.variables.is_empty() && node.init.is_none()
+        });
+        let commands = nodes.filter_map(|node| node.start.as_ref());
         let mut needed: Vec<Tool> =
             commands.filter_map(|command| command_line::interpreter(&command.text())).collect();
         let for_images =

@@ -21,6 +21,9 @@ fn run_without(dir: &TestDir, unshare: &str, hidden: &str, line: &str, code: i32
     let mut command = Command::new("unshare");
     command.args([unshare, "sh", "-ec", HIDE, hidden, env!("CARGO_BIN_EXE_rashomon")]);
     command.args(shlex::split(line).unwrap()).env("XDG_CACHE_HOME", dir.path().join("cache"));
+    let path = dir.search_path();
+    let absolute = std::env::split_paths(&path).filter(|entry| entry.is_absolute());
+    command.env("PATH", std::env::join_paths(absolute).unwrap());
     let run = dir.spawn(&mut command).finish();
     assert_eq!(run.code(), Some(code), "{line}\n{}", run.full_output());
     run.full_output().split_whitespace().collect::<Vec<_>>().join(" ")
@@ -56,7 +59,8 @@ fn every_command_names_all_missing_programs_before_it_starts() {
     dir.write("compose.yaml", "services: {db: {image: ./db.tar}}");
     dir.write("store.toml", "start = 'python3 store.py {address}'\nclient = 'node client.js'");
     for (line, packages) in [
-        ("test --store store.toml", "iproute2 nodejs python3"),
+        // The client is not required, because a run of commands would not start it.
+        ("test --store store.toml", "iproute2 python3"),
         ("test --store etcd", "etcd-server iproute2"),
         ("hunt --store redis-cluster", "iproute2 redis-server"),
         ("campaign --store raft,etcd,nats --seeds 1..2", "etcd-server iproute2 nats-server"),
