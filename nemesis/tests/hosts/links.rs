@@ -198,6 +198,20 @@ fn held_packets_arrive_in_order_after_healing() {
     });
 }
 
+#[test]
+fn a_fault_acts_on_the_first_packet_after_its_injection() {
+    sandboxed("links::a_fault_acts_on_the_first_packet_after_its_injection", &[], || async {
+        for fault in
+            ["cut n1 -> n2", "lose n1 -> n2 at 100%", "hold n1 -> n2", "slow n1 -> n2 by 60s"]
+        {
+            let mut hosts = two_hosts().await;
+            let [a, b] = [N1, N2].map(|node| socket(&hosts, node));
+            inject(&mut hosts, fault).await;
+            assert!(send(&a, &b, 1).is_empty(), "{fault}");
+        }
+    });
+}
+
 /// Opens a TCP connection between two hosts and returns both ends.
 fn connection(hosts: &Hosts, from: Node, to: Node) -> (TcpStream, TcpStream) {
     let address = (hosts.address(to), 0);

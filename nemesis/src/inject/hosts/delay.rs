@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ const COPY_BYTES: u16 = 20;
 #[derive(Debug)]
 pub(super) struct PacketDelays {
     network: Network,
-    worker: Option<(Sender<WorkerCommand>, JoinHandle<()>)>,
+    worker: Option<(SyncSender<WorkerCommand>, JoinHandle<()>)>,
     /// Number of bytes delayed on each link since the delays were last healed.
     delayed_bytes: BTreeMap<Link, Arc<AtomicU64>>,
     /// Links that currently have an `NFQUEUE` rule.
@@ -117,7 +117,9 @@ impl PacketDelays {
         let failed =
             |message: String| HostsError::failed("running the packet-delay thread", message);
         if self.worker.is_none() {
-            let (sender, receiver) = channel();
+            // Sending waits until the worker has the command. Otherwise a new rule could queue packets
+            // before the worker knows their delay, and they would pass.
+            let (sender, receiver) = sync_channel(0);
             let thread =
                 Builder::new().name("delay".to_owned()).spawn(move || run_delay_worker(&receiver));
             self.worker = Some((sender, thread.map_err(|error| failed(error.to_string()))?));
