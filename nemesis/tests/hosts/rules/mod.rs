@@ -64,7 +64,8 @@ fn nft_lists_the_intended_rules() {
     });
 }
 
-/// The changes and the counters of so many links take several messages.
+/// With 10,000 links, adding the set elements and reading their counters each need several netlink
+/// messages.
 #[test]
 fn every_link_of_the_largest_cluster_is_cut_and_counted() {
     sandboxed("rules::every_link_of_the_largest_cluster_is_cut_and_counted", &[], || async {
