@@ -4,8 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::TestDir;
 use serde_json::Value as Json;
+
+use crate::support::TestDir;
 
 /// Time within which all processes of a finished run must exit.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -136,11 +136,11 @@ fn leftovers(directory: &Path) -> Vec<String> {
 /// Returns the moments at which to send a signal: text to wait for in the journal, and a further
 /// delay.
 fn signal_moments() -> Vec<(&'static str, Duration)> {
-    let is_root = rashomon_prerequisite::has(&[Need::Disks]);
+    let has_disks = rashomon_prerequisite::has(&[Need::Disks]);
     let ms = Duration::from_millis;
     let unprivileged = [("harness", ms(0)), ("took\":2", ms(0)), ("gave_back\":2", ms(700))];
     let root_only = [0, 150, 400, 800].map(|after| ("mount", ms(after)));
-    unprivileged.into_iter().chain(root_only.into_iter().filter(|_| is_root)).collect()
+    unprivileged.into_iter().chain(root_only.into_iter().filter(|_| has_disks)).collect()
 }
 
 #[test]

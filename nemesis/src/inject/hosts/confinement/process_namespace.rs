@@ -8,6 +8,7 @@
 
 #![allow(unsafe_code)]
 
+use std::io::{PipeWriter, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::LazyLock;
@@ -94,8 +95,8 @@ impl Drop for Init {
 }
 
 /// The body of an [`Init`], which runs as `user` if that is given. It executes no program, because
-/// an image need not have a suitable one.
-fn run_init(user: Option<Uid>) -> i32 {
+/// an image need not have a suitable one. Writes a byte to `ready` when the program may start.
+fn run_init(user: Option<Uid>, mut ready: &PipeWriter) -> i32 {
     // SAFETY: the only pointers are to a local signal set and to a C string. The process uses none
     // of its descriptors again.
     unsafe {
@@ -104,11 +105,12 @@ fn run_init(user: Option<Uid>) -> i32 {
         libc::sigprocmask(libc::SIG_SETMASK, &raw const signals, ptr::null_mut());
         // Leave the harness's process group, which gets Ctrl-C.
         libc::setsid();
-        libc::syscall(libc::SYS_close_range, 0_u32, u32::MAX, 0_u32);
         libc::prctl(libc::PR_SET_NAME, c"init".as_ptr());
         let _ = user.map(rustix::thread::set_thread_uid);
         // Keep the container from reading the copy of the harness's memory and environment.
         libc::prctl(libc::PR_SET_DUMPABLE, 0_usize);
+        let _ = ready.write_all(&[0]);
+        libc::syscall(libc::SYS_close_range, 0_u32, u32::MAX, 0_u32);
         loop {
             match libc::sigwaitinfo(&raw const signals, ptr::null_mut()) {
                 libc::SIGCHLD => while libc::waitpid(-1, ptr::null_mut(), libc::WNOHANG) > 0 {},
@@ -150,7 +152,11 @@ impl Confinement {
             User::Real(user, ..) => Some(Uid::from_raw(user)),
             User::Root | User::Mapped(..) => None,
         };
+        let (mut reader, writer) = io::pipe()?;
         // SAFETY: `run_init` makes only system calls.
-        Ok(Some(Init(unsafe { fork(|| run_init(user)) }?)))
+        let init = Init(unsafe { fork(move || run_init(user, &writer)) }?);
+        // An init that is not ready would lose signals, and expose the harness's memory.
+        reader.read_exact(&mut [0])?;
+        Ok(Some(init))
     }
 }
