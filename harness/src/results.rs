@@ -38,6 +38,9 @@ pub const SERVICES_NOTE: &str = "clients use";
 /// Docker's. The short summary leaves it out, because it is the same for every run.
 #[doc(hidden)]
 pub const DIFFERENCES_NOTE: &str = "these differ from Docker";
+/// The start of the line that lists the store's random settings in a simulated run.
+#[doc(hidden)]
+pub const SETTINGS_NOTE: &str = "the seed chose these store settings:";
 
 /// The outcome of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]

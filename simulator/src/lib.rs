@@ -72,6 +72,7 @@ use std::time::Duration;
 
 use rashomon_nemesis::{FaultKinds, Schedule};
 
+use rashomon_harness::plan::ClientFlags;
 use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
 use scenario::choices::Parameters;
@@ -80,6 +81,7 @@ pub use output::recorded::{RecordOptions, Recorded};
 pub use output::snapshots::Snapshots;
 pub use scenario::Scenario;
 pub use scenario::choices::Choices;
+pub use scenario::tuning::Tuning;
 pub use scenario::value_encoding::Values;
 pub use system::{Simulated, Stores, Subject};
 pub use world::network::Traffic;
@@ -122,9 +124,17 @@ impl Settings {
     /// that the store supports, and have neither a schedule nor swarm testing.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_walk(self) -> Self {
-        let parameters = self.choices.and_then(|choices| choices.parameters);
-        Settings { choices: Some(Choices { parameters, has_walk: true }), ..self }
+    pub fn with_walk(mut self) -> Self {
+        self.choices.get_or_insert_default().has_walk = true;
+        self
+    }
+
+    /// Returns the settings with these `flags` in every seed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_flags(mut self, flags: ClientFlags) -> Self {
+        self.choices.get_or_insert_default().fixed = flags;
+        self
     }
 
     /// Returns whether the faults are those of `--nemesis walk`.
@@ -172,6 +182,7 @@ impl Settings {
         if let Some(bug) = &self.bug {
             command += &format!(" --bug {bug}");
         }
+        command.extend(self.choices.iter().map(|choices| choices.fixed.arguments()));
         command
     }
 }

@@ -4,15 +4,15 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_harness::system::{Profile, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds};
-use rashomon_stores::catalogue::UnknownName;
+use rashomon_stores::catalogue::{Store, UnknownName};
 use rashomon_stores::replica::Replica;
 use rashomon_stores::tuning::{Conditions, TuningError, Visitor};
 use rashomon_stores::witness::InvariantChecker;
 use rashomon_systems::builtin;
 use rashomon_systems::builtin::parse_store;
 
-use super::Scenario;
 use super::run::Run;
+use super::{Scenario, Tuning};
 use crate::faults::churn;
 use crate::faults::random_faults::RandomFault;
 use crate::output::recorded::{RecordOptions, Recorded};
@@ -124,7 +124,7 @@ pub struct Stores;
 
 impl Simulated for Stores {
     fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
-        Ok(builtin::profile(name.parse()?, nodes)?)
+        Ok(builtin::profile(parse_store(Tuning::split(name).0)?, nodes)?)
     }
 
     fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError> {
@@ -177,8 +177,24 @@ fn simulate_builtin(
     check_invariants: bool,
     checkpoints: Option<&mut Checkpoints>,
 ) -> Result<Recorded, SimError> {
-    let store = parse_store(&scenario.store)?;
-    let profile = builtin::profile(store, scenario.nodes)?;
+    let profile = Stores.profile(&scenario.store, scenario.nodes)?;
+    let visitor = RunVisitor { scenario, profile: &profile, record, check_invariants, checkpoints };
+    visit_store(scenario, Tuning::split(&scenario.store).1, visitor)
+}
+
+/// Calls `visitor` with the options that `tuning` gives to the nodes of `scenario`.
+fn visit_store<V: Visitor>(
+    scenario: &Scenario,
+    tuning: Tuning,
+    visitor: V,
+) -> Result<V::Output, SimError> {
+    let mut store = parse_store(Tuning::split(&scenario.store).0)?;
+    if tuning == Tuning::Default {
+        return Ok(builtin::live_config(store, scenario.bug.as_deref()).visit(visitor)?);
+    }
+    if let (Store::Raft(settings), Tuning::Unmarked) = (&mut store, tuning) {
+        settings.election = None;
+    }
     let conditions = Conditions {
         nodes: scenario.nodes,
         bug: scenario.bug.as_deref(),
@@ -191,8 +207,29 @@ fn simulate_builtin(
         bulk: scenario.values.relative_size(),
         small_limits: scenario.small_limits.then(|| scenario.operations.clients().into()),
     };
-    let visitor = RunVisitor { scenario, profile: &profile, record, check_invariants, checkpoints };
     Ok(store.visit(&conditions, &mut stream(scenario.seed, Stream::Tuning), visitor)?)
+}
+
+/// Lists the options of a built-in store in which `scenario` differs from a live run.
+pub(crate) fn chosen_settings(scenario: &Scenario) -> Result<Vec<String>, SimError> {
+    let live = visit_store(scenario, Tuning::Default, OptionList)?;
+    let mut chosen = visit_store(scenario, Tuning::split(&scenario.store).1, OptionList)?;
+    chosen.retain(|option| !live.contains(option));
+    Ok(chosen)
+}
+
+/// A visitor that lists a store's options as `name=value`. It reads their `Debug` output, so that it
+/// cannot miss one.
+struct OptionList;
+
+impl Visitor for OptionList {
+    type Output = Vec<String>;
+
+    fn visit<R: Replica, W: InvariantChecker<R>>(self, options: R::Options, _: W) -> Vec<String> {
+        let text = format!("{options:?}").replace("Some(", "").replace([')', '}'], "");
+        let text = text.replace(&usize::MAX.to_string(), "unlimited").replace(": ", "=");
+        text.split([',', '{']).map(|option| option.trim().to_owned()).collect()
+    }
 }
 
 /// A visitor that runs a scenario with the node implementation of the selected built-in store.

@@ -11,14 +11,16 @@ use rashomon_checker::verdict::{Finding, FindingKind, Outcomes};
 use rashomon_harness::cause::Cause;
 use rashomon_harness::judge::{EvaluationError, Judged, Scope, judge_events};
 use rashomon_harness::plan::{Plan, PlanFile};
-use rashomon_harness::results::{MessageLine, VerdictKind};
+use rashomon_harness::results::{MessageLine, SETTINGS_NOTE, VerdictKind};
 use rashomon_harness::run::fault_log;
 use rashomon_harness::run::own_program_command;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::script::Script;
+use rashomon_harness::streams::{Stream, stream};
 
 use super::scenario::ScenarioFile;
-use super::system::{SimError, Simulated, Stores};
-use super::{RecordOptions, Recorded, Scenario, Settings, TimeRange};
+use super::system::{SimError, Simulated, Stores, chosen_settings};
+use super::{RecordOptions, Recorded, Scenario, Settings, TimeRange, Tuning};
 use crate::output::labels;
 use crate::output::likely_causes::likely_causes;
 
@@ -99,7 +101,26 @@ pub fn run_scenario(
 /// See [`run_scenario`].
 #[doc(hidden)]
 pub fn run_plan(system: &dyn Simulated, plan: &Plan) -> Result<CheckedRun, SeedError> {
-    let scenario = Scenario::from_plan(plan);
+    run_tuned_plan(system, plan, Tuning::Unmarked)
+}
+
+/// Like [`run_plan`], with this `tuning` of a built-in store. A plan without scripted operations gets
+/// a steady load.
+///
+/// # Errors
+/// See [`run_scenario`].
+#[doc(hidden)]
+pub fn run_tuned_plan(
+    system: &dyn Simulated,
+    plan: &Plan,
+    tuning: Tuning,
+) -> Result<CheckedRun, SeedError> {
+    let mut scenario = Scenario { store: tuning.mark(&plan.store), ..Scenario::from_plan(plan) };
+    if plan.operations.is_none() {
+        let (load, rng) =
+            ((plan.concurrency, plan.rate), &mut stream(plan.seed, Stream::Operations));
+        scenario.operations = Script::generate_steady(plan.workload, load, plan.time_limit(), rng);
+    }
     let recorded = system.simulate(&scenario, RecordOptions::NOTHING);
     let recorded = recorded.map_err(|error| SeedError::Simulate(plan.seed, error))?;
     check_against_plan(plan, scenario, recorded, &Scope::simulated(true))
@@ -116,8 +137,11 @@ pub(crate) fn check_recorded(
     let profile = system.profile(&scenario.store, scenario.nodes).map_err(failed)?;
     let (plan, recorded) = (scenario.plan(&profile), recorded.map_err(failed)?);
     let mut run = check_against_plan(&plan, scenario, recorded, &Scope::simulated(false))?;
+    let results = &mut run.judged.results;
     if !system.is_selectable() {
-        run.judged.results.reproduce = own_program_command();
+        results.reproduce = own_program_command();
+    } else if let chosen @ [_, ..] = &*chosen_settings(&run.scenario).map_err(failed)? {
+        results.figures.push(format!("{SETTINGS_NOTE} {}", chosen.join(", ")));
     }
     Ok(run)
 }

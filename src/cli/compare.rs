@@ -19,8 +19,8 @@ use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule, parse_duration};
 use rashomon_report::comparison::text;
 use rashomon_report::html::comparison::render;
-
 use rashomon_report::terminal::Detail;
+use rashomon_simulator::Tuning;
 
 use super::setup::heal;
 use super::shared::live_run::{RecoveryTimeout, print_new_warnings, run_and_save};
@@ -295,8 +295,13 @@ fn run_comparison(
     let mode = if arguments.sim { Mode::Sim } else { Mode::Live };
     let (summaries, mut exit) = match mode {
         Mode::Sim => {
-            let simulated =
-                simulate_all(&shared, candidates, Some(place), arguments.has_contention(&shared));
+            let simulated = simulate_all(
+                &shared,
+                candidates,
+                Some(place),
+                arguments.has_contention(&shared),
+                Tuning::Default,
+            );
             let (summaries, unsaved) = simulated.map_err(|error| error.to_string())?;
             unsaved.iter().for_each(|error| print_error(&**error, None));
             (summaries, if unsaved.is_empty() { Exit::Valid } else { Exit::Infrastructure })

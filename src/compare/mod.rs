@@ -11,9 +11,9 @@ use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::{Capabilities, Plan};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_simulator::pool;
 use rashomon_simulator::system::Stores;
-use rashomon_simulator::verdict::{CheckedRun, run_plan};
+use rashomon_simulator::verdict::{CheckedRun, run_tuned_plan};
+use rashomon_simulator::{Tuning, pool};
 
 #[doc(hidden)]
 pub use crate::deprecated::compare::*;
@@ -36,7 +36,7 @@ pub fn simulate(
     candidates: &[Candidate],
     place: Option<&Path>,
 ) -> Result<Vec<StoreSummary>, Failure> {
-    let (summaries, unsaved) = simulate_all(shared, candidates, place, false)?;
+    let (summaries, unsaved) = simulate_all(shared, candidates, place, false, Tuning::Default)?;
     unsaved.into_iter().next().map_or(Ok(summaries), Err)
 }
 
@@ -47,6 +47,7 @@ pub(crate) fn simulate_all(
     candidates: &[Candidate],
     place: Option<&Path>,
     has_contention: bool,
+    tuning: Tuning,
 ) -> Result<(Vec<StoreSummary>, Vec<Failure>), Failure> {
     let (mut summaries, mut unsaved) = (Vec::new(), Vec::new());
     let threads = thread::available_parallelism().map_or(1, usize::from);
@@ -56,8 +57,8 @@ pub(crate) fn simulate_all(
         let run = |seed: u64| {
             let mut errors = Vec::new();
             let mut simulate = |plan: Plan, suffix: &str| {
-                let mut run =
-                    run_plan(&Stores, &plan).map_err(|error| format!("{name}: {error}"))?;
+                let mut run = run_tuned_plan(&Stores, &plan, tuning)
+                    .map_err(|error| format!("{name}: {error}"))?;
                 store
                     .comparison_waiver(&plan)
                     .into_iter()

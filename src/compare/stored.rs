@@ -15,7 +15,7 @@ use rashomon_harness::judge::Judged;
 use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::scenario::ScenarioFile;
-use rashomon_simulator::{Simulated, Stores};
+use rashomon_simulator::{Simulated, Stores, Tuning};
 use serde::Deserialize;
 
 use super::{DATA_FILE, simulate_all};
@@ -106,7 +106,8 @@ impl StoredComparison {
             candidates.push(Candidate { profile, nodes: store.nodes, expect });
         }
         let has_contention = self.standings.iter().any(|store| !store.contention_runs.is_empty());
-        let simulated = simulate_all(&self.plan, &candidates, None, has_contention);
+        let simulated =
+            simulate_all(&self.plan, &candidates, None, has_contention, Tuning::Default);
         let (mut summaries, _) = simulated.map_err(|error| error.to_string())?;
         for (summary, stored) in summaries.iter_mut().zip(&self.standings) {
             let lines = summary.runs.iter_mut().chain(&mut summary.contention_runs);

@@ -9,9 +9,10 @@ use rand_chacha::ChaCha8Rng;
 use crate::catalogue::{ClusterSizeError, Store, UnknownName};
 use crate::eventual::Eventual;
 use crate::invariants::{EventualInvariants, PaxosInvariants, RaftInvariants};
+use crate::node::Config;
 use crate::paxos::{self, Paxos};
 use crate::raft::mutants::Bug;
-use crate::raft::{Election, Options, Raft, ReadMode};
+use crate::raft::{Election, Options, Raft, Settings};
 use crate::replica::Replica;
 use crate::single::Single;
 use crate::witness::{InvariantChecker, NoInvariants};
@@ -85,10 +86,8 @@ impl Store {
         Ok(match self {
             Store::Raft(settings) => {
                 let bug = bug.map(str::parse).transpose()?;
-                let options =
-                    random_raft_options(bug, settings.reads, changes_members, drift_ppm, rng);
+                let options = random_raft_options(bug, settings, changes_members, drift_ppm, rng);
                 let options = Options {
-                    isolation: settings.isolation,
                     snapshot_chunk_bytes: options.snapshot_chunk_bytes * bulk,
                     sessions_max: small_limits,
                     ..options
@@ -128,6 +127,27 @@ impl Store {
     }
 }
 
+impl Config {
+    /// Like [`Store::visit`], but with the options of a live node that has this configuration.
+    ///
+    /// # Errors
+    /// Fails if the store or the bug is unknown.
+    pub fn visit<V: Visitor>(&self, visitor: V) -> Result<V::Output, UnknownName> {
+        Ok(match self.store.parse()? {
+            Store::Raft(settings) => visitor
+                .visit::<Raft, _>(self.raft_options(settings)?, RaftInvariants::new(self.reads)),
+            Store::Paxos(settings) => {
+                visitor.visit::<Paxos, _>(self.paxos_options(settings)?, PaxosInvariants::default())
+            }
+            Store::Single => visitor.visit::<Single, _>(self.single_options(), NoInvariants),
+            Store::Eventual(settings) => {
+                let options = self.eventual_options(settings)?;
+                visitor.visit::<Eventual, _>(options, EventualInvariants::new(settings))
+            }
+        })
+    }
+}
+
 /// Generates the election timeouts of a Raft store, which are its first random settings. A narrow
 /// range makes concurrent candidates likely.
 #[doc(hidden)]
@@ -140,12 +160,13 @@ pub fn random_election_timeouts(rng: &mut ChaCha8Rng) -> Election {
 /// million. `churn` is set if the run includes membership changes.
 fn random_raft_options(
     bug: Option<Bug>,
-    reads: ReadMode,
+    settings: Settings,
     churn: bool,
     drift_ppm: u32,
     rng: &mut ChaCha8Rng,
 ) -> Options {
-    let Election { min_ms, max_ms } = random_election_timeouts(rng);
+    // Always generate a range, so that giving one does not change the other settings.
+    let Election { min_ms, max_ms } = settings.election.unwrap_or(random_election_timeouts(rng));
     let election_min = Duration::from_millis(min_ms);
     // In some runs the heartbeat interval is just below the election timeout, so any delay triggers
     // an election. This is skipped with high clock drift, where such a cluster could not keep a
@@ -171,7 +192,8 @@ fn random_raft_options(
         // A low limit makes the leader reject some writes, which tests that rejected writes have no
         // effect.
         requests_max: [2, 4096, 4096][rng.random_range(0..3)],
-        reads,
+        reads: settings.reads,
+        isolation: settings.isolation,
         bug,
         ..Options::default()
     }

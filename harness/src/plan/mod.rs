@@ -193,21 +193,38 @@ impl Plan {
             command += &format!(" --memory-limit {limit}");
         }
         let has_commands = self.workload.commands().is_some();
-        if self.operation_timeout_ms != Plan::OPERATION_TIMEOUT_MS || has_commands {
-            command += &format!(" --operation-timeout {}ms", self.operation_timeout_ms);
-        }
-        if self.expected {
-            command += &format!(" --expect '{}'", self.guarantees.names());
-        }
-        for (flag, is_set) in [
-            ("--client-links", self.client_links),
-            ("--roam", self.roam),
-            ("--trace-nodes", self.trace_nodes),
-        ] {
-            if is_set {
-                command += &format!(" {flag}");
-            }
-        }
-        command
+        let has_timeout = self.operation_timeout_ms != Plan::OPERATION_TIMEOUT_MS || has_commands;
+        let flags = ClientFlags {
+            operation_timeout: has_timeout
+                .then(|| Duration::from_millis(self.operation_timeout_ms)),
+            expect: self.expected.then(|| self.guarantees.clone()),
+            client_links: self.client_links,
+            roam: self.roam,
+        };
+        command + &flags.arguments() + if self.trace_nodes { " --trace-nodes" } else { "" }
+    }
+}
+
+/// How the clients behave and what they expect, as in the fields of [`Request`] with these names.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[doc(hidden)]
+pub struct ClientFlags {
+    pub operation_timeout: Option<Duration>,
+    pub expect: Option<Guarantees>,
+    pub client_links: bool,
+    pub roam: bool,
+}
+
+impl ClientFlags {
+    /// Returns the command-line options, each after a space.
+    pub fn arguments(&self) -> String {
+        let options = [
+            self.operation_timeout
+                .map(|time| format!(" --operation-timeout {}ms", time.as_millis())),
+            self.expect.as_ref().map(|guarantees| format!(" --expect '{}'", guarantees.names())),
+            self.client_links.then(|| " --client-links".into()),
+            self.roam.then(|| " --roam".into()),
+        ];
+        options.into_iter().flatten().collect()
     }
 }

@@ -15,7 +15,9 @@ use rashomon_harness::cause::Cause;
 use rashomon_harness::commands::{Properties, names_property};
 use rashomon_harness::figures::{count, instant, many};
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Row, Status};
-use rashomon_harness::results::{CAVEAT_PREFIX, DIFFERENCES_NOTE, Results, VerdictKind};
+use rashomon_harness::results::{
+    CAVEAT_PREFIX, DIFFERENCES_NOTE, Results, SETTINGS_NOTE, VerdictKind,
+};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 
@@ -153,7 +155,8 @@ fn format_footer(results: &Results, look: &Look) -> String {
         text += &look.field(Ink::Faint, "faults", &faults);
     }
     for (index, figure) in results.measurements().enumerate() {
-        if look.detail == Detail::Normal && !figure.starts_with(DIFFERENCES_NOTE) {
+        let is_detail = figure.starts_with(DIFFERENCES_NOTE) || figure.starts_with(SETTINGS_NOTE);
+        if look.detail == Detail::Normal && !is_detail {
             let label = details::measurement_label(index, figure);
             text += &look.field(Ink::Name, label, figure.trim_start_matches(CAVEAT_PREFIX));
         }

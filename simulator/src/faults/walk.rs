@@ -14,7 +14,6 @@ use rashomon_harness::streams::{Stream, stream};
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::{Directive, Event, Schedule, ScheduleLine, Wait};
 use rashomon_stores::raft::Election;
-use rashomon_stores::tuning::random_election_timeouts;
 
 use crate::faults::random_faults::RandomFault;
 use crate::scenario::environment::{Environment, random_kinds};
@@ -50,8 +49,7 @@ pub(crate) fn with_walk(mut scenario: Scenario, settings: &Settings) -> Scenario
         let rng = &mut stream(seed, Stream::Operations);
         scenario.operations = Script::generate_steady(scenario.workload, load, time_limit, rng);
     }
-    let election =
-        profile.has_leader.then(|| random_election_timeouts(&mut stream(seed, Stream::Tuning)));
+    let election = profile.has_leader.then(|| scenario.election());
     let rng = &mut stream(seed, Stream::LinkFault);
     let kinds = random_kinds(&settings.nemesis, rng);
     let mut environment = Environment::generate(&kinds, profile.trusts_clocks, rng);

@@ -30,6 +30,7 @@ use super::Scenario;
 use super::world::{
     FaultChange, FaultEvent, MessageRecorder, ObserverOptions, Response, World, WorldEvent,
 };
+use crate::Tuning;
 use crate::faults::random_faults::RandomFault;
 use crate::output::event_log::EventLog;
 use crate::output::recorded::{RecordOptions, Recorded};
@@ -104,6 +105,9 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         record: RecordOptions,
     ) -> Self {
         let mut world = World::new(scenario.nodes, options, scenario.climate, scenario.seed);
+        if let (_, Tuning::Default) = Tuning::split(&scenario.store) {
+            world.synchronise_clocks();
+        }
         world.event_log = record.story.then(EventLog::default);
         world.message_recorder =
             record.messages.map(|interval| MessageRecorder { interval, messages: Vec::new() });

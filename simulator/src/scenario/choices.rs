@@ -9,6 +9,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
+use rashomon_harness::plan::ClientFlags;
 use rashomon_harness::script::{Planned, Script};
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_harness::system::Profile;
@@ -21,12 +22,14 @@ use crate::{Scenario, Settings, Values};
 
 /// The choices that [`Settings`] leave to each seed, such as the test parameters for `--workload
 /// any`.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Choices {
     /// The possible test parameters, or `None` if they are fixed.
     pub(crate) parameters: Option<Parameters>,
     /// Whether the faults are a random walk.
     pub(crate) has_walk: bool,
+    /// The options that apply to every seed.
+    pub(crate) fixed: ClientFlags,
 }
 
 /// The possible test parameters for `--workload any`. Each seed picks one item from each list, and
@@ -79,7 +82,7 @@ impl Choices {
             concurrency: given_or_defaults(concurrency, &[2, 5, 10, 10, 10, 30]),
             rates: given_or_defaults(rate, &[20.0, 50.0, 100.0, 100.0, 100.0, 250.0]),
         };
-        Some(Choices { parameters: Some(parameters), has_walk: false })
+        Some(Choices { parameters: Some(parameters), ..Choices::default() })
     }
 }
 

@@ -9,6 +9,7 @@ pub mod choices;
 #[doc(hidden)]
 pub mod environment;
 mod file;
+pub(crate) mod tuning;
 pub(crate) mod value_encoding;
 
 use std::collections::BTreeMap;
@@ -27,7 +28,7 @@ use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultPlan, Mixture, Schedule, TextDuration, UnknownNode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Recorded, Settings, Values};
+use super::{Choices, Recorded, Settings, Tuning, Values};
 use crate::faults::random_faults::RandomFault;
 use crate::faults::{churn, schedules, walk};
 use environment::{Environment, random_kinds, scheduled_kinds};
@@ -41,7 +42,9 @@ pub use crate::deprecated::scenario::*;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The name of the store.
+    /// The name of the store, with its settings. With the suffix `@default`, a built-in store has
+    /// the other settings of a live run. Otherwise the seed chooses them, and `election` applies only
+    /// with the suffix `@random`.
     pub store: String,
     /// The planted bug, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -167,9 +170,17 @@ const OPERATION_TIMEOUTS: [Duration; 4] = [
 impl Scenario {
     /// Generates the scenario for `seed`.
     pub fn generate(seed: u64, settings: &Settings) -> Self {
-        match settings.random_parameters() {
+        let scenario = match settings.random_parameters() {
             Some(parameters) => parameters.generate_scenario(seed, settings),
             None => Scenario::with_fixed_parameters(seed, settings),
+        };
+        let Some(Choices { fixed, .. }) = &settings.choices else { return scenario };
+        Scenario {
+            roam: scenario.roam || fixed.roam,
+            client_links: fixed.client_links,
+            operation_timeout: fixed.operation_timeout.unwrap_or(scenario.operation_timeout),
+            guarantees: fixed.expect.clone(),
+            ..scenario
         }
     }
 
@@ -219,7 +230,7 @@ impl Scenario {
             schedule = seeded.filter_map(|step| (step.at <= time_limit).then(|| step.clone()));
         }
         let scenario = Scenario {
-            store: profile.name.clone(),
+            store: Tuning::Random.mark(&profile.name),
             bug: settings.bug.clone(),
             expect: None,
             workload: settings.workload,
@@ -370,7 +381,7 @@ impl Scenario {
             .map(|requested| Guarantees { clocks: profile.guarantees.clocks, ..requested });
         Plan {
             version: rashomon_harness::version::current().into(),
-            store: self.store.clone(),
+            store: Tuning::split(&self.store).0.to_owned(),
             bug: self.bug.clone(),
             expected: guarantees.is_some(),
             guarantees: guarantees.unwrap_or_else(|| profile.guarantees.clone()),

@@ -23,7 +23,7 @@ use crate::faults::random_faults::RandomFault;
 use crate::scenario::environment::{Chance, Environment};
 use crate::system::Simulated;
 use crate::verdict::{CheckedRun, SeedError, check_recorded, run_scenario};
-use crate::{RecordOptions, Scenario, Values};
+use crate::{RecordOptions, Scenario, Tuning, Values};
 use rashomon_harness::guarantees::LINEARIZABLE;
 use rashomon_harness::script::Planned;
 
@@ -351,7 +351,10 @@ impl<'a> Shrinker<'a> {
             |scenario| scenario.values = Values::Integers,
             |scenario| scenario.sessionless = 0,
             |scenario| scenario.small_limits = false,
-            |scenario| scenario.store.truncate(scenario.store.find(':').unwrap_or(usize::MAX)),
+            |scenario| {
+                let (name, tuning) = Tuning::split(&scenario.store);
+                scenario.store = tuning.mark(name.split(':').next().unwrap_or(name));
+            },
         ];
         for change in changes {
             let mut candidate = self.best.clone();

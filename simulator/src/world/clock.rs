@@ -22,6 +22,11 @@ impl Clock {
         Clock { since: 0, reading: offset, ppm }
     }
 
+    /// Sets the reading of a clock that has not yet run.
+    pub(crate) fn set_offset(&mut self, offset: u64) {
+        self.reading = offset;
+    }
+
     /// Returns the reading at virtual time `time`, which must not precede the clock's last change.
     pub(crate) fn read(self, time: u64) -> Time {
         Duration::from_nanos(self.reading_ns(time))

@@ -238,6 +238,11 @@ impl<R: Replica, W> World<R, W> {
         world
     }
 
+    /// Gives all clocks the same offset, before any node has started.
+    pub(super) fn synchronise_clocks(&mut self) {
+        self.nodes.iter_mut().for_each(|node| node.clock.set_offset(CLOCK_OFFSET_MAX));
+    }
+
     /// Creates node `id` and any missing nodes with lower numbers, without starting them.
     pub(super) fn add_node(&mut self, id: NodeId) {
         while self.nodes.len() <= node_index(id) {

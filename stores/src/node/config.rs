@@ -276,10 +276,10 @@ impl Config {
     }
 
     /// Returns the options for the Raft core.
-    pub(super) fn raft_options(
+    pub(crate) fn raft_options(
         &self,
         settings: raft::Settings,
-    ) -> Result<raft::Options, ConfigError> {
+    ) -> Result<raft::Options, UnknownName> {
         Ok(raft::Options {
             heartbeat: Duration::from_millis(self.timing.heartbeat_ms),
             election_min: Duration::from_millis(self.timing.election_min_ms),
@@ -301,10 +301,10 @@ impl Config {
     }
 
     /// Returns the options for the CASPaxos core.
-    pub(super) fn paxos_options(
+    pub(crate) fn paxos_options(
         &self,
         settings: paxos::Settings,
-    ) -> Result<paxos::Options, ConfigError> {
+    ) -> Result<paxos::Options, UnknownName> {
         let paxos::Settings { prepare, accept, competes } = self.quorums(settings);
         let defaults = paxos::Options::default();
         Ok(paxos::Options {
@@ -319,15 +319,15 @@ impl Config {
     }
 
     /// Returns the options for the single-node core.
-    pub(super) fn single_options(&self) -> single::Options {
+    pub(crate) fn single_options(&self) -> single::Options {
         single::Options { snapshot_every: self.snapshots.every }
     }
 
     /// Returns the options for the eventual store's core.
-    pub(super) fn eventual_options(
+    pub(crate) fn eventual_options(
         &self,
         settings: eventual::Settings,
-    ) -> Result<eventual::Options, ConfigError> {
+    ) -> Result<eventual::Options, UnknownName> {
         Ok(eventual::Options {
             settings,
             patience: self.timing.core_timeout(),

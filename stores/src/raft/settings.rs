@@ -14,8 +14,7 @@ use crate::catalogue::UnknownName;
 pub struct Settings {
     /// Method used to serve reads.
     pub reads: ReadMode,
-    /// Range of election timeouts for live nodes, if not the default. Simulated runs use a random
-    /// range instead, except in a hunt.
+    /// Range of election timeouts, if not the default.
     pub election: Option<Election>,
     /// The isolation level of transactions. With `None`, they are strictly serializable.
     pub isolation: Option<Isolation>,

@@ -100,6 +100,34 @@ impl From<Store> for ProtocolSettings {
     }
 }
 
+impl ProtocolSettings {
+    /// Returns the settings that all nodes share, as the configuration of a node without peers.
+    fn config(&self, bug: Option<&str>) -> Config {
+        Config {
+            id: NodeId(1),
+            listen: ([127, 0, 0, 1], 0).into(),
+            peers: Default::default(),
+            members: None,
+            data_dir: PathBuf::new(),
+            store: self.name.clone(),
+            bug: bug.map(str::to_owned),
+            seed: 0,
+            cluster: String::new(),
+            timing: self.timing,
+            reads: self.reads,
+            quorums: QuorumSizes::default(),
+            snapshots: SNAPSHOT_SETTINGS,
+            trace: None,
+        }
+    }
+}
+
+/// Returns the settings that the nodes of `store` have in a live run.
+#[doc(hidden)]
+pub fn live_config(store: Store, bug: Option<&str>) -> Config {
+    ProtocolSettings::from(store).config(bug)
+}
+
 /// Starts a cluster whose nodes are child processes running the current binary.
 pub(super) fn start<'a>(
     core: ProtocolSettings,
@@ -682,19 +710,13 @@ fn prepare_node_launch(
     let trace = plan.trace_nodes.then(|| std::path::absolute(directory.trace(&node.to_string())));
     let config = Config {
         id: NodeId(node.0),
-        listen: ([127, 0, 0, 1], 0).into(),
         peers: peers.collect(),
         members: Some(Node::first(plan.nodes).map(|node| NodeId(node.0)).collect()),
         data_dir: node_dir.join("data"),
-        store: core.name.clone(),
-        bug: plan.bug.clone(),
         seed: plan.seed,
         cluster: cluster_name(directory),
-        timing: core.timing,
-        reads: core.reads,
-        quorums: QuorumSizes::default(),
-        snapshots: SNAPSHOT_SETTINGS,
         trace: trace.transpose().map_err(io)?,
+        ..core.config(plan.bug.as_deref())
     };
     let file = node_dir.join("config.json");
     let text = serde_json::to_string_pretty(&config).map_err(io::Error::from).map_err(io)?;

@@ -38,7 +38,7 @@ use rashomon_stores::eventual::{Conflicts, Settings};
 use rashomon_stores::raft::{self, ReadMode};
 
 use crate::SystemEntry;
-pub use cluster::address_file;
+pub use cluster::{address_file, live_config};
 pub use custom_core::CustomCore;
 
 pub use crate::deprecated::builtin::*;
@@ -159,7 +159,6 @@ impl System for Builtin {
 
     fn variations(&self) -> Vec<Variation> {
         let is_open = matches!(self.0, Store::Raft(settings) if settings.election.is_none());
-        // The simulator has each of these ranges.
         let timeouts = Variation::choice("election", ["60ms..80ms", "60ms..160ms", "150ms..250ms"]);
         Vec::from_iter(is_open.then(|| timeouts.speeding_up()))
     }
