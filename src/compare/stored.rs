@@ -17,6 +17,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::{Simulated, Stores, Tuning};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use super::{DATA_FILE, simulate_all};
 
@@ -43,6 +44,7 @@ struct StoredSummary {
     runs: Vec<StoredRun>,
     #[serde(default)]
     contention_runs: Vec<StoredRun>,
+    by_run: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -76,6 +78,11 @@ impl StoredComparison {
         verdicts.fold(VerdictKind::Valid, VerdictKind::worst)
     }
 
+    /// Returns whether the seed chose the stores' settings, as in the releases that wrote no `by_run`.
+    pub(crate) fn has_random_settings(&self) -> bool {
+        self.manner == Mode::Sim && self.standings[0].by_run.is_none()
+    }
+
     /// Computes the comparison again. Fails if a run is missing and cannot be simulated.
     pub(crate) fn rebuild(&self, place: &Path) -> Result<Comparison, Failure> {
         let mut runs = self.standings.iter().flat_map(StoredSummary::all_runs);
@@ -106,8 +113,8 @@ impl StoredComparison {
             candidates.push(Candidate { profile, nodes: store.nodes, expect });
         }
         let has_contention = self.standings.iter().any(|store| !store.contention_runs.is_empty());
-        let simulated =
-            simulate_all(&self.plan, &candidates, None, has_contention, Tuning::Default);
+        let tuning = if self.has_random_settings() { Tuning::Unmarked } else { Tuning::Default };
+        let simulated = simulate_all(&self.plan, &candidates, None, has_contention, tuning);
         let (mut summaries, _) = simulated.map_err(|error| error.to_string())?;
         for (summary, stored) in summaries.iter_mut().zip(&self.standings) {
             let lines = summary.runs.iter_mut().chain(&mut summary.contention_runs);

@@ -56,7 +56,7 @@ pub use deprecated::*;
 pub use hierarchy::atomicity::{self, Atomicity, Bounds};
 pub use hierarchy::{Anomaly, Reason};
 pub use objects::{FINAL_READS, MISMATCH};
-pub use staleness::{Stale, Staleness, staleness};
+pub use staleness::{Stale, Staleness, staleness, staleness_of};
 
 /// A consistency guarantee that a store may claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::Options;
 use super::objects::{DataType, Object, ObjectsByKey, Read, is_read};
-use crate::history::{History, OpId, Outcome, ValueId};
+use crate::history::{History, OpId, Operation, Outcome, ValueId};
 
 /// The staleness of the reads in a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -43,15 +43,24 @@ pub struct Stale {
 /// Measures the staleness of all register reads. A read of an absent key is attributed to the
 /// newest delete that it could have observed, if there is one.
 pub fn staleness(history: &History, options: &Options) -> Staleness {
-    let objects = ObjectsByKey::new(history, options);
+    staleness_of(history, options, &|_| true)
+}
+
+type Filter = dyn Fn(&Operation<'_>) -> bool;
+
+/// Like [`staleness`], but only for the reads that `is_counted` accepts.
+#[doc(hidden)]
+pub fn staleness_of(history: &History, options: &Options, is_counted: &Filter) -> Staleness {
+    let mut objects = ObjectsByKey::new(history, options);
     let mut all = Staleness { reads: 0, stale: Vec::new(), unjudged: 0 };
-    for object in objects.all.iter().filter(|object| object.kind == DataType::Register) {
+    for object in objects.all.iter_mut().filter(|object| object.kind == DataType::Register) {
+        object.reads.retain(|read| is_counted(&history.operation(read.span.id)));
         measure_key(history, object, &mut all);
     }
     crate::common::sort::by_key(&mut all.stale, |stale| history.operation(stale.op).call());
     let successful =
         history.operations().filter(|it| is_read(it.f()) && it.outcome() == Outcome::Ok);
-    all.unjudged = successful.count() as u64 - all.reads;
+    all.unjudged = successful.filter(is_counted).count() as u64 - all.reads;
     all
 }
 

@@ -2,25 +2,19 @@
 
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
-use rashomon_harness::comparison::summary::{Cost, RequestStats, Staleness, StoreSummary};
-use rashomon_harness::comparison::tradeoff::{percent, writes};
-use rashomon_harness::comparison::warnings::Figures::{self, Availability};
-use rashomon_harness::figures::span;
+use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::guarantees::Status;
-use rashomon_harness::results::Latency;
 
-use super::{
-    common_status, differing_guarantees, format_worst_recovery, headline, marked, staleness_figure,
-    store_row, unmet_guarantee_status, was_staleness_measured,
-};
+use super::figure::add_figures;
+use super::{common_status, differing_guarantees, headline, store_row, unmet_guarantee_status};
 use crate::document::{Block, Column, Table, to_plain_text};
 
 /// Width of the first column, which holds the row labels.
-const LABEL_WIDTH: usize = 33;
+const LABEL_WIDTH: usize = 39;
 /// Maximum width of a table, unless a single store needs more.
-const TABLE_WIDTH: usize = 116;
+const TABLE_WIDTH: usize = 120;
 /// Minimum width of a store's column.
-const MIN_COLUMN_WIDTH: usize = 16;
+const MIN_COLUMN_WIDTH: usize = 25;
 
 const LEGEND: &str = "\
 * the store claims this guarantee
@@ -96,46 +90,8 @@ fn table(stores: &[StoreSummary], guarantees: &[usize]) -> Table {
         row(&stores[0].ladder.0[index].name, &|store| format_status(&store.ladder.0[index]));
     }
     row("", &|_| String::new());
-
-    let mut cost = |label: &str, figures: Figures, cell: &dyn Fn(&Cost) -> String| {
-        row(label, &|store| marked(store, figures, cell(&store.cost)));
-    };
-    cost("availability before faults", Availability, &|cost| percent(&cost.before));
-    cost("  during faults", Availability, &|cost| percent(&cost.during));
-    cost("    on the majority side", Availability, &|cost| percent(&cost.majority));
-    cost("    on the minority side", Availability, &|cost| percent(&cost.minority));
-    cost("    on neither side", Availability, &|cost| percent(&cost.on_neither_side()));
-    cost("  after faults", Availability, &|cost| percent(&cost.after));
-    cost("responses per second", Availability, &|cost| format!("{:.0}", cost.answers_per_s));
-    let mut time =
-        |label: &str, cell: &dyn Fn(&Cost) -> String| cost(label, Figures::Latency, cell);
-    time("median latency before faults", &|cost| {
-        format_latency(&cost.before, |latency| latency.p50_ns)
-    });
-    time("  during faults", &|cost| format_latency(&cost.during, |latency| latency.p50_ns));
-    time("p99 latency before faults", &|cost| {
-        format_latency(&cost.before, |latency| latency.p99_ns)
-    });
-    time("  during faults", &|cost| format_latency(&cost.during, |latency| latency.p99_ns));
-    time("longest recovery from a fault", &|cost| {
-        format_worst_recovery(cost.recovery, cost.not_recovered)
-    });
-    time("longest final convergence", &|cost| {
-        format_worst_recovery(cost.convergence, cost.not_converged)
-    });
-
-    if !was_staleness_measured(stores) {
-        return table;
-    }
-    let mut age = |label: &str, cell: &dyn Fn(&Staleness) -> String| {
-        row(label, &|store| staleness_figure(store, cell(&store.age)));
-    };
-    age("stale reads", &|age| format!("{} of {}", age.stale, age.reads));
-    age("staleness, p99", &|age| span(age.behind.p99_ns));
-    age("  maximum", &|age| span(age.behind.max_ns));
-    age("k-atomicity (writes)", &|age| writes(age.k));
-    age("delta-atomicity (time)", &|age| age.delta_ns.map_or("–".into(), span));
-    row("PACELC", &|store| store.reading.pacelc());
+    add_figures(&mut table, stores);
+    table.push(store_row("PACELC", stores, |store| store.reading.pacelc()));
     table
 }
 
@@ -151,8 +107,4 @@ fn format_status(guarantee: &GuaranteeSummary) -> String {
         1 => format!("{word}{mark}"),
         total => format!("{word} {runs}/{total}{mark}"),
     }
-}
-
-fn format_latency(requests: &RequestStats, quantile: impl Fn(&Latency) -> u64) -> String {
-    requests.latency.as_ref().map_or("–".into(), |latency| span(quantile(latency)))
 }

@@ -1,18 +1,19 @@
 //! Formats a comparison for the terminal: a one-screen summary, and details for `--verbose`.
 
 mod details;
+pub(crate) mod figure;
 mod summary;
 
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::anomalies::Uncounted;
+use rashomon_harness::comparison::anomalies::{AnomalyCount, AnomalyKind, Uncounted};
 use rashomon_harness::comparison::hierarchy::{GuaranteeSummary, Interval};
 use rashomon_harness::comparison::plan::{Mode, SharedPlan};
 use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::comparison::tradeoff::Choice;
 use rashomon_harness::comparison::warnings::{Figures, Warning};
-use rashomon_harness::figures::{many, span};
+use rashomon_harness::figures::{count, many};
 use rashomon_harness::guarantees::Status;
-use rashomon_harness::results::{Latency, VerdictKind};
+use rashomon_harness::results::VerdictKind;
 
 use crate::document::Cell;
 use crate::terminal::{Detail, Ink, Look};
@@ -101,7 +102,7 @@ const NO_FIGURE: &str = "–";
 pub(crate) fn marked(store: &StoreSummary, figures: Figures, figure: impl Into<String>) -> String {
     let figure = figure.into();
     let is_affected = store.warnings.iter().any(|warning| warning.affects.contains(&figures));
-    if is_affected && figure != NO_FIGURE { format!("{figure} {WARNING_MARK}") } else { figure }
+    if is_affected { format!("{figure} {WARNING_MARK}") } else { figure }
 }
 
 /// Returns each warning, after the names of the stores that have it.
@@ -122,8 +123,26 @@ pub(crate) fn warning_lines(stores: &[StoreSummary]) -> Vec<String> {
     groups.into_iter().map(|(text, names)| join_names(&names) + &text).collect()
 }
 
-/// Returns a note for each anomaly that could not be counted.
-pub(crate) fn uncounted_notes(stores: &[StoreSummary]) -> Vec<String> {
+/// Formats the range of an anomaly's counts in several runs, as ` (3 to 9 per run)`.
+pub(crate) fn format_count_range(anomaly: &AnomalyCount) -> String {
+    let counts = || anomaly.by_run.iter().map(|count| *count as usize);
+    let range = counts().min().zip(counts().max()).filter(|_| anomaly.by_run.len() > 1);
+    range.map_or(String::new(), |(low, high)| {
+        format!(" ({} to {} per run)", count(low), count(high))
+    })
+}
+
+/// Explains how a store can lose writes although `no-lost-writes` held.
+fn lost_writes_note(store: &StoreSummary) -> Option<String> {
+    let is_loss = |found: &AnomalyCount| found.kind == AnomalyKind::LostWrite && found.count > 0;
+    let has_held = store.ladder.get("no-lost-writes")?.status() == Status::Held;
+    let note = "its lost writes gave way to earlier ones, as when those have higher timestamps; \
+                no-lost-writes allows that in a store whose clocks order its writes";
+    (has_held && store.anomalies.iter().any(is_loss)).then(|| note.to_owned())
+}
+
+/// Returns a note for each anomaly that was not tested, or that seems to contradict a guarantee.
+pub(crate) fn anomaly_notes(stores: &[StoreSummary]) -> Vec<String> {
     let describe = |store: &StoreSummary| {
         let reasons = store.uncounted.chunk_by(|one, next| one.why == next.why);
         let describe_reason = |entries: &[Uncounted]| {
@@ -134,9 +153,9 @@ pub(crate) fn uncounted_notes(stores: &[StoreSummary]) -> Vec<String> {
             let nouns = Vec::from_iter(nouns);
             let nouns = join_names(&Vec::from_iter(nouns.iter().map(String::as_str)));
             let runs = if store.runs.len() > 1 { " in at least one run" } else { "" };
-            format!("{nouns} were not counted{runs}, because {}", entries[0].why)
+            format!("{nouns} were not tested{runs}, because {}", entries[0].why)
         };
-        Vec::from_iter(reasons.map(describe_reason))
+        Vec::from_iter(reasons.map(describe_reason).chain(lost_writes_note(store)))
     };
     let groups = group_store_names(stores, describe);
     groups.into_iter().map(|(text, names)| format!("{}: {text}", join_names(&names))).collect()
@@ -145,14 +164,6 @@ pub(crate) fn uncounted_notes(stores: &[StoreSummary]) -> Vec<String> {
 /// Returns whether the staleness of any store's reads was measured.
 pub(crate) fn was_staleness_measured(stores: &[StoreSummary]) -> bool {
     stores.iter().any(|store| store.age.is_measured())
-}
-
-/// Returns `figure`, which describes the staleness of the store's reads, unless that is unknown.
-pub(crate) fn staleness_figure(store: &StoreSummary, figure: impl Into<String>) -> String {
-    match store.age.is_measured() {
-        true => marked(store, Figures::Consistency, figure),
-        false => "not measured".to_owned(),
-    }
 }
 
 /// Returns a note if a store seems stronger than it claims, and no contention run has tested that.
@@ -270,23 +281,6 @@ fn common_status(stores: &[StoreSummary], index: usize) -> Option<Status> {
 pub(crate) fn format_interval(interval: Interval) -> String {
     let digits = if interval.high < 0.01 { 2 } else { 0 };
     format!("{:.digits$}–{:.digits$} %", interval.low * 100.0, interval.high * 100.0)
-}
-
-/// Formats the longest recovery time. `never` is the number of times that the store did not recover
-/// at all.
-pub(crate) fn format_worst_recovery(times: Option<Latency>, never: u64) -> String {
-    match (times, never) {
-        (None, 0) => "–".into(),
-        (None, never) => format!("never ({never}×)"),
-        (Some(times), 0) => span(times.max_ns),
-        (Some(times), never) => format!("{}, never ({never}×)", span(times.max_ns)),
-    }
-}
-
-/// Returns the store's latency without faults: before the first fault, or after the faults if none
-/// was measured before.
-pub(crate) fn healthy_latency(store: &StoreSummary) -> Option<Latency> {
-    store.cost.before.latency.or(store.cost.after.latency)
 }
 
 /// Returns whether any request was attributed to the majority or minority side of a network

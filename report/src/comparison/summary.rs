@@ -1,17 +1,17 @@
 //! The one-screen summary of a comparison: a table with one row per store, and its legend.
 
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::summary::{RequestStats, StoreSummary};
-use rashomon_harness::comparison::tradeoff::percent;
+use rashomon_harness::comparison::plan::Mode;
+use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::comparison::warnings::Figures;
-use rashomon_harness::figures::{many, span};
+use rashomon_harness::figures::many;
 use rashomon_harness::guarantees::Status;
-use rashomon_harness::results::Latency;
 
+use super::figure::{Figure, MEDIAN, P99, RANGE_NOTE, Value};
 use super::{
-    WARNING_MARK, gentle_load_note, group_store_names, has_partition_sides, healthy_latency,
-    join_names, marked, staleness_figure, sticky_notes, strongest_held_guarantee, uncounted_notes,
-    warning_lines, was_staleness_measured,
+    NO_FIGURE, WARNING_MARK, anomaly_notes, format_count_range, gentle_load_note,
+    group_store_names, has_partition_sides, join_names, marked, sticky_notes,
+    strongest_held_guarantee, warning_lines, was_staleness_measured,
 };
 use crate::document::{Block, Column, Row, Table, Text, to_plain_text, to_terminal};
 use crate::terminal::{Ink, Look};
@@ -21,64 +21,30 @@ const LEGEND_LABEL_WIDTH: usize = 14;
 /// Headings of the columns that are omitted, in this order, while the terminal is too narrow.
 const OPTIONAL_COLUMNS: [&str; 4] = ["p99", "max age", "claimed", "in faults"];
 
-/// A column's heading, and the function that formats its cell for a store.
-type Measure = (&'static str, fn(&StoreSummary) -> String);
-
-/// Returns the table's columns, in groups under a shared heading.
-fn column_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Measure>)> {
+/// Returns the table's figures, in groups under a shared heading.
+fn figure_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Figure>)> {
     let (plan, stores) = (&comparison.plan, &comparison.standings);
     let only_partitions = plan.schedule.is_none() && plan.nemesis.to_string() == "partition";
-    let mut availability: Vec<(&str, Vec<Measure>)> = Vec::new();
-    if !has_partition_sides(stores) {
-        availability.push((
-            "during faults",
-            vec![
-                ("reads", |store| served(store, &store.reads.during)),
-                ("writes", |store| served(store, &store.writes.during)),
-            ],
-        ));
-    } else {
+    let served =
+        |reads, writes| vec![Figure::served("reads", reads), Figure::served("writes", writes)];
+    let mut groups = Vec::new();
+    if has_partition_sides(stores) {
         if !only_partitions {
-            availability.push(("", vec![("in faults", |store| served(store, &store.cost.during))]));
+            groups.push(("", vec![Figure::served("in faults", |all| &all.cost.during)]));
         }
-        availability.push((
-            "majority side",
-            vec![
-                ("reads", |store| served(store, &store.reads.majority)),
-                ("writes", |store| served(store, &store.writes.majority)),
-            ],
-        ));
-        availability.push((
-            "minority side",
-            vec![
-                ("reads", |store| served(store, &store.reads.minority)),
-                ("writes", |store| served(store, &store.writes.minority)),
-            ],
-        ));
+        groups
+            .push(("majority side", served(|all| &all.reads.majority, |all| &all.writes.majority)));
+        groups
+            .push(("minority side", served(|all| &all.reads.minority, |all| &all.writes.minority)));
+    } else {
+        groups.push(("during faults", served(|all| &all.reads.during, |all| &all.writes.during)));
     }
-    let latency: Vec<Measure> = vec![
-        ("median", |store| latency_cell(store, |times| times.p50_ns)),
-        ("p99", |store| latency_cell(store, |times| times.p99_ns)),
-    ];
-    let mut groups: Vec<(&str, Vec<Measure>)> = vec![
-        ("", vec![("store", |store| store.name.clone())]),
-        ("consistency", vec![("claimed", strongest_claimed), ("observed", strongest_observed)]),
-    ];
-    groups.extend(availability);
-    groups.push(("latency", latency));
+    groups.push(("latency", [MEDIAN, P99].map(Figure::healthy_latency).into()));
     if was_staleness_measured(stores) {
-        groups.push(("stale reads", vec![("share", stale_read_share), ("max age", max_staleness)]));
+        let figures = vec![Figure::stale_share("share"), Figure::oldest_read("max age")];
+        groups.push(("stale reads", figures));
     }
     groups
-}
-
-fn served(store: &StoreSummary, requests: &RequestStats) -> String {
-    marked(store, Figures::Availability, percent(requests))
-}
-
-fn latency_cell(store: &StoreSummary, quantile: fn(Latency) -> u64) -> String {
-    let time = healthy_latency(store).map(quantile);
-    marked(store, Figures::Latency, time.map_or("–".into(), span))
 }
 
 fn strongest_claimed(store: &StoreSummary) -> String {
@@ -96,23 +62,6 @@ fn strongest_observed(store: &StoreSummary) -> String {
     marked(store, Figures::Consistency, observed)
 }
 
-fn stale_read_share(store: &StoreSummary) -> String {
-    let share = match (store.age.stale, store.age.reads) {
-        (0, _) => "none".into(),
-        // Round up, so that a rare stale read does not print as 0.0 %.
-        (stale, reads) => format!("{:.1} %", (stale * 1000).div_ceil(reads) as f64 / 10.0),
-    };
-    staleness_figure(store, share)
-}
-
-fn max_staleness(store: &StoreSummary) -> String {
-    if store.age.stale == 0 || !store.age.is_measured() {
-        "–".into()
-    } else {
-        span(store.age.behind.max_ns)
-    }
-}
-
 /// Formats the table. If it is wider than the terminal, the [`OPTIONAL_COLUMNS`] are left out.
 pub(super) fn format_table(comparison: &Comparison, look: &Look) -> String {
     let table = |omitted| format_table_omitting_columns(comparison, &OPTIONAL_COLUMNS[..omitted]);
@@ -125,20 +74,37 @@ pub(super) fn format_table(comparison: &Comparison, look: &Look) -> String {
         .unwrap_or_else(|| table(OPTIONAL_COLUMNS.len()))
 }
 
-/// Formats two lines of headings, then one line per store, without the columns named in `omitted`.
+/// Formats two lines of headings, then the lines of each store, without the columns named in `omitted`.
 fn format_table_omitting_columns(comparison: &Comparison, omitted: &[&str]) -> String {
-    let (mut columns, mut formatters) = (Vec::new(), Vec::new());
-    for (group, mut measures) in column_groups(comparison) {
-        measures.retain(|(heading, _)| !omitted.contains(heading));
-        for (index, (heading, formatter)) in measures.into_iter().enumerate() {
-            let column = Column::new(heading);
+    let first = usize::from(omitted.contains(&"claimed"));
+    let (mut columns, mut figures) = (vec![Column::new("store").starting_group("")], Vec::new());
+    let mut add_columns = |group: &'static str, headings: &[&str]| {
+        for (index, heading) in headings.iter().enumerate() {
+            let column = Column::new(*heading);
             columns.push(if index == 0 { column.starting_group(group) } else { column });
-            formatters.push(formatter);
         }
+    };
+    add_columns("consistency", &["claimed", "observed"][first..]);
+    for (group, mut members) in figure_groups(comparison) {
+        members.retain(|figure| !omitted.contains(&&*figure.label));
+        add_columns(group, &members.iter().map(|figure| &*figure.label).collect::<Vec<_>>());
+        figures.extend(members);
     }
     let mut table = Table::new(columns);
+    let mut add_row = |name: &str, consistency: [String; 2], cell: &dyn Fn(&Figure) -> String| {
+        let start = [name.to_owned()].into_iter().chain(consistency.into_iter().skip(first));
+        table.push(start.chain(figures.iter().map(cell)));
+    };
     for store in &comparison.standings {
-        table.push(formatters.iter().map(|formatter| formatter(store)));
+        let consistency = [strongest_claimed(store), strongest_observed(store)];
+        add_row(&store.name, consistency, &|figure| figure.text(store));
+        if store.runs.len() > 1 {
+            for (end, name) in ["  from", "  to"].into_iter().enumerate() {
+                let text = |range: [Value; 2]| range[end].text.clone();
+                let cell = |figure: &Figure| figure.range(store).map_or(NO_FIGURE.into(), text);
+                add_row(name, Default::default(), &cell);
+            }
+        }
     }
     to_plain_text(&[Block::Table(table)])
 }
@@ -149,7 +115,9 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
     let mut notes = Vec::new();
     for store in stores {
         let seen = store.anomalies.iter().filter(|anomaly| anomaly.count > 0);
-        let seen = seen.map(|anomaly| many(anomaly.count as usize, anomaly.kind.noun()));
+        let seen = seen.map(|anomaly| {
+            many(anomaly.count as usize, anomaly.kind.noun()) + &format_count_range(anomaly)
+        });
         let seen = Vec::from_iter(seen).join(", ");
         let when = if store.contention_runs.is_empty() { "" } else { " under contention" };
         if !seen.is_empty() {
@@ -158,7 +126,7 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
         }
     }
     let note = |text: &str| Row::text("note", text).styled(Ink::Name);
-    notes.extend(uncounted_notes(stores).iter().map(|text| note(text)));
+    notes.extend(anomaly_notes(stores).iter().map(|text| note(text)));
     for (guarantees, names) in group_store_names(stores, list_unmet_unclaimed_guarantees) {
         let names = join_names(&names);
         notes.push(note(&format!("not claimed and not met by {names}: {guarantees}")));
@@ -171,27 +139,27 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
         let warning = |text| Row::text("warning", Text::name(text)).styled(Ink::Open);
         blocks.extend([Block::rows(warnings.into_iter().map(warning)), Block::Gap]);
     }
-    blocks.push(legend(stores));
+    blocks.push(legend(comparison));
     if !notes.is_empty() {
         blocks.extend([Block::Gap, Block::rows(notes)]);
     }
     to_terminal(&blocks, look)
 }
 
-fn legend(stores: &[StoreSummary]) -> Block {
+fn legend(comparison: &Comparison) -> Block {
+    let stores = &comparison.standings;
+    let model = if comparison.manner == Mode::Sim { ", in the simulator's model" } else { "" };
     let mut rows = vec![
-        Row::text(
-            "consistency",
-            "the strongest guarantee that is claimed, and that held in all runs",
-        ),
+        Row::text("observed", "the strongest guarantee that held in all runs"),
         match has_partition_sides(stores) {
             true => {
                 Row::text("sides", "requests served on the larger and smaller side of a partition")
             }
             false => Row::text("during faults", "requests served while a fault was active"),
         },
-        Row::text("latency", "response time without faults"),
+        Row::text("latency", format!("response time without faults{model}")),
     ];
+    rows.extend((comparison.plan.runs > 1).then(|| Row::text("from, to", RANGE_NOTE)));
     if was_staleness_measured(stores) {
         let meaning = "reads that returned a value which had already been overwritten";
         rows.push(Row::text("stale reads", meaning));
@@ -212,7 +180,6 @@ fn list_unmet_unclaimed_guarantees(store: &StoreSummary) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::comparison::plan::Mode;
     use rashomon_harness::comparison::plan::SharedPlan;
     use rashomon_harness::comparison::summary::Candidate;
     use rashomon_harness::guarantees::Guarantees;

@@ -11,12 +11,13 @@ use super::markup::truncate_with_ellipsis;
 use crate::client_name;
 use crate::document::escape::escape_html;
 use crate::document::{Block, Cell, Column, Table, Text, to_html};
+use crate::terminal::details::measurement_label;
 use crate::wording::properties::outcome_words;
 use crate::wording::unclaimed;
 use rashomon_harness::commands::SELF_CHECKED;
 use rashomon_harness::figures::{count, instant, many, span};
 use rashomon_harness::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
-use rashomon_harness::results::{Coverage, FunctionSummary, OperationLine, Results};
+use rashomon_harness::results::{CAVEAT_PREFIX, Coverage, FunctionSummary, OperationLine, Results};
 use rashomon_harness::run::fault_log::FaultSpan;
 
 /// Maximum length of a label in a table, in characters.
@@ -62,7 +63,12 @@ pub(super) fn render_statistics(page: &Page<'_>) -> String {
     let warnings = page.run.into_iter().flat_map(|run| &run.warnings);
     facts.extend(warnings.map(|warning| ("documented".to_owned(), warning.clone())));
     let figures = page.run.into_iter().flat_map(|run| run.measurements());
-    facts.extend(figures.map(|figure| ("measured".to_owned(), figure.clone())));
+    facts.extend(figures.map(|figure| {
+        (
+            measurement_label(0, figure).to_owned(),
+            figure.trim_start_matches(CAVEAT_PREFIX).to_owned(),
+        )
+    }));
     let mut html = String::from("<ul class=\"facts\">");
     for (figure, rest) in facts {
         let _ = write!(

@@ -13,7 +13,7 @@ use rashomon_harness::figures::{many, size};
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Status};
 use rashomon_harness::results::{
     CAVEAT_PREFIX, Coverage, Finding, NODE_DATA_NOTE, OperationLine, Results, SERVICES_NOTE,
-    VerdictKind,
+    SETTINGS_NOTE, VerdictKind,
 };
 use rashomon_harness::run::fault_log::{LeaderChange, MemoryUse};
 use rashomon_nemesis::verbs;
@@ -141,10 +141,11 @@ fn guarantees_row(results: &Results) -> Row {
 const MAX_FAULTS_LISTED: usize = 20;
 
 /// Returns the label to print before a measurement, which is at `index` in [`Results::figures`].
-pub(super) fn measurement_label(index: usize, figure: &str) -> &'static str {
+pub(crate) fn measurement_label(index: usize, figure: &str) -> &'static str {
     match index {
         _ if figure.starts_with(NODE_DATA_NOTE) => "data",
         _ if figure.starts_with(SERVICES_NOTE) => "services",
+        _ if figure.starts_with(SETTINGS_NOTE) => "settings",
         _ if figure.starts_with(CAVEAT_PREFIX) => "note",
         0 => "measured",
         _ => "",

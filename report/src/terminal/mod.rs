@@ -6,7 +6,7 @@
 //! | `details` | the additional output of `--verbose` |
 
 mod counterexample_diagram;
-mod details;
+pub(crate) mod details;
 #[cfg(test)]
 mod tests;
 

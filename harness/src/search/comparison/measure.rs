@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::consistency::{Atomicity, MISMATCH, Options, atomicity, staleness};
+use rashomon_checker::consistency::{Atomicity, MISMATCH, Options, atomicity, staleness_of};
 use rashomon_checker::history::{History, Operation, Outcome};
 use rashomon_nemesis::{Action, Grudge, Node};
 
+use super::anomalies::is_acknowledged_write;
 use crate::run::fault_log::{FaultSpan, Injected};
 use crate::run::{FINAL_READERS, Recovery};
 use crate::workload::script::{Planned, Script};
@@ -41,13 +42,6 @@ impl Load {
         self.left_out += other.left_out;
         self.answered += other.answered;
         self.latencies.extend(other.latencies);
-    }
-
-    /// Returns the counts of both loads together.
-    pub(super) fn plus(&self, other: &Load) -> Load {
-        let mut sum = self.clone();
-        sum.add(other.clone());
-        sum
     }
 
     /// Returns the share of scheduled requests that got a response, or `None` if none was
@@ -112,8 +106,12 @@ impl Measures {
             Measures::of_requests(history, faults, (script, nodes, client_links), |_| true);
         measures.converged_ms = recovery.took_ms;
         measures.atomicity = Some(atomicity::atomicity(history, options));
-        let measured = staleness(history, options);
+        let measured = staleness_of(history, options, &|read| read.process() < FINAL_READERS);
         (measures.reads, measures.unjudged) = (measured.reads, measured.unjudged);
+        // Without an acknowledged write, no read could have been stale.
+        if !history.operations().any(is_acknowledged_write) {
+            measures.unjudged += std::mem::take(&mut measures.reads);
+        }
         for stale in measured.stale {
             let at_ns = history.operation(stale.op).call_time().unwrap_or(0);
             let is_active =

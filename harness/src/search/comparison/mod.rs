@@ -9,7 +9,7 @@
 //! | `plan` | the seeds, operations and faults that all stores share |
 //! | `contention` | a second run, with a load that provokes anomalies |
 //! | `anomalies` | counts of the anomalies that an application would notice |
-//! | `summary` | totals over all runs of one store |
+//! | `summary`, `totals` | the results of one store, and their figures |
 //! | `warnings` | the runs' warnings, and the figures that they affect |
 //! | `measure` | availability, latency and recovery time of one run |
 //! | `hierarchy` | how often each guarantee held |
@@ -27,6 +27,7 @@ pub mod summary;
 mod test_store;
 #[cfg(test)]
 mod tests;
+mod totals;
 pub mod tradeoff;
 #[doc(hidden)]
 pub mod warnings;

@@ -1,9 +1,10 @@
 //! Totals over all runs of one store in a comparison.
 
 use std::collections::BTreeSet;
+use std::mem::take;
 use std::path::PathBuf;
 
-use rashomon_checker::consistency::{Atomicity, Bounds};
+use rashomon_checker::consistency::Bounds;
 use serde::Serialize;
 
 use super::anomalies::{AnomalyCount, Uncounted, add_anomalies};
@@ -12,6 +13,8 @@ use super::measure::{Load, Measures};
 pub use super::measured_run::MeasuredRun;
 use super::measured_run::script_of;
 use super::plan::SharedPlan;
+use super::totals::RunMeasures;
+pub use super::totals::Totals;
 use super::tradeoff::{Choice, Tradeoff};
 use super::warnings::{Warning, add_warnings};
 use crate::guarantees::{Guarantees, Status};
@@ -87,13 +90,13 @@ pub struct RequestStats {
 }
 
 impl RequestStats {
-    fn of(load: &Load) -> Self {
+    pub(super) fn of(load: Load) -> Self {
         RequestStats {
             due: load.due,
             left_out: load.left_out,
             answered: load.answered,
             availability: load.share(),
-            latency: Latency::of(load.latencies.clone()),
+            latency: Latency::of(load.latencies),
         }
     }
 }
@@ -135,7 +138,7 @@ impl Cost {
         let rest = |count: fn(&RequestStats) -> u64| {
             count(&self.during).saturating_sub(count(&self.majority) + count(&self.minority))
         };
-        RequestStats::of(&Load {
+        RequestStats::of(Load {
             due: rest(|requests| requests.due),
             left_out: rest(|requests| requests.left_out),
             answered: rest(|requests| requests.answered),
@@ -164,7 +167,7 @@ impl Availability {
     }
 }
 
-/// Staleness of a store's reads.
+/// Staleness of a store's reads. Only `k` and `delta_ns` include the final reads.
 #[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Staleness {
@@ -251,6 +254,10 @@ pub struct StoreSummary {
     pub reading: Tradeoff,
     /// The verdict of each run.
     pub runs: Vec<RunLine>,
+    /// The figures of each of these runs.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub by_run: Vec<Totals>,
     /// For every stale read, the time since its value was overwritten, in nanoseconds.
     #[serde(skip)]
     pub behind_ns: Vec<u64>,
@@ -258,7 +265,7 @@ pub struct StoreSummary {
     #[serde(skip)]
     pub pace: Timeline,
     #[serde(skip)]
-    totals: RunningTotals,
+    measured: Vec<RunMeasures>,
 }
 
 /// The timeline of one run, for charts.
@@ -270,51 +277,6 @@ pub struct Timeline {
     pub stale: Vec<u64>,
     /// The faults that were injected.
     pub faults: Vec<FaultSpan>,
-}
-
-/// Running totals over a store's runs, from which [`StoreSummary::finished`] computes the final
-/// statistics.
-#[derive(Debug, Default)]
-struct RunningTotals {
-    before: Load,
-    after: Load,
-    read_loads: FaultLoads,
-    write_loads: FaultLoads,
-    responses: usize,
-    recoveries: Vec<u64>,
-    not_recovered: u64,
-    convergences: Vec<u64>,
-    not_converged: u64,
-    reads: u64,
-    unjudged: u64,
-    stale_in_calm: u64,
-    versions: Vec<u32>,
-    atomicities: Vec<Atomicity>,
-}
-
-/// The requests of one kind during faults, and those of them on each side of a partition.
-#[derive(Debug, Default)]
-struct FaultLoads {
-    during: Load,
-    majority: Load,
-    minority: Load,
-}
-
-impl FaultLoads {
-    fn add(&mut self, measures: Measures) {
-        let Measures { phases: [_, during, _], sides: [majority, minority], .. } = measures;
-        self.during.add(during);
-        self.majority.add(majority);
-        self.minority.add(minority);
-    }
-
-    fn availability(&self) -> Availability {
-        Availability {
-            during: RequestStats::of(&self.during),
-            majority: RequestStats::of(&self.majority),
-            minority: RequestStats::of(&self.minority),
-        }
-    }
 }
 
 impl StoreSummary {
@@ -347,9 +309,10 @@ impl StoreSummary {
             age: Staleness::default(),
             reading: Tradeoff::default(),
             runs: Vec::new(),
+            by_run: Vec::new(),
             behind_ns: Vec::new(),
             pace: Timeline::default(),
-            totals: RunningTotals::default(),
+            measured: Vec::new(),
         }
     }
 
@@ -361,7 +324,7 @@ impl StoreSummary {
     /// Like [`Self::add`], with the violations of the same seed's `contention` run.
     #[doc(hidden)]
     pub fn add_with_contention(&mut self, run: MeasuredRun, contention: Option<&Judged>) {
-        let MeasuredRun { judged, measures } = run;
+        let MeasuredRun { judged, mut measures } = run;
         let Judged { results, history } = &judged;
         let (plan, script) = (&results.plan, script_of(&results.plan));
         self.ladder.add_with_contention(results, contention.map(|it| &it.results));
@@ -371,43 +334,25 @@ impl StoreSummary {
         let has_plain_writes = history.operations().any(|it| it.f() == "write");
         let measure = |is_read: bool| {
             let of = (&script, plan.nodes, plan.client_links);
-            Measures::of_requests(history, &results.coverage.faults, of, |request| {
-                plan.workload.is_read(request) == is_read
-                    && !(has_plain_writes && &*request.f == "cas")
-            })
+            let requests =
+                Measures::of_requests(history, &results.coverage.faults, of, |request| {
+                    plan.workload.is_read(request) == is_read
+                        && !(has_plain_writes && &*request.f == "cas")
+                });
+            Measures { phases: requests.phases, sides: requests.sides, ..Measures::default() }
         };
-        self.totals.read_loads.add(measure(true));
-        self.totals.write_loads.add(measure(false));
-        self.totals.responses += measures.beats.iter().filter(|(_, answered)| *answered).count();
+        let timeline = Timeline {
+            stale: measures.stale.iter().map(|stale| stale.at_ns).collect(),
+            beats: take(&mut measures.beats),
+            faults: take(&mut measures.faults),
+        };
+        let responses = timeline.beats.iter().filter(|(_, answered)| *answered).count();
         if self.runs.is_empty() {
-            self.pace = Timeline {
-                stale: measures.stale.iter().map(|stale| stale.at_ns).collect(),
-                beats: measures.beats,
-                faults: measures.faults,
-            };
+            self.pace = timeline;
         }
-        let totals = &mut self.totals;
-        let [before, _, after] = measures.phases;
-        totals.before.add(before);
-        totals.after.add(after);
-        for recovery in measures.recoveries {
-            match recovery {
-                Some(took) => totals.recoveries.push(took),
-                None => totals.not_recovered += 1,
-            }
-        }
-        match measures.converged_ms {
-            Some(took) => totals.convergences.push(took.saturating_mul(1_000_000)),
-            None => totals.not_converged += 1,
-        }
-        totals.reads += measures.reads;
-        totals.unjudged += measures.unjudged;
-        totals.atomicities.extend(measures.atomicity);
-        for stale in &measures.stale {
-            self.behind_ns.push(stale.behind_ns);
-            totals.versions.push(stale.versions);
-            totals.stale_in_calm += u64::from(!stale.in_fault);
-        }
+        self.behind_ns.extend(measures.stale.iter().map(|stale| stale.behind_ns));
+        let (reads, writes) = (measure(true), measure(false));
+        self.measured.push(RunMeasures { all: measures, reads, writes, responses });
         self.record_verdict(results);
         self.runs.push(RunLine::of(results));
         if let Some(Judged { results, .. }) = contention {
@@ -442,65 +387,31 @@ impl StoreSummary {
     pub fn finished(mut self, shared: &SharedPlan) -> Self {
         self.sticky_guarantees
             .retain(|name| self.ladder.get(name).is_some_and(|it| it.status() == Status::Held));
-        let totals = std::mem::take(&mut self.totals);
-        let (reads, writes) = (&totals.read_loads, &totals.write_loads);
-        (self.reads, self.writes) = (reads.availability(), writes.availability());
         // The load of a store's own workload begins with the warm-up.
         let length = shared
             .workload
             .custom()
             .map_or(shared.time_limit_s, |_| shared.run_length().as_secs_f64());
-        let seconds = length * self.runs.len() as f64;
-        self.cost = Cost {
-            answers_per_s: totals.responses as f64 / seconds,
-            before: RequestStats::of(&totals.before),
-            during: RequestStats::of(&reads.during.plus(&writes.during)),
-            after: RequestStats::of(&totals.after),
-            majority: RequestStats::of(&reads.majority.plus(&writes.majority)),
-            minority: RequestStats::of(&reads.minority.plus(&writes.minority)),
-            recovery: Latency::of(totals.recoveries),
-            not_recovered: totals.not_recovered,
-            convergence: Latency::of(totals.convergences),
-            not_converged: totals.not_converged,
-        };
-        let fresh = totals.reads.saturating_sub(self.behind_ns.len() as u64) as usize;
-        let mut behind = vec![0; fresh];
-        behind.extend(&self.behind_ns);
-        let mut versions = vec![0; fresh];
-        versions.extend(&totals.versions);
-        self.age = Staleness {
-            reads: totals.reads,
-            unjudged: totals.unjudged,
-            stale: self.behind_ns.len() as u64,
-            stale_in_calm: totals.stale_in_calm,
-            behind: Latency::of(behind).unwrap_or_default(),
-            versions: quantiles(versions),
-            k: totals.atomicities.iter().map(|it| it.k).reduce(max_bounds),
-            delta_ns: max_if_all_known(totals.atomicities.iter().map(|it| it.delta_ns)),
-        };
+        let measured = take(&mut self.measured);
+        let Totals { cost, reads, writes, age } = Totals::of(&measured, length);
+        (self.cost, self.reads, self.writes, self.age) = (cost, reads, writes, age);
+        self.by_run = measured.chunks(1).map(|run| Totals::of(run, length)).collect();
         self.reading = Tradeoff::of(&self);
         if self.reading.partition == Choice::Busy {
             self.warnings.push(Warning::unavailable_before_faults(self.own_reads.is_some()));
         }
         self
     }
-}
 
-/// Given lower and upper bounds on two numbers, returns bounds on the larger number.
-fn max_bounds(one: Bounds<u32>, other: Bounds<u32>) -> Bounds<u32> {
-    Bounds {
-        at_least: one.at_least.max(other.at_least),
-        at_most: one.at_most.zip(other.at_most).map(|(one, other)| one.max(other)),
+    /// Returns the figures of all runs together.
+    #[doc(hidden)]
+    pub fn totals(&self) -> Totals {
+        let StoreSummary { cost, reads, writes, age, .. } = self;
+        Totals {
+            cost: cost.clone(),
+            reads: reads.clone(),
+            writes: writes.clone(),
+            age: age.clone(),
+        }
     }
-}
-
-/// Returns the longest time, or `None` if any is unknown.
-fn max_if_all_known(mut times: impl Iterator<Item = Option<u64>>) -> Option<u64> {
-    times.try_fold(0, |longest, time| Some(longest.max(time?)))
-}
-
-/// Returns the median, 99th percentile and maximum, by nearest rank.
-fn quantiles(sample: Vec<u32>) -> [u32; 3] {
-    let sample = sample.into_iter().map(u64::from).collect();
-    Latency::of(sample).map_or([0; 3], |it| [it.p50_ns, it.p99_ns, it.max_ns].map(|n| n as u32))
 }

@@ -49,7 +49,7 @@ pub struct Tradeoff {
 /// Minimum number of requests needed to classify a store under PACELC.
 const MIN_REQUESTS: u64 = 20;
 /// A side of a partition counts as available if its availability is at least this fraction of the
-/// availability without faults.
+/// availability without faults, in every run.
 const AVAILABLE_FRACTION: f64 = 0.95;
 /// Minimum availability before the first fault. Below it, the effect of faults cannot be measured.
 const MIN_BASELINE_AVAILABILITY: f64 = 0.5;
@@ -62,8 +62,12 @@ impl Tradeoff {
         let minority = &summary.cost.minority;
         let before = &summary.cost.before;
         let baseline = before.availability.filter(|_| before.due >= MIN_REQUESTS).unwrap_or(1.0);
-        let available =
-            minority.availability.is_some_and(|share| share >= AVAILABLE_FRACTION * baseline);
+        let is_available = |side: &RequestStats| {
+            side.availability.is_some_and(|share| share >= AVAILABLE_FRACTION * baseline)
+        };
+        let mut sides = summary.by_run.iter().map(|run| &run.cost.minority);
+        let available = is_available(minority)
+            && sides.all(|side| side.due < MIN_REQUESTS || is_available(side));
         let partition = match (linearizable, available) {
             _ if baseline < MIN_BASELINE_AVAILABILITY => Choice::Busy,
             _ if minority.due < MIN_REQUESTS => Choice::Untested,

@@ -4,13 +4,12 @@
 
 use std::fmt::Write;
 
-use rashomon_harness::comparison::summary::{RequestStats, StoreSummary};
-use rashomon_harness::comparison::tradeoff::percent;
+use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::comparison::warnings::Figures;
-use rashomon_harness::figures::span;
 
 use super::charts::WIDTH;
-use crate::comparison::{has_partition_sides, healthy_latency, marked, strongest_held_guarantee};
+use crate::comparison::figure::{Figure, MEDIAN, P99, RANGE_NOTE};
+use crate::comparison::{has_partition_sides, marked, strongest_held_guarantee};
 use crate::document::escape::escape_html;
 use crate::html::markup::truncate_with_ellipsis;
 
@@ -38,27 +37,14 @@ pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
         page,
         r#"<section><figure><div class="scroll"><svg class="plot tradeoffs" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Consistency, availability and latency of each store; the figures are also in the tables below">"#
     );
-    let has_sides = has_partition_sides(stores);
+    let (title, served) = availability_figures(stores);
+    let latencies = [P99, MEDIAN].map(Figure::healthy_latency);
     draw_column_heading(page, 0.0, "Consistency", &[]);
     draw_column_heading(page, STORE_X, "Store", &[]);
-    match has_sides {
-        true => draw_column_heading(
-            page,
-            AVAILABILITY_X,
-            "Availability during partitions",
-            &["majority side", "minority reads", "minority writes"],
-        ),
-        false => draw_column_heading(
-            page,
-            AVAILABILITY_X,
-            "Availability during faults",
-            &["reads", "writes"],
-        ),
-    }
-    draw_column_heading(page, LATENCY_X, "Latency without faults", &["p99", "median"]);
+    draw_column_heading(page, AVAILABILITY_X, title, &served);
+    draw_column_heading(page, LATENCY_X, "Latency without faults", &latencies);
 
-    let slowest = stores.iter().filter_map(healthy_latency).map(|it| it.p99_ns).max();
-    let slowest = slowest.unwrap_or(0).max(1) as f64;
+    let slowest = stores.iter().map(|store| highest(&latencies[0], store)).fold(1.0, f64::max);
     let mut previous = None;
     for (row, store) in rows.into_iter().enumerate() {
         let top = HEADER_HEIGHT + ROW_HEIGHT * row as f64;
@@ -78,61 +64,74 @@ pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
             escape_html(&store.name),
             escape_html(truncate_with_ellipsis(&store.name, MAX_NAME_CHARS)),
         );
-        let cost = &store.cost;
-        let served = |requests: &RequestStats| {
-            let label = marked(store, Figures::Availability, percent(requests));
-            (requests.availability.unwrap_or(0.0), label)
-        };
-        match has_sides {
-            true => {
-                draw_bars(
-                    page,
-                    AVAILABILITY_X,
-                    top,
-                    &[&cost.majority, &store.reads.minority, &store.writes.minority].map(served),
-                );
-            }
-            false => draw_bars(
-                page,
-                AVAILABILITY_X,
-                top,
-                &[&store.reads.during, &store.writes.during].map(served),
-            ),
-        }
-        if let Some(latency) = healthy_latency(store) {
-            let bar = |ns: u64| (ns as f64 / slowest, marked(store, Figures::Latency, span(ns)));
-            draw_bars(page, LATENCY_X, top, &[bar(latency.p99_ns), bar(latency.p50_ns)]);
-        }
+        draw_bars(page, (AVAILABILITY_X, top), store, &served, 1.0);
+        draw_bars(page, (LATENCY_X, top), store, &latencies, slowest);
     }
     *page += "</svg></div><figcaption>Stores are grouped by the strongest guarantee that held in \
-              these runs, strongest first. Availability is the share of requests served.\
-              </figcaption></figure></section>";
+              these runs, strongest first. Availability is the share of requests served.";
+    if stores.iter().any(|store| store.runs.len() > 1) {
+        let _ = write!(page, " The lines range {RANGE_NOTE}.");
+    }
+    *page += "</figcaption></figure></section>";
+}
+
+/// Returns the title and the bars of the availability column.
+fn availability_figures(stores: &[StoreSummary]) -> (&'static str, Vec<Figure>) {
+    if has_partition_sides(stores) {
+        let majority = Figure::served("majority side", |totals| &totals.cost.majority);
+        let reads = Figure::served("minority reads", |totals| &totals.reads.minority);
+        let writes = Figure::served("minority writes", |totals| &totals.writes.minority);
+        return ("Availability during partitions", vec![majority, reads, writes]);
+    }
+    let reads = Figure::served("reads", |totals| &totals.reads.during);
+    let writes = Figure::served("writes", |totals| &totals.writes.during);
+    ("Availability during faults", vec![reads, writes])
+}
+
+/// Returns the highest value that `figure` has in a run of `store`.
+fn highest(figure: &Figure, store: &StoreSummary) -> f64 {
+    let highest = figure.range(store).map(|[_, high]| high).or(figure.value(store));
+    highest.map_or(0.0, |value| value.number)
 }
 
 /// Draws a column's title, and below it a legend for the colours of its bars.
-fn draw_column_heading(page: &mut String, x: f64, title: &str, series: &[&str]) {
+fn draw_column_heading(page: &mut String, x: f64, title: &str, series: &[Figure]) {
     let _ = write!(page, r#"<text class="title" x="{x}" y="16">{title}</text>"#);
-    for (index, name) in series.iter().enumerate() {
+    for (index, Figure { label, .. }) in series.iter().enumerate() {
         let x = x + 126.0 * index as f64;
         let _ = write!(
             page,
-            r#"<rect class="bar{index}" x="{x}" y="28" width="16" height="10"/><text class="tick" x="{}" y="37">{name}</text>"#,
+            r#"<rect class="bar{index}" x="{x}" y="28" width="16" height="10"/><text class="tick" x="{}" y="37">{label}</text>"#,
             x + 21.0,
         );
     }
 }
 
-/// Draws the bars of one cell, each given as its fraction of the full width and its label.
-fn draw_bars(page: &mut String, x: f64, top: f64, bars: &[(f64, String)]) {
+/// Draws a bar for each of the store's `figures`, and a line for its range. The value `full` has the
+/// whole width.
+fn draw_bars(
+    page: &mut String,
+    at: (f64, f64),
+    store: &StoreSummary,
+    figures: &[Figure],
+    full: f64,
+) {
     const BAR_SPACING: f64 = 16.0;
-    let top = top + (ROW_HEIGHT - BAR_SPACING * bars.len() as f64) / 2.0;
-    for (index, (fraction, label)) in bars.iter().enumerate() {
-        let (y, width) = (top + BAR_SPACING * index as f64 + 1.0, BAR_WIDTH * fraction);
+    let (x, top) = (at.0, at.1 + (ROW_HEIGHT - BAR_SPACING * figures.len() as f64) / 2.0);
+    let length = |number: f64| BAR_WIDTH * number / full;
+    for (index, figure) in figures.iter().enumerate() {
+        let (y, label) = (top + BAR_SPACING * index as f64 + 1.0, figure.text(store));
+        let width = length(figure.value(store).map_or(0.0, |value| value.number));
+        let end = x + length(highest(figure, store));
         let _ = write!(
             page,
             r#"<rect class="bar{index}" x="{x}" y="{y}" width="{width:.1}" height="13"/><text class="tick" x="{:.1}" y="{}">{label}</text>"#,
-            x + width + 6.0,
+            end + 6.0,
             y + 10.5,
         );
+        if let Some([low, _]) = figure.range(store) {
+            let (start, y) = (x + length(low.number), y + 2.5);
+            let _ = write!(page, r#"<path class="range" d="M{start:.1} {y}v8v-4H{end:.1}v4v-8"/>"#);
+        }
     }
 }

@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 
 use rashomon_harness::comparison::anomalies::{AnomalyCount, AnomalyKind};
 use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
-use rashomon_harness::comparison::summary::{Cost, RequestStats, Staleness, StoreSummary};
-use rashomon_harness::comparison::tradeoff::{Choice, percent, writes};
+use rashomon_harness::comparison::summary::StoreSummary;
+use rashomon_harness::comparison::tradeoff::Choice;
 use rashomon_harness::comparison::warnings::Figures;
-use rashomon_harness::figures::{count, many, span};
+use rashomon_harness::figures::{count, many};
 use rashomon_harness::guarantees::Status;
-use rashomon_harness::results::Latency;
 
+use crate::comparison::figure::add_figures;
 use crate::comparison::{
-    WARNING_MARK, differing_guarantees, format_interval, format_worst_recovery, gentle_load_note,
-    has_partition_sides, marked, staleness_figure, sticky_notes, store_row, uncounted_notes,
-    unmet_guarantee_status, warning_lines, was_staleness_measured,
+    WARNING_MARK, anomaly_notes, differing_guarantees, format_count_range, format_interval,
+    gentle_load_note, marked, sticky_notes, store_row, unmet_guarantee_status, warning_lines,
+    was_staleness_measured,
 };
 use crate::document::{Block, Cell, Column, Table, Text};
 
@@ -56,7 +56,7 @@ pub(super) fn warnings(stores: &[StoreSummary]) -> Vec<Block> {
 /// Returns the count of each anomaly with a link to its example, unless all are known to be zero.
 pub(super) fn anomalies(stores: &[StoreSummary]) -> Option<Block> {
     let counts = || stores.iter().flat_map(|store| &store.anomalies);
-    let notes = uncounted_notes(stores);
+    let notes = anomaly_notes(stores);
     if notes.is_empty() && counts().all(|anomaly| anomaly.count == 0) {
         return None;
     }
@@ -81,14 +81,14 @@ pub(super) fn anomalies(stores: &[StoreSummary]) -> Option<Block> {
 
 fn anomaly_cell(store: &StoreSummary, kind: AnomalyKind, column: usize) -> Cell {
     let Some(row) = store.anomalies.iter().position(|anomaly| anomaly.kind == kind) else {
-        return Cell::classed("unsure", "not counted");
+        return Cell::classed("unsure", "not tested");
     };
     let found = &store.anomalies[row];
-    let times = count(found.count as usize);
+    let times = count(found.count as usize) + &format_count_range(found);
     let is_incomplete =
         store.uncounted.iter().any(|entry| entry.kind.is_none_or(|other| other == kind));
     match found {
-        AnomalyCount { count: 0, .. } if is_incomplete => Cell::classed("unsure", "not counted"),
+        AnomalyCount { count: 0, .. } if is_incomplete => Cell::classed("unsure", "not tested"),
         AnomalyCount { count: 0, .. } => Cell::classed("held", "none"),
         AnomalyCount { example: None, .. } => Cell::classed("broken", times),
         _ => Cell::classed("broken", Text::link_to_section(&anomaly_id(column, row), times)),
@@ -162,29 +162,7 @@ fn guarantee_cell(guarantee: &GuaranteeSummary, example_id: &str) -> Cell {
 
 pub(super) fn measurements(stores: &[StoreSummary]) -> Block {
     let mut table = store_table("", stores.iter().map(|store| store.name.clone()));
-    add_availability_rows(&mut table, stores);
-    let mut row = |label: &str, figures: Figures, cell: &dyn Fn(&Cost) -> String| {
-        table.push(store_row(label, stores, |store| marked(store, figures, cell(&store.cost))));
-    };
-    for (when, of) in MEASUREMENT_PHASES {
-        let label = format!("Latency {when}");
-        row(&label, Figures::Latency, &|cost| format_quantiles(of(cost).latency));
-    }
-    row("Responses per second", Figures::Availability, &|cost| {
-        format!("{:.0}", cost.answers_per_s)
-    });
-    row("Requests not sent (all clients busy)", Figures::Availability, &|cost| {
-        count((cost.before.left_out + cost.during.left_out + cost.after.left_out) as usize)
-    });
-    row("Time to recover from a fault (maximum)", Figures::Latency, &|cost| {
-        format_worst_recovery(cost.recovery, cost.not_recovered)
-    });
-    row("Time to converge at the end (maximum)", Figures::Latency, &|cost| {
-        format_worst_recovery(cost.convergence, cost.not_converged)
-    });
-    if was_staleness_measured(stores) {
-        add_staleness_rows(&mut table, stores);
-    }
+    add_figures(&mut table, stores);
     table.push(store_row("Favours during a partition", stores, |store| {
         marked(store, Figures::Availability, trade_off_label(store.reading.partition))
     }));
@@ -192,78 +170,18 @@ pub(super) fn measurements(stores: &[StoreSummary]) -> Block {
         marked(store, Figures::Consistency, trade_off_label(store.reading.calm))
     }));
     let note = Block::note(
-        "Latencies are median / p99 / maximum. Each client has a home node, and during a partition \
-         it reaches only the nodes on that side. A request is on neither side if it met another \
-         fault, or the beginning or end of a partition. During faults, compare-and-sets are left \
-         out if there are plain writes. If all clients of a node were busy when a request should \
-         have been sent, the request counts as not served. The last two rows are derived from the \
-         rows above.",
+        "Each client has a home node, and during a partition it reaches only the nodes on that \
+         side. A request is on neither side if it met another fault, or the beginning or end of a \
+         partition. During faults, compare-and-sets are left out if there are plain writes. If all \
+         clients of a node were busy when a request should have been sent, the request counts as \
+         not served. Each read returned one of the last k writes, and was stale by at most Δ. The \
+         last two rows are derived from the rows above.",
     );
     let title = match was_staleness_measured(stores) {
         true => "Availability, latency and staleness",
         false => "Availability and latency",
     };
     Block::section(title, [Block::Table(table), note])
-}
-
-/// Adds each total, followed by its parts.
-fn add_availability_rows(table: &mut Table, stores: &[StoreSummary]) {
-    let mut row = |label: &str, requests: fn(&StoreSummary) -> RequestStats| {
-        table.push(store_row(label, stores, |store| format_availability(store, &requests(store))));
-    };
-    row("Availability before faults", |store| store.cost.before.clone());
-    row("Availability during faults", |store| store.cost.during.clone());
-    row("– reads", |store| store.reads.during.clone());
-    row("– writes", |store| store.writes.during.clone());
-    if has_partition_sides(stores) {
-        row("During faults, on the majority side", |store| store.cost.majority.clone());
-        row("– reads", |store| store.reads.majority.clone());
-        row("– writes", |store| store.writes.majority.clone());
-        row("During faults, on the minority side", |store| store.cost.minority.clone());
-        row("– reads", |store| store.reads.minority.clone());
-        row("– writes", |store| store.writes.minority.clone());
-        row("During faults, on neither side", |store| store.cost.on_neither_side());
-    }
-    row("Availability after faults", |store| store.cost.after.clone());
-}
-
-fn add_staleness_rows(table: &mut Table, stores: &[StoreSummary]) {
-    let mut row = |label: &str, cell: fn(&Staleness) -> String| {
-        table.push(store_row(label, stores, |store| staleness_figure(store, cell(&store.age))));
-    };
-    row("Stale reads", |age| {
-        format!("{} of {}", count(age.stale as usize), count(age.reads as usize))
-    });
-    row("Staleness in time (median / p99 / maximum)", |age| format_quantiles(Some(age.behind)));
-    row("Staleness in writes (median / p99 / maximum)", |age| {
-        let [median, p99, max] = age.versions;
-        format!("{median} / {p99} / {max}")
-    });
-    row("k-atomicity: each read returns one of the last k writes", |age| writes(age.k));
-    row("Δ-atomicity: each read is stale by at most the time Δ", |age| {
-        age.delta_ns.map_or("–".into(), span)
-    });
-}
-
-type PhaseSelector = fn(&Cost) -> &RequestStats;
-
-const MEASUREMENT_PHASES: [(&str, PhaseSelector); 5] = [
-    ("before faults", |cost| &cost.before),
-    ("during faults", |cost| &cost.during),
-    ("after faults", |cost| &cost.after),
-    ("on the majority side", |cost| &cost.majority),
-    ("on the minority side", |cost| &cost.minority),
-];
-
-fn format_availability(store: &StoreSummary, share: &RequestStats) -> Text {
-    let counts = format!("{} of {}", count(share.answered as usize), count(share.due as usize));
-    Text::from(marked(store, Figures::Availability, percent(share))) + " " + Text::small(counts)
-}
-
-fn format_quantiles(latency: Option<Latency>) -> String {
-    let figures =
-        |latency: Latency| [latency.p50_ns, latency.p99_ns, latency.max_ns].map(span).join(" / ");
-    latency.map_or("–".into(), figures)
 }
 
 fn trade_off_label(choice: Choice) -> &'static str {

@@ -53,7 +53,7 @@ pub(super) fn find(history: &History, keys: &AccessesByKey<'_>, tally: &mut Tall
 }
 
 /// Returns whether `operation` is a compare-and-set, or a transaction that reads and writes a key.
-fn is_conditional_update(operation: Operation<'_>) -> bool {
+pub(super) fn is_conditional_update(operation: Operation<'_>) -> bool {
     if operation.f() != TRANSACTION {
         return operation.f() == "cas";
     }

@@ -46,6 +46,11 @@ impl AnomalyKind {
     pub const ALL: [Self; 4] =
         [Self::StaleRead, Self::LostUpdate, Self::MissedOwnWrite, Self::BackwardRead];
 
+    /// Returns whether only the final reads can show this kind.
+    pub(super) fn is_loss(self) -> bool {
+        matches!(self, Self::LostWrite | Self::LostMessage)
+    }
+
     /// Returns the name of one occurrence.
     pub fn noun(self) -> &'static str {
         match self {

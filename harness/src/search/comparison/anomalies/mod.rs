@@ -24,11 +24,12 @@ mod tally;
 mod tests;
 
 use rashomon_checker::history::{History, Operation, Outcome};
+use rustc_hash::FxHashSet;
 use serde::Serialize;
 
 use super::hierarchy::Example;
 use crate::judge::Judged;
-use crate::operation::{TRANSACTION, observes_state};
+use crate::operation::{TRANSACTION, is_read, observes_state};
 use crate::results::{OperationLine, Results};
 use crate::run::FINAL_READERS;
 pub use kind::AnomalyKind;
@@ -43,6 +44,9 @@ pub struct AnomalyCount {
     pub kind: AnomalyKind,
     /// Number of operations, messages or leases that showed it.
     pub count: u64,
+    /// The count in each run that tested for it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub by_run: Vec<u64>,
     /// The first occurrence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub example: Option<Example>,
@@ -137,10 +141,12 @@ pub(super) fn add_anomalies(
     for (kind, found) in tally.counted {
         let index = counts.partition_point(|entry| entry.kind < kind);
         if counts.get(index).is_none_or(|entry| entry.kind != kind) {
-            counts.insert(index, AnomalyCount { kind, count: 0, example: None });
+            counts
+                .insert(index, AnomalyCount { kind, count: 0, by_run: Vec::new(), example: None });
         }
         let entry = &mut counts[index];
         entry.count += found.count;
+        entry.by_run.push(found.count);
         if entry.example.is_none() && found.count > 0 {
             let lines = found.example.iter().map(|id| OperationLine::of(history, *id));
             entry.example = Some(example(kind, lines.collect(), results));
@@ -171,22 +177,58 @@ fn find_anomalies(model: &str, history: &History, has_recovered: bool) -> Result
     let mut tally = Tally::default();
     (finder.find)(history, &mut tally)?;
 
-    let reads = || {
-        let successful = history.operations().filter(succeeded);
-        successful.filter(|operation| observes_state(operation.f(), || operation.input()))
-    };
     // Until the store has recovered, a missing write may be safe on a node that is down.
-    let has_final_state = has_recovered && reads().any(is_final);
-    let has_reads = reads().any(|read| !is_final(read));
+    let has_final_state = has_recovered && history.operations().filter(has_observed).any(is_final);
     for kind in Vec::from_iter(tally.counted.keys().copied()) {
-        let is_loss = matches!(kind, AnomalyKind::LostWrite | AnomalyKind::LostMessage);
-        if is_loss && !has_final_state {
+        if kind.is_loss() && !has_final_state {
             tally.cannot_count(kind, "the final reads are missing or incomplete");
-        } else if !is_loss && !has_reads && tally.counted[&kind].count == 0 {
-            tally.cannot_count(kind, "no read succeeded during the workload");
+        } else if tally.counted[&kind].count == 0
+            && let Some(why) = why_untested(kind, history)
+        {
+            tally.cannot_count(kind, why);
         }
     }
     Ok(tally)
+}
+
+/// Returns why no store could have shown `kind` in the operations of `history` that succeeded.
+fn why_untested(kind: AnomalyKind, history: &History) -> Option<&'static str> {
+    let working =
+        || history.operations().filter(succeeded).filter(|operation| !is_final(*operation));
+    let has_read_after = |is_earlier: fn(&Operation<'_>) -> bool| {
+        let mut earlier = FxHashSet::default();
+        working().any(|operation| {
+            let session = (operation.process(), operation.key());
+            let follows = has_observed(&operation) && earlier.contains(&session);
+            earlier.extend(is_earlier(&operation).then_some(session));
+            follows
+        })
+    };
+    Some(match kind {
+        _ if !kind.is_loss() && !working().any(|read| has_observed(&read)) => {
+            "no read succeeded during the workload"
+        }
+        AnomalyKind::DuplicateId => return None,
+        _ if !working().any(is_acknowledged_write) => "no write succeeded",
+        AnomalyKind::LostUpdate | AnomalyKind::WriteSkew
+            if working().filter(|update| conflicts::is_conditional_update(*update)).count() < 2 =>
+        {
+            "fewer than two compare-and-sets or updating transactions succeeded"
+        }
+        AnomalyKind::MissedOwnWrite if !has_read_after(|write| is_acknowledged_write(*write)) => {
+            "no client read a key that it had written"
+        }
+        AnomalyKind::BackwardRead if !has_read_after(has_observed) => "no client read a key twice",
+        _ => return None,
+    })
+}
+
+pub(super) fn is_acknowledged_write(operation: Operation<'_>) -> bool {
+    succeeded(&operation) && !is_read(operation.f(), || operation.input())
+}
+
+fn has_observed(operation: &Operation<'_>) -> bool {
+    succeeded(operation) && observes_state(operation.f(), || operation.input())
 }
 
 fn succeeded(operation: &Operation<'_>) -> bool {

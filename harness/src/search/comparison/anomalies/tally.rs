@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rashomon_checker::history::{OpId, Operation};
 use rustc_hash::FxHashSet;
 
-use super::AnomalyKind;
+use super::{AnomalyKind, is_final};
 
 /// The anomalies of one history. Kinds that do not apply to its workload are in neither map.
 #[derive(Debug, Default)]
@@ -45,6 +45,10 @@ impl Tally {
         culprit: Operation<'a>,
         context: impl IntoIterator<Item = Operation<'a>>,
     ) {
+        // Final reads show what the store has kept, and are no part of a client's experience.
+        if matches!(kind, AnomalyKind::StaleRead | AnomalyKind::BackwardRead) && is_final(culprit) {
+            return;
+        }
         let found = self.counted.entry(kind).or_default();
         found.count += 1;
         if found.first_culprit.is_none_or(|first| culprit.id() < first) {

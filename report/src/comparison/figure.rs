@@ -1,0 +1,208 @@
+//! The figures of a comparison, which the terminal and the page share. Each has a value for all of a
+//! store's runs together, and a range over the single runs.
+
+use rashomon_harness::comparison::summary::{Cost, RequestStats, Staleness, StoreSummary, Totals};
+use rashomon_harness::comparison::tradeoff::{percent, writes};
+use rashomon_harness::comparison::warnings::Figures;
+use rashomon_harness::figures::{count, span};
+use rashomon_harness::results::Latency;
+
+use super::{NO_FIGURE, has_partition_sides, marked, store_row, was_staleness_measured};
+use crate::document::Table;
+
+/// Explains the ranges of a comparison with several runs.
+pub(crate) const RANGE_NOTE: &str =
+    "from the lowest to the highest run; stores whose ranges overlap may not differ";
+
+/// The value of a figure.
+pub(crate) struct Value {
+    pub(crate) number: f64,
+    pub(crate) text: String,
+    /// The part and the whole, if this is a share.
+    counts: Option<[u64; 2]>,
+}
+
+impl Value {
+    fn new(number: f64, text: impl ToString) -> Self {
+        Value { number, text: text.to_string(), counts: None }
+    }
+
+    fn time(ns: u64) -> Self {
+        Value::new(ns as f64, span(ns))
+    }
+
+    fn served(requests: &RequestStats) -> Option<Self> {
+        let counts = Some([requests.answered, requests.due]);
+        Some(Value { number: requests.availability?, text: percent(requests), counts })
+    }
+
+    /// Returns the longest of `times`. `never` counts the times that the store did not recover.
+    fn worst_recovery(times: Option<Latency>, never: u64) -> Option<Self> {
+        match never {
+            0 => Some(Value::time(times?.max_ns)),
+            _ => Some(Value::new(f64::INFINITY, format!("never ({never}×)"))),
+        }
+    }
+}
+
+type Measure = dyn Fn(&Totals) -> Option<Value>;
+/// A name, and the function that selects what it names.
+type Named<From, To> = (&'static str, fn(&From) -> &To);
+
+pub(crate) const MEDIAN: Named<Latency, u64> = ("median", |times| &times.p50_ns);
+pub(crate) const P99: Named<Latency, u64> = ("p99", |times| &times.p99_ns);
+const QUANTILES: [Named<Latency, u64>; 3] = [MEDIAN, P99, ("maximum", |times| &times.max_ns)];
+const PHASES: [Named<Cost, RequestStats>; 5] = [
+    ("before faults", |cost| &cost.before),
+    ("during faults", |cost| &cost.during),
+    ("after faults", |cost| &cost.after),
+    ("on the majority side", |cost| &cost.majority),
+    ("on the minority side", |cost| &cost.minority),
+];
+
+/// Something that is measured for each store.
+pub(crate) struct Figure {
+    pub(crate) label: String,
+    group: Figures,
+    measure: Box<Measure>,
+}
+
+impl Figure {
+    fn new(label: &str, group: Figures, of: impl Fn(&Totals) -> Option<Value> + 'static) -> Self {
+        Figure { label: label.to_owned(), group, measure: Box::new(of) }
+    }
+
+    /// The share of these `requests` that were served.
+    pub(crate) fn served(label: &str, requests: fn(&Totals) -> &RequestStats) -> Self {
+        Figure::new(label, Figures::Availability, move |totals| Value::served(requests(totals)))
+    }
+
+    /// The latency before the first fault, or after the faults if none was measured before.
+    pub(crate) fn healthy_latency((label, quantile): Named<Latency, u64>) -> Self {
+        Figure::new(label, Figures::Latency, move |Totals { cost, .. }| {
+            Some(Value::time(*quantile(&cost.before.latency.or(cost.after.latency)?)))
+        })
+    }
+
+    fn staleness(label: &str, of: impl Fn(&Staleness) -> Option<Value> + 'static) -> Self {
+        let measure = move |totals: &Totals| totals.age.is_measured().then(|| of(&totals.age))?;
+        Figure::new(label, Figures::Consistency, measure)
+    }
+
+    pub(crate) fn stale_share(label: &str) -> Self {
+        Figure::staleness(label, |age| {
+            // Round up, so that a rare stale read does not print as 0.0 %.
+            let number = (age.stale * 1000).div_ceil(age.reads) as f64 / 10.0;
+            let text = if age.stale == 0 { "none".into() } else { format!("{number:.1} %") };
+            Some(Value { number, text, counts: Some([age.stale, age.reads]) })
+        })
+    }
+
+    pub(crate) fn oldest_read(label: &str) -> Self {
+        Figure::staleness(label, |age| (age.stale > 0).then(|| Value::time(age.behind.max_ns)))
+    }
+
+    /// Returns the value for all runs of `store` together.
+    pub(crate) fn value(&self, store: &StoreSummary) -> Option<Value> {
+        (self.measure)(&store.totals())
+    }
+
+    /// Formats [`Self::value`], with a mark if a warning affects it.
+    pub(crate) fn text(&self, store: &StoreSummary) -> String {
+        let is_unknown = self.group == Figures::Consistency && !store.age.is_measured();
+        let missing = if is_unknown { "not measured" } else { NO_FIGURE };
+        self.value(store).map_or(missing.into(), |value| marked(store, self.group, value.text))
+    }
+
+    /// Returns the lowest and the highest value of a run, if `store` had several.
+    pub(crate) fn range(&self, store: &StoreSummary) -> Option<[Value; 2]> {
+        let values = || store.by_run.iter().filter_map(&self.measure);
+        let order = |one: &Value, other: &Value| one.number.total_cmp(&other.number);
+        (store.by_run.len() > 1).then_some([values().min_by(order)?, values().max_by(order)?])
+    }
+}
+
+/// Adds a row for each figure to `table`, which has a column for each of `stores`, and a row for each
+/// range.
+pub(crate) fn add_figures(table: &mut Table, stores: &[StoreSummary]) {
+    for figure in all_figures(stores) {
+        table.push(store_row(&figure.label, stores, |store| {
+            let counts = figure.value(store).and_then(|value| value.counts);
+            let counts = counts.map(|counts| counts.map(|part| count(part as usize)).join(" of "));
+            figure.text(store) + &counts.map_or(String::new(), |counts| format!(" ({counts})"))
+        }));
+        if stores.iter().any(|store| figure.range(store).is_some()) {
+            let format = |range: [Value; 2]| range.map(|end| end.text).join(" to ");
+            let cell = |store: &StoreSummary| figure.range(store).map_or(NO_FIGURE.into(), format);
+            table.push(store_row("  range", stores, cell));
+        }
+    }
+}
+
+/// Returns the figures that apply to `stores`. Each total precedes its parts.
+fn all_figures(stores: &[StoreSummary]) -> Vec<Figure> {
+    let mut figures = vec![
+        Figure::served("Availability before faults", |totals| &totals.cost.before),
+        Figure::served("Availability during faults", |totals| &totals.cost.during),
+        Figure::served("– reads", |totals| &totals.reads.during),
+        Figure::served("– writes", |totals| &totals.writes.during),
+    ];
+    if has_partition_sides(stores) {
+        figures.extend([
+            Figure::served("During faults, on the majority side", |totals| &totals.cost.majority),
+            Figure::served("– reads", |totals| &totals.reads.majority),
+            Figure::served("– writes", |totals| &totals.writes.majority),
+            Figure::served("During faults, on the minority side", |totals| &totals.cost.minority),
+            Figure::served("– reads", |totals| &totals.reads.minority),
+            Figure::served("– writes", |totals| &totals.writes.minority),
+            Figure::new("During faults, on neither side", Figures::Availability, |totals| {
+                Value::served(&totals.cost.on_neither_side())
+            }),
+        ]);
+    }
+    figures.extend([
+        Figure::served("Availability after faults", |totals| &totals.cost.after),
+        Figure::new("Responses per second", Figures::Availability, |Totals { cost, .. }| {
+            Some(Value::new(cost.answers_per_s, cost.answers_per_s.round()))
+        }),
+        Figure::new("Requests not sent (clients busy)", Figures::Availability, |totals| {
+            let Cost { before, during, after, .. } = &totals.cost;
+            let requests = before.left_out + during.left_out + after.left_out;
+            Some(Value::new(requests as f64, count(requests as usize)))
+        }),
+        Figure::new("Longest recovery from a fault", Figures::Latency, |totals| {
+            Value::worst_recovery(totals.cost.recovery, totals.cost.not_recovered)
+        }),
+        Figure::new("Longest final convergence", Figures::Latency, |totals| {
+            Value::worst_recovery(totals.cost.convergence, totals.cost.not_converged)
+        }),
+    ]);
+    for (when, requests) in PHASES {
+        if stores.iter().any(|store| requests(&store.cost).latency.is_some()) {
+            figures.extend(QUANTILES.map(|(name, quantile)| {
+                Figure::new(&format!("Latency {when}, {name}"), Figures::Latency, move |totals| {
+                    Some(Value::time(*quantile(&requests(&totals.cost).latency?)))
+                })
+            }));
+        }
+    }
+    if was_staleness_measured(stores) {
+        add_staleness(&mut figures);
+    }
+    figures
+}
+
+fn add_staleness(figures: &mut Vec<Figure>) {
+    figures.push(Figure::stale_share("Stale reads"));
+    for (index, (name, quantile)) in QUANTILES.into_iter().enumerate() {
+        figures.push(Figure::staleness(&format!("Staleness in time, {name}"), move |age| {
+            Some(Value::time(*quantile(&age.behind)))
+        }));
+        figures.push(Figure::staleness(&format!("Staleness in writes, {name}"), move |age| {
+            Some(Value::new(age.versions[index].into(), age.versions[index]))
+        }));
+    }
+    let k = |age: &Staleness| Some(Value::new(age.k?.at_least.into(), writes(age.k)));
+    figures.push(Figure::staleness("k-atomicity (writes)", k));
+    figures.push(Figure::staleness("Δ-atomicity (time)", |age| age.delta_ns.map(Value::time)));
+}
