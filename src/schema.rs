@@ -100,7 +100,7 @@ fn scenario_schema() -> Schema {
 fn campaign_schema() -> Schema {
     let command = crate::cli::campaign_command();
     let mut properties = Map::new();
-    for option in command.get_arguments() {
+    for option in command.get_arguments().filter(|option| !option.is_hide_set()) {
         let (Some(name), Some(schema)) = (option.get_long(), option_schema(option)) else {
             continue;
         };

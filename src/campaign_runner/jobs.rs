@@ -6,7 +6,7 @@ use std::num::NonZeroU16;
 use std::path::Path;
 use std::sync::Arc;
 
-use rashomon_harness::campaign::{Loaded, Part};
+use rashomon_harness::campaign::{Loaded, Part, Plan as Campaign};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::scheduler::Hunter;
 use rashomon_harness::plan::{Capabilities, Nemesis, Plan, Request};
@@ -70,14 +70,22 @@ pub(crate) fn skip_rejected(
 
 /// The value of `--nemesis` for every kind of fault.
 pub(crate) const ALL_FAULTS: &str = "all";
+pub(crate) const NO_FAULTS: &str = "none";
+/// The name of a job's faults if it has a schedule.
+pub(crate) const SCHEDULE: &str = "schedule";
 
-/// Returns whether `directory` holds a simulated campaign with the faults `all` instead of `walk`.
-/// Releases that had no `walk` gave those to a campaign without `--nemesis`.
-pub(crate) fn has_all_faults_instead_of_walk(directory: &Path) -> bool {
+/// Returns whether `directory` holds a simulated campaign with the faults `all`, which earlier releases
+/// gave to one without `--nemesis`: instead of `walk`, or in addition to its schedule.
+pub(crate) fn has_all_faults_by_default(directory: &Path, has_schedule: bool) -> bool {
     // An unreadable plan is reported when the campaign is opened.
-    let Ok(plan) = Loaded::plan_in(directory) else { return false };
-    let has = |faults: &str| plan.parts.iter().any(|part| part.cell.faults == faults);
-    plan.manner == Mode::Sim && has(ALL_FAULTS) && !has(WALK)
+    let Ok(Campaign { manner: Mode::Sim, parts, .. }) = Loaded::plan_in(directory) else {
+        return false;
+    };
+    let with = |faults: &str| parts.iter().find(|part| part.cell.faults == faults);
+    match has_schedule {
+        true => with(SCHEDULE).is_some_and(|part| !part.command.contains("--nemesis none")),
+        false => with(ALL_FAULTS).is_some() && with(WALK).is_none(),
+    }
 }
 
 /// Returns whether the runs of `request` need real volumes. A power loss is simulated even for

@@ -27,6 +27,7 @@ mod help;
 mod hunt;
 mod maelstrom;
 pub(crate) mod results;
+mod run_options;
 pub(crate) mod setup;
 pub(crate) mod shared;
 mod sim;
@@ -40,6 +41,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use clap::error::ErrorKind;
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use rashomon_harness::campaign::{Shard, ShardError};
@@ -51,6 +53,7 @@ use serde::Serialize;
 
 use crate::exit::Exit;
 use crate::output::OutputKind;
+use run_options::scope;
 
 pub use sim::seeds;
 
@@ -63,11 +66,11 @@ const VERSION: &str = env!("RASHOMON_VERSION");
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// Print all details: latencies, faults, guarantees and the full counterexample
-    #[arg(short, long, global = true, conflicts_with = "quiet")]
+    /// Print all details
+    #[arg(short, long, global = true, conflicts_with = "quiet", display_order = 900)]
     verbose: bool,
     /// Print only the verdict
-    #[arg(short, long, global = true)]
+    #[arg(short, long, global = true, display_order = 900)]
     quiet: bool,
 }
 
@@ -85,7 +88,7 @@ enum Command {
     Serve(results::serve::ServeArguments),
     Prune(results::runs::PruneArguments),
     Sim(Box<sim::SimArguments>),
-    Shrink(sim::shrink::ShrinkArguments),
+    Shrink(Box<sim::shrink::ShrinkArguments>),
     Check(Box<check::CheckArguments>),
     Report(results::report::ReportArguments),
     Trace(cluster::trace::TraceArguments),
@@ -93,7 +96,7 @@ enum Command {
     Heal(setup::heal::HealArguments),
     Convert(results::convert::ConvertArguments),
     Zoo(zoo::ZooArguments),
-    Compare(compare::CompareArguments),
+    Compare(Box<compare::CompareArguments>),
     List(setup::list::ListArguments),
     Explain(setup::explain::ExplainArguments),
     Doctor(setup::doctor::DoctorArguments),
@@ -197,7 +200,7 @@ fn parse(words: impl IntoIterator<Item = String>) -> Result<Command, clap::Error
 /// Returns the definition of `rashomon campaign`, including the global options.
 #[cfg(feature = "schema")]
 pub(crate) fn campaign_command() -> clap::Command {
-    let mut command = Arguments::command();
+    let mut command = definition();
     command.build();
     command.find_subcommand("campaign").expect("`campaign` is a subcommand").clone()
 }
@@ -217,7 +220,7 @@ fn parse_shard(text: &str) -> Result<Shard, ShardError> {
 /// Prints the completion script for `shell`.
 fn print_completions(shell: Shell) -> Exit {
     let mut text = Vec::new();
-    clap_complete::generate(shell, &mut Arguments::command(), "rashomon", &mut text);
+    clap_complete::generate(shell, &mut definition(), "rashomon", &mut text);
     print(&String::from_utf8_lossy(&text));
     Exit::Valid
 }
@@ -233,7 +236,7 @@ fn write_man_pages(directory: &Path) -> Exit {
         return Exit::Usage;
     }
     let written = fs::create_dir_all(directory)
-        .and_then(|()| clap_mangen::generate_to(Arguments::command(), directory));
+        .and_then(|()| clap_mangen::generate_to(definition(), directory));
     if let Err(error) = written {
         print_error(
             &error,
@@ -244,16 +247,20 @@ fn write_man_pages(directory: &Path) -> Exit {
     Exit::Valid
 }
 
-/// Parses a full command line, including the program name.
-fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error> {
+/// Returns the definition of all commands.
+fn definition() -> clap::Command {
     // Report `--rate -1` as an invalid rate, not as an unknown option `-1`.
     let numbers = ["nodes", "rate", "seed", "concurrency", "time_limit", "runs", "jobs", "tries"];
     let lenient = |argument: Arg| match numbers.contains(&argument.get_id().as_str()) {
         true => argument.allow_hyphen_values(true),
         false => argument,
     };
-    let command = Arguments::command().mut_subcommands(|command| command.mut_args(lenient));
-    let command = help::with_grouped_commands(command);
+    let adjust = |command: clap::Command| scope::hide_others(command.mut_args(lenient));
+    help::with_texts(Arguments::command().mut_subcommands(adjust))
+}
+
+/// Parses a full command line, including the program name, and the campaign file that it may name.
+fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error> {
     let mut words: Vec<OsString> = words.collect();
     // `test --version PATH` is an old spelling of `--binary PATH`. If `--version` has no value,
     // treat it as `-V`, which prints the version.
@@ -265,7 +272,22 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
     {
         *last = "-V".into();
     }
-    Arguments::from_arg_matches(&command.try_get_matches_from(words)?)
+    let is_short = words.iter().any(|word| word == "-h");
+    let mut parser = help::for_terminal(definition(), is_short);
+    let invalid =
+        |why: String| clap::Error::raw(ErrorKind::ArgumentConflict, printable(&why) + "\n");
+    let mut matches = parser.try_get_matches_from_mut(&words)?;
+    if let Some(("campaign", options)) = matches.subcommand()
+        && let Some(file) = options.get_one::<PathBuf>("file").cloned()
+    {
+        campaign::config_file::add_options(&file, &scope::given(&parser, &matches), &mut words)
+            .map_err(|error| invalid(error.to_string()))?;
+        let in_file = |error| invalid(format!("{}: {}", file.display(), first_line(&error)));
+        matches = parser.try_get_matches_from_mut(&words).map_err(in_file)?;
+    }
+    let name = matches.subcommand_name().unwrap_or_default();
+    scope::check(name, &scope::given(&parser, &matches)).map_err(invalid)?;
+    Arguments::from_arg_matches(&matches)
 }
 
 /// Prints help or a usage error. The error of a store file may quote a secret.
@@ -336,6 +358,12 @@ fn print_results(results: &impl Serialize) {
 /// Prints `error`, its causes and an optional `hint` to standard error.
 fn print_error(error: &dyn std::error::Error, hint: Option<&str>) {
     print_file_error("", error, hint);
+}
+
+/// Prints `error`, and returns `exit`.
+fn fail(exit: Exit, error: &dyn std::error::Error) -> Exit {
+    print_error(error, None);
+    exit
 }
 
 /// Like [`print_error`], but also escapes the file name `file` wherever it appears in the messages.

@@ -12,7 +12,7 @@ use rashomon_stores::catalogue::{Mutant, Store, UnknownName};
 use serde::Serialize;
 
 use super::shared::signals::Signals;
-use super::{print_error, print_json, print_summary};
+use super::{fail, print_error, print_json, print_summary};
 use crate::exit::Exit;
 use crate::zoo::{Outcome, Report, SearchLimits, hunt_until, table};
 
@@ -62,19 +62,31 @@ pub(super) fn run(arguments: &ZooArguments) -> Exit {
     let stop = Arc::new(AtomicBool::new(false));
     let signals = match Signals::listen_on_thread(stop.clone()) {
         Ok(signals) => signals,
-        Err(error) => {
-            print_error(&error, None);
-            return Exit::Infrastructure;
-        }
+        Err(error) => return fail(Exit::Infrastructure, &error),
     };
     match search_for_all_bugs(&selected, limits, &stop) {
         Ok(reports) => {
             let exit = print_reports(&reports, arguments);
             signals.exit().map_or(exit, |signal| signal.worst(exit))
         }
-        Err(error) => {
-            print_error(&error, None);
-            Exit::Bug
+        Err(error) => fail(Exit::Bug, &error),
+    }
+}
+
+/// Prints the command that catches each of the planted `bugs`, if their runs ended with an `exit` that
+/// shows neither a violation nor an error.
+pub(super) fn note_if_missed(bugs: &[String], exit: Exit) {
+    if bugs.is_empty() || !matches!(exit, Exit::Valid | Exit::Unknown) {
+        return;
+    }
+    for (store, bug) in select_bugs(bugs).unwrap_or_default() {
+        let command = crate::zoo::settings(store, bug, SearchLimits::default().run).command(0);
+        let (name, command) = (bug.name, command.replace("--seed 0", "--seeds 1..100000"));
+        match bug.is_control() {
+            true => status!("note: {name} is a harmless change, so there is no bug to catch"),
+            false => status!(
+                "note: the planted bug {name} was not caught; this catches it:\n  {command}"
+            ),
         }
     }
 }

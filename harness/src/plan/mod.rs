@@ -28,9 +28,9 @@ use crate::workload::{Reads, WorkloadName};
 pub use capabilities::{Capabilities, Hosting, MissingOperation};
 pub use file::{Claims, PlanFile, PlanFileError};
 pub use models::ConsistencyModel;
-pub(crate) use request::checked_timeout_ms;
 pub use request::{
-    Nemesis, Request, check_bug, check_directives, check_schedule, profile, random_seed, workload,
+    Nemesis, Request, check_bug, check_directives, check_schedule, checked_timeout_ms, profile,
+    random_seed, workload,
 };
 pub use roles::{expand_roles, names_roles};
 

@@ -242,7 +242,11 @@ impl Request {
 }
 
 /// Returns an operation's `timeout` in milliseconds, if it is in the permitted range.
-pub(crate) fn checked_timeout_ms(timeout: Duration) -> Result<u64, Unsuitable> {
+///
+/// # Errors
+/// Names that range.
+#[doc(hidden)]
+pub fn checked_timeout_ms(timeout: Duration) -> Result<u64, Unsuitable> {
     let (shortest, longest) = OPERATION_TIMEOUT_RANGE_MS;
     let checked =
         u64::try_from(timeout.as_millis()).ok().filter(|it| (shortest..=longest).contains(it));

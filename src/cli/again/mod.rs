@@ -15,9 +15,9 @@ use rashomon_harness::workload::WorkloadName;
 use rashomon_simulator::replay::Stored;
 
 use self::repeat::repeat_until_violation;
-use super::shared::live_run::{LiveRunOptions, execute_plan};
+use super::shared::live_run::{LiveRunOptions, RecoveryTimeout, execute_plan};
 use super::shared::system::{SelectedStore, change_directory, enter_sandbox};
-use super::{one_line, print_error, printable, sim};
+use super::{fail, one_line, print_error, printable, sim};
 use crate::exit::Exit;
 
 /// Name of the file from which a simulated run is replayed.
@@ -45,6 +45,8 @@ pub(super) struct AgainArguments {
     saved_scripts: bool,
     #[command(flatten)]
     output: LiveRunOptions,
+    #[command(flatten)]
+    recovery: RecoveryTimeout,
 }
 
 /// Parses `NAME=PATH`, or a path whose file name is the name.
@@ -57,8 +59,7 @@ fn parse_binary(text: &str) -> Result<(String, PathBuf), String> {
 pub(super) fn run(arguments: &AgainArguments) -> Exit {
     let run = &arguments.run;
     if let Some(error) = reject_comparison_directory(run) {
-        print_error(&*error, None);
-        return Exit::Usage;
+        return fail(Exit::Usage, &*error);
     }
     let (directory, file) = match run.is_dir() {
         true => (RunDir::open(run), RunDir::open(run).plan()),
@@ -81,14 +82,12 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         _ => None,
     };
     if let Some(message) = misuse {
-        print_error(&*Box::<dyn Error>::from(message), None);
-        return Exit::Usage;
+        return fail(Exit::Usage, &*Box::<dyn Error>::from(message));
     }
     if scenario.is_file() {
         let LiveRunOptions { out, json, .. } = arguments.output.clone();
         if let Err(error) = require_selectable_store(&directory) {
-            print_error(&*error, None);
-            return Exit::Usage;
+            return fail(Exit::Usage, &*error);
         }
         return match Stored::of_run(&directory) {
             Ok(stored) => sim::replay_stored_run(
@@ -131,10 +130,10 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
             );
         }
         print_commands_to_be_executed(&store, plan.workload);
-        output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
+        let timeout = arguments.recovery.timeout.or(stored.recovery_timeout());
         let capabilities = Capabilities::of(&*store.0, Some(plan.nodes)).ok();
         let waiver = capabilities.filter(|_| is_compared).and_then(|it| it.comparison_waiver(plan));
-        let execute = || execute_plan(&*store.0, plan, &output, |runner| runner.waive(waiver));
+        let execute = || execute_plan(&*store.0, plan, &output, |runner| runner.recovery_timeout(timeout).waive(waiver));
         arguments.repeat.map_or_else(execute, |limit| repeat_until_violation(limit, &output.out, output.junit.as_deref(), execute))
     })
 }

@@ -2,16 +2,40 @@
 //! campaign`, and each value is parsed as it would be on the command line. The key `command`
 //! stands for the words after `--`.
 
+use std::ffi::OsString;
 use std::path::Path;
 
+use clap::Arg;
 use rashomon_harness::text_file;
 use toml::de::{DeTable, DeValue};
 
-use super::{CampaignArguments, Failure};
-use crate::cli::{Command, first_line, parse};
+use super::Failure;
+use crate::cli::{definition, first_line};
 
-/// Reads the options in `file`. Returns `None` if the file has no keys.
-pub(super) fn read_options(file: &Path) -> Result<Option<CampaignArguments>, Failure> {
+/// Groups of options, each of which replaces the others of its group when it is on the command line.
+const ALTERNATIVES: [&[&str]; 5] = [
+    &["nemesis", "schedule"],
+    &["workload", "commands", "command"],
+    &["seed", "seeds"],
+    &["json", "markdown"],
+    &["verbose", "quiet"],
+];
+/// The options that select runs. Without one, an empty file is probably a mistake.
+const SELECTING: [&str; 9] =
+    ["sim", "seeds", "schedule", "store", "bug", "workload", "nemesis", "commands", "command"];
+
+/// Adds the options in `file` to the command `line`, except those that its `given` ones override.
+pub(in crate::cli) fn add_options(
+    file: &Path,
+    given: &[&Arg],
+    line: &mut Vec<OsString>,
+) -> Result<(), Failure> {
+    let is_given = |id: &&str| given.iter().any(|option| option.get_id() == id);
+    let is_overridden = |id: &str| {
+        let mut groups = ALTERNATIVES.iter().filter(|group| group.contains(&id));
+        let is_for_random_faults = id == "nemesis_interval" && is_given(&"schedule");
+        is_given(&id) || is_for_random_faults || groups.any(|group| group.iter().any(is_given))
+    };
     let name = file.display();
     if file.is_dir() {
         return Err(format!(
@@ -22,9 +46,14 @@ pub(super) fn read_options(file: &Path) -> Result<Option<CampaignArguments>, Fai
     let text = text_file::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
     let table = DeTable::parse(&text).map_err(|error| format!("{name}: {error}"))?;
     if table.get_ref().is_empty() {
-        return Ok(None);
+        if !SELECTING.iter().any(is_given) {
+            let remedy = "to use the defaults, omit the file argument";
+            return Err(format!("{name} has no options; {remedy}").into());
+        }
+        print_stderr!("warning: {name} has no options");
     }
-    let (mut words, mut command) = (vec!["campaign".to_owned()], Vec::new());
+    let (mut words, mut command) = (Vec::new(), Vec::new());
+    let mut parser = definition();
     for (key, value) in table.get_ref() {
         let line = text[..key.span().start].matches('\n').count() + 1;
         if key.get_ref() == "command" {
@@ -48,21 +77,20 @@ pub(super) fn read_options(file: &Path) -> Result<Option<CampaignArguments>, Fai
                 )
             })?;
         // Parse each option separately first, so that an error can name its line.
-        let single = ["campaign".to_owned()].into_iter().chain(option.iter().cloned());
-        if let Err(error) = parse(single) {
+        let single = ["rashomon", "campaign"].into_iter().chain(option.iter().map(String::as_str));
+        if let Err(error) = parser.try_get_matches_from_mut(single) {
             return Err(format!("{name}:{line}: {}", first_line(&error)).into());
         }
-        words.extend(option);
+        if !is_overridden(&key.get_ref().replace('-', "_")) {
+            words.extend(option.into_iter().map(OsString::from));
+        }
     }
-    if !command.is_empty() {
-        words.push("--".into());
-        words.extend(command);
+    let end = line.iter().position(|word| word == "--").unwrap_or(line.len());
+    if !command.is_empty() && !is_overridden("command") {
+        line.splice(end.., ["--".into()].into_iter().chain(command).map(OsString::from));
     }
-    match parse(words) {
-        Ok(Command::Campaign(arguments)) => Ok(Some(*arguments)),
-        Ok(_) => unreachable!("the first word names the command"),
-        Err(error) => Err(format!("{name}: {}", first_line(&error)).into()),
-    }
+    line.splice(end..end, words);
+    Ok(())
 }
 
 /// Returns the words of `command`, unless it is blank or is neither a string nor a list of strings.
@@ -99,33 +127,52 @@ fn to_arguments(key: &str, value: &DeValue<'_>) -> Option<Vec<String>> {
 mod tests {
     use std::fs;
 
-    use super::*;
+    use crate::cli::campaign::CampaignArguments;
+    use crate::cli::{Command, parse};
 
     fn parse_file_text(text: &str) -> Result<CampaignArguments, String> {
+        parse_with_file(text, "")
+    }
+
+    fn parse_with_file(text: &str, line: &str) -> Result<CampaignArguments, String> {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("rashomon.toml");
         fs::write(&path, text).expect("the file is writable");
-        read_options(&path)
-            .map(|options| options.expect("the file has options"))
-            .map_err(|error| error.to_string())
+        match parse(shlex::split(&format!("campaign {} {line}", path.display())).unwrap()) {
+            Ok(Command::Campaign(arguments)) => Ok(CampaignArguments { file: None, ..*arguments }),
+            other => Err(other.expect_err("the command is a campaign").to_string()),
+        }
     }
 
     #[test]
     fn file_keys_are_option_names_and_the_command_line_overrides_them() {
         let text = "sim = true\nstore = [\"raft\", \"eventual:r=2,w=2\"]\nworkload = \"set,register\"\n\
                     nemesis = [\"all\", \"partition,kill\"]\nseeds = \"1..50\"\nrate = 50\ntime-limit = \"8s\"\n";
-        let arguments = parse_file_text(text).expect("a valid campaign file");
-        assert!(arguments.sim && arguments.size.rate == Some(50.0));
+        let arguments = parse_file_text(text).expect("a valid campaign file").options;
+        assert!(arguments.sim && arguments.rate == Some(50.0));
         assert_eq!(arguments.store, ["raft", "eventual:r=2,w=2"]);
         assert_eq!(arguments.workload, ["set", "register"]);
         assert_eq!(arguments.nemesis, ["all", "partition,kill"]);
-        let Ok(Command::Campaign(command_line)) =
-            parse(["campaign", "--seeds", "7..7", "--store", "paxos"].map(Into::into))
-        else {
-            panic!("expected the campaign command");
-        };
-        let merged = command_line.with_defaults_from(arguments);
+        let merged = parse_with_file(text, "--seeds 7..7 --store paxos").unwrap().options;
         assert_eq!((merged.seeds, merged.store), (Some(7..=7), vec!["paxos".to_owned()]));
+    }
+
+    #[test]
+    fn an_option_on_the_command_line_replaces_its_alternatives_in_the_file() {
+        for (text, line) in [
+            ("nemesis = 'kill'\nnemesis_interval = '2s'", "--schedule 'at 1s kill n1'"),
+            ("schedule = 'at 1s kill n1'", "--nemesis pause"),
+            ("command = 'true'", "--workload set"),
+            ("workload = 'set'", "-- true"),
+            ("command = 'false'", "-- true"),
+            ("seeds = '1..2'", "--seed 3"),
+            ("json = true", "--markdown"),
+            ("verbose = true\nroam = true", "-q --roam"),
+        ] {
+            let words = shlex::split(&format!("campaign {line}")).unwrap();
+            let Ok(Command::Campaign(alone)) = parse(words) else { panic!("{line}") };
+            assert_eq!(format!("{:?}", parse_with_file(text, line).unwrap()), format!("{alone:?}"));
+        }
     }
 
     #[test]

@@ -3,19 +3,18 @@
 use std::path::Path;
 
 use rashomon_harness::campaign::{Cell, Loaded, Part};
-use rashomon_harness::plan::{self, Nemesis, Plan, Request};
+use rashomon_harness::plan::{Nemesis, Plan};
 use rashomon_harness::workload;
 use rashomon_nemesis::FaultPlan;
 use rashomon_simulator::WALK;
-use rashomon_systems::NO_NODES;
 
 use super::{CampaignArguments, Failure};
 use crate::campaign_runner::jobs::{
-    ALL_FAULTS, Job, JobKind, Rejected, build_live_run_plan, has_all_faults_instead_of_walk,
-    needs_disks, skip_rejected,
+    ALL_FAULTS, Job, JobKind, NO_FAULTS, Rejected, SCHEDULE, build_live_run_plan,
+    has_all_faults_by_default, needs_disks, skip_rejected,
 };
+use crate::cli::run_options::RunOptions;
 use crate::cli::shared::system::{self, SelectedStore};
-use crate::cli::sim::SettingsArguments;
 use crate::exit::Exit;
 
 /// Re-executes the command in a sandbox if the nodes of any of `jobs` need network namespaces, and
@@ -39,11 +38,13 @@ pub(super) fn enter_sandbox(jobs: &[Job]) -> Option<Exit> {
 pub(super) fn expand_jobs(
     arguments: &CampaignArguments,
 ) -> Result<(Vec<Job>, Vec<String>), Failure> {
-    let or_default = |list: &[String], default: &str| match list {
-        [] => vec![default.to_owned()],
-        list => list.to_vec(),
-    };
-    let is_all = arguments.workload.iter().any(|name| name == "all");
+    let mut options = arguments.options.clone();
+    options.split_stores();
+    options.workload = rejoin_workload_options(&options.workload);
+    if options.seed > Some(u64::MAX / 2) {
+        return Err(format!("--seed: a campaign's seeds are at most {}", u64::MAX / 2).into());
+    }
+    let is_all = options.workload.iter().any(|name| name == "all");
     let workloads = |store: &SelectedStore| {
         let own = store.0.own_workloads();
         let built_in = workload::ALL
@@ -51,39 +52,39 @@ pub(super) fn expand_jobs(
             .map(|it| it.name)
             .filter(|name| own.iter().all(|it| it.name != *name));
         let supported = || {
-            let (_, profile) = store.nodes_and_profile(arguments.size.nodes).ok()?;
+            let (_, profile) = store.nodes_and_profile(options.nodes).ok()?;
             profile.workload(None).ok()
         };
         let default = own.first().copied().or_else(supported).unwrap_or_default();
-        let named = rejoin_workload_options(&arguments.workload);
-        if arguments.commands.is_given() {
-            let workloads = arguments.commands.workloads(&*store.0, &named)?;
-            return Ok(workloads.iter().map(ToString::to_string).collect());
-        }
-        Ok::<_, Failure>(match is_all {
-            true => own.iter().map(|it| it.name).chain(built_in).map(str::to_owned).collect(),
-            false => or_default(&named, default.name),
+        Ok::<Vec<String>, Failure>(if options.commands.is_given() {
+            options.workloads(&*store.0)?.iter().map(ToString::to_string).collect()
+        } else if is_all {
+            own.iter().map(|it| it.name).chain(built_in).map(str::to_owned).collect()
+        } else if options.workload.is_empty() {
+            vec![default.name.to_owned()]
+        } else {
+            options.workload.clone()
         })
     };
-    let mut notes = Vec::new();
-    let faults: Vec<Option<&str>> = match &*arguments.nemesis {
-        [] => vec![default_faults(arguments, &mut notes)],
-        list => list.iter().map(|kinds| Some(kinds.as_str())).collect(),
-    };
-    let (mut jobs, mut rejected) = (Vec::new(), Vec::new());
-    let default_store = if arguments.commands.has_commands() { NO_NODES } else { "raft" };
-    let stores = or_default(&arguments.store, default_store);
-    for (store, bug) in pair_stores_with_bugs(&stores, &arguments.bug, &mut notes)? {
-        store.check_settings(arguments.out.as_deref())?;
+    let (mut jobs, mut rejected, mut notes) = (Vec::new(), Vec::new(), Vec::new());
+    let faults = fault_choices(arguments, &mut notes);
+    let stores = options.stores(arguments.out.as_deref())?;
+    for (store, bug) in pair_stores_with_bugs(stores, &options.bug, &mut notes)? {
         for workload in &workloads(&store)? {
             for faults in &faults {
-                match build_job(arguments, &store, bug.as_deref(), workload, *faults) {
+                let options = RunOptions {
+                    bug: bug.iter().cloned().collect(),
+                    workload: vec![workload.clone()],
+                    nemesis: faults.given.into_iter().cloned().collect(),
+                    commands: Default::default(),
+                    ..options.clone()
+                };
+                let workload = workload.clone();
+                match build_job(arguments, &options, &store, faults.simulated) {
                     Ok(job) => jobs.push(job),
-                    Err(error) => rejected.push(Rejected {
-                        store: store.to_string(),
-                        workload: workload.clone(),
-                        error,
-                    }),
+                    Err(error) => {
+                        rejected.push(Rejected { store: store.to_string(), workload, error })
+                    }
                 }
             }
         }
@@ -92,20 +93,39 @@ pub(super) fn expand_jobs(
     Ok((jobs, notes))
 }
 
-/// Returns the faults of a campaign without `--nemesis`, or `None` for the default of `rashomon test`
-/// or `rashomon sim`. A stored campaign keeps its faults.
-fn default_faults(arguments: &CampaignArguments, notes: &mut Vec<String>) -> Option<&'static str> {
-    let size = &arguments.size;
-    if !arguments.sim || size.schedule.is_some() || size.nemesis_interval.is_some() {
-        return None;
+/// One value of `--nemesis`, or its absence.
+struct Faults<'a> {
+    given: Option<&'a String>,
+    /// The faults to use, if the campaign is simulated.
+    simulated: Option<&'a str>,
+}
+
+fn fault_choices<'a>(arguments: &'a CampaignArguments, notes: &mut Vec<String>) -> Vec<Faults<'a>> {
+    let options = &arguments.options;
+    let mut choose = |given: Option<&'a String>| {
+        let faults = || given.map_or_else(|| default_faults(arguments, notes), String::as_str);
+        let simulated = options.sim.then(faults).map(|faults| options.search_faults(faults, false));
+        Faults { given, simulated }
+    };
+    match &*options.nemesis {
+        [] => vec![choose(None)],
+        list => list.iter().map(Some).map(choose).collect(),
     }
-    let has_all_faults = |directory: &&Path| has_all_faults_instead_of_walk(directory);
+}
+
+/// Returns the faults of a simulated campaign without `--nemesis`. A stored campaign keeps its faults.
+fn default_faults(arguments: &CampaignArguments, notes: &mut Vec<String>) -> &'static str {
+    if arguments.options.nemesis_interval.is_some() {
+        return ALL_FAULTS;
+    }
+    let has_schedule = arguments.options.schedule.is_some();
+    let has_all_faults = |directory: &&Path| has_all_faults_by_default(directory, has_schedule);
     if let Some(out) = arguments.out.as_deref().filter(has_all_faults) {
         notes.push(format!(
             "note: continuing with --nemesis {ALL_FAULTS}, the faults of the campaign in {}",
             out.display()
         ));
-        return Some(ALL_FAULTS);
+        return ALL_FAULTS;
     }
     if let Some(earlier) = arguments.summary_options.against.as_deref().filter(has_all_faults) {
         notes.push(format!(
@@ -114,51 +134,37 @@ fn default_faults(arguments: &CampaignArguments, notes: &mut Vec<String>) -> Opt
             earlier.display()
         ));
     }
-    Some(WALK)
+    if has_schedule { NO_FAULTS } else { WALK }
 }
 
+/// Returns the job for `options`, which have one workload, and at most one bug and set of faults.
 fn build_job(
     arguments: &CampaignArguments,
+    options: &RunOptions,
     store: &SelectedStore,
-    bug: Option<&str>,
-    workload: &str,
-    faults: Option<&str>,
+    simulated_faults: Option<&str>,
 ) -> Result<Job, Failure> {
     let mut numbered_command = None;
-    let (work, command, default) = if arguments.sim {
-        let faults = faults.unwrap_or(ALL_FAULTS);
-        let settings =
-            SettingsArguments::of_campaign(store, bug, workload, faults, &arguments.size)?;
-        let command = settings.command(0);
-        (JobKind::Sim(Box::new(settings)), command, ALL_FAULTS.to_owned())
+    let (command, default, work) = if let Some(faults) = simulated_faults {
+        let settings = options.search(store, faults)?;
+        (settings.command(0), faults.to_owned(), JobKind::Sim(Box::new(settings)))
     } else {
-        let (mut request, size) = (Request::default(), &arguments.size);
-        request.bug = bug.map(str::to_owned);
-        request.workload = Some(plan::workload(&*store.0, workload)?);
-        let schedule = size.schedule.as_ref().map(|steps| steps.for_store(store)).transpose()?;
-        request.nemesis =
-            faults.map(str::parse).transpose()?.or(schedule.clone().map(Nemesis::Schedule));
-        request.nemesis_interval = size.nemesis_interval;
-        request.nodes = size.nodes;
-        request.concurrency = size.concurrency.unwrap_or(request.default_concurrency(&*store.0));
-        request.rate = size.rate.unwrap_or(request.rate);
-        request.time_limit = size.time_limit.unwrap_or(request.time_limit);
-        request.operation_timeout = size.operation_timeout;
-        request.expect.clone_from(&arguments.expect);
+        let request = options.request(store)?;
         let plan = build_live_run_plan(&*store.0, &request, 0)?;
-        numbered_command = schedule
-            .filter(|_| faults.is_none())
-            .map(|schedule| Plan { faults: FaultPlan::Given(schedule), ..plan.clone() }.command());
+        if let Some(Nemesis::Schedule(schedule)) = &request.nemesis {
+            let faults = FaultPlan::Given(schedule.clone());
+            numbered_command = Some(Plan { faults, ..plan.clone() }.command());
+        }
         let work = JobKind::Live(store.0.clone(), Box::new(request));
-        (work, plan.command(), plan.faults.kinds().to_string())
+        (plan.command(), plan.faults.kinds().to_string(), work)
     };
-    let default = if arguments.size.schedule.is_some() { "schedule".to_owned() } else { default };
-    let cell = Cell {
-        store: store.to_string(),
-        bug: bug.map(str::to_owned),
-        workload: workload.to_owned(),
-        faults: faults.map_or(default, str::to_owned),
+    let faults = match (&options.schedule, options.nemesis.first()) {
+        (None, given) => given.cloned().unwrap_or(default),
+        (Some(_), Some(kinds)) if kinds != NO_FAULTS => format!("{SCHEDULE},{kinds}"),
+        (Some(_), _) => SCHEDULE.to_owned(),
     };
+    let (bug, workload) = (options.bug.first().cloned(), options.workload.concat());
+    let cell = Cell { store: store.to_string(), bug, workload, faults };
     // Plans must be equal to be resumed or merged, and stored ones may have numbers for named nodes.
     // A shard cannot see the other shards' plans, so it always has numbers.
     let is_sharded = arguments.shard.is_some_and(|shard| shard.count > 1);
@@ -174,13 +180,12 @@ fn build_job(
 /// Pairs each store with every bug in `bugs` that can be planted in it, or with `None` if there is
 /// no such bug: the store may be meant as a control. Adds a note for each store that lacks a bug.
 fn pair_stores_with_bugs(
-    stores: &[String],
+    stores: Vec<SelectedStore>,
     bugs: &[String],
     notes: &mut Vec<String>,
 ) -> Result<Vec<(SelectedStore, Option<String>)>, Failure> {
     let mut systems = Vec::new();
-    for text in stores.iter().flat_map(|list| split_stores(list)) {
-        let store: SelectedStore = text.parse()?;
+    for store in stores {
         let (supported, lacking): (Vec<String>, Vec<String>) =
             bugs.iter().cloned().partition(|bug| store.check_bug(Some(bug)).is_ok());
         if !lacking.is_empty() {
@@ -197,8 +202,7 @@ fn pair_stores_with_bugs(
     }
     let is_planted = |bug: &&String| systems.iter().any(|(_, it)| it.as_ref() == Some(*bug));
     if let Some(bug) = bugs.iter().find(|bug| !is_planted(bug)) {
-        let (store, _) = systems.first().ok_or("name a store with --store")?;
-        store.check_bug(Some(bug))?;
+        systems[0].0.check_bug(Some(bug))?;
     }
     Ok(systems)
 }
@@ -220,23 +224,6 @@ fn rejoin_workload_options(parts: &[String]) -> Vec<String> {
         }
     }
     workloads
-}
-
-/// Splits a comma-separated list of stores. Store settings also contain commas, so an item that is
-/// not a store name belongs to the preceding store.
-fn split_stores(list: &str) -> Vec<String> {
-    let mut stores: Vec<String> = Vec::new();
-    for part in list.split(',') {
-        let name = part.split(':').next().unwrap_or_default();
-        let is_store = rashomon_systems::ALL.iter().any(|it| it.name == name)
-            || rashomon_systems::omitted().any(|it| it == name)
-            || rashomon_systems::is_store_file(name);
-        match stores.last_mut() {
-            Some(last) if !is_store && last.contains(':') => *last += &format!(",{part}"),
-            _ => stores.push(part.to_owned()),
-        }
-    }
-    stores
 }
 
 #[cfg(test)]
@@ -264,6 +251,12 @@ mod tests {
 
     #[test]
     fn store_list_keeps_commas_inside_settings() {
+        let split_stores = |list: &str| {
+            let words = ["campaign", "--store", list].map(str::to_owned);
+            let Ok(Command::Campaign(mut arguments)) = parse(words) else { panic!("{list}") };
+            arguments.options.split_stores();
+            arguments.options.store
+        };
         let all = "raft,eventual:siblings,r=2,w=2,sessions,paxos";
         assert_eq!(split_stores(all), ["raft", "eventual:siblings,r=2,w=2,sessions", "paxos"]);
         assert_eq!(split_stores("raft,rfat"), ["raft", "rfat"]);

@@ -1,6 +1,6 @@
 //! `rashomon campaign`: executes many runs and summarises them in one verdict.
 
-mod config_file;
+pub(super) mod config_file;
 pub(super) mod interrupts;
 mod jobs;
 pub(super) mod output;
@@ -9,14 +9,12 @@ mod progress;
 
 use std::fs;
 use std::num::NonZeroU16;
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
 use rashomon_harness::campaign::{Ending, Loaded, Log, LogError, Plan, Shard, Summary, Triaged};
 use rashomon_harness::comparison::plan::Mode;
-use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 use rashomon_harness::triage::Line;
@@ -24,14 +22,10 @@ use rashomon_nemesis::parse_duration;
 use rashomon_report::campaign as report;
 
 use super::hunt::HuntOutput;
+use super::run_options::{RunOptions, repeatable};
 use super::setup::heal;
-use super::shared::command_options::CommandOptions;
 use super::shared::known::KnownOption;
-use super::shared::live_run::RecoveryTimeout;
-use super::shared::system;
-use super::sim::seeds;
-use super::test::parse_rate;
-use super::{look, print, print_error, print_json};
+use super::{fail, look, print, print_error, print_json};
 pub(super) use crate::campaign_runner::Failure;
 use crate::campaign_runner::jobs::{Job, fit_to_stores};
 use crate::campaign_runner::{
@@ -49,44 +43,20 @@ use progress::Progress;
 /// grouped by kind. To resume an interrupted campaign, repeat the command with its directory as
 /// --out.
 #[derive(Clone, Debug, Args)]
+#[command(mut_arg("store", repeatable), mut_arg("nemesis", repeatable))]
+#[command(mut_arg("bug", |option| repeatable(option).value_delimiter(',')))]
+#[command(mut_arg("workload", |option| repeatable(option).value_delimiter(',')))]
 pub(super) struct CampaignArguments {
     /// TOML file whose keys are the names of these options, such as rashomon.toml. Options on the
     /// command line override the file
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Use the deterministic simulator instead of real processes (built-in stores only)
-    #[arg(long)]
-    sim: bool,
-    /// Comma-separated stores to test, such as raft,paxos or eventual:r=2,w=2. Default: raft
-    #[arg(long, value_name = "STORES", help_heading = "Runs")]
-    store: Vec<String>,
-    /// Comma-separated bugs to plant in the built-in stores. Each bug is tested separately, in
-    /// every selected store that supports it. See `rashomon list bugs`
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Runs")]
-    bug: Vec<String>,
-    /// Comma-separated workloads, or `all`. Default: the first custom workload in the store's TOML
-    /// file, or else the first built-in workload that the store supports
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Runs")]
-    workload: Vec<String>,
-    /// Comma-separated fault kinds, as for `rashomon test` or `rashomon sim`. Repeat the option to
-    /// test several sets of faults. Default: as for `rashomon test`, or `walk` with --sim
-    #[arg(long, value_name = "KINDS", help_heading = "Runs")]
-    nemesis: Vec<String>,
-    /// Inclusive range of seeds, such as 1..50. Default: 1..10
-    #[arg(long, value_name = "RANGE", value_parser = seeds, help_heading = "Runs")]
-    seeds: Option<RangeInclusive<u64>>,
+    #[command(flatten)]
+    options: RunOptions,
     /// Number of runs per seed. Repeating a seed is useful because runs on real processes are not
     /// deterministic. Default: 1
-    #[arg(long, value_name = "N", help_heading = "Runs")]
+    #[arg(long, value_name = "N", help_heading = "Workload")]
     repeat: Option<NonZeroU16>,
-    #[command(flatten)]
-    size: RunSizeOptions,
-    /// Check these guarantees instead of those that each store claims (not with --sim). See
-    /// `rashomon list guarantees`
-    #[arg(long, value_name = "GUARANTEES", help_heading = "Runs")]
-    expect: Option<Guarantees>,
-    #[command(flatten)]
-    recovery: RecoveryTimeout,
     /// Number of concurrent runs. Default: half the number of CPUs, or one per CPU with --sim. Nodes
     /// that are already running allow only one
     #[arg(long, value_name = "N", help_heading = "Limits")]
@@ -113,36 +83,6 @@ pub(super) struct CampaignArguments {
     keep_valid: bool,
     #[command(flatten)]
     summary_options: SummaryOptions,
-    #[command(flatten)]
-    commands: CommandOptions,
-}
-
-/// Options that set the size and the fault schedule of each run.
-#[derive(Clone, Debug, Args)]
-pub(super) struct RunSizeOptions {
-    /// Number of nodes. Default: depends on the store
-    #[arg(long, value_name = "N", value_parser = system::parse_node_count, help_heading = "Runs")]
-    pub(super) nodes: Option<u16>,
-    /// Number of concurrent clients or commands. Default: as for `rashomon test`
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Runs")]
-    pub(super) concurrency: Option<u16>,
-    /// Total operations per second, across all clients. Default: 200, or 100 with --sim
-    #[arg(long, value_name = "OPS", value_parser = parse_rate, help_heading = "Runs")]
-    pub(super) rate: Option<f64>,
-    /// Duration of each run's workload, such as 30s. Default: 20s
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Runs")]
-    pub(super) time_limit: Option<Duration>,
-    /// Time that an operation or command may take. Default: as for `rashomon test`
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Runs")]
-    pub(super) operation_timeout: Option<Duration>,
-    /// Mean duration of a random fault, and mean time between faults, such as 5s. Default: as for
-    /// `rashomon test` or `rashomon sim`
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "schedule", help_heading = "Runs")]
-    pub(super) nemesis_interval: Option<Duration>,
-    /// Fault schedule for every run, such as 'at 2s kill leader for 1s', or a file that contains
-    /// one
-    #[arg(long, value_name = "STEPS", value_parser = system::parse_live_schedule, conflicts_with = "nemesis", help_heading = "Runs")]
-    pub(super) schedule: Option<system::ScheduleArgument>,
 }
 
 /// Options that select the output formats of a campaign summary.
@@ -166,69 +106,8 @@ pub(super) struct SummaryOptions {
 }
 
 impl CampaignArguments {
-    /// Fills in unset options from those of `file`.
-    fn with_defaults_from(self, file: Self) -> Self {
-        let prefer_first = |command_line: Vec<String>, other| {
-            if command_line.is_empty() { other } else { command_line }
-        };
-        // Faults given on the command line, with --nemesis or --schedule, replace both of those
-        // options in the file. A schedule also replaces the file's interval.
-        let file_interval = file.size.nemesis_interval.filter(|_| self.size.schedule.is_none());
-        let has_faults = !self.nemesis.is_empty() || self.size.schedule.is_some();
-        let (nemesis, schedule) = match has_faults {
-            true => (self.nemesis, self.size.schedule),
-            false => (file.nemesis, file.size.schedule),
-        };
-        CampaignArguments {
-            file: None,
-            commands: self.commands.or(file.commands, !self.workload.is_empty()),
-            sim: self.sim || file.sim,
-            store: prefer_first(self.store, file.store),
-            bug: prefer_first(self.bug, file.bug),
-            workload: prefer_first(self.workload, file.workload),
-            nemesis,
-            seeds: self.seeds.or(file.seeds),
-            repeat: self.repeat.or(file.repeat),
-            size: RunSizeOptions {
-                nodes: self.size.nodes.or(file.size.nodes),
-                concurrency: self.size.concurrency.or(file.size.concurrency),
-                rate: self.size.rate.or(file.size.rate),
-                operation_timeout: self.size.operation_timeout.or(file.size.operation_timeout),
-                time_limit: self.size.time_limit.or(file.size.time_limit),
-                nemesis_interval: self.size.nemesis_interval.or(file_interval),
-                schedule,
-            },
-            recovery: RecoveryTimeout { timeout: self.recovery.timeout.or(file.recovery.timeout) },
-            expect: self.expect.or(file.expect),
-            jobs: self.jobs.or(file.jobs),
-            time_budget: self.time_budget.or(file.time_budget),
-            until_violation: self.until_violation || file.until_violation,
-            retries: self.retries.or(file.retries),
-            shard: self.shard.or(file.shard),
-            out: self.out.or(file.out),
-            keep_valid: self.keep_valid || file.keep_valid,
-            summary_options: SummaryOptions {
-                against: self.summary_options.against.or(file.summary_options.against),
-                known: self.summary_options.known.or(file.summary_options.known),
-                json: self.summary_options.json || file.summary_options.json,
-                markdown: self.summary_options.markdown || file.summary_options.markdown,
-                junit: self.summary_options.junit.or(file.summary_options.junit),
-            },
-        }
-    }
-
-    /// Returns `true` if any option selects the runs to execute.
-    fn has_run_selection_options(&self) -> bool {
-        let lists = [self.store.len(), self.bug.len(), self.workload.len(), self.nemesis.len()];
-        self.sim
-            || self.seeds.is_some()
-            || self.size.schedule.is_some()
-            || lists != [0; 4]
-            || self.commands.has_commands()
-    }
-
     fn mode(&self) -> Mode {
-        if self.sim { Mode::Sim } else { Mode::Live }
+        if self.options.sim { Mode::Sim } else { Mode::Live }
     }
 
     /// Returns the campaign's limits. The time budget starts now.
@@ -240,25 +119,19 @@ impl CampaignArguments {
             until_violation: self.until_violation,
             tries: self.retries.map_or(default.tries, |retries| u32::from(retries) + 1),
             keep_valid: self.keep_valid,
-            recovery_timeout: self.recovery.timeout,
+            recovery_timeout: self.options.recovery.timeout,
         }
     }
 }
 
-pub(super) fn run(arguments: CampaignArguments) -> Exit {
-    let resolved = resolve_arguments(arguments).and_then(|(mut arguments, warning)| {
-        let (jobs, mut notes) = expand_jobs(&arguments)?;
-        notes.extend(warning);
+pub(super) fn run(mut arguments: CampaignArguments) -> Exit {
+    let resolved = expand_jobs(&arguments).and_then(|(jobs, mut notes)| {
         notes.extend(fit_to_stores(&jobs, &mut arguments.jobs)?);
-        let baseline = arguments.summary_options.baseline()?;
-        Ok((arguments, jobs, notes, baseline))
+        Ok((jobs, notes, arguments.summary_options.baseline()?))
     });
-    let (arguments, jobs, notes, baseline) = match resolved {
+    let (jobs, notes, baseline) = match resolved {
         Ok(resolved) => resolved,
-        Err(error) => {
-            print_error(&*error, None);
-            return Exit::Usage;
-        }
+        Err(error) => return fail(Exit::Usage, &*error),
     };
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
@@ -310,44 +183,6 @@ pub(super) fn write_junit(path: Option<&Path>, runs: &[&Line]) -> Exit {
     Exit::Valid
 }
 
-/// Merges in the options of the campaign file, if any, and validates the result. Also returns a
-/// warning if the file is empty.
-fn resolve_arguments(
-    mut arguments: CampaignArguments,
-) -> Result<(CampaignArguments, Option<String>), Failure> {
-    let mut warning = None;
-    if let Some(path) = arguments.file.take() {
-        match config_file::read_options(&path)? {
-            Some(file) => arguments = arguments.with_defaults_from(file),
-            None if arguments.has_run_selection_options() => {
-                warning = Some(format!("warning: {} has no options", path.display()));
-            }
-            None => {
-                let name = path.display();
-                return Err(format!(
-                    "{name} has no options; to use the defaults, omit the file argument"
-                )
-                .into());
-            }
-        }
-    }
-    if arguments.sim && arguments.commands.is_given() {
-        return Err("--sim cannot run commands, which need real processes; leave out --sim".into());
-    }
-    if arguments.sim && arguments.size.operation_timeout.is_some() {
-        return Err("--operation-timeout applies only to real processes; leave out --sim".into());
-    }
-    if arguments.sim && arguments.repeat.is_some() {
-        return Err(
-            "--repeat cannot be used with --sim, because a simulated seed always gives the same run; use more --seeds instead".into()
-        );
-    }
-    if arguments.sim && (arguments.expect.is_some() || arguments.recovery.timeout.is_some()) {
-        return Err("--expect and --recovery-timeout apply only to runs on real processes; remove them, or remove --sim".into());
-    }
-    Ok((arguments, warning))
-}
-
 fn run_campaign(
     arguments: &CampaignArguments,
     jobs: &[Job],
@@ -378,7 +213,7 @@ fn run_campaign(
     }
     let stage = pages::last_stage(signal.is_some() || written.is_err());
     let saved = written.map_err(Failure::from).and_then(|()| {
-        if arguments.sim {
+        if arguments.options.sim {
             write_violation_reports(&directory, jobs, &triaged.summary)?;
         }
         report::link(&mut triaged.summary, &directory);
@@ -397,6 +232,13 @@ fn run_campaign(
     // Print the summary even if it could not be saved.
     let place = Place { directory: &directory, has_all_runs: shard == Shard::WHOLE, page };
     let mut exit = arguments.summary_options.print(triaged, baseline, &stored.runs(), place);
+    if signal.is_none() && !arguments.summary_options.known.is_given() {
+        let (mut missed, records) = (arguments.options.bug.clone(), stored.records());
+        for violation in records.iter().filter(|record| record.ending == Ending::Violation) {
+            missed.retain(|bug| violation.cell.bug.as_ref() != Some(bug));
+        }
+        super::zoo::note_if_missed(&missed, Exit::Valid);
+    }
     if saved.is_err() {
         exit = exit.worst(Exit::Infrastructure);
     }
@@ -414,7 +256,7 @@ pub(super) struct Place<'a> {
 }
 
 fn campaign_plan(arguments: &CampaignArguments, jobs: &[Job], shard: Shard) -> Plan {
-    let seeds = arguments.seeds.clone().unwrap_or(1..=10);
+    let seeds = arguments.options.seed_range().unwrap_or(1..=10);
     Plan {
         schema: Plan::SCHEMA,
         manner: arguments.mode(),

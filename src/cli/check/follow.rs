@@ -16,7 +16,7 @@ use super::format_results;
 use super::history_check::{CheckError, CheckedHistory, HistoryCheck};
 use super::sources::HistorySource;
 use crate::cli::shared::signals::Signals;
-use crate::cli::{look, print, print_error, print_file_error, print_results};
+use crate::cli::{fail, look, print, print_file_error, print_results};
 use crate::exit::Exit;
 
 /// Interval between progress lines.
@@ -40,8 +40,7 @@ pub(super) fn run(paths: &[PathBuf], arguments: &SpecArguments, json: bool) -> E
     };
     let stop = Arc::new(AtomicBool::new(false));
     if let Err(error) = Signals::listen_on_thread(stop.clone()) {
-        print_error(&error, None);
-        return Exit::Infrastructure;
+        return fail(Exit::Infrastructure, &error);
     }
     let checked = match check_growing_history(&source, arguments.spec(), &stop) {
         Ok(checked) => checked.without_witness(),

@@ -23,7 +23,7 @@ use rashomon_harness::results::VerdictKind;
 use rashomon_harness::subject::{Subject, Transactions};
 use rashomon_report::cases::{self, Case, Suite};
 
-use super::{look, print, print_error, print_file_error, print_results, print_text};
+use super::{fail, look, print, print_file_error, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::OutputKind;
 pub(super) use arguments::SpecArguments;
@@ -100,10 +100,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     let HistorySources { mut histories, mut skipped } =
         match HistorySources::gather(&arguments.paths) {
             Ok(sources) => sources,
-            Err(error) => {
-                print_error(&error, None);
-                return Exit::Usage;
-            }
+            Err(error) => return fail(Exit::Usage, &error),
         };
     let merged: Vec<PathBuf> = match arguments.merge {
         true => histories.iter().filter_map(HistorySource::path).map(Path::to_owned).collect(),

@@ -17,7 +17,7 @@ use super::format_results::{self, HistoryResult, JsonOutput};
 use super::history_check::{CheckError, CheckedHistory, HistoryCheck};
 use super::sources::{HistorySource, HistorySources};
 use crate::cli::shared::shards::{self, ShardResult, Work};
-use crate::cli::{look, print, print_error, print_results};
+use crate::cli::{fail, look, print, print_error, print_results};
 use crate::exit::Exit;
 
 /// Identifies the history and the specification that all shards of one check share.
@@ -54,10 +54,7 @@ pub(super) fn run(
                 return Exit::Usage;
             }
         },
-        Err(error) => {
-            print_error(&error, None);
-            return Exit::Usage;
-        }
+        Err(error) => return fail(Exit::Usage, &error),
     };
     let (identity, checked) = match check_shard(&source, arguments.spec(), shard) {
         Ok(checked) => checked,

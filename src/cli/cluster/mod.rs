@@ -17,7 +17,7 @@ use rashomon_systems::builtin::address_file;
 
 use super::shared::signals::next_signal;
 use super::shared::system::{self, SelectedStore};
-use super::{print_error, print_text};
+use super::{fail, print_text};
 use crate::exit::Exit;
 
 /// Start a cluster of a built-in store for manual use
@@ -50,20 +50,14 @@ pub(super) fn run(arguments: &ClusterArguments) -> Exit {
     let ClusterCommand::Up(arguments) = &arguments.command;
     let (store, plan) = match cluster_plan(arguments) {
         Ok(planned) => planned,
-        Err(error) => {
-            print_error(&*Box::<dyn std::error::Error>::from(error), None);
-            return Exit::Usage;
-        }
+        Err(error) => return fail(Exit::Usage, &*Box::<dyn std::error::Error>::from(error)),
     };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let result =
         runtime.map_err(Into::into).and_then(|it| it.block_on(run_until_signal(&store, &plan)));
     match result {
         Ok(()) => Exit::Valid,
-        Err(error) => {
-            print_error(&*error, None);
-            Exit::Infrastructure
-        }
+        Err(error) => fail(Exit::Infrastructure, &*error),
     }
 }
 

@@ -10,7 +10,7 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::cli::print_error;
+use crate::cli::fail;
 use crate::exit::Exit;
 
 /// Run one node of a built-in store until standard input ends
@@ -28,9 +28,6 @@ pub(crate) fn run(arguments: &NodeArguments) -> Exit {
     tracing_subscriber::registry().with(log.with_filter(levels)).init();
     match node::serve(&arguments.config, Node::start) {
         Ok(()) => Exit::Valid,
-        Err(error) => {
-            print_error(&error, None);
-            Exit::Infrastructure
-        }
+        Err(error) => fail(Exit::Infrastructure, &error),
     }
 }

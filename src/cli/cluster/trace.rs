@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use rashomon_stores::observe::trace::{Event, Kind};
 
-use crate::cli::{print_error, print_text};
+use crate::cli::{fail, print_text};
 use crate::exit::Exit;
 use crate::output::OutputKind;
 use rashomon_systems::builtin::trace::verify::{Verified, VerifyError, verify};
@@ -34,31 +34,19 @@ pub(crate) struct TraceArguments {
 pub(crate) fn run(arguments: &TraceArguments) -> Exit {
     let traces = match Traces::read(&arguments.files) {
         Ok(traces) => traces,
-        Err(error) => {
-            print_error(&error, None);
-            return Exit::Usage;
-        }
+        Err(error) => return fail(Exit::Usage, &error),
     };
     for file in &traces.cut_off {
         print_stderr!("{}: ignoring the last line, which is truncated", file.display());
     }
     let verified = match verify(&traces) {
         Ok(verified) => verified,
-        Err(VerifyError::Trace(error)) => {
-            print_error(&error, None);
-            return Exit::Usage;
-        }
-        Err(wrong) => {
-            print_error(&wrong, None);
-            return Exit::Violation;
-        }
+        Err(VerifyError::Trace(error)) => return fail(Exit::Usage, &error),
+        Err(wrong) => return fail(Exit::Violation, &wrong),
     };
     match write_requested_output(&traces, verified, arguments) {
         Ok(()) => Exit::Valid,
-        Err(error) => {
-            print_error(&*error, None);
-            Exit::Usage
-        }
+        Err(error) => fail(Exit::Usage, &*error),
     }
 }
 

@@ -95,6 +95,25 @@ fn is_placeholder_or_user_file(value: &str) -> bool {
     has_placeholder || is_file || value.contains(['$', '…', '{']) || value == "auto"
 }
 
+/// Checks the store and the faults of a single run, which the parser leaves to the command.
+fn check_names(words: &[String]) -> Result<(), clap::Error> {
+    let has_one_store = words.get(1).is_some_and(|name| ["test", "hunt", "sim"].contains(&&**name));
+    for pair in
+        words.windows(2).filter(|pair| has_one_store && !is_placeholder_or_user_file(&pair[1]))
+    {
+        let is_valid = match (&*pair[0], &*pair[1]) {
+            ("--store", store) => rashomon_systems::find(store).is_ok(),
+            ("--nemesis", "walk" | "guided") => words[1] == "sim",
+            ("--nemesis", kinds) => kinds.parse::<rashomon_harness::plan::Nemesis>().is_ok(),
+            _ => true,
+        };
+        if !is_valid {
+            return Err(clap::Error::raw(ErrorKind::ValueValidation, pair.join(" ")));
+        }
+    }
+    Ok(())
+}
+
 fn check_command_parses(documented: &DocumentedCommand) -> Result<(), clap::Error> {
     let is_tolerated = |error: &clap::Error| {
         let value = error.get(ContextKind::InvalidValue).map(ToString::to_string);
@@ -107,6 +126,8 @@ fn check_command_parses(documented: &DocumentedCommand) -> Result<(), clap::Erro
             ErrorKind::InvalidValue | ErrorKind::ValueValidation => {
                 value.is_some_and(|value| is_placeholder_or_user_file(&value))
             }
+            // The reader would supply the campaign file.
+            ErrorKind::ArgumentConflict => error.to_string().starts_with("error: cannot read"),
             ErrorKind::InvalidSubcommand => documented.words.iter().any(|word| word == "COMMAND"),
             _ => false,
         }
@@ -116,7 +137,8 @@ fn check_command_parses(documented: &DocumentedCommand) -> Result<(), clap::Erro
     let syntax =
         accept_any_argument_values(Arguments::command()).try_get_matches_from(&documented.words);
     let values = parse_arguments(documented.words.iter().map(Into::into));
-    let mut errors = [syntax.err(), values.err()].into_iter().flatten();
+    let mut errors =
+        [syntax.err(), values.err(), check_names(&documented.words).err()].into_iter().flatten();
     errors.find(|error| !is_tolerated(error)).map_or(Ok(()), Err)
 }
 
@@ -157,6 +179,9 @@ fn mistakes_in_documented_command_lines_are_detected() {
         "```console\n$ cat log | rashomon merge\n```",
         "Run `rashomon test --schedule 'at 1s explode n1'`.",
         "Run `rashomon judge`.",
+        "Run `rashomon test --store rfat`.",
+        "Run `rashomon hunt --nemesis flood`.",
+        "Run `rashomon hunt --rate 5`.",
     ] {
         assert!(!is_accepted(wrong), "{wrong}");
     }

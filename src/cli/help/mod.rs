@@ -1,50 +1,25 @@
-//! The top-level `rashomon --help`: the commands grouped under headings, examples and exit codes.
+//! The help of the commands: their groups and examples, and the short form that `-h` prints.
 
 #[cfg(test)]
 pub(crate) mod documented;
 
-use clap::Command;
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use clap::{Arg, Command};
+use serde::Deserialize;
 
 /// The headings of the command list, each with the names of its commands.
 const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
-    ("Main commands", &["test", "hunt", "check", "compare"]),
-    ("More ways to test", &["campaign", "maelstrom", "again", "shrink"]),
-    ("Results", &["runs", "serve", "report", "merge", "convert", "prune"]),
+    ("Main commands", &["test", "campaign", "report", "compare", "check"]),
+    ("More ways to test", &["hunt", "maelstrom", "again", "shrink"]),
+    ("Results", &["runs", "serve", "merge", "convert", "prune"]),
     ("Reference and setup", &["list", "explain", "init", "doctor", "heal", "completions", "man"]),
     ("Built-in stores", &["sim", "zoo", "cluster", "trace", "snapshot"]),
 ];
 
-/// The examples and exit codes that follow the options in `rashomon --help`.
+/// The end of `rashomon --help`.
 pub(super) const EPILOGUE: &str = "\
-Examples:
-  # Test the built-in Raft store: five nodes, ten clients, network partitions
-  rashomon test
-
-  # Plant a bug to see what a violation looks like
-  rashomon test --bug stale-read
-
-  # Test your own store, after editing the generated store.toml
-  rashomon init store.toml
-  rashomon test --store store.toml
-
-  # Search etcd for bugs for ten minutes
-  rashomon hunt --store etcd
-
-  # Check a recorded history
-  rashomon check runs/latest/history.jsonl
-
-  # Compare two stores under the same workload and faults
-  rashomon compare raft eventual
-
-  # Simulate 50 seeds of every workload on two built-in stores
-  rashomon campaign --sim --store raft,paxos --workload all --seeds 1..50
-
-  # Test a Maelstrom or Gossip Glomers node
-  rashomon maelstrom test -w echo --bin ./node
-
-  # Repeat the most recent run
-  rashomon again runs/latest
-
 Exit codes:
   0    valid: no violation was found
   1    violation
@@ -53,22 +28,84 @@ Exit codes:
   4    infrastructure failure, such as a node that did not start
   70   bug in rashomon
   130  interrupted by Ctrl-C
-  143  terminated by SIGTERM
+  143  terminated by SIGTERM";
 
-Run `rashomon <COMMAND> --help` for the options of a command.";
+/// A command's entry in `commands.toml`, which describes the fields.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Texts {
+    examples: Vec<String>,
+    short: Vec<String>,
+    like: String,
+    options: BTreeMap<String, String>,
+}
 
-/// Returns `command` with a help template that lists its subcommands under [`COMMAND_GROUPS`].
+static TEXTS: LazyLock<BTreeMap<String, Texts>> = LazyLock::new(|| {
+    toml::from_str(include_str!("commands.toml")).expect("a test parses the file")
+});
+
+/// Applies `change` to the command that `path` invokes, and to all commands below it.
+fn for_each(command: Command, path: &str, change: fn(Command, &Texts) -> Command) -> Command {
+    let command = command.mut_subcommands(|subcommand| {
+        let path = format!("{path} {}", subcommand.get_name());
+        for_each(subcommand, &path, change)
+    });
+    TEXTS.get(path).into_iter().fold(command, change)
+}
+
+fn examples(command: &Command, texts: &Texts) -> String {
+    let header = command.get_styles().get_header();
+    format!("{header}Examples:{header:#}\n  {}", texts.examples.join("\n  "))
+}
+
+/// Gives each command its examples, and its own descriptions of shared options.
+pub(super) fn with_texts(root: Command) -> Command {
+    for_each(root, "rashomon", |command, texts| {
+        let mut end = examples(&command, texts);
+        end.extend(command.get_after_help().map(|text| format!("\n\n{text}")));
+        command.after_help(end).mut_args(|option| {
+            let mut sources = [texts].into_iter().chain(TEXTS.get(&texts.like));
+            let own = sources.find_map(|texts| texts.options.get(option.get_id().as_str()));
+            own.into_iter().fold(option, Arg::help)
+        })
+    })
+}
+
+/// Leaves only the most used options in the help of `command`, each with its first sentence.
+fn shortened(command: Command, texts: &Texts) -> Command {
+    if texts.short.is_empty() {
+        return command;
+    }
+    let end = examples(&command, texts) + "\n\nUse --help to see everything.";
+    command.after_help(end).mut_args(|option| {
+        if option.is_global_set() {
+            return option;
+        }
+        let rank = texts.short.iter().position(|id| option.get_id() == id);
+        let help = option.get_help().map(ToString::to_string).unwrap_or_default();
+        let sentence = help.split(". ").next().unwrap_or_default().to_owned();
+        let option = option.help(sentence).help_heading(None).hide_possible_values(true);
+        option.hide_short_help(rank.is_none()).display_order(rank.unwrap_or_default())
+    })
+}
+
+/// Returns `command` with a help template that lists its subcommands under [`COMMAND_GROUPS`]. If
+/// `is_short`, the help of each command fits on a screen.
 ///
 /// clap has no headings for subcommands. Only the template changes, so man pages and completions
 /// still list every command.
-pub(super) fn with_grouped_commands(command: Command) -> Command {
+pub(super) fn for_terminal(command: Command, is_short: bool) -> Command {
     let styles = command.get_styles();
     let (header, literal) = (styles.get_header(), styles.get_literal());
     let names = COMMAND_GROUPS.iter().flat_map(|(_, names)| *names);
     let width = names.map(|name| name.len()).max().unwrap_or(0);
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n");
-    for (heading, names) in COMMAND_GROUPS {
+    for (index, (heading, names)) in COMMAND_GROUPS.into_iter().enumerate() {
         template += &format!("\n{header}{heading}:{header:#}\n");
+        if is_short && index > 0 {
+            template += &format!("  {}\n", names.join(", "));
+            continue;
+        }
         for subcommand in names.iter().filter_map(|name| command.find_subcommand(name)) {
             let name = subcommand.get_name();
             let summary = subcommand.get_about().map(ToString::to_string).unwrap_or_default();
@@ -76,7 +113,8 @@ pub(super) fn with_grouped_commands(command: Command) -> Command {
         }
     }
     template += &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}");
-    command.help_template(template)
+    let command = command.help_template(template);
+    if is_short { for_each(command, "rashomon", shortened) } else { command }
 }
 
 #[cfg(test)]
@@ -85,7 +123,7 @@ mod tests {
     use clap_complete::Shell;
 
     use super::*;
-    use crate::cli::{Arguments, parse};
+    use crate::cli::{Arguments, definition, parse};
 
     fn visible_commands() -> Vec<Command> {
         Arguments::command().get_subcommands().filter(|it| !it.is_hide_set()).cloned().collect()
@@ -104,7 +142,7 @@ mod tests {
 
     #[test]
     fn help_lists_each_command_once_with_its_summary() {
-        for flag in ["-h", "--help", "help"] {
+        for flag in ["--help", "help"] {
             let help = parse([flag.to_owned()]).expect_err("help ends parsing").to_string();
             assert!(help.contains("Main commands:\n  test "), "{help}");
             assert!(help.contains("--verbose") && help.contains("Exit codes:"), "{help}");
@@ -119,20 +157,55 @@ mod tests {
 
     #[test]
     fn summaries_and_examples_fit_in_100_columns() {
-        let help = with_grouped_commands(Arguments::command()).term_width(0).render_help();
+        let help = for_terminal(definition(), false).term_width(0).render_help();
         for line in help.to_string().lines() {
             assert!(line.chars().count() <= 100, "{line}");
         }
     }
 
+    /// Returns `command` and all visible commands below it, each with the words that invoke it.
+    fn with_paths(command: &Command, path: String) -> Vec<(String, Command)> {
+        let below = command.get_subcommands().filter(|command| !command.is_hide_set());
+        let below = below.flat_map(|command| with_paths(command, format!("{path} {command}")));
+        below.chain([(path.clone(), command.clone())]).collect()
+    }
+
     #[test]
-    fn examples_parse() {
-        let examples = EPILOGUE.lines().filter_map(|line| line.strip_prefix("  rashomon "));
-        // Parsing `--store` reads the store file, or needs the database's Cargo feature.
-        let is_self_contained =
-            |example: &&str| !example.contains("--store store.toml") && !example.contains("etcd");
-        for example in examples.filter(is_self_contained) {
-            parse(example.split(' ').map(str::to_owned)).expect(example);
+    fn every_command_has_two_valid_examples_and_names_only_its_own_options() {
+        let commands = with_paths(&definition(), "rashomon".into());
+        assert_eq!(commands.len(), TEXTS.len());
+        for (path, command) in commands {
+            let texts = &TEXTS[&path];
+            assert_eq!(texts.examples.len(), 2, "{path}");
+            for example in &texts.examples {
+                assert!(example.starts_with(&path) && example.len() <= 78, "{example}");
+                // Parsing this example needs the database's Cargo feature.
+                if cfg!(feature = "databases") || !example.ends_with("doctor --store etcd") {
+                    let words = example.split(' ').skip(1).take_while(|word| *word != ">");
+                    parse(words.map(str::to_owned)).expect(example);
+                }
+            }
+            for id in texts.short.iter().chain(texts.options.keys()) {
+                let mut visible = command.get_arguments().filter(|option| !option.is_hide_set());
+                assert!(visible.any(|option| option.get_id() == id), "{path}: {id}");
+            }
+        }
+    }
+
+    #[test]
+    fn short_help_fits_on_a_screen_and_long_help_has_every_option() {
+        for (path, command) in with_paths(&definition(), "rashomon".into()) {
+            let help = |flag: &str| {
+                let parser = for_terminal(definition(), flag == "-h").term_width(80);
+                parser.try_get_matches_from(path.split(' ').chain([flag])).unwrap_err().to_string()
+            };
+            let (short, long) = (help("-h"), help("--help"));
+            assert!(short.lines().count() <= 40, "{short}");
+            assert!(short.contains("Examples:") && long.contains("Examples:"), "{path}");
+            let visible = command.get_arguments().filter(|option| !option.is_hide_set());
+            for name in visible.filter_map(Arg::get_long) {
+                assert!(long.contains(&format!(" --{name}")), "{path} --{name}");
+            }
         }
     }
 

@@ -16,10 +16,10 @@ use rashomon_harness::campaign::{self, Loaded, Log, Shard};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::scheduler::{Hunter, Limits, Stores};
 use rashomon_harness::hunt::{self, Space};
-use rashomon_harness::plan::{self, Capabilities};
+use rashomon_harness::plan::{Capabilities, Nemesis};
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::shell::quote;
-use rashomon_harness::system::{System, Unsuitable};
+use rashomon_harness::system::Unsuitable;
 use rashomon_harness::triage::KnownIssues;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKinds, parse_duration};
@@ -27,12 +27,10 @@ use rashomon_report::hunt::elapsed;
 
 use super::campaign::interrupts::InterruptibleRuntime;
 use super::campaign::{Failure, pages, prepare_output_directory, report_failure};
-use super::print_error;
-use super::shared::command_options::CommandOptions;
+use super::run_options::{RunOptions, repeatable};
 use super::shared::known::KnownOption;
-use super::shared::live_run::RecoveryTimeout;
-use super::shared::system::{self, SelectedStore, enter_sandbox};
-use super::test::StoreOptions;
+use super::shared::system::{SelectedStore, enter_sandbox};
+use super::{fail, print_error};
 use crate::campaign_runner::jobs::{Job, JobKind};
 use crate::campaign_runner::{
     CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, input_changed_since_last_run,
@@ -44,32 +42,11 @@ use progress::HuntProgress;
 
 /// Search a store for bugs, and find a short fault schedule that reproduces each
 #[derive(Clone, Debug, Args)]
-#[command(disable_version_flag = true)]
+#[command(disable_version_flag = true, mut_arg("binary", |option| option.alias("version")))]
+#[command(mut_arg("workload", repeatable))]
 pub(super) struct HuntArguments {
     #[command(flatten)]
-    store: StoreOptions,
-    /// Bug to plant in a built-in store, such as stale-read. See `rashomon list bugs`
-    #[arg(long, value_name = "NAME", help_heading = "Store")]
-    bug: Option<String>,
-    /// Test only this cluster size. Default: 1, 3 and 5 nodes, where the store supports them
-    #[arg(long, value_name = "N", value_parser = system::parse_node_count, help_heading = "Store")]
-    nodes: Option<u16>,
-    /// Run a built-in store in the simulator. The time budget is then simulated time, which passes
-    /// hundreds of times faster
-    #[arg(long, conflicts_with_all = ["jobs", "timeout"], help_heading = "Store")]
-    sim: bool,
-    /// Test only this workload, and keep its options as given. Can be repeated. Default: all that
-    /// the store supports
-    #[arg(long, value_name = "WORKLOAD", help_heading = "Search")]
-    workload: Vec<String>,
-    /// Inject only these comma-separated fault kinds, besides admin actions and custom faults, or
-    /// `none` at all. See `rashomon list faults`. Default: all that the store supports
-    #[arg(long, value_name = "KINDS", help_heading = "Search")]
-    nemesis: Option<FaultKinds>,
-    /// Seed for the hunt's random choices. Default: random, or that of the hunt in --out, or 1 with
-    /// --shard
-    #[arg(long, help_heading = "Search")]
-    seed: Option<u32>,
+    options: RunOptions,
     /// Stop after this time. Runs in progress get 7 more seconds
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration, help_heading = "Limits")]
     time_budget: Duration,
@@ -84,8 +61,6 @@ pub(super) struct HuntArguments {
     /// with `rashomon merge`. See docs/campaigns.md
     #[arg(long, value_name = "I/N", value_parser = super::parse_shard, help_heading = "Limits")]
     shard: Option<Shard>,
-    #[command(flatten)]
-    recovery: RecoveryTimeout,
     /// Output directory. Repeat the command with the same directory to resume. Default: a new
     /// directory in runs/
     #[arg(long, value_name = "DIR", help_heading = "Output")]
@@ -98,18 +73,6 @@ pub(super) struct HuntArguments {
     junit: Option<PathBuf>,
     #[command(flatten)]
     known: KnownOption,
-    #[command(flatten)]
-    commands: CommandOptions,
-    /// Time that a command may take while no fault is active. Default: 60s
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Your own tests")]
-    operation_timeout: Option<Duration>,
-}
-
-impl HuntArguments {
-    /// Returns the workloads to which the options restrict the hunt, if any.
-    fn workloads(&self, store: &dyn System) -> Result<Vec<WorkloadName>, Unsuitable> {
-        self.commands.workloads(store, &self.workload)
-    }
 }
 
 /// Maximum number of concurrent runs, unless `--jobs` is given.
@@ -117,15 +80,13 @@ const MAX_DEFAULT_JOBS: usize = 8;
 
 pub(super) fn run(arguments: &HuntArguments) -> Exit {
     let resolved = search_space(arguments).and_then(|(store, stores, space)| {
-        let limit = Capabilities::of(stores.own(), arguments.nodes)?.job_limit(arguments.jobs)?;
+        let limit =
+            Capabilities::of(stores.own(), arguments.options.nodes)?.job_limit(arguments.jobs)?;
         Ok((store, stores, space, limit))
     });
     let (store, stores, space, limit) = match resolved {
         Ok(resolved) => resolved,
-        Err(error) => {
-            print_error(&*error, None);
-            return Exit::Usage;
-        }
+        Err(error) => return fail(Exit::Usage, &*error),
     };
     // Entering the sandbox re-executes the command, so print nothing before this point: it would
     // appear twice.
@@ -141,24 +102,21 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
 /// Returns the selected store, its variants, and the settings, workloads and faults that the hunt
 /// can choose from.
 fn search_space(arguments: &HuntArguments) -> Result<(SelectedStore, Stores, Space), Failure> {
-    let store = arguments.store.selected()?;
-    store.check_settings(arguments.out.as_deref())?;
-    store.check_bug(arguments.bug.as_deref())?;
-    if arguments.sim && rashomon_systems::builtin::parse_store(&store.0.name()).is_err() {
-        let name = plan::as_given(&store.0.name()).to_owned();
-        return Err(format!("--sim: {name} is not a built-in store; leave out --sim").into());
+    let options = &arguments.options;
+    let store = options.stores(arguments.out.as_deref())?.remove(0);
+    let request = options.request(&store)?;
+    if request.seed > Some(u32::MAX.into()) {
+        return Err(format!("--seed: a hunt's seed is at most {}", u32::MAX).into());
     }
     let find = |name: &str| rashomon_systems::find(name).map_err(|it| Unsuitable(it.to_string()));
-    let stores = Stores::of(store.0.clone(), arguments.bug.as_deref(), find)?;
-    let workloads = arguments.workloads(&*store.0)?;
-    if arguments.sim && workloads.iter().any(|it| it.commands().is_some()) {
-        return Err("--sim cannot run commands, which need real processes; leave out --sim".into());
+    let stores = Stores::of(store.0.clone(), request.bug.as_deref(), find)?;
+    let mut space = stores.space_of_workloads(request.nodes, options.workloads(&*store.0)?)?;
+    match &request.nemesis {
+        Some(Nemesis::Kinds(kinds)) => space = space.with_fault_kinds(kinds)?,
+        Some(_) => return Err("--nemesis: a hunt mixes faults by itself; name their kinds".into()),
+        None => {}
     }
-    let mut space = stores.space_of_workloads(arguments.nodes, workloads)?;
-    if let Some(kinds) = &arguments.nemesis {
-        space = space.with_fault_kinds(kinds)?;
-    }
-    if let Some(timeout) = arguments.operation_timeout {
+    if let Some(timeout) = request.operation_timeout {
         space = space.with_command_timeout(timeout)?;
     }
     Ok((store, stores, space))
@@ -170,22 +128,32 @@ fn hunt_plan(
     (store, workloads): (&str, &[WorkloadName]),
     earlier: Option<&campaign::Plan>,
 ) -> campaign::Plan {
+    let options = &arguments.options;
     // Shards cannot agree on a random seed.
     let unstated = || if arguments.shard.is_some() { 1 } else { rand::random_range(2..1_000_000) };
-    let seed = arguments.seed.or(earlier.and_then(hunt::seed_of)).unwrap_or_else(unstated);
-    let mut plan =
-        hunt::plan(store, arguments.bug.as_deref(), seed, arguments.shard.unwrap_or(Shard::WHOLE));
+    let seed = options
+        .seed
+        .map(|seed| seed as u32)
+        .or(earlier.and_then(hunt::seed_of))
+        .unwrap_or_else(unstated);
+    let mut plan = hunt::plan(
+        store,
+        options.bug.first().map(String::as_str),
+        seed,
+        arguments.shard.unwrap_or(Shard::WHOLE),
+    );
     let command = &mut plan.parts[0].command;
-    command.extend(arguments.nodes.map(|nodes| format!(" --nodes {nodes}")));
+    command.extend(options.nodes.map(|nodes| format!(" --nodes {nodes}")));
     let names = match workloads.iter().any(|it| it.commands().is_some()) {
         true => workloads.iter().map(WorkloadName::to_string).collect(),
-        false => arguments.workload.clone(),
+        false => options.workload.clone(),
     };
     command.extend(names.iter().map(|name| format!(" --workload {}", quote(name))));
-    command.extend(arguments.nemesis.iter().map(|kinds| format!(" --nemesis {kinds}")));
-    let timeout = arguments.operation_timeout;
+    let kinds = options.nemesis.iter().flat_map(|kinds| kinds.parse::<FaultKinds>());
+    command.extend(kinds.map(|kinds| format!(" --nemesis {kinds}")));
+    let timeout = options.operation_timeout;
     command.extend(timeout.map(|it| format!(" --operation-timeout {}ms", it.as_millis())));
-    if arguments.sim {
+    if options.sim {
         *command += " --sim";
         plan.manner = Mode::Sim;
     }
@@ -196,7 +164,7 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     let directory = prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "hunt")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let earlier = Loaded::read(&directory).ok();
-    let (store, workloads) = (stores.own().name(), arguments.workloads(stores.own())?);
+    let (store, workloads) = (stores.own().name(), arguments.options.workloads(stores.own())?);
     let plan = hunt_plan(arguments, (&store, &workloads), earlier.as_ref().map(|it| &it.plan));
     // Resuming a hunt requires the same store and options. With different ones, the summary would
     // omit the violations found earlier.
@@ -221,23 +189,24 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
         );
     }
     let ((log, _), known) = (Log::open(&directory, &plan, shard)?, arguments.known.issues());
+    let (options, is_simulated) = (&arguments.options, arguments.options.sim);
     let directories = [directory.clone()];
     let cpus = thread::available_parallelism().map_or(1, usize::from);
     let requested =
-        arguments.jobs.map(|jobs| usize::from(jobs.get())).or(arguments.sim.then_some(1));
+        arguments.jobs.map(|jobs| usize::from(jobs.get())).or(is_simulated.then_some(1));
     let base_jobs = requested.unwrap_or(cpus.min(MAX_DEFAULT_JOBS));
     // Allow more jobs than CPUs, because runs are idle while they wait for elections.
     let jobs = requested.unwrap_or((4 * cpus).min(MAX_DEFAULT_JOBS));
-    let limits = CampaignLimits::for_hunt(jobs, arguments.recovery.timeout);
+    let limits = CampaignLimits::for_hunt(jobs, options.recovery.timeout);
     status!(
         "searching {} for bugs for {}{} with seed {}; results go to {}",
         plan.parts[0].cell.system(),
         elapsed(arguments.time_budget.as_secs_f64()),
-        if arguments.sim { " of simulated time" } else { "" },
+        if is_simulated { " of simulated time" } else { "" },
         hunt::seed_of(&plan).unwrap_or_default(),
         directory.display()
     );
-    let &HuntArguments { time_budget: budget, until_violation, sim: is_simulated, .. } = arguments;
+    let &HuntArguments { time_budget: budget, until_violation, .. } = arguments;
     let hunt = load_hunt(&plan, &directories, known.clone())?;
     let hunter = Hunter::new(
         stores,
@@ -276,6 +245,9 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     };
     let page = (shard == Shard::WHOLE).then_some(stage);
     let mut exit = report_hunt(&stored, &summary, &directories, page, output);
+    if !arguments.known.is_given() {
+        super::zoo::note_if_missed(&options.bug, exit);
+    }
     if saved.is_err() {
         exit = exit.worst(Exit::Infrastructure);
     }

@@ -34,6 +34,6 @@ impl LogArguments {
         console.sent = self.log_net_send;
         console.received = self.log_net_recv;
         console.stderr = self.log_stderr;
-        console.system(&store.0.name()).map(SelectedStore)
+        console.system(&store.0.name()).map(|system| SelectedStore(system, store.1.clone()))
     }
 }

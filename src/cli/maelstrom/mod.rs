@@ -21,10 +21,10 @@ use rashomon_systems::maelstrom::{
     parse_availability, parse_name,
 };
 
-use super::print_error;
-use super::shared::live_run::{LiveRunOptions, execute_plan};
+use super::fail;
+use super::run_options;
+use super::shared::live_run::{LiveRunOptions, RecoveryTimeout, execute_plan};
 use super::shared::system::SelectedStore;
-use super::test;
 use crate::exit::Exit;
 use log::LogArguments;
 use workload::WorkloadArguments;
@@ -123,10 +123,12 @@ struct TestArguments {
     #[command(flatten)]
     log: LogArguments,
     /// Seed for operations, latencies and faults. Default: random
-    #[arg(long, value_parser = test::parse_seed)]
+    #[arg(long, value_parser = run_options::parse_seed)]
     seed: Option<u64>,
     #[command(flatten)]
     output: LiveRunOptions,
+    #[command(flatten)]
+    recovery_limit: RecoveryTimeout,
 }
 
 fn possible_values<T>(known: &[(&'static str, T)]) -> PossibleValuesParser {
@@ -142,7 +144,7 @@ fn parse_whole_seconds(text: &str) -> Result<u16, String> {
 fn parse_rate_or_zero(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(0.0) => Ok(0.0),
-        _ => test::parse_rate(text).map_err(|error| format!("{error}, or 0")),
+        _ => run_options::parse_rate(text).map_err(|error| format!("{error}, or 0")),
     }
 }
 
@@ -155,10 +157,7 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
         let seed = arguments.seed.map_or_else(random_seed, |seed| seed.wrapping_add(index.into()));
         let (store, plan) = match build_plan(arguments, seed) {
             Ok(planned) => planned,
-            Err(error) => {
-                print_error(&*Box::<dyn std::error::Error>::from(error), None);
-                return Exit::Usage;
-            }
+            Err(error) => return fail(Exit::Usage, &*Box::<dyn std::error::Error>::from(error)),
         };
         if index == 0
             && plan.nodes == 1
@@ -175,7 +174,9 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
                 status!("--consistency-models: {note}");
             }
         }
-        let exit = execute_plan(&*store.0, &plan, &arguments.output, |runner| runner);
+        let exit = execute_plan(&*store.0, &plan, &arguments.output, |runner| {
+            runner.recovery_timeout(arguments.recovery_limit.timeout)
+        });
         if !matches!(exit, Exit::Valid) {
             return exit;
         }

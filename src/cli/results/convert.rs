@@ -13,7 +13,7 @@ use rashomon_checker::history::{
 use rashomon_checker::verdict::ignores_nil_reads;
 use rashomon_harness::run::run_dir::RunDir;
 
-use crate::cli::{one_line, print_error, print_text};
+use crate::cli::{fail, one_line, print_text};
 use crate::exit::Exit;
 
 /// Convert a history to another format, and warn if information is lost
@@ -58,10 +58,7 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
             print_text(&text);
             Exit::Valid
         }
-        Err(error) => {
-            print_error(&error, None);
-            Exit::Usage
-        }
+        Err(error) => fail(Exit::Usage, &error),
     }
 }
 

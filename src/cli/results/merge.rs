@@ -14,7 +14,7 @@ use crate::campaign_runner::{APPLIED_ISSUES_FILE, Stored, render_page};
 use crate::cli::campaign::{Place, SummaryOptions, pages};
 use crate::cli::shared::shards::{Mergeable, ShardResult, merge};
 use crate::cli::sim::shards::ShardedSeeds;
-use crate::cli::{check, hunt, print_error, sim};
+use crate::cli::{check, fail, hunt, sim};
 use crate::exit::Exit;
 
 /// Combine the results of --shard runs into one summary
@@ -35,10 +35,7 @@ pub(crate) struct MergeArguments {
 type Failure = Box<dyn std::error::Error>;
 
 pub(crate) fn run(arguments: &MergeArguments) -> Exit {
-    merge_shards(arguments).unwrap_or_else(|error| {
-        print_error(&*error, None);
-        Exit::Usage
-    })
+    merge_shards(arguments).unwrap_or_else(|error| fail(Exit::Usage, &*error))
 }
 
 fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {

@@ -13,7 +13,7 @@ use super::merge::{self, MergedPage};
 use super::page_file::PageFile;
 use crate::cli::campaign::output::print_view;
 use crate::cli::check::{SpecArguments, html_report};
-use crate::cli::{look, one_line, print, print_error, print_text};
+use crate::cli::{fail, look, one_line, print, print_text};
 use crate::compare::stored::StoredComparison;
 use crate::exit::Exit;
 use crate::{campaign_runner, compare};
@@ -38,10 +38,7 @@ pub(crate) struct ReportArguments {
 type Failure = Box<dyn std::error::Error>;
 
 pub(crate) fn run(arguments: &ReportArguments) -> Exit {
-    report(&arguments.path, arguments).unwrap_or_else(|error| {
-        print_error(&*error, None);
-        Exit::Usage
-    })
+    report(&arguments.path, arguments).unwrap_or_else(|error| fail(Exit::Usage, &*error))
 }
 
 fn report(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failure> {

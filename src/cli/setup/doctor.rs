@@ -10,7 +10,7 @@ use rashomon_nemesis::verbs::to_current;
 use super::heal;
 use crate::cli::shared::signals::Signals;
 use crate::cli::shared::system::SelectedStore;
-use crate::cli::{print_error, print_json, print_text, write_stderr};
+use crate::cli::{fail, print_error, print_json, print_text, write_stderr};
 use crate::doctor::{
     Diagnosis, apparmor_profile, examine, find_program, is_relevant, prevents_runs,
 };
@@ -63,10 +63,7 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
-        Err(error) => {
-            print_error(&error, None);
-            return Exit::Infrastructure;
-        }
+        Err(error) => return fail(Exit::Infrastructure, &error),
     };
     match arguments.inside {
         #[cfg(target_os = "linux")]
@@ -92,10 +89,7 @@ fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) ->
     let stop = Arc::new(AtomicBool::new(false));
     let signals = match Signals::listen_on_thread(stop.clone()) {
         Ok(signals) => signals,
-        Err(error) => {
-            print_error(&error, None);
-            return Exit::Infrastructure;
-        }
+        Err(error) => return fail(Exit::Infrastructure, &error),
     };
     let mut diagnosis = match runtime.block_on(examine(&stop)) {
         Ok(diagnosis) => diagnosis,
@@ -105,7 +99,7 @@ fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) ->
         }
     };
     let mut is_missing = false;
-    if let Some(SelectedStore(system)) = &arguments.store {
+    if let Some(SelectedStore(system, _)) = &arguments.store {
         diagnosis.findings.retain(|finding| is_relevant(&**system, finding.area));
         diagnosis.findings.splice(0..0, find_program(&**system));
         is_missing = diagnosis.findings.iter().any(prevents_runs);

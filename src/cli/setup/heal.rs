@@ -6,7 +6,7 @@ use clap::Args;
 use rashomon_harness::run::run_dir::{RunDir, runs_needing_cleanup};
 use rashomon_nemesis::{HealError, heal};
 
-use crate::cli::{print_error, print_text, write_stderr};
+use crate::cli::{fail, print_error, print_text, write_stderr};
 use crate::doctor::heal_abandoned;
 use crate::exit::Exit;
 
@@ -33,8 +33,7 @@ pub(crate) fn run(arguments: &HealArguments) -> Exit {
         return exit;
     };
     if !run.is_dir() {
-        print_error(&NotARunDirectory(run.clone()), None);
-        return Exit::Usage;
+        return fail(Exit::Usage, &NotARunDirectory(run.clone()));
     }
     let directory = RunDir::open(run);
     match heal(&directory.leases()) {

@@ -7,10 +7,11 @@ use rashomon_checker::model::Model;
 use rashomon_harness::guarantees::LINEARIZABLE;
 use rashomon_harness::workload;
 use rashomon_nemesis::FaultKind;
-use rashomon_stores::catalogue::Store;
+use rashomon_report::terminal::Detail;
+use rashomon_stores::catalogue::{Mutant, Store};
 use rashomon_stores::raft::ReadMode;
 
-use crate::cli::{print_json, print_text};
+use crate::cli::{look, print_json, print_text};
 use crate::exit::Exit;
 use crate::zoo::table;
 
@@ -42,7 +43,7 @@ enum Category {
     /// Data models, for `rashomon check --model`
     Models,
     /// Bugs that --bug can plant in the built-in stores, and harmless changes (controls) that check
-    /// for false positives
+    /// for false positives. --verbose adds their symptoms and triggers
     Bugs,
     /// Values of Raft's `reads` setting
     #[value(hide = true)]
@@ -74,8 +75,10 @@ fn print_bugs(arguments: &ListArguments) {
         print_json(&entries().collect::<Vec<_>>());
     } else if arguments.markdown {
         print_text(&table::markdown(entries()));
-    } else {
+    } else if look().detail == Detail::Verbose {
         print_text(&table::catalogue(entries()));
+    } else {
+        print_names(&names_in_category(Category::Bugs), false);
     }
 }
 
@@ -83,7 +86,16 @@ fn print_bugs(arguments: &ListArguments) {
 fn names_in_category(category: Category) -> Vec<(String, String)> {
     let pair = |name: &str, summary: &str| (name.to_owned(), summary.to_owned());
     match category {
-        Category::Bugs => Vec::new(),
+        Category::Bugs => {
+            let describe = |store: Store, bug: &Mutant| {
+                let kind = if bug.is_control() { ", harmless" } else { "" };
+                pair(bug.name, &format!("{store}{kind}: {}", bug.broken))
+            };
+            Store::ALL
+                .iter()
+                .flat_map(|&store| store.mutants().map(move |bug| describe(store, bug)))
+                .collect()
+        }
         Category::Reads => ReadMode::ALL.map(|mode| pair(mode.name(), "")).into(),
         Category::Stores => {
             let describe = |system: &rashomon_systems::SystemEntry| {

@@ -36,11 +36,6 @@ impl KnownOption {
         self.known.is_some()
     }
 
-    /// Returns this option if it is given, or else `other`.
-    pub(crate) fn or(self, other: Self) -> Self {
-        if self.is_given() { self } else { other }
-    }
-
     pub(crate) fn issues(&self) -> KnownIssues {
         self.known.as_ref().map(|file| file.issues.clone()).unwrap_or_default()
     }

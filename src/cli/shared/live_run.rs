@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
+use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::{Plan, as_given};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::live::Tally;
@@ -23,7 +24,9 @@ use super::progress::Progress;
 use super::signals::Signals;
 use crate::cli::campaign::write_junit;
 use crate::cli::setup::heal;
-use crate::cli::{is_quiet, look, print, print_error, print_results, printable, write_stderr};
+use crate::cli::{
+    fail, is_quiet, look, print, print_error, print_results, printable, write_stderr,
+};
 use crate::exit::Exit;
 
 /// Options for the output of a live run, and for when it ends.
@@ -41,17 +44,15 @@ pub(crate) struct LiveRunOptions {
     #[command(flatten)]
     pub(crate) known: KnownOption,
     /// Stop the run at the first violation
-    #[arg(long)]
+    #[arg(long, help_heading = "Limits")]
     until_violation: bool,
-    #[command(flatten)]
-    pub(crate) recovery: RecoveryTimeout,
 }
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct RecoveryTimeout {
     /// Time allowed for the store to recover after all faults are healed, such as 10s. Default:
     /// give up once the cluster's state has not changed for about 30s
-    #[arg(long = "recovery-timeout", value_name = "TIME", value_parser = parse_recovery_timeout)]
+    #[arg(long = "recovery-timeout", value_name = "TIME", value_parser = parse_recovery_timeout, help_heading = "Limits")]
     pub(crate) timeout: Option<Duration>,
 }
 
@@ -62,7 +63,7 @@ fn parse_recovery_timeout(text: &str) -> Result<Duration, String> {
 }
 
 /// Executes `plan` in a new run directory, prints the results, and returns the exit code. `adjust`
-/// sets runner options that have no flag.
+/// sets the runner's other options.
 pub(crate) fn execute_plan(
     system: &dyn System,
     plan: &Plan,
@@ -78,19 +79,15 @@ pub(crate) fn execute_plan(
     let prepared: Result<_, Box<dyn Error>> = prepared.and_then(|it| Ok((it, runtime()?)));
     let (directory, runtime) = match prepared {
         Ok(prepared) => prepared,
-        Err(error) => {
-            print_error(&*error, None);
-            return Exit::Infrastructure;
-        }
+        Err(error) => return fail(Exit::Infrastructure, &*error),
     };
     let exit = runtime.block_on(async {
         let (signals, stop) = Signals::listen();
         let runner =
             Runner::new(system, plan).stop_on(stop).until_violation(output.until_violation);
-        let runner = adjust(runner.recovery_timeout(output.recovery.timeout));
-        let (finished, mut exit) = run_and_save(runner, plan, &directory, &signals).await;
-        if let Some(finished) = finished {
-            exit = report_run(finished, exit, &directory, output);
+        let (finished, mut exit) = run_and_save(adjust(runner), plan, &directory, &signals).await;
+        if let Some(Finished { judged, failure, .. }) = finished {
+            exit = report_run(judged, failure.is_some(), exit, &directory, output);
         }
         signals.exit().map_or(exit, |signal| signal.worst(exit))
     });
@@ -101,22 +98,23 @@ pub(crate) fn execute_plan(
 
 /// Prints the results of a run that would exit with `exit` if no issue were known, and returns its
 /// exit code.
-fn report_run(
-    finished: Finished,
+pub(crate) fn report_run(
+    mut judged: Judged,
+    has_failed: bool,
     mut exit: Exit,
     directory: &RunDir,
     output: &LiveRunOptions,
 ) -> Exit {
-    let Finished { mut judged, failure, .. } = finished;
     let checked = output.known.check(&judged.results, directory);
     if checked.notes().next().is_some() {
         checked.notes().for_each(|note| judged.results.add_warning(&note));
         if let Some(message) = checked.first_new_failure() {
             judged.results.lead_with(message);
         }
-        let is_saved = save(&judged, directory).is_ok();
+        // A run whose files could not be saved has no path.
+        let is_saved = judged.results.run != PathBuf::new() && save(&judged, directory).is_ok();
         if checked.is_known {
-            let is_complete = is_saved && failure.is_none();
+            let is_complete = is_saved && !has_failed;
             exit =
                 if is_complete { checked.line.record.ending.into() } else { Exit::Infrastructure };
         }

@@ -1,6 +1,5 @@
 //! Flags, progress and signal handling that several subcommands share.
 
-pub(crate) mod command_options;
 pub(crate) mod known;
 pub(crate) mod live_run;
 pub(crate) mod progress;

@@ -30,9 +30,9 @@ pub(crate) fn change_directory(directory: &Path) -> io::Result<()> {
     env::set_current_dir(directory)
 }
 
-/// A store selected by name on the command line.
+/// A store selected on the command line, and the text that selected it.
 #[derive(Clone)]
-pub(crate) struct SelectedStore(pub(crate) Arc<dyn System>);
+pub(crate) struct SelectedStore(pub(crate) Arc<dyn System>, pub(crate) String);
 
 /// Re-executes the command in a sandbox if the nodes of any of `stores` need their own network
 /// namespaces, and returns its exit code. Returns `None` if this process should run the command. If
@@ -58,6 +58,11 @@ impl SelectedStore {
         requested: Option<u16>,
     ) -> Result<(u16, Profile), String> {
         plan::profile(&*self.0, requested).map_err(|error| error.0)
+    }
+
+    /// Returns the store's name, which has settings if any were given, even if all are the defaults.
+    pub(crate) fn with_given_defaults(&self) -> String {
+        Some(self.0.name()).filter(|name| name.contains(':')).unwrap_or_else(|| self.1.clone())
     }
 
     /// Returns the store with `command` as its client. Only a store defined by a TOML file supports
@@ -141,7 +146,7 @@ impl FromStr for SelectedStore {
     type Err = UnknownSystem;
 
     fn from_str(text: &str) -> Result<Self, UnknownSystem> {
-        rashomon_systems::find(text).map(SelectedStore)
+        rashomon_systems::find(text).map(|store| SelectedStore(store, text.to_owned()))
     }
 }
 
@@ -167,8 +172,9 @@ impl ScheduleArgument {
             .map_err(|error| Unsuitable(format!("--schedule: {error}")))
     }
 
-    fn read(argument: &str) -> Result<Self, String> {
-        Ok(ScheduleArgument { steps: read_schedule_text(argument)?, argument: argument.to_owned() })
+    /// Returns the schedule for any store, so roles and node names are not allowed.
+    pub(crate) fn for_all_stores(&self) -> Result<Schedule, String> {
+        self.check(self.steps.parse()).map_err(|error| format!("--schedule: {error}"))
     }
 
     /// Refuses random faults, and adds the name of the file to an error.
@@ -183,19 +189,13 @@ impl ScheduleArgument {
     }
 }
 
-/// Parses the schedule of a live run, given inline or as a file name.
-pub(crate) fn parse_live_schedule(text: &str) -> Result<ScheduleArgument, String> {
-    let argument = ScheduleArgument::read(text)?;
+/// Parses a schedule, given inline or as a file name.
+pub(crate) fn parse_schedule(text: &str) -> Result<ScheduleArgument, String> {
+    let argument = ScheduleArgument { steps: read_schedule_text(text)?, argument: text.to_owned() };
     match argument.steps.parse::<Schedule>() {
         Err(error) if error.expects_nodes() || plan::names_roles(&argument.steps) => Ok(argument),
         parsed => argument.check(parsed).map(|_| argument),
     }
-}
-
-/// Like [`parse_live_schedule`], but a store's own roles and node names are not allowed.
-pub(crate) fn parse_schedule(text: &str) -> Result<Schedule, String> {
-    let argument = ScheduleArgument::read(text)?;
-    argument.check(argument.steps.parse())
 }
 
 /// Returns `text` if it starts like a schedule, or else the contents of the file that it names.
@@ -244,7 +244,7 @@ mod tests {
     fn schedule_with_unsupported_steps_is_rejected() {
         let check = |store: &str, steps: &str| {
             let (nodes, profile) = nodes_and_profile(store, None).expect("a valid store");
-            let schedule = parse_schedule(steps).expect("a schedule");
+            let schedule = steps.parse().expect("a schedule");
             plan::check_schedule(&schedule, &profile, nodes, Duration::from_secs(5))
                 .map_err(|error| error.0)
         };

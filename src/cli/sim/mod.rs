@@ -23,9 +23,9 @@ use rashomon_harness::shell::quote;
 use rashomon_harness::triage::Measures;
 use rashomon_stores::replica::NodeId;
 
+use super::run_options::ids_of;
 use super::shared::signals::Signals;
-use super::test::parse_seed;
-use super::{look, print, print_error, print_results, print_text};
+use super::{fail, look, print, print_error, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::OutputKind;
 use progress::Progress;
@@ -36,7 +36,7 @@ use rashomon_simulator::replay::{Search, Stored};
 use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::verdict::{CheckedRun, SeedError, run_scenario};
 use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Stores};
-pub(super) use settings::SettingsArguments;
+use settings::SettingsArguments;
 use shards::ShardedSeeds;
 use summary::Summary;
 
@@ -45,15 +45,9 @@ use summary::Summary;
 pub(super) struct SimArguments {
     #[command(flatten)]
     settings: SettingsArguments,
-    /// Inclusive range of seeds to run, such as 1..1000
-    #[arg(long, value_name = "RANGE", value_parser = seeds, default_value = "1..100")]
-    seeds: RangeInclusive<u64>,
-    /// Run only this seed
-    #[arg(long, value_parser = parse_seed, conflicts_with = "seeds")]
-    seed: Option<u64>,
     /// Replay a scenario file, as written by --out or `rashomon shrink`. The file contains all
     /// settings
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["SettingsArguments", "seeds", "seed", "jobs", "keep_going"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ids_of::<SettingsArguments>(), conflicts_with_all = ["jobs", "keep_going"])]
     scenario: Option<PathBuf>,
     /// Number of threads. Default: one per CPU
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
@@ -122,10 +116,7 @@ enum SimulationRequest {
 pub(super) fn run(arguments: &SimArguments) -> Exit {
     let task = match requested_simulation(arguments) {
         Ok(task) => task,
-        Err(error) => {
-            print_error(&*error, None);
-            return Exit::Usage;
-        }
+        Err(error) => return fail(Exit::Usage, &*error),
     };
     let outcome = match task {
         SimulationRequest::One(scenario, command, stored) => {
@@ -133,10 +124,9 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
         }
         SimulationRequest::Many(settings) => run_seed_range(&settings, arguments),
     };
-    outcome.unwrap_or_else(|error| {
-        print_error(&*error, None);
-        Exit::Bug
-    })
+    let exit = outcome.unwrap_or_else(|error| fail(Exit::Bug, &*error));
+    super::zoo::note_if_missed(&arguments.settings.options.bug, exit);
+    exit
 }
 
 /// Replays a stored simulated run from its `scenario` file.
@@ -163,7 +153,7 @@ fn requested_simulation(
         return Ok(SimulationRequest::One(Box::new(file.scenario), command, stored));
     }
     let settings = arguments.settings.settings()?;
-    match arguments.seed {
+    match arguments.settings.options.seed {
         Some(seed) => {
             let scenario = Box::new(Scenario::generate(seed, &settings));
             Ok(SimulationRequest::One(scenario, settings.command(seed), Stored::default()))
@@ -192,6 +182,10 @@ fn read_scenario(path: &Path) -> Result<ScenarioFile, Box<dyn std::error::Error>
             "warning: {}: ignoring the key `{key}`, which this release does not use",
             path.display()
         );
+    }
+    if file.scenario.ignores_election() {
+        let remedy = "to use it, append @random or @default to `store`";
+        print_stderr!("warning: {}: the seed overrides `election`; {remedy}", path.display());
     }
     Ok(file)
 }
@@ -297,10 +291,11 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
         stop: &stop,
         done: &done,
     };
-    let all = ShardedSeeds::of(settings, &arguments.seeds);
+    let range = arguments.settings.options.seed_range().unwrap_or(1..=100);
+    let all = ShardedSeeds::of(settings, &range);
     let seeds = match arguments.shard {
         Some(shard) => all.of_shard(shard),
-        None => Some(arguments.seeds.clone()),
+        None => Some(range),
     };
     let Some(seeds) = seeds else {
         print_stderr!("this shard is empty: there are fewer seeds than shards");
@@ -352,11 +347,10 @@ fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
 /// Saves `run` under `out`, if given. If `is_new` (the run has a seed that no scenario file
 /// contains), its replay command is changed to use the saved scenario. A failure is printed and
 /// returned as an exit code, so that the verdict is still printed.
-fn save_run(run: &mut CheckedRun, out: Option<&Path>, is_new: bool) -> Exit {
+pub(super) fn save_run(run: &mut CheckedRun, out: Option<&Path>, is_new: bool) -> Exit {
     let Some(out) = out else { return Exit::Valid };
     if let Err(error) = run.add_messages(&Stores) {
-        print_error(&error, None);
-        return Exit::Bug;
+        return fail(Exit::Bug, &error);
     }
     let saved = run.write(out).map_err(Box::<dyn std::error::Error>::from).and_then(|directory| {
         print_stderr!("run in {}", directory.path().display());

@@ -14,10 +14,11 @@ use serde::Serialize;
 use super::progress::Progress;
 use super::settings::SettingsArguments;
 use super::summary::SCHEMA;
-use super::{cpus, read_scenario, seeds};
+use super::{cpus, read_scenario};
+use crate::campaign_runner::Failure;
+use crate::cli::run_options::ids_of;
 use crate::cli::shared::signals::Signals;
-use crate::cli::test::parse_seed;
-use crate::cli::{hunt, print_error, print_results, print_text};
+use crate::cli::{fail, hunt, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::{OutputKind, SHRUNK_SCENARIO_HEADER};
 use rashomon_harness::results::Results;
@@ -36,21 +37,15 @@ use rashomon_simulator::{Scenario, Settings, Stores};
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ShrinkArguments {
     /// Directory of a run on real processes, such as runs/latest
-    #[arg(value_name = "RUN", conflicts_with_all = ["SettingsArguments", "seeds", "seed", "scenario", "tries", "out"])]
+    #[arg(value_name = "RUN", conflicts_with_all = ids_of::<SettingsArguments>(), conflicts_with_all = ["scenario", "tries", "out"])]
     run: Option<PathBuf>,
     /// With RUN, stop starting new runs after this time. Default: 5m
     #[arg(long, value_name = "TIME", requires = "run", value_parser = parse_duration)]
     time_budget: Option<Duration>,
     #[command(flatten)]
     settings: SettingsArguments,
-    /// Inclusive range of seeds to search for a violation
-    #[arg(long, value_name = "RANGE", value_parser = seeds, default_value = "1..1000")]
-    seeds: RangeInclusive<u64>,
-    /// Shrink the scenario of this seed
-    #[arg(long, value_parser = parse_seed, conflicts_with = "seeds")]
-    seed: Option<u64>,
     /// Shrink the scenario in this file
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["SettingsArguments", "seeds", "seed"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ids_of::<SettingsArguments>())]
     scenario: Option<PathBuf>,
     /// Maximum number of scenarios to try
     #[arg(long, value_name = "N", default_value_t = 5_000)]
@@ -77,31 +72,25 @@ impl ShrinkArguments {
     }
 }
 
-type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
+type Fallible<T> = Result<T, Failure>;
 
 pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
     if let Some(run) = &arguments.run {
         let budget = arguments.time_budget.unwrap_or(Duration::from_secs(300));
         return hunt::shrink::run(run, budget, arguments.json);
     }
-    let fail_with = |exit: Exit| {
-        move |error: Box<dyn std::error::Error>| {
-            print_error(&*error, None);
-            exit
-        }
-    };
     if let Some(refusal) = arguments.out.as_deref().and_then(|out| arguments.overwrite_error(out)) {
-        return fail_with(Exit::Usage)(refusal.into());
+        return fail(Exit::Usage, &*Failure::from(refusal));
     }
     let stop = Arc::new(AtomicBool::new(false));
     let signals = match Signals::listen_on_thread(stop.clone()) {
         Ok(signals) => signals,
-        Err(error) => return fail_with(Exit::Infrastructure)(error.into()),
+        Err(error) => return fail(Exit::Infrastructure, &error),
     };
     let scenario = match scenario_to_shrink(arguments, &stop) {
         Ok(Some(scenario)) => scenario,
         Ok(None) => return signals.exit().unwrap_or_else(report_nothing_to_shrink),
-        Err(error) => return fail_with(Exit::Usage)(error),
+        Err(error) => return fail(Exit::Usage, &*error),
     };
     let seed = scenario.seed;
     match shrink_until(&Stores, scenario, arguments.tries.max(1), &stop) {
@@ -109,10 +98,10 @@ pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
             let name = || default_output_file(arguments, &shrunk.run.scenario, seed);
             let file = arguments.out.clone().unwrap_or_else(name);
             let shown = save_and_print(shrunk, &file, arguments.json, signals.received());
-            shown.unwrap_or_else(fail_with(Exit::Infrastructure))
+            shown.unwrap_or_else(|error| fail(Exit::Infrastructure, &*error))
         }
         Ok(None) => report_nothing_to_shrink(),
-        Err(error) => fail_with(Exit::Bug)(error.into()),
+        Err(error) => fail(Exit::Bug, &error),
     }
 }
 
@@ -130,9 +119,10 @@ fn scenario_to_shrink(
         return read_scenario(file).map(|file| Some(file.scenario));
     }
     let settings = arguments.settings.settings()?;
-    match arguments.seed {
+    let options = &arguments.settings.options;
+    match options.seed {
         Some(seed) => Ok(Some(Scenario::generate(seed, &settings))),
-        None => find_violation(&settings, arguments.seeds.clone(), stop),
+        None => find_violation(&settings, options.seed_range().unwrap_or(1..=1000), stop),
     }
 }
 

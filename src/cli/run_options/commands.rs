@@ -9,7 +9,7 @@ use rashomon_harness::shell::quote;
 use rashomon_harness::system::{System, Unsuitable};
 use rashomon_harness::workload::WorkloadName;
 
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct CommandOptions {
     /// Directory of test commands to run as the workload, named by prefixes such as
     /// parallel_driver_. See docs/your-tests.md
@@ -42,19 +42,6 @@ impl CommandOptions {
 
     pub(crate) fn is_given(&self) -> bool {
         self.has_commands() || self.model.is_some() || !self.unavailable.is_empty()
-    }
-
-    /// Fills in unset options from those of a campaign file. Its commands apply unless the command
-    /// line names a workload.
-    pub(crate) fn or(self, file: Self, names_workload: bool) -> Self {
-        let model = self.model.clone().or(file.model.clone());
-        let unavailable =
-            if self.unavailable.is_empty() { &file } else { &self }.unavailable.clone();
-        CommandOptions {
-            model,
-            unavailable,
-            ..if self.has_commands() || names_workload { self } else { file }
-        }
     }
 
     /// Returns the workloads that these options and the `named` ones select for `store`, if any.

@@ -1,0 +1,169 @@
+//! Turns the options of a run into stores and requests, whether the run is live or simulated.
+
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::time::Duration;
+
+use rashomon_harness::guarantees::Guarantees;
+use rashomon_harness::plan::{Nemesis, Request};
+use rashomon_harness::system::System;
+use rashomon_harness::workload::WorkloadName;
+use rashomon_stores::catalogue::Store;
+use rashomon_systems::NO_NODES;
+use rashomon_systems::builtin::parse_store;
+
+use super::{Expectation, RunOptions};
+use crate::campaign_runner::Failure;
+use crate::cli::shared::system::SelectedStore;
+
+/// Maximum number of operations in a simulated run, which keeps them all in memory.
+const SIMULATED_OPERATIONS_MAX: f64 = 10e6;
+
+impl RunOptions {
+    /// Splits each value of `--store` at its commas. Store settings also contain commas, so an item
+    /// that is not a store name belongs to the preceding store.
+    pub(in crate::cli) fn split_stores(&mut self) {
+        for list in std::mem::take(&mut self.store) {
+            for (index, part) in list.split(',').enumerate() {
+                let name = part.split(':').next().unwrap_or_default();
+                let is_store = rashomon_systems::ALL.iter().any(|entry| entry.name == name)
+                    || rashomon_systems::omitted().any(|omitted| omitted == name)
+                    || rashomon_systems::is_store_file(name);
+                match self.store.last_mut().filter(|_| index > 0) {
+                    Some(last) if !is_store && last.contains(':') => *last += &format!(",{part}"),
+                    _ => self.store.push(part.to_owned()),
+                }
+            }
+        }
+    }
+
+    /// Returns at least one store. `resumed` is the directory of the campaign or hunt, if any.
+    pub(in crate::cli) fn stores(
+        &self,
+        resumed: Option<&Path>,
+    ) -> Result<Vec<SelectedStore>, Failure> {
+        let default = [if self.commands.has_commands() { NO_NODES } else { "raft" }.to_owned()];
+        let names = if self.store.is_empty() { &default[..] } else { &self.store };
+        let stores: Vec<_> = names.iter().map(|name| self.store(name)).collect::<Result<_, _>>()?;
+        stores.iter().try_for_each(|store| store.check_settings(resumed))?;
+        for (index, Expectation { store: name, .. }) in self.expect.iter().enumerate() {
+            let is_repeated = self.expect[..index].iter().any(|earlier| earlier.store == *name);
+            match name {
+                None if is_repeated => {
+                    Err("--expect is given twice; separate guarantees by commas")?
+                }
+                Some(name) if is_repeated => {
+                    print_stderr!("warning: only the first --expect for {name} applies")
+                }
+                Some(name) if stores.iter().all(|store| store.to_string() != *name) => {
+                    Err(format!("--expect: {name} is not one of the stores; add it"))?
+                }
+                _ => {}
+            }
+        }
+        Ok(stores)
+    }
+
+    /// Returns the store called `name`, with the options that are shorthand for its settings.
+    fn store(&self, name: &str) -> Result<SelectedStore, Failure> {
+        let mut store =
+            name.parse::<SelectedStore>()?.with_raft_options(self.reads, self.election)?;
+        if self.sim && parse_store(&store.to_string()).is_err() {
+            let names: Vec<&str> = Store::ALL.iter().map(|store| store.name()).collect();
+            let names = names.join(", ");
+            return Err(format!("{name} cannot be simulated; choose one of {names}").into());
+        }
+        for (option, name, path) in [
+            ("--config takes a database's configuration file", "config", &self.config),
+            ("--binary takes the path of a database binary", "program", &self.binary),
+        ] {
+            if let Some(path) = path {
+                let changed = store.with_setting(&format!("{name}={path}"));
+                store = changed.map_err(|error| format!("{option}: {error}"))?;
+            }
+        }
+        self.client.as_ref().map_or(Ok(store.clone()), |client| store.with_client(client))
+    }
+
+    /// Returns the guarantees that `--expect` gives for `store`, or else for all stores.
+    pub(in crate::cli) fn expectation(&self, store: &SelectedStore) -> Option<Guarantees> {
+        let find = |name| self.expect.iter().find(|expectation| expectation.store == name);
+        Some(find(Some(store.to_string())).or(find(None))?.guarantees.clone())
+    }
+
+    /// Returns the seeds that `--seed` or `--seeds` gives.
+    pub(in crate::cli) fn seed_range(&self) -> Option<RangeInclusive<u64>> {
+        self.seed.map(|seed| seed..=seed).or(self.seeds.clone())
+    }
+
+    /// Returns the workloads that the options select for `store`, if any.
+    pub(in crate::cli) fn workloads(
+        &self,
+        store: &dyn System,
+    ) -> Result<Vec<WorkloadName>, Failure> {
+        let workloads = self.commands.workloads(store, &self.workload)?;
+        if self.sim && workloads.iter().any(|workload| workload.commands().is_some()) {
+            return Err(
+                "--sim cannot run commands, which need real processes; leave out --sim".into()
+            );
+        }
+        Ok(workloads)
+    }
+
+    /// Returns the run that the options ask of `store`.
+    pub(in crate::cli) fn request(&self, store: &SelectedStore) -> Result<Request, Failure> {
+        let mut request = Request::default();
+        request.nodes = self.nodes;
+        request.bug = self.bug.first().cloned();
+        store.check_bug(request.bug.as_deref())?;
+        request.expect = self.expectation(store);
+        request.workload = self.workloads(&*store.0)?.first().copied();
+        request.concurrency = self.concurrency.unwrap_or(request.default_concurrency(&*store.0));
+        request.rate = self.rate.unwrap_or(request.rate);
+        request.time_limit = self.time_limit.unwrap_or(request.time_limit);
+        request.roam = self.roam;
+        request.seed = self.seed;
+        request.nemesis = self.faults(store)?;
+        request.nemesis_interval = self.nemesis_interval;
+        request.client_links = self.client_links;
+        request.operation_timeout = self.operation_timeout;
+        request.memory_limit_mib = self.memory_limit;
+        if self.sim {
+            check_simulated(&request)?;
+        }
+        Ok(request)
+    }
+
+    fn faults(&self, store: &SelectedStore) -> Result<Option<Nemesis>, Failure> {
+        match (&self.schedule, self.nemesis.first().map(String::as_str)) {
+            (None, kinds) => {
+                Ok(kinds.map(str::parse).transpose().map_err(|why| format!("--nemesis: {why}"))?)
+            }
+            (Some(steps), None | Some("none")) => Ok(Some(Nemesis::Schedule(steps.for_store(store)?))),
+            _ => Err("--nemesis adds faults to a --schedule only in `sim` and `campaign --sim`; remove one".into()),
+        }
+    }
+}
+
+/// Checks that the simulator can carry out `request`.
+fn check_simulated(request: &Request) -> Result<(), String> {
+    let timeouts = Duration::from_millis(100)..=Duration::from_secs(60);
+    let workload = request.workload.unwrap_or_default();
+    if workload.value_size().is_some() {
+        print_stderr!(
+            "warning: --workload {workload}: `value-size` does not apply to a simulation"
+        );
+    }
+    if !(1.0..=3_600.0).contains(&request.time_limit.as_secs_f64()) {
+        Err("--time-limit must be between 1s and 1h".into())
+    } else if request.rate * request.time_limit.as_secs_f64() > SIMULATED_OPERATIONS_MAX {
+        let remedy = "lower --rate or --time-limit";
+        Err(format!("a simulated run has at most {SIMULATED_OPERATIONS_MAX} operations; {remedy}"))
+    } else if request.operation_timeout.is_some_and(|timeout| !timeouts.contains(&timeout)) {
+        Err("--operation-timeout must be from 100ms to 1m in a simulation".into())
+    } else if let Some(Nemesis::Schedule(schedule)) = &request.nemesis {
+        schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))
+    } else {
+        Ok(())
+    }
+}

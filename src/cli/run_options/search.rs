@@ -1,0 +1,103 @@
+//! The settings of a simulated search for bugs, in which each seed chooses what the options leave
+//! open.
+
+use rashomon_harness::plan::{Capabilities, ClientFlags, Nemesis, Request, check_schedule};
+use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan};
+use rashomon_simulator::choices::{ANY, Choices};
+use rashomon_simulator::environment::supported_kinds;
+use rashomon_simulator::{Settings, WALK};
+
+use super::RunOptions;
+use crate::campaign_runner::Failure;
+use crate::cli::shared::system::SelectedStore;
+
+const DEFAULT_RATE: f64 = 100.0;
+
+impl RunOptions {
+    /// Returns the `--nemesis` of a search, given that it is `faults`, and notes what the user may not
+    /// expect of it. The options of the removed guided search, as in `is_guided`, select `swarm`.
+    pub(in crate::cli) fn search_faults<'a>(&self, faults: &'a str, is_guided: bool) -> &'a str {
+        let mut kinds =
+            if faults == "guided" { "all" } else { faults.trim_start_matches("guided:") };
+        if is_guided || kinds != faults {
+            // Swarm testing chooses among all kinds, and generates its own schedule.
+            if self.schedule.is_none() && kinds.parse() == Ok(FaultKinds(FaultKind::ALL.into())) {
+                kinds = "swarm";
+            }
+            print_stderr!(
+                "note: the coverage-guided search has been removed; using --nemesis {kinds} instead, and ignoring any --corpus or --luck"
+            );
+        }
+        if self.schedule.is_some()
+            && kinds.parse().is_ok_and(|kinds: FaultKinds| !kinds.0.is_empty())
+        {
+            status!(
+                "note: the schedule replaces the partitions, kills and membership changes of --nemesis {kinds}, whose other faults are added to it; for the schedule alone, use --nemesis none"
+            );
+        }
+        kinds
+    }
+
+    /// Returns the settings of a search in `store`. `faults` takes the place of `--nemesis`.
+    pub(in crate::cli) fn search(
+        &self,
+        store: &SelectedStore,
+        faults: &str,
+    ) -> Result<Settings, Failure> {
+        let mut options = RunOptions { nemesis: Vec::new(), ..self.clone() };
+        options.workload.retain(|name| name != ANY);
+        let request = options.request(store)?;
+        let (nodes, profile) = store.nodes_and_profile(request.nodes)?;
+        let (time, interval) = (request.time_limit, request.nemesis_interval);
+        let (swarm, walk) = (faults == "swarm", faults == WALK);
+        let requested = if swarm || walk { "all" } else { faults }.parse::<FaultKinds>();
+        let requested = requested.map_err(|error| format!("--nemesis: {error}"))?;
+        let is_all = requested.0.len() == FaultKind::ALL.len();
+        let nemesis =
+            supported_kinds(requested, &profile).map_err(|why| format!("--nemesis: {why}"))?;
+        // An interval gives the faults of a live run, without those that void the store's guarantees.
+        let unsuitable = FaultKinds(&nemesis.0 - &profile.mixed_faults().0);
+        let schedule = match request.nemesis {
+            Some(_) if swarm || walk => {
+                Err(format!("--nemesis {faults} generates its own schedule; remove --schedule"))
+            }
+            Some(Nemesis::Schedule(schedule)) => {
+                check_schedule(&schedule, &profile, nodes, time)?;
+                Capabilities::of_profile(profile.clone(), nodes).check_faults(&schedule)?;
+                FaultPlan::Given(schedule).schedule_at(interval)
+            }
+            _ if interval.is_some() && walk => {
+                Err("--nemesis walk chooses its own timing; remove --nemesis-interval".into())
+            }
+            _ if interval.is_some() && !is_all && !unsuitable.0.is_empty() => Err(format!(
+                "--nemesis-interval: random {unsuitable} faults do not suit {store}; remove them from --nemesis"
+            )),
+            _ => {
+                let kinds = FaultKinds(&nemesis.0 - &unsuitable.0);
+                FaultPlan::Drawn { kinds, swarm, seed: 0, time, nodes }.schedule_at(interval)
+            }
+        }?;
+        // A schedule refers to nodes by name, so the cluster size must not be random.
+        let fixed_nodes = request.nodes.or(schedule.as_ref().map(|_| nodes));
+        let choices =
+            Choices::new(&store.with_given_defaults(), fixed_nodes, self.concurrency, self.rate);
+        let settings = Settings {
+            choices: choices.filter(|_| request.workload.is_none()),
+            bug: request.bug,
+            workload: profile.workload(request.workload)?,
+            // With an interval, the schedule has all faults, and the environment adds none.
+            nemesis: if interval.is_some() { FaultKinds::default() } else { nemesis },
+            profile,
+            schedule,
+            swarm: swarm && interval.is_none(),
+            nodes,
+            concurrency: request.concurrency,
+            rate: self.rate.unwrap_or(DEFAULT_RATE),
+            time_limit: time,
+        };
+        let Request { operation_timeout, expect, client_links, roam, .. } = request;
+        let settings =
+            settings.with_flags(ClientFlags { operation_timeout, expect, client_links, roam });
+        Ok(if walk { settings.with_walk() } else { settings })
+    }
+}
