@@ -1,6 +1,7 @@
 //! Tests of the commands that execute many runs.
 
 mod compare;
+mod compare_oracles;
 mod failed_tests;
 mod findings;
 mod hunt;

@@ -1,0 +1,181 @@
+//! Independent checks of the figures of `rashomon compare`: against quorum theory, and against
+//! `recount.py`, which recomputes them from the histories.
+
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::support::{CommandOutput, Need, TestDir};
+
+/// Every way to split 3 or 5 nodes in two, as the sizes of the cluster and of its smaller side.
+const PARTITIONS: [(usize, usize); 3] = [(3, 1), (5, 1), (5, 2)];
+
+/// Runs `compare` with the space-separated `options`, and returns its standard output.
+fn compare(dir: &TestDir, options: &str, schedule: Option<&str>) -> String {
+    let mut arguments = vec!["compare"];
+    arguments.extend(options.split_whitespace());
+    if let Some(schedule) = schedule {
+        arguments.extend(["--schedule", schedule]);
+    }
+    let run = dir.rashomon(&arguments);
+    // A short run may be inconclusive, which does not matter for its figures.
+    assert!(run.code() != Some(1) && !run.stdout.is_empty(), "{}", run.full_output());
+    run.stdout
+}
+
+/// Simulates `stores` with the nodes `cut_off` partitioned for the whole run, which lasts
+/// `seconds`. Returns each store's results.
+fn partitioned(stores: &str, nodes: usize, cut_off: &str, seconds: u32) -> Vec<Value> {
+    let options =
+        format!("{stores} --sim --json --seed 1 --rate 40 --nodes {nodes} --time-limit {seconds}s");
+    let json = compare(&TestDir::new(), &options, Some(&format!("at 0s cut {cut_off} | rest")));
+    let comparison: Value = serde_json::from_str(&json).expect("a comparison");
+    let results = comparison["standings"].as_array().expect("a list of stores");
+    assert_eq!(results.len(), stores.split_whitespace().count());
+    results.clone()
+}
+
+/// The numbers of served and unserved requests of one kind, on one side of a partition.
+#[derive(Debug)]
+struct Requests {
+    served: u64,
+    unserved: u64,
+}
+
+impl Requests {
+    fn of(store: &Value, kind: &str, side: &str) -> Self {
+        let counts = &store[kind][side];
+        let count = |name: &str| counts[name].as_u64().expect("a count");
+        let (due, served) = (count("due"), count("answered"));
+        let context = format!("{}, {kind} on the {side} side: {counts}", store["name"]);
+        assert!(due > 0 && count("left_out") == 0, "{context}");
+        let availability = counts["availability"].as_f64().expect("a share");
+        assert!((availability - served as f64 / due as f64).abs() < 1e-9, "{context}");
+        Self { served, unserved: due - served }
+    }
+}
+
+#[test]
+fn a_side_serves_requests_exactly_if_it_has_their_quorum() {
+    for (nodes, minority) in PARTITIONS {
+        let quorums: Vec<_> = (1..=nodes).flat_map(|r| (1..=nodes).map(move |w| (r, w))).collect();
+        let stores: Vec<_> = quorums.iter().map(|(r, w)| format!("eventual:r={r},w={w}")).collect();
+        let results = partitioned(&stores.join(" "), nodes, &format!("random {minority}"), 3);
+        for (store, (r, w)) in results.iter().zip(quorums) {
+            for (side, size) in [("majority", nodes - minority), ("minority", minority)] {
+                for (kind, quorum) in [("reads", r), ("writes", w)] {
+                    let requests = Requests::of(store, kind, side);
+                    let wrong = if size >= quorum { requests.unserved } else { requests.served };
+                    assert_eq!(wrong, 0, "r={r},w={w}: {kind} at {size} of {nodes}: {requests:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn consensus_serves_only_the_majority() {
+    for (nodes, minority) in PARTITIONS {
+        let mut elections = 0;
+        // Cuts off each node in turn, so that the leader is on the smaller side `minority` times.
+        for first in 0..nodes {
+            let names: Vec<_> =
+                (first..first + minority).map(|index| format!("n{}", index % nodes + 1)).collect();
+            let cut_off = names.join(", ");
+            for store in partitioned("raft paxos", nodes, &cut_off, 5) {
+                let context = format!("{} without {cut_off} of {nodes}", store["name"]);
+                for kind in ["reads", "writes"] {
+                    assert_eq!(Requests::of(&store, kind, "minority").served, 0, "{context}");
+                    assert!(Requests::of(&store, kind, "majority").served > 0, "{context}");
+                }
+                let Requests { served, unserved } = Requests::of(&store, "cost", "majority");
+                if store["name"] == "raft" && unserved > 0 {
+                    // An election may take one of the five seconds.
+                    assert!(4 * unserved <= served, "{context}: {unserved} unserved");
+                    elections += 1;
+                } else {
+                    assert_eq!(unserved, 0, "{context}");
+                }
+            }
+        }
+        assert_eq!(elections, minority, "only cutting off the leader may interrupt the majority");
+    }
+}
+
+/// Checks the `printed` text against the runs in the comparisons' `directories`.
+fn recount(dir: &TestDir, printed: &str, directories: &[&str]) -> CommandOutput {
+    let script = dir.write("recount.py", include_str!("recount.py"));
+    let output = dir.write("printed.txt", printed);
+    dir.spawn(Command::new("python3").arg(script).arg(output).args(directories)).finish()
+}
+
+fn assert_recount_agrees(options: &str, schedule: Option<&str>) {
+    let Some(dir) = TestDir::with(&[Need::Python]) else { return };
+    let printed = compare(&dir, &format!("-v {options}"), schedule);
+    let run = recount(&dir, &printed, &["runs/latest"]);
+    assert_eq!(run.code(), Some(0), "{printed}\n{}", run.full_output());
+}
+
+#[test]
+fn recount_agrees_with_the_default_comparison() {
+    assert_recount_agrees("--sim --seed 1", None);
+}
+
+#[test]
+fn recount_agrees_under_kills_and_pauses() {
+    assert_recount_agrees("--sim --seed 1 --workload register --nemesis kill,pause", None);
+}
+
+#[test]
+fn recount_agrees_with_roaming_clients() {
+    assert_recount_agrees("--sim --seed 4 --workload register --rate 100 --roam", None);
+}
+
+#[test]
+fn recount_agrees_when_most_reads_are_final() {
+    assert_recount_agrees("--sim --seed 5 --workload register:keys=200 --rate 20", None);
+}
+
+#[test]
+fn recount_agrees_under_a_schedule() {
+    let schedule = "at 1s cut n1, n2 | rest for 2s; at 4s kill n3 for 1s";
+    assert_recount_agrees("paxos eventual:r=2,w=3 --sim --seed 6 --time-limit 6s", Some(schedule));
+}
+
+#[test]
+fn recount_agrees_with_a_live_comparison() {
+    let schedule = "at 0.5s cut leader | rest for 1.5s";
+    // There is a client for every request, so all are sent even on a busy machine.
+    let options = "--seed 1 --nodes 3 --rate 25 --time-limit 4s --concurrency 120";
+    assert_recount_agrees(options, Some(schedule));
+}
+
+#[test]
+fn recount_agrees_with_the_totals_and_ranges_of_several_seeds() {
+    let Some(dir) = TestDir::with(&[Need::Python]) else { return };
+    let options = "-v --sim --workload register --rate 60";
+    let printed = compare(&dir, &format!("{options} --seeds 1..3"), None);
+    assert!(printed.contains("  range ") && printed.contains(" per run)"), "{printed}");
+    // A simulated comparison saves only the runs of its first seed.
+    for seed in [2, 3] {
+        compare(&dir, &format!("{options} --seed {seed} --out seed-{seed}"), None);
+    }
+    let run = recount(&dir, &printed, &["runs/latest", "seed-2/latest", "seed-3/latest"]);
+    assert_eq!(run.code(), Some(0), "{printed}\n{}", run.full_output());
+}
+
+#[test]
+fn recount_rejects_a_changed_figure_and_an_unknown_row() {
+    let Some(dir) = TestDir::with(&[Need::Python]) else { return };
+    let printed = compare(&dir, "-v --sim --seed 1 --workload register --rate 40", None);
+    for (old, new, complaint) in [
+        (" 0.0 %", " 0.1 %", "printed 0.1 %, recounted 0.0 %"),
+        ("none (0 of", "none (1 of", "raft: Stale reads"),
+        ("anomalies  eventual: ", "anomalies  eventual: 1", "eventual: stale read"),
+        ("Responses per second", "Responses per minute", "no such row"),
+    ] {
+        let run = recount(&dir, &printed.replacen(old, new, 1), &["runs/latest"]);
+        assert_eq!(run.code(), Some(1), "{new}: {printed}\n{}", run.full_output());
+        assert!(run.stdout.contains(complaint), "{}", run.full_output());
+    }
+}
