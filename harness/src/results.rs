@@ -233,6 +233,9 @@ impl Results {
             self.guarantees.iter().filter(|row| row.given).map(|row| &*row.guarantee).collect();
         match given.as_slice() {
             [LINEARIZABLE] => format!("{operations} operations are linearizable"),
+            [] if self.plan.expected => {
+                format!("{operations} operations, but --expect has no guarantee for this workload")
+            }
             [] => format!("{operations} operations, but the store claims no guarantee to check"),
             given => {
                 format!("{operations} operations satisfy every guarantee: {}", given.join(", "))

@@ -43,7 +43,9 @@ impl TestArguments {
         request.expect = request.expect.or(has_local_reads.then(Guarantees::linearizable));
         let plan = request.plan(&*store.0)?;
         let mut notes = request.notes_for(&*store.0, &plan);
-        if self.trace_nodes && parse_store(&plan.store).is_err() {
+        if parse_store(&plan.store).is_ok() {
+            notes.extend(store.0.setup_notes());
+        } else if self.trace_nodes {
             notes.push("--trace-nodes applies only to the built-in stores".into());
         }
         Ok((store, plan, notes))

@@ -99,7 +99,13 @@ impl Figure {
     }
 
     pub(crate) fn oldest_read(label: &str) -> Self {
-        Figure::staleness(label, |age| (age.stale > 0).then(|| Value::time(age.behind.max_ns)))
+        Figure::staleness(label, |age| {
+            Some(if age.stale > 0 {
+                Value::time(age.behind.max_ns)
+            } else {
+                Value::new(0.0, NO_FIGURE)
+            })
+        })
     }
 
     /// Returns the value for all runs of `store` together.
@@ -163,12 +169,10 @@ fn all_figures(stores: &[StoreSummary]) -> Vec<Figure> {
     figures.extend([
         Figure::served("Availability after faults", |totals| &totals.cost.after),
         Figure::new("Responses per second", Figures::Availability, |Totals { cost, .. }| {
-            Some(Value::new(cost.answers_per_s, cost.answers_per_s.round()))
+            Some(Value::new(cost.answers_per_s, count(cost.answers_per_s.round() as usize)))
         }),
         Figure::new("Requests not sent (clients busy)", Figures::Availability, |totals| {
-            let Cost { before, during, after, .. } = &totals.cost;
-            let requests = before.left_out + during.left_out + after.left_out;
-            Some(Value::new(requests as f64, count(requests as usize)))
+            Some(Value::new(totals.not_sent as f64, count(totals.not_sent as usize)))
         }),
         Figure::new("Longest recovery from a fault", Figures::Latency, |totals| {
             Value::worst_recovery(totals.cost.recovery, totals.cost.not_recovered)

@@ -102,7 +102,7 @@ const NO_FIGURE: &str = "–";
 pub(crate) fn marked(store: &StoreSummary, figures: Figures, figure: impl Into<String>) -> String {
     let figure = figure.into();
     let is_affected = store.warnings.iter().any(|warning| warning.affects.contains(&figures));
-    if is_affected { format!("{figure} {WARNING_MARK}") } else { figure }
+    if is_affected && figure != NO_FIGURE { format!("{figure} {WARNING_MARK}") } else { figure }
 }
 
 /// Returns each warning, after the names of the stores that have it.

@@ -152,9 +152,10 @@ fn legend(comparison: &Comparison) -> Block {
     let mut rows = vec![
         Row::text("observed", "the strongest guarantee that held in all runs"),
         match has_partition_sides(stores) {
-            true => {
-                Row::text("sides", "requests served on the larger and smaller side of a partition")
-            }
+            true => Row::text(
+                "sides",
+                "requests served during partitions, by nodes with and without a majority",
+            ),
             false => Row::text("during faults", "requests served while a fault was active"),
         },
         Row::text("latency", format!("response time without faults{model}")),

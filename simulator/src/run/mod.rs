@@ -25,6 +25,7 @@ use rashomon_nemesis::{Action, Node, Shutdown};
 use rashomon_stores::replica::{Admin, NodeId, Refusal, Replica, Request, RequestId, Status};
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 use rashomon_systems::builtin::agree::{agree, member, progress_hash};
+use rashomon_systems::builtin::progress_timeout;
 
 use super::Scenario;
 use super::world::{
@@ -121,6 +122,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         }
         let plan = scenario.plan_with_operations(profile);
         let mut run = harness::Run::new(&plan, profile);
+        run.set_progress_timeout(progress_timeout(scenario.election().max_ms));
         run.set_verbosity(if record.story { Verbosity::Everything } else { Verbosity::Silent });
         let count = run.clients();
         let client_options = ClientOptions {

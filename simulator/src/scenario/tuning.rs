@@ -55,12 +55,13 @@ impl Scenario {
     /// Returns whether the seed overrides election timeouts that the store's name gives.
     #[doc(hidden)]
     pub fn ignores_election(&self) -> bool {
-        given_election(&self.store).is_some()
+        given_election(Tuning::split(&self.store).0).is_some_and(|given| given != self.election())
     }
 
-    /// Returns the election timeouts of a generated scenario.
+    /// Returns the election timeouts that are given and apply, or else those that the seed chooses.
     pub(crate) fn election(&self) -> Election {
+        let (name, tuning) = Tuning::split(&self.store);
         let random = || random_election_timeouts(&mut stream(self.seed, Stream::Tuning));
-        given_election(Tuning::split(&self.store).0).unwrap_or_else(random)
+        given_election(name).filter(|_| tuning != Tuning::Unmarked).unwrap_or_else(random)
     }
 }

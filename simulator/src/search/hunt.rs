@@ -3,10 +3,15 @@
 //! A hunt sees only what it would see of another program: the history, the nodes' status and their
 //! crashes. Invariants are not checked, and the environment has no faults of its own.
 
+use rand::RngExt;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::script::Script;
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_nemesis::FaultKinds;
+use rashomon_stores::catalogue::Store;
+use rashomon_stores::raft::Settings;
+use rashomon_stores::tuning::random_election_timeouts;
+use rashomon_systems::builtin::parse_store;
 
 use crate::scenario::choices::vary_clients;
 use crate::scenario::environment::Environment;
@@ -30,8 +35,20 @@ pub fn simulate(plan: &Plan) -> Result<CheckedRun, SeedError> {
         operations: Script::generate(plan.workload, load, plan.time_limit(), operations),
         climate: Environment::generate(&FaultKinds::default(), false, &mut rng(Stream::LinkFault)),
         store: Tuning::Random.mark(&plan.store),
+        seed: seed_with_timers_of(plan),
         ..Scenario::from_plan(plan)
     };
     vary_clients(&mut scenario, plan.concurrency, &mut rng(Stream::Choices));
     run_scenario(&StoresWithoutInvariants, scenario, RecordOptions::NOTHING)
+}
+
+/// Returns a seed that would itself choose the election timeouts of the plan's store, if there is one.
+/// The plans of a stored hunt need this seed to keep their histories.
+fn seed_with_timers_of(plan: &Plan) -> u64 {
+    let Ok(Store::Raft(Settings { election: Some(wanted), .. })) = parse_store(&plan.store) else {
+        return plan.seed;
+    };
+    let mut rng = stream(plan.seed, Stream::Patience);
+    let fits = |seed: &u64| random_election_timeouts(&mut stream(*seed, Stream::Tuning)) == wanted;
+    (0..1_000).map(|_| u64::from(rng.random::<u32>())).find(fits).unwrap_or(plan.seed)
 }

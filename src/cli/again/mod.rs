@@ -85,7 +85,10 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         return fail(Exit::Usage, &*Box::<dyn Error>::from(message));
     }
     if scenario.is_file() {
-        let LiveRunOptions { out, json, .. } = arguments.output.clone();
+        let LiveRunOptions { out, json, until_violation, .. } = arguments.output.clone();
+        if until_violation || arguments.recovery.timeout.is_some() {
+            print_stderr!("warning: --until-violation and --recovery-timeout need a live run");
+        }
         if let Err(error) = require_selectable_store(&directory) {
             return fail(Exit::Usage, &*error);
         }

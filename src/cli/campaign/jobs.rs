@@ -67,20 +67,26 @@ pub(super) fn expand_jobs(
         })
     };
     let (mut jobs, mut rejected, mut notes) = (Vec::new(), Vec::new(), Vec::new());
-    let faults = fault_choices(arguments, &mut notes);
+    let mut nemeses: Vec<_> = options.nemesis.iter().map(|kinds| Some(kinds.as_str())).collect();
+    nemeses.resize(nemeses.len().max(1), None);
+    let mut simulated = |given: Option<_>| {
+        options.search_faults(given.unwrap_or_else(|| default_faults(arguments, &mut notes)), false)
+    };
+    let faults: Vec<_> =
+        nemeses.into_iter().map(|given| (given, options.sim.then(|| simulated(given)))).collect();
     let stores = options.stores(arguments.out.as_deref())?;
     for (store, bug) in pair_stores_with_bugs(stores, &options.bug, &mut notes)? {
         for workload in &workloads(&store)? {
-            for faults in &faults {
+            for &(given, simulated) in &faults {
                 let options = RunOptions {
                     bug: bug.iter().cloned().collect(),
                     workload: vec![workload.clone()],
-                    nemesis: faults.given.into_iter().cloned().collect(),
+                    nemesis: given.into_iter().map(str::to_owned).collect(),
                     commands: Default::default(),
                     ..options.clone()
                 };
                 let workload = workload.clone();
-                match build_job(arguments, &options, &store, faults.simulated) {
+                match build_job(arguments, &options, &store, simulated) {
                     Ok(job) => jobs.push(job),
                     Err(error) => {
                         rejected.push(Rejected { store: store.to_string(), workload, error })
@@ -91,26 +97,6 @@ pub(super) fn expand_jobs(
     }
     notes.extend(skip_rejected(&jobs, rejected, is_all)?);
     Ok((jobs, notes))
-}
-
-/// One value of `--nemesis`, or its absence.
-struct Faults<'a> {
-    given: Option<&'a String>,
-    /// The faults to use, if the campaign is simulated.
-    simulated: Option<&'a str>,
-}
-
-fn fault_choices<'a>(arguments: &'a CampaignArguments, notes: &mut Vec<String>) -> Vec<Faults<'a>> {
-    let options = &arguments.options;
-    let mut choose = |given: Option<&'a String>| {
-        let faults = || given.map_or_else(|| default_faults(arguments, notes), String::as_str);
-        let simulated = options.sim.then(faults).map(|faults| options.search_faults(faults, false));
-        Faults { given, simulated }
-    };
-    match &*options.nemesis {
-        [] => vec![choose(None)],
-        list => list.iter().map(Some).map(choose).collect(),
-    }
 }
 
 /// Returns the faults of a simulated campaign without `--nemesis`. A stored campaign keeps its faults.
@@ -146,7 +132,10 @@ fn build_job(
 ) -> Result<Job, Failure> {
     let mut numbered_command = None;
     let (command, default, work) = if let Some(faults) = simulated_faults {
-        let settings = options.search(store, faults)?;
+        // The canonical name leaves out default settings, and a seed would vary a store that has none.
+        let name = Some(store.to_string()).filter(|name| name.contains(':'));
+        let store = name.map_or(Ok(store.clone()), |name| name.parse())?;
+        let settings = options.search(&store, faults)?;
         (settings.command(0), faults.to_owned(), JobKind::Sim(Box::new(settings)))
     } else {
         let request = options.request(store)?;
@@ -160,6 +149,8 @@ fn build_job(
     };
     let faults = match (&options.schedule, options.nemesis.first()) {
         (None, given) => given.cloned().unwrap_or(default),
+        // Stored campaigns have this name for a schedule with all other faults.
+        (Some(_), _) if arguments.options.nemesis == [ALL_FAULTS] => SCHEDULE.to_owned(),
         (Some(_), Some(kinds)) if kinds != NO_FAULTS => format!("{SCHEDULE},{kinds}"),
         (Some(_), _) => SCHEDULE.to_owned(),
     };

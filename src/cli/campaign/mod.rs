@@ -233,11 +233,14 @@ fn run_campaign(
     let place = Place { directory: &directory, has_all_runs: shard == Shard::WHOLE, page };
     let mut exit = arguments.summary_options.print(triaged, baseline, &stored.runs(), place);
     if signal.is_none() && !arguments.summary_options.known.is_given() {
-        let (mut missed, records) = (arguments.options.bug.clone(), stored.records());
-        for violation in records.iter().filter(|record| record.ending == Ending::Violation) {
-            missed.retain(|bug| violation.cell.bug.as_ref() != Some(bug));
+        for bug in &arguments.options.bug {
+            let runs =
+                stored.runs().into_iter().filter(|run| run.record.cell.bug.as_ref() == Some(bug));
+            let worst = runs.map(|run| Exit::from(run.record.ending)).reduce(Exit::worst);
+            worst
+                .into_iter()
+                .for_each(|exit| super::zoo::note_if_missed(std::slice::from_ref(bug), exit));
         }
-        super::zoo::note_if_missed(&missed, Exit::Valid);
     }
     if saved.is_err() {
         exit = exit.worst(Exit::Infrastructure);

@@ -194,19 +194,21 @@ mod tests {
 
     #[test]
     fn short_help_fits_on_a_screen_and_long_help_has_every_option() {
+        let mut too_long = String::new();
         for (path, command) in with_paths(&definition(), "rashomon".into()) {
             let help = |flag: &str| {
                 let parser = for_terminal(definition(), flag == "-h").term_width(80);
                 parser.try_get_matches_from(path.split(' ').chain([flag])).unwrap_err().to_string()
             };
             let (short, long) = (help("-h"), help("--help"));
-            assert!(short.lines().count() <= 40, "{short}");
+            too_long.extend((short.lines().count() > 40).then(|| short.clone()));
             assert!(short.contains("Examples:") && long.contains("Examples:"), "{path}");
             let visible = command.get_arguments().filter(|option| !option.is_hide_set());
             for name in visible.filter_map(Arg::get_long) {
                 assert!(long.contains(&format!(" --{name}")), "{path} --{name}");
             }
         }
+        assert!(too_long.is_empty(), "{too_long}");
     }
 
     #[test]

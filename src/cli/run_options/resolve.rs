@@ -56,7 +56,7 @@ impl RunOptions {
                     print_stderr!("warning: only the first --expect for {name} applies")
                 }
                 Some(name) if stores.iter().all(|store| store.to_string() != *name) => {
-                    Err(format!("--expect: {name} is not one of the stores; add it"))?
+                    Err(format!("--expect: {name} is not one of the stores being tested"))?
                 }
                 _ => {}
             }

@@ -47,6 +47,10 @@ impl RunOptions {
         let mut options = RunOptions { nemesis: Vec::new(), ..self.clone() };
         options.workload.retain(|name| name != ANY);
         let request = options.request(store)?;
+        if request.expect.is_some() && request.workload.is_none() {
+            Err("--expect needs a --workload, because `any` also varies what the store promises")?;
+        }
+        store.0.setup_notes().iter().for_each(|note| print_stderr!("note: {note}"));
         let (nodes, profile) = store.nodes_and_profile(request.nodes)?;
         let (time, interval) = (request.time_limit, request.nemesis_interval);
         let (swarm, walk) = (faults == "swarm", faults == WALK);
@@ -77,10 +81,10 @@ impl RunOptions {
                 FaultPlan::Drawn { kinds, swarm, seed: 0, time, nodes }.schedule_at(interval)
             }
         }?;
+        let SelectedStore(_, typed_name) = store;
         // A schedule refers to nodes by name, so the cluster size must not be random.
         let fixed_nodes = request.nodes.or(schedule.as_ref().map(|_| nodes));
-        let choices =
-            Choices::new(&store.with_given_defaults(), fixed_nodes, self.concurrency, self.rate);
+        let choices = Choices::new(typed_name, fixed_nodes, self.concurrency, self.rate);
         let settings = Settings {
             choices: choices.filter(|_| request.workload.is_none()),
             bug: request.bug,

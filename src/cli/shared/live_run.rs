@@ -45,7 +45,7 @@ pub(crate) struct LiveRunOptions {
     pub(crate) known: KnownOption,
     /// Stop the run at the first violation
     #[arg(long, help_heading = "Limits")]
-    until_violation: bool,
+    pub(crate) until_violation: bool,
 }
 
 #[derive(Clone, Copy, Debug, Args)]

@@ -60,11 +60,6 @@ impl SelectedStore {
         plan::profile(&*self.0, requested).map_err(|error| error.0)
     }
 
-    /// Returns the store's name, which has settings if any were given, even if all are the defaults.
-    pub(crate) fn with_given_defaults(&self) -> String {
-        Some(self.0.name()).filter(|name| name.contains(':')).unwrap_or_else(|| self.1.clone())
-    }
-
     /// Returns the store with `command` as its client. Only a store defined by a TOML file supports
     /// this.
     pub(crate) fn with_client(&self, command: &str) -> Result<Self, Box<dyn std::error::Error>> {
@@ -95,8 +90,9 @@ impl SelectedStore {
         reads: Option<ReadMode>,
         election: Option<Election>,
     ) -> Result<Self, String> {
-        // Ignore the default read mode, which earlier releases accepted for every store.
-        let reads = reads.filter(|mode| *mode != ReadMode::default());
+        // Earlier releases accepted the default read mode for every store. It matters only where a
+        // seed could choose another.
+        let reads = reads.filter(|mode| *mode != ReadMode::default() || self.1 == "raft");
         let reads = reads.map(|mode| ("reads", mode.to_string()));
         let election = election.map(|range| ("election", range.to_string()));
         reads.into_iter().chain(election).try_fold(self.clone(), |store, (name, value)| {

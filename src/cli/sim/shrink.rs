@@ -27,7 +27,7 @@ use rashomon_report::terminal;
 use rashomon_simulator::explore::{ExploreOptions, explore};
 use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::shrink::{Shrunk, Size, shrink_until};
-use rashomon_simulator::{Scenario, Settings, Stores};
+use rashomon_simulator::{Scenario, Settings, Stores, Tuning};
 
 /// Minimise a violation to a small scenario or a short fault schedule
 ///
@@ -143,7 +143,7 @@ fn find_violation(
 /// overwritten.
 fn default_output_file(arguments: &ShrinkArguments, scenario: &Scenario, seed: u64) -> PathBuf {
     let bug = scenario.bug.as_ref().map_or(String::new(), |bug| format!("-{bug}"));
-    let stem = format!("{}{bug}-{seed}", scenario.store);
+    let stem = format!("{}{bug}-{seed}", Tuning::split(&scenario.store).0);
     let (mut file, mut number) = (PathBuf::from(format!("{stem}.toml")), 1);
     while arguments.overwrite_error(&file).is_some() {
         number += 1;

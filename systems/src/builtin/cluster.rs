@@ -380,6 +380,10 @@ impl LocalCluster {
 }
 
 impl Cluster for LocalCluster {
+    fn patience(&self) -> Duration {
+        super::progress_timeout(self.core.timing.election_max_ms)
+    }
+
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         let home = usize::from(number) % self.addresses.count();
         let addresses = match &self.client_links {

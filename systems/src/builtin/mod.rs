@@ -27,6 +27,7 @@ use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_checker::transactions::{Isolation, Level, Order};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::PROGRESS_TIMEOUT;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
@@ -110,6 +111,13 @@ fn convert_election_timeouts_to_ms(text: &str) -> Option<String> {
     Some(text.replacen(range, &format!("{min}ms..{max}ms"), 1))
 }
 
+/// Returns how long a healed cluster may go without progress, given its longest election timeout. A
+/// leader waits ten of those for a new member, and several elections may fail.
+#[doc(hidden)]
+pub fn progress_timeout(election_max_ms: u64) -> Duration {
+    PROGRESS_TIMEOUT.max(30 * Duration::from_millis(election_max_ms))
+}
+
 /// Maximum cluster size.
 const NODES_MAX: u16 = 15;
 
@@ -155,6 +163,14 @@ impl System for Builtin {
 
     fn check_bug(&self, bug: &str) -> Result<(), Unsuitable> {
         self.0.check_bug(Some(bug)).map_err(|error| Unsuitable(error.to_string()))
+    }
+
+    fn setup_notes(&self) -> Vec<String> {
+        let Store::Raft(raft::Settings { election, .. }) = self.0 else { return Vec::new() };
+        let fixed = election.iter().filter(|range| range.min_ms == range.max_ms);
+        fixed
+            .map(|range| format!("with election={range}, split votes can repeat for ever"))
+            .collect()
     }
 
     fn variations(&self) -> Vec<Variation> {

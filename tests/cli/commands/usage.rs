@@ -20,7 +20,7 @@ fn invalid_values_are_rejected_with_the_valid_ones() {
         (&["test", "--seed", "-1"], "a whole number from 0"),
         (&["test", "--time-limit", "-5s"], "write 30s, 500ms, 2m or 1h"),
         (&["sim", "--concurrency", "-1"], "-1 is not in 1..=1000"),
-        (&["compare", "raft", "--runs", "0"], "0 is not in 1..=100000"),
+        (&["compare", "raft", "--runs", "0"], "from 1 to 100000 runs"),
         (&["zoo", "--bug", "stale-raed"], "did you mean stale-read?"),
         (&["list"], "stores, workloads, faults, guarantees, models or bugs"),
         (&["test", "--workload", "queue"], "queue needs `enqueue`, which raft does not support"),

@@ -34,7 +34,7 @@ fn a_mutant_that_is_not_found_in_time_has_escaped() {
 fn list_prints_each_category_as_text_and_json() {
     let dir = TestDir::new();
     for (category, word) in [
-        ("bugs", "vote-forgotten (mutant, durability)"),
+        ("bugs", "vote-forgotten"),
         ("stores", "raft"),
         ("stores", "paxos"),
         ("stores", "single"),
@@ -54,4 +54,14 @@ fn list_prints_each_category_as_text_and_json() {
         let json: serde_json::Value = serde_json::from_str(&json.stdout).expect("a JSON array");
         assert!(json.as_array().is_some_and(|all| !all.is_empty()));
     }
+}
+
+#[test]
+fn list_bugs_has_one_line_for_each_and_details_on_request() {
+    let dir = TestDir::new();
+    let all: Vec<serde_json::Value> =
+        serde_json::from_str(&dir.rashomon(&["list", "bugs", "--json"]).stdout).unwrap();
+    assert_eq!(dir.rashomon(&["list", "bugs"]).stdout.lines().count(), all.len());
+    let details = dir.rashomon(&["list", "bugs", "-v"]).stdout;
+    assert_eq!(details.matches("\n  shows ").count(), all.len());
 }

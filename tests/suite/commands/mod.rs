@@ -8,5 +8,6 @@ mod doctor_cleanup;
 mod limits;
 mod live_runs;
 mod outputs;
+mod run_options;
 mod snapshot;
 mod trace;

@@ -93,7 +93,8 @@ fn eventual_histories_are_unchanged() {
 /// Returns the digest of the history that `rashomon sim` saves, given these `options`.
 fn digest_of_run(options: &str) -> String {
     let dir = TestDir::new();
-    let run = dir.rashomon(&Vec::from_iter(format!("sim {options} --out runs").split(' ')));
+    let run =
+        dir.rashomon(&shlex::split(&format!("sim {options} --out runs")).expect("valid quotes"));
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     digest_of(&fs::read(dir.latest_run().join("history.jsonl")).expect("a history"))
 }
@@ -160,4 +161,11 @@ fn histories_with_a_nemesis_interval_are_unchanged() {
         );
         assert_eq!(digest_of_run(&options), expected, "{line}");
     }
+}
+
+#[test]
+fn sim_still_adds_other_faults_to_a_schedule() {
+    let options =
+        "--schedule 'at 1s cut leader | rest for 1s' --seed 1 --workload register --time-limit 3s";
+    assert_eq!(digest_of_run(options), "8d445781 48336");
 }

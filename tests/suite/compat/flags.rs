@@ -10,10 +10,7 @@ use rashomon_harness::workload::WorkloadName;
 use super::{RELEASES, Workspace, assert_no_failures, data, read};
 
 /// Aliases that the release accepted but does not list as flags of their own.
-const ALIASES: [&str; 7] = [
-    "sim --nemesis network",
-    "sim --nemesis guided",
-    "shrink --nemesis guided:partition,network",
+const ALIASES: [&str; 4] = [
     "check --promises all",
     "report --promises all",
     "check --consistency serializable",
@@ -189,8 +186,7 @@ fn every_subcommand_flag_and_value_is_accepted() {
 #[test]
 fn a_probe_fails_for_an_unknown_subcommand_flag_or_value() {
     let workspace = Workspace::new();
-    for words in
-        ["absent", "cluster absent", "test --absent", "test --nemesis absent", "list absent"]
+    for words in ["absent", "cluster absent", "test --absent", "test --nodes absent", "list absent"]
     {
         assert_eq!(probe(&workspace, words).status.code(), Some(2), "rashomon {words}");
     }
@@ -224,8 +220,13 @@ fn flags_of_the_first_release_still_work() {
             "--nemesis swarm ",
             "the coverage-guided search has been removed",
         ),
-        (&format!("{sim} --nemesis guided:kill"), "--nemesis kill ", "note: --nemesis guided"),
-        (&format!("{sim} --luck '0.5s 7'"), "--nemesis swarm ", "note: --luck"),
+        (&format!("{sim} --nemesis guided:kill"), "--nemesis kill ", "using --nemesis kill"),
+        (
+            "rashomon shrink --nemesis guided:partition,network --seed 1 --time-limit 1s",
+            "",
+            "nothing to shrink",
+        ),
+        (&format!("{sim} --luck '0.5s 7'"), "--nemesis swarm ", "ignoring any --corpus or --luck"),
         (
             &format!("{test} --reads local --election 200ms..400ms"),
             r#""store":"raft:reads=local,election=200ms..400ms","guarantees":"linearizable""#,

@@ -25,6 +25,7 @@ mod paths {
     include!("../../data/compat/paths.rs");
     include!("../../data/compat/hidden.rs");
 }
+mod random_settings;
 mod restored;
 mod schemas;
 mod stored;

@@ -338,7 +338,7 @@ fn invalid_arguments_are_explained_before_any_run_starts() {
         (&["compare", "raft", "raft"], "listed twice"),
         (
             &["compare", "raft", "--expect", "paxos=none"],
-            "paxos is not one of the stores being compared",
+            "paxos is not one of the stores being tested",
         ),
         (&["compare", "raft", "--expect", "raft=speed"], "`speed`"),
         (&["compare", "raft", "--expect", "raft"], "raft=linearizable"),
@@ -442,4 +442,20 @@ fn the_page_is_self_contained_and_links_to_counterexamples() {
     let link = browser.evaluate(link);
     let path = link.as_str().and_then(|link| link.strip_prefix("file://")).expect("a file");
     assert!(std::path::Path::new(path).is_file(), "{path}");
+}
+
+#[test]
+fn writes_are_lost_only_by_a_clock_fault_and_a_note_explains_the_guarantee() {
+    let output = |fault: &str| {
+        let schedule = format!("at 0s cut n1,n2 | rest; {fault} at 6s heal");
+        let options = ["--sim", "--seed", "1", "--time-limit", "7s", "--schedule", &schedule];
+        let dir = TestDir::new();
+        let run = dir.rashomon(&[&["compare", "eventual"], &options[..]].concat());
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
+        [run.stdout, fs::read_to_string(dir.latest_run().join("comparison.html")).unwrap()]
+    };
+    assert!(!output("")[0].contains("lost write"));
+    for text in output("at 0.1s clock-jump n1 by 5s;") {
+        assert!(text.contains("no-lost-writes allows that"), "{text}");
+    }
 }

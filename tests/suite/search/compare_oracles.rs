@@ -143,6 +143,20 @@ fn recount_agrees_under_a_schedule() {
 }
 
 #[test]
+fn recount_agrees_when_all_clients_are_busy() {
+    let schedule = "at 0.5s cut n1, n2 | rest for 2s";
+    assert_recount_agrees("--sim --seed 1 --rate 1500 --time-limit 3s", Some(schedule));
+}
+
+#[test]
+fn recount_agrees_on_lost_writes_and_a_fault_that_lasts_to_the_end() {
+    let schedule = "at 0.1s cut n1, n2 | rest for 2.7s; at 0.3s clock-jump n1 by 5s";
+    let options = "eventual --sim --seed 1 --workload register:keys=100 --rate 400 --time-limit 3s";
+    assert_recount_agrees(options, Some(schedule));
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn recount_agrees_with_a_live_comparison() {
     let schedule = "at 0.5s cut leader | rest for 1.5s";
     // There is a client for every request, so all are sent even on a busy machine.

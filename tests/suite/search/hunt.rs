@@ -135,7 +135,7 @@ fn wrong_options_are_usage_errors() {
         ("hunt --store eventual --workload append", "append"),
         ("hunt --store single --nemesis partition", "cannot inject that; it can inject"),
         ("hunt --nemesis power-loss", "did you mean disk?"),
-        ("hunt --store etcd --sim", "not a built-in store"),
+        ("hunt --store etcd --sim", "etcd cannot be simulated"),
         ("shrink nowhere", "results.json"),
     ] {
         let run = dir.rashomon(&Vec::from_iter(words.split(' ')));

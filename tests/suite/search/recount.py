@@ -159,7 +159,7 @@ def measure_requests(samples, plan, operations, faults):
     for fault in faults:
         affected = fault.minority(nodes) or re.findall(r"n\d+", fault.text)
         responses = [op.end for op in requests if op.served and op.node in affected and op.start >= fault.end]
-        if fault.end < end:
+        if any(op.outcome != "not sent" and op.node in affected and op.start >= fault.end for op in requests):
             samples["recovery"].append(min(responses, default=inf) - fault.end)
     finals = [op for op in operations if op.final]
     samples["final reads"] = [(max(op.end for op in finals) - finals[0].start) // 10**6 * 10**6]
@@ -305,7 +305,7 @@ def recount(runs):
     expected = {}
     for row, figure in figures(pooled).items():
         expected[row, "all"] = figure
-        values = [single[row] for single in singles if single[row] != DASH]
+        values = [single[row] for single in singles if single[row] != DASH or row == "max age"]
         for part, choose in ("from", min), ("to", max):
             if isinstance(figure, Bounds):
                 expected[row, part] = Bounds(choose(one.low for one in values), choose(one.high for one in values))

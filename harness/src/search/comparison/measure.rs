@@ -74,7 +74,7 @@ pub struct Measures {
     pub sides: [Load; 2],
     /// Recovery time after each fault that took effect and was healed, in nanoseconds. It runs from
     /// the heal until a client of an affected node next got a response, and is `None` if no such
-    /// client did.
+    /// client did. A fault after which those clients sent nothing is left out.
     pub recoveries: Vec<Option<u64>>,
     /// Time from healing the last faults until all nodes served requests and returned the same
     /// data, in milliseconds.
@@ -138,10 +138,6 @@ impl Measures {
         let faults: Vec<FaultAndAffectedNodes> =
             faults.map(|span| FaultAndAffectedNodes::new(span, nodes)).collect();
         let mut measures = Measures {
-            recoveries: vec![
-                None;
-                faults.iter().filter(|fault| fault.was_effective_and_healed()).count()
-            ],
             faults: faults.iter().map(|fault| fault.span.clone()).collect(),
             ..Measures::default()
         };
@@ -160,6 +156,20 @@ impl Measures {
             {
                 let home = home_node(operation.process() % clients.max(1), nodes);
                 measures.count_operation(operation, (home, client_links), &faults);
+            }
+        }
+        for fault in faults.iter().filter(|fault| fault.span.took_effect) {
+            let Some(healed) = fault.span.to_ns else { continue };
+            let tests_recovery = |request: &Operation<'_>| {
+                let home = home_node(request.process() % clients.max(1), nodes);
+                let is_affected = fault.affected.is_empty() || fault.affected.contains(&home);
+                is_affected && request.call_time() >= Some(healed)
+            };
+            if working().any(|request| tests_recovery(&request)) {
+                let served =
+                    working().filter(tests_recovery).filter(|request| was_served(*request));
+                let first = served.filter_map(Operation::return_time).min();
+                measures.recoveries.push(first.map(|end| end.saturating_sub(healed)));
             }
         }
         let unsent = unsent_operations(history, script, nodes);
@@ -197,15 +207,6 @@ impl Measures {
                 .for_each(|load| load.count_request(answered, latency));
         }
         self.beats.push((at, answered));
-        let over = faults.iter().filter(|fault| fault.was_effective_and_healed());
-        for (fault, recovery) in over.zip(&mut self.recoveries) {
-            let healed = fault.span.to_ns.unwrap_or(u64::MAX);
-            let is_affected = fault.affected.is_empty() || fault.affected.contains(&home);
-            if answered && is_affected && at >= healed {
-                let took = end.unwrap_or(at).saturating_sub(healed);
-                *recovery = Some(recovery.map_or(took, |known| known.min(took)));
-            }
-        }
     }
 
     /// Returns the counters to update for a request that lasted from `at` to `end`. One is for the
@@ -316,10 +317,6 @@ impl<'a> FaultAndAffectedNodes<'a> {
 
     fn is_partition(&self) -> bool {
         matches!(&self.action, Some(Action::Link(link_fault, _)) if link_fault.blocks_all_messages())
-    }
-
-    fn was_effective_and_healed(&self) -> bool {
-        self.span.took_effect && self.span.to_ns.is_some()
     }
 }
 

@@ -120,11 +120,11 @@ pub struct Cost {
     /// Time from healing a fault to the first response for a client of an affected node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Latency>,
-    /// Number of healed faults after which no client of an affected node got a response before the
-    /// workload ended.
+    /// Number of healed faults after which clients of the affected nodes sent requests, but got no
+    /// response.
     pub not_recovered: u64,
-    /// Time from healing the last faults until all nodes served requests and returned the same
-    /// data.
+    /// Time from healing the last faults until the final reads and the recovery check were done.
+    /// The nodes may have had the same data earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub convergence: Option<Latency>,
     /// Number of runs in which the nodes never converged on the same data.
@@ -393,7 +393,7 @@ impl StoreSummary {
             .custom()
             .map_or(shared.time_limit_s, |_| shared.run_length().as_secs_f64());
         let measured = take(&mut self.measured);
-        let Totals { cost, reads, writes, age } = Totals::of(&measured, length);
+        let Totals { cost, reads, writes, age, .. } = Totals::of(&measured, length);
         (self.cost, self.reads, self.writes, self.age) = (cost, reads, writes, age);
         self.by_run = measured.chunks(1).map(|run| Totals::of(run, length)).collect();
         self.reading = Tradeoff::of(&self);
@@ -412,6 +412,7 @@ impl StoreSummary {
             reads: reads.clone(),
             writes: writes.clone(),
             age: age.clone(),
+            not_sent: self.by_run.iter().map(|run| run.not_sent).sum(),
         }
     }
 }

@@ -30,6 +30,8 @@ pub struct Totals {
     pub writes: Availability,
     /// Staleness of reads.
     pub age: Staleness,
+    /// Number of requests of any kind that were not sent, because no client was idle.
+    pub not_sent: u64,
 }
 
 impl Totals {
@@ -56,8 +58,9 @@ impl Totals {
             convergence: Latency::of(convergences().flatten().collect()),
             not_converged: convergences().filter(Option::is_none).count() as u64,
         };
+        let not_sent = all.iter().flat_map(|run| &run.phases).map(|load| load.left_out).sum();
         let age = staleness(&all);
-        Totals { cost, reads: availability(&reads), writes: availability(&writes), age }
+        Totals { cost, reads: availability(&reads), writes: availability(&writes), age, not_sent }
     }
 }
 

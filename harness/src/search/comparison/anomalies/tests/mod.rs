@@ -4,7 +4,7 @@ mod oracle;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::consistency::{Options, staleness};
+use rashomon_checker::consistency::{Options, staleness_of};
 use rashomon_checker::history::read_timed_events;
 
 use super::AnomalyKind::*;
@@ -58,8 +58,13 @@ fn assert_agreement_with_brute_force(seeds: u64) -> BTreeSet<AnomalyKind> {
             let found = counts(&tally);
             assert_eq!(found, oracle::count(workload.model, &history), "{workload}, seed {seed}");
             if workload.model == "cas-register" {
-                let stale = staleness(&history, &Options::default()).stale.len() as u64;
-                assert_eq!(tally.counted[&StaleRead].count, stale, "{workload}, seed {seed}");
+                let stale =
+                    staleness_of(&history, &Options::default(), &|read| !is_final(*read)).stale;
+                assert_eq!(
+                    tally.counted[&StaleRead].count,
+                    stale.len() as u64,
+                    "{workload}, seed {seed}"
+                );
             }
             assert!(found.keys().all(|kind| !tally.counted[kind].example.is_empty()));
             own_kinds.extend(found.into_keys());
@@ -112,7 +117,7 @@ fn each_anomaly_is_found_and_nothing_else() {
         (register, "0 write 1; 1 cas [1,2]; 0 write 1; 2 cas [1,3]", &[]),
         (register, "0 write 1; 0 read null", &[(StaleRead, 1), (MissedOwnWrite, 1)]),
         (register, "0 write 1; 1 ?write 2; 2 read 2; 2 read 1; 2 read 1", &[(BackwardRead, 2)]),
-        (register, "0 write 1; 0 write 2; final read 1", &[(StaleRead, 1), (LostWrite, 1)]),
+        (register, "0 write 1; 0 write 2; final read 1", &[(LostWrite, 1)]),
         // Repeated values.
         (register, "0 write 1; 0 write 2; 0 write 1; 1 read 1; 0 write 2", &[]),
         (register, "0 write 1; 0 write 2; 1 read 1; 0 write 1", &[(StaleRead, 1)]),
@@ -141,6 +146,12 @@ fn what_cannot_be_counted_has_a_reason_and_no_count() {
         ("set", "0 add 1; 0 read [1]", true, LostWrite, "final reads"),
         ("set", "0 add 1; final read []", false, LostWrite, "final reads"),
         ("set", "0 add 1; final read [1]", true, StaleRead, "no read succeeded"),
+        ("set", "0 ?add 1; 1 read []; final read []", true, StaleRead, "no write succeeded"),
+        ("set", "0 ?add 1; 1 read []; final read []", true, LostWrite, "no write succeeded"),
+        ("set", "0 read []; 0 add 1; 1 read [1]", true, MissedOwnWrite, "that it had written"),
+        ("set", "0 add 1; 0 read [1]; 1 read [1]", true, BackwardRead, "twice"),
+        ("cas-register", "0 write 1; 1 ?cas [1,2]; 0 read 1", true, LostUpdate, "fewer than two"),
+        ("cas-register", "0 write 1; 1 cas [1,2]; 0 read 2", true, LostUpdate, "fewer than two"),
         ("total-queue", queue, true, LostMessage, "indeterminate"),
     ] {
         let tally = find_anomalies(model, &history_of(operations), has_recovered).unwrap();

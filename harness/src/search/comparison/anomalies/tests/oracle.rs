@@ -128,6 +128,10 @@ fn records(operation: Operation<'_>, key: &Value) -> Vec<(i64, Value)> {
     pairs.iter().map(|pair| (items(pair)[0].as_int().unwrap(), items(pair)[1].clone())).collect()
 }
 
+fn is_of_client(read: Operation<'_>) -> bool {
+    read.process() < FINAL_READERS
+}
+
 struct Oracle<'a> {
     /// The operations that did not fail, and those of a log's consumers.
     all: Vec<Operation<'a>>,
@@ -203,7 +207,12 @@ impl<'a> Oracle<'a> {
             reads(one).into_iter().any(|(key, value)| !value.is_nil() && is_unseen(key))
         };
         vec![
-            (StaleRead, self.count_pairs(|one, read| is_before(one, read) && misses(read, one))),
+            (
+                StaleRead,
+                self.count_pairs(|one, read| {
+                    is_of_client(read) && is_before(one, read) && misses(read, one)
+                }),
+            ),
             (
                 MissedOwnWrite,
                 self.count_pairs(|one, read| is_before_in_session(one, read) && misses(read, one)),
@@ -211,7 +220,7 @@ impl<'a> Oracle<'a> {
             (
                 BackwardRead,
                 self.count_pairs(|one, read| {
-                    is_before_in_session(one, read) && is_older(read, one)
+                    is_of_client(read) && is_before_in_session(one, read) && is_older(read, one)
                 }),
             ),
             (LostWrite, self.count(is_lost)),
@@ -254,7 +263,7 @@ impl<'a> Oracle<'a> {
             self.count(|read| {
                 let is_missing =
                     |total| is_possible(read, total) && !is_explained(read, total, is_required);
-                totals(read).iter().any(is_missing)
+                is_of_client(read) && totals(read).iter().any(is_missing)
             })
         };
         let wrong = self.count(|read| {
