@@ -341,7 +341,7 @@ fn invalid_arguments_are_explained_before_any_run_starts() {
             "paxos is not one of the stores being tested",
         ),
         (&["compare", "raft", "--expect", "raft=speed"], "`speed`"),
-        (&["compare", "raft", "--expect", "raft"], "raft=linearizable"),
+        (&["compare", "raft", "--expect", "raft"], "unknown guarantee `raft`"),
         (
             &["compare", "eventual", "--workload", "append"],
             "supported workloads: register, delete, set, counter",
