@@ -40,7 +40,7 @@ pub const SERVICES_NOTE: &str = "clients use";
 pub const DIFFERENCES_NOTE: &str = "these differ from Docker";
 /// The start of the line that lists the store's random settings in a simulated run.
 #[doc(hidden)]
-pub const SETTINGS_NOTE: &str = "the seed chose these store settings:";
+pub const SETTINGS_NOTE: &str = "the seed chose these internal options:";
 
 /// The outcome of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]

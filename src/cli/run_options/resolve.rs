@@ -140,7 +140,7 @@ impl RunOptions {
                 Ok(kinds.map(str::parse).transpose().map_err(|why| format!("--nemesis: {why}"))?)
             }
             (Some(steps), None | Some("none")) => Ok(Some(Nemesis::Schedule(steps.for_store(store)?))),
-            _ => Err("--nemesis adds faults to a --schedule only in `sim` and `campaign --sim`; remove one".into()),
+            _ => Err("--nemesis adds faults to a --schedule only in `sim`, `shrink` and `campaign --sim`; remove one".into()),
         }
     }
 }

@@ -51,7 +51,7 @@ pub(crate) struct LiveRunOptions {
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct RecoveryTimeout {
     /// Time allowed for the store to recover after all faults are healed, such as 10s. Default:
-    /// give up once the cluster's state has not changed for about 30s
+    /// give up once the cluster's state has not changed for 30s, or longer for a slow store
     #[arg(long = "recovery-timeout", value_name = "TIME", value_parser = parse_recovery_timeout, help_heading = "Limits")]
     pub(crate) timeout: Option<Duration>,
 }

@@ -122,7 +122,7 @@ pub fn sentences(standings: &[StoreSummary], manner: Mode) -> Vec<String> {
         .collect();
     let agreed: Vec<String> = standings.iter().map(convergence_clause).collect();
     sentences.push(format!(
-        "After all faults were healed, the replicas converged{time}: {}.",
+        "After all faults were healed, the replicas were found converged{time}: {}.",
         agreed.join("; ")
     ));
     sentences
@@ -180,9 +180,9 @@ fn convergence_clause(summary: &StoreSummary) -> String {
     let (name, cost) = (&summary.name, &summary.cost);
     let runs = summary.runs.len() as u64;
     match (&cost.convergence, cost.not_converged) {
-        (Some(took), 0) if runs == 1 => format!("{name} in {}", span(took.max_ns)),
+        (Some(took), 0) if runs == 1 => format!("{name} within {}", span(took.max_ns)),
         (Some(took), 0) => {
-            format!("{name} in {} (median), at most {}", span(took.p50_ns), span(took.max_ns))
+            format!("{name} within {} (median), at most {}", span(took.p50_ns), span(took.max_ns))
         }
         (_, never) => format!("{name} did not converge in {never} of {runs} runs"),
     }
