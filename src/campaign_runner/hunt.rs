@@ -1,7 +1,6 @@
-//! Executes the runs that a hunt's scheduler chooses, and notices if a resumed hunt's store has
-//! changed.
+//! Executes the runs that a hunt's scheduler chooses.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use rashomon_harness::campaign::{Cell, Ending, Record};
@@ -9,7 +8,6 @@ use rashomon_harness::hunt::scheduler::{EarlyEnd, Executor, Progress};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
-use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 use rashomon_harness::system::System;
@@ -77,46 +75,4 @@ fn save_simulated_run(run: &mut CheckedRun, parent: &Path) -> Result<RunDir, Fai
     run.judged.results.reproduce = format!("rashomon sim --scenario {}", quote(scenario.display()));
     save(&run.judged, &directory)?;
     Ok(directory)
-}
-
-/// Returns a file of the store that is newer than the log of the hunt in `directory`.
-pub(crate) fn input_changed_since_last_run(inputs: &Inputs, directory: &Path) -> Option<PathBuf> {
-    let modified = |file: &Path| file.metadata().and_then(|metadata| metadata.modified()).ok();
-    let is_log = |file: &PathBuf| file.extension().is_some_and(|extension| extension == "jsonl");
-    let logs = directory.read_dir().ok()?.flatten().map(|entry| entry.path()).filter(is_log);
-    inputs.modified_after(logs.filter_map(|log| modified(&log)).max()?)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs::File;
-    use std::time::UNIX_EPOCH;
-
-    use super::*;
-
-    #[test]
-    fn only_an_input_that_is_newer_than_the_last_run_has_changed() {
-        let directory = tempfile::tempdir().unwrap();
-        let create = |name: &str, seconds| {
-            let (path, time) = (directory.path().join(name), Duration::from_secs(seconds));
-            File::create(&path).unwrap().set_modified(UNIX_EPOCH + time).unwrap();
-            path
-        };
-        let mut inputs = Inputs::default();
-        inputs.files.push(create("store.toml", 10));
-        inputs.programs.extend(["missing".into(), create("server", 10)]);
-        inputs.supporting_files.push(create("module.py", 10));
-        let changed = || input_changed_since_last_run(&inputs, directory.path());
-        assert_eq!(changed(), None, "a new hunt");
-        create("runs.jsonl", 20);
-        for name in ["store.toml", "server", "module.py"] {
-            assert_eq!(changed(), None);
-            let file = create(name, 30);
-            assert_eq!(changed(), Some(file));
-            create(name, 10);
-        }
-        inputs.programs.push("sh".into());
-        let in_path = inputs.modified_after(UNIX_EPOCH + Duration::from_secs(20));
-        assert!(in_path.is_some_and(|path| path.is_absolute() && path.ends_with("sh")));
-    }
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-use rashomon_harness::campaign::{Loaded, Part, Plan as Campaign};
+use rashomon_harness::campaign::{Basis, Loaded, Part, Plan as Campaign};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::scheduler::Hunter;
 use rashomon_harness::plan::{Capabilities, Nemesis, Plan, Request};
@@ -23,6 +24,17 @@ pub(crate) struct Job {
     pub(crate) part: Part,
     /// Whether the job's runs are simulated or use real processes, and their settings.
     pub(crate) work: JobKind,
+}
+
+impl Job {
+    /// Returns what the runs of a campaign's job depend on.
+    pub(crate) fn basis(&self, recovery_timeout: Option<Duration>) -> Basis {
+        let store = match &self.work {
+            JobKind::Live(store, request) => Some((&**store, request.workload.as_slice())),
+            _ => None,
+        };
+        Basis::of(&self.part, store, recovery_timeout)
+    }
 }
 
 /// The way a job's runs are executed.

@@ -14,10 +14,10 @@ use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign::{Identified, Minimised, Shard, Summary};
 use rashomon_harness::comparison::plan::Mode;
-use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 use rashomon_harness::text_file;
 use rashomon_harness::triage::{Evidence, Line};
+use rashomon_report::campaign::report_directory;
 use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::shorten::shorten;
 use rashomon_simulator::{Scenario, Settings, pool};
@@ -27,7 +27,7 @@ use super::{CampaignExecutor, Stored};
 use crate::output;
 
 /// The subdirectory of a campaign that holds the results.
-const DIRECTORY: &str = "minimised";
+pub(super) const DIRECTORY: &str = "minimised";
 /// The work that all kinds of a large campaign may spend, as a percentage of the campaign's own.
 const BUDGET_PERCENT: u64 = 13;
 /// The least that one kind may spend, as a multiple of the work of its run.
@@ -167,8 +167,8 @@ impl CampaignExecutor<'_> {
         let JobKind::Sim(settings) = &job.work else { return None };
         let line =
             lines.iter().find(|line| (&line.record.seed, &line.record.cell) == (seed, cell))?;
-        let name = format!("{}-{}-{}-{seed}", cell.system(), cell.workload, cell.faults);
-        Some(Task { name: RunDir::file_name(&name), settings, line })
+        let name = report_directory(&cell.system(), &cell.workload, &cell.faults, *seed);
+        Some(Task { name, settings, line })
     }
 
     /// Minimises one run within `budget`, and stores the result.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `jobs` | the combinations of store, workload and faults that can be run |
 //! | `limits` | concurrency, stop conditions and retries |
+//! | `directory` | opens the log, and sets aside the files of superseded runs |
 //! | `executor` | runs a shard in parallel, and logs each run |
 //! | `live`, `simulated` | one run on real processes, or in the simulator |
 //! | `minimised` | minimises one simulated run of each kind, and stores the result |
@@ -15,6 +16,7 @@
 //! | `records` | the record of a finished run |
 //! | `stored` | the runs in a log, with their known issues waived |
 
+mod directory;
 mod executor;
 mod hunt;
 pub(crate) mod jobs;
@@ -32,8 +34,8 @@ use rashomon_harness::results::Results;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
+pub(crate) use directory::open_log;
 pub(crate) use executor::{CampaignExecutor, ShardRuns};
-pub(crate) use hunt::input_changed_since_last_run;
 pub(crate) use limits::CampaignLimits;
 pub(crate) use page::{APPLIED_ISSUES_FILE, PAGE_FILE, RunningPage, render_page, write_page};
 pub(crate) use records::record_with_verdict;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use rashomon_harness::campaign::{
-    Loaded, LogError, Plan, Record, Shard, Summary, Triaged, lines_of_shard,
+    EarlierRuns, Loaded, LogError, Plan, Record, Shard, Summary, Triaged, Warning, lines_of_shard,
 };
 use rashomon_harness::hunt::{Entry, Hunt, is_hunt};
 use rashomon_harness::triage::{KnownIssues, Line};
@@ -20,19 +20,15 @@ pub(crate) struct Stored {
     pub(super) known: KnownIssues,
     pub(crate) hunt: Option<Hunt>,
     pub(crate) minimised: MinimisedRuns,
+    /// The violations in the log that are superseded, or outside the plan.
+    pub(crate) uncounted: Vec<Warning>,
 }
 
 impl Stored {
     /// `lines` are already checked against `known`.
     pub(crate) fn of_campaign(plan: Plan, lines: Vec<Line>, known: KnownIssues) -> Self {
-        Stored {
-            plan,
-            lines,
-            reruns: Vec::new(),
-            known,
-            hunt: None,
-            minimised: MinimisedRuns::default(),
-        }
+        let (reruns, minimised, uncounted) = Default::default();
+        Stored { plan, lines, reruns, known, hunt: None, minimised, uncounted }
     }
 
     /// `lines` supply the runs that `hunt` lacks, such as one that panicked.
@@ -45,14 +41,8 @@ impl Stored {
         let seeds = BTreeSet::from_iter(hunt.entries().map(|entry| entry.record.seed));
         lines.retain(|line| !seeds.contains(&line.record.seed));
         lines.extend(hunt.entries().map(Entry::to_line));
-        Stored {
-            plan,
-            lines,
-            reruns: hunt.reruns_with_own_finding(),
-            known,
-            hunt: Some(hunt),
-            minimised: MinimisedRuns::default(),
-        }
+        let reruns = hunt.reruns_with_own_finding();
+        Stored { reruns, hunt: Some(hunt), ..Stored::of_campaign(plan, lines, known) }
     }
 
     /// Reads the evidence of the campaign that was `loaded` from `directories`. Also returns the
@@ -62,9 +52,10 @@ impl Stored {
         directories: &[PathBuf],
         known: KnownIssues,
     ) -> Result<(Self, Summary), LogError> {
-        let (plan, mut lines) = (loaded.plan.clone(), Vec::new());
+        let (plan, mut lines, mut uncounted) = (loaded.plan.clone(), Vec::new(), Vec::new());
         for directory in directories {
             lines.extend(Loaded::lines(directory)?);
+            uncounted.extend(EarlierRuns::read(directory)?.uncounted_violations(&plan));
         }
         let stored = if is_hunt(&plan) {
             let hunt = load_hunt(&plan, directories, known.clone())?;
@@ -75,7 +66,7 @@ impl Stored {
             Stored { minimised, ..Stored::of_campaign(plan, lines, known) }
         };
         loaded.records = stored.records();
-        Ok((stored, Summary::merged(&loaded)))
+        Ok((Stored { uncounted, ..stored }, Summary::merged(&loaded)))
     }
 
     pub(crate) fn records(&self) -> Vec<Record> {
@@ -105,7 +96,10 @@ impl Stored {
             Some(hunt) => hunt.runs(),
             None => self.lines_of(shard).into_iter().map(Line::as_run).collect(),
         };
-        Triaged::with_minimised(summary, &runs, &self.known, &self.minimised.results)
+        let mut triaged =
+            Triaged::with_minimised(summary, &runs, &self.known, &self.minimised.results);
+        triaged.tally.warnings.splice(..0, self.uncounted.clone());
+        triaged
     }
 }
 

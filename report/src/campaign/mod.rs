@@ -88,7 +88,8 @@ pub fn page_of(kind: &Kind) -> String {
 }
 
 /// Returns the name of the subdirectory in which a campaign may save a simulated run.
-pub(crate) fn report_directory(system: &str, workload: &str, faults: &str, seed: u64) -> String {
+#[doc(hidden)]
+pub fn report_directory(system: &str, workload: &str, faults: &str, seed: u64) -> String {
     RunDir::file_name(&format!("{system}-{workload}-{faults}-{seed}"))
 }
 

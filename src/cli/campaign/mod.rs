@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
-use rashomon_harness::campaign::{Ending, Loaded, Log, LogError, Plan, Shard, Summary, Triaged};
+use rashomon_harness::campaign::{Ending, Loaded, LogError, Plan, Shard, Summary, Triaged};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
@@ -29,7 +29,8 @@ use super::{fail, look, print, print_error, print_json};
 pub(super) use crate::campaign_runner::Failure;
 use crate::campaign_runner::jobs::{Job, fit_to_stores};
 use crate::campaign_runner::{
-    CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, write_violation_reports,
+    CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, open_log,
+    write_violation_reports,
 };
 use crate::exit::Exit;
 use crate::output::OutputKind;
@@ -192,7 +193,9 @@ fn run_campaign(
         prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "campaign")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let plan = campaign_plan(arguments, jobs, shard);
-    let (log, _) = Log::open(&directory, &plan, shard)?;
+    let bases = jobs.iter().map(|job| job.basis(arguments.options.recovery.timeout)).collect();
+    let (log, earlier_runs) = open_log(&directory, &plan, bases, shard)?;
+    earlier_runs.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
     let (limits, known) = (arguments.limits(), arguments.summary_options.known.issues());
     let runtime = InterruptibleRuntime::start()?;
     let earlier = Loaded::lines(&directory)?;
@@ -204,6 +207,7 @@ fn run_campaign(
         page.rewrite_during(|| executor.run_shard(&plan, shard, log, earlier));
     progress.end();
     let mut stored = Stored::of_campaign(plan, lines, known);
+    stored.uncounted = earlier_runs.uncounted_violations(&stored.plan);
     executor.minimise(&mut stored, shard);
     let signal = runtime.signal_exit_code();
     let mut triaged = stored.triage(Summary::of(&stored.plan, shard, &stored.records()), shard);

@@ -12,12 +12,11 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_harness::campaign::{self, Loaded, Log, Shard};
+use rashomon_harness::campaign::{self, Basis, Loaded, Shard};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::scheduler::{Hunter, Limits, Stores};
 use rashomon_harness::hunt::{self, Space};
 use rashomon_harness::plan::{Capabilities, Nemesis};
-use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::shell::quote;
 use rashomon_harness::system::Unsuitable;
 use rashomon_harness::triage::KnownIssues;
@@ -33,8 +32,7 @@ use super::shared::system::{SelectedStore, enter_sandbox};
 use super::{fail, print_error};
 use crate::campaign_runner::jobs::{Job, JobKind};
 use crate::campaign_runner::{
-    CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, input_changed_since_last_run,
-    load_hunt,
+    CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, load_hunt, open_log,
 };
 use crate::exit::Exit;
 pub(super) use output::{HuntOutput, report_hunt, summarise_hunt};
@@ -163,33 +161,15 @@ fn hunt_plan(
 fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<Exit, Failure> {
     let directory = prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "hunt")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
-    let earlier = Loaded::read(&directory).ok();
+    let earlier = Loaded::plan_in(&directory).ok();
     let (store, workloads) = (stores.own().name(), arguments.options.workloads(stores.own())?);
-    let plan = hunt_plan(arguments, (&store, &workloads), earlier.as_ref().map(|it| &it.plan));
-    // Resuming a hunt requires the same store and options. With different ones, the summary would
-    // omit the violations found earlier.
-    if let Some(earlier) = earlier
-        && earlier.plan.parts != plan.parts
-    {
-        let command = earlier.plan.parts.first().map_or("", |part| &part.command);
-        let error = Failure::from(format!(
-            "{} holds the results of a different command: `{command}`",
-            directory.display()
-        ));
-        print_error(&*error, Some("repeat that command, or choose another directory with --out"));
-        return Ok(Exit::Usage);
-    }
-    if let Some(file) =
-        input_changed_since_last_run(&Inputs::of(stores.own(), &workloads), &directory)
-    {
-        print_stderr!(
-            "warning: {} has changed since the hunt's last run, but the earlier findings still count; \
-             to test only the new version, choose another directory with --out",
-            file.display()
-        );
-    }
-    let ((log, _), known) = (Log::open(&directory, &plan, shard)?, arguments.known.issues());
+    let plan = hunt_plan(arguments, (&store, &workloads), earlier.as_ref());
     let (options, is_simulated) = (&arguments.options, arguments.options.sim);
+    let basis =
+        Basis::of(&plan.parts[0], Some((stores.own(), &workloads)), options.recovery.timeout);
+    let (log, earlier_runs) = open_log(&directory, &plan, vec![basis], shard)?;
+    earlier_runs.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
+    let known = arguments.known.issues();
     let directories = [directory.clone()];
     let cpus = thread::available_parallelism().map_or(1, usize::from);
     let requested =
@@ -228,7 +208,8 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     let [Job { work: JobKind::Hunt(hunter), .. }] = &jobs else {
         unreachable!("the only job is the hunt")
     };
-    let stored = Stored::of_hunt(plan, lines, known, hunter.state().clone());
+    let mut stored = Stored::of_hunt(plan, lines, known, hunter.state().clone());
+    stored.uncounted = earlier_runs.uncounted_violations(&stored.plan);
     let summary = campaign::Summary::of(&stored.plan, shard, &stored.records());
     let saved = written.and_then(|()| match signal {
         None => stored.triage(summary.clone(), shard).summary.complete(&directory, shard),

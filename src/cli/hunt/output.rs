@@ -56,6 +56,7 @@ pub(in crate::cli) fn summarise_hunt(
 ) -> (Summary, SummaryView) {
     let hunt = stored.hunt.as_ref().expect("the campaign is a hunt");
     let mut summary = hunt.summary(campaign);
+    summary.tally.warnings.splice(..0, stored.uncounted.clone());
     summary.findings.iter_mut().for_each(|it| _ = prove_worst_symptom(it, directories));
     write_findings(&summary, directories);
     let store = stored.plan.parts.first().map_or(String::new(), |part| part.cell.system());

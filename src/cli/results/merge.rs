@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::campaign::{Ending, Loaded, LogError, Shard, Summary};
+use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, LogError, Shard, Summary};
 use rashomon_harness::shell::quote;
 use rashomon_harness::triage::KnownIssues;
 use rashomon_report::campaign::{link, view};
@@ -80,12 +80,18 @@ fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
 struct Campaign {
     merged: Loaded,
     paths: Vec<PathBuf>,
+    /// All runs in the first directory.
+    earlier: EarlierRuns,
 }
 
 impl Mergeable for Campaign {
     fn read(directory: &Path) -> Result<Vec<Self>, Failure> {
         match Loaded::read(directory) {
-            Ok(merged) => Ok(vec![Campaign { merged, paths: vec![directory.to_owned()] }]),
+            Ok(merged) => Ok(vec![Campaign {
+                merged,
+                paths: vec![directory.to_owned()],
+                earlier: EarlierRuns::read(directory)?,
+            }]),
             Err(LogError::None(_)) => Ok(Vec::new()),
             Err(error) => Err(error.into()),
         }
@@ -97,13 +103,19 @@ impl Mergeable for Campaign {
     }
 
     fn add(&mut self, other: Self) -> Result<(), [String; 2]> {
+        self.merged.add(other.merged)?;
+        if let Some(input) = self.earlier.differing_input(&other.earlier) {
+            let version =
+                |paths: &[PathBuf]| format!("with {input} as it was for {}", paths[0].display());
+            return Err([version(&self.paths), version(&other.paths)]);
+        }
         self.paths.extend(other.paths);
-        self.merged.add(other.merged)
+        Ok(())
     }
 }
 
 fn print_campaign(
-    Campaign { merged, paths }: Campaign,
+    Campaign { merged, paths, .. }: Campaign,
     options: &SummaryOptions,
 ) -> Result<Exit, Failure> {
     let (baseline, path) = (options.baseline()?, &paths[0]);
@@ -144,19 +156,30 @@ pub(super) fn has_results(directory: &Path) -> bool {
 /// Merges the campaign, hunt or range of seeds in `directory`, if there is one, and renders its page.
 pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
     let directories = searched(directory);
-    let Some(Campaign { merged, paths }) = merge(&directories)? else {
+    let Some(Campaign { merged, paths, earlier }) = merge(&directories)? else {
         let seeds = merge(&directories)?.map(sim::shards::merged_view);
         let place = directory.to_owned();
         return Ok(seeds.map(|(view, exit)| MergedPage { page: view.page(), view, place, exit }));
     };
     let place = if let [only] = &paths[..] { only.clone() } else { directory.to_owned() };
-    let (stored, summary) = Stored::read(merged, &paths, applied_issues(&place)?)?;
+    let (known, mut all) = (applied_issues(&place)?, merged.clone());
+    let (mut stored, mut summary) = Stored::read(merged, &paths, known.clone())?;
     if summary.verdict == Ending::Violation && ended_without_violation(&place) {
         print_stderr!(
             "warning: these runs ended without a violation, probably because of --known; \
              to apply that file again, run: rashomon merge {} --known FILE",
             quote(place.display())
         );
+    }
+    // A later plan must not hide a violation that still stands.
+    earlier.widen(&mut all.plan);
+    if all.plan != stored.plan && stored.hunt.is_none() {
+        let (all, mut of_all) = Stored::read(all, &paths, known)?;
+        if of_all.verdict == Ending::Violation {
+            of_all.planned = of_all.counts.runs() + summary.left_out();
+            of_all.missing = summary.missing;
+            (stored, summary) = (all, of_all);
+        }
     }
     let render = |view: &SummaryView| render_page(&place, view, &stored, Stage::Finished);
     if stored.hunt.is_some() {

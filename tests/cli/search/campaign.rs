@@ -108,8 +108,9 @@ fn a_campaign_honours_stop_conditions_and_detects_earlier_campaigns() {
         no_budget.full_output()
     );
     let other = dir.rashomon(&["campaign", "rashomon.toml", "--out=sound", "--rate=61"]);
-    assert_eq!(other.code(), Some(2), "{}", other.full_output());
-    assert!(other.stderr.contains("runs with other settings"), "{}", other.full_output());
+    assert_eq!(other.code(), Some(0), "{}", other.full_output());
+    let note = "3 earlier runs not reused, because the options changed";
+    assert!(other.stderr.contains(note), "{}", other.full_output());
 }
 
 #[test]

@@ -6,3 +6,4 @@ mod failed_tests;
 mod findings;
 mod hunt;
 mod kinds;
+mod reuse;

@@ -21,6 +21,7 @@ mod saving;
 mod secrets;
 mod workspace;
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::io;
@@ -31,6 +32,7 @@ use super::run_dir::RunDir;
 use crate::system::System;
 use crate::workload::WorkloadName;
 use checksum::sha256;
+pub(crate) use checksum::{own_checksum, short_checksum};
 use manifest::SavedInputs;
 pub use restoring::restore;
 #[doc(hidden)]
@@ -87,6 +89,31 @@ impl Inputs {
         let mut inputs = system.inputs();
         workloads.iter().filter_map(|it| it.commands()).for_each(|it| it.add_inputs(&mut inputs));
         inputs
+    }
+
+    /// Returns the checksums that a run records, under names that do not depend on the machine. Also
+    /// returns whether they seem to cover all that is tested.
+    pub(crate) fn checksums(&self) -> (BTreeMap<String, String>, bool) {
+        let project = canonical_directory(self.project.as_deref().unwrap_or(Path::new(".")));
+        let runs_in_project = self.project.is_some() || self.needs_working_directory;
+        let (programs, ..) = saving::read_programs(self, &project, runs_in_project);
+        let of_file =
+            |file: &PathBuf| (file.display().to_string(), sha256(file).unwrap_or_default());
+        let mut checksums: BTreeMap<_, _> = self.files.iter().map(of_file).collect();
+        for program in &programs {
+            let inside = program.path.strip_prefix(&project);
+            let name = inside.map_or_else(|_| program.name(), |path| path.display().to_string());
+            *checksums.entry(name).or_default() += &program.sha256;
+        }
+        let has_variables = |file| fs::read_to_string(file).is_ok_and(|text| text.contains("${"));
+        // A command such as `cargo run` or `pytest` does not name the code that it runs.
+        let names_its_code = programs.iter().any(|file| !file.is_in_path && !file.is_supporting);
+        let is_complete = (!runs_in_project || names_its_code && !self.needs_working_directory)
+            && !self.files.iter().any(has_variables)
+            && !programs.iter().any(|program| program.is_secret)
+            && self.mounted_directories.is_empty()
+            && self.supporting_files.len() <= MAX_FILES;
+        (checksums, is_complete)
     }
 
     /// Returns a file or program that was modified after `time`.

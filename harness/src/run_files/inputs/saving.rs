@@ -139,7 +139,7 @@ fn is_collected_by_pytest(file: &Path) -> bool {
 
 /// Describes the programs and supporting files of `inputs`. Also returns the contents of those that
 /// are to be copied, in the same order, and the first file that a limit excluded.
-fn read_programs(
+pub(super) fn read_programs(
     inputs: &Inputs,
     project: &Path,
     runs_in_project: bool,

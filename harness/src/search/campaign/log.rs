@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `campaign.json` | the plan, written first |
+//! | `campaign.json` | the plan and the [basis](super::basis) of its runs, written first |
 //! | `runs.jsonl` | one record per line, appended when a run ends |
 //! | `summary.json` | the result, written last and atomically; marks the campaign as complete |
 //! | `runs/` | the directories of the runs that were kept |
@@ -17,9 +17,11 @@ use std::path::{Path, PathBuf};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::basis::{Basis, PlanFile};
 use super::plan::{Plan, Shard};
 use super::{Cell, Record};
 use crate::run_files::version::Versioned;
+use crate::search::hunt::is_hunt;
 use crate::search::triage::Line;
 use crate::text::text_file;
 
@@ -66,6 +68,7 @@ pub enum LogError {
 pub struct Log {
     file: File,
     path: PathBuf,
+    plan_file: PlanFile,
 }
 
 impl Log {
@@ -79,26 +82,45 @@ impl Log {
         plan: &Plan,
         shard: Shard,
     ) -> Result<(Self, Vec<Record>), LogError> {
+        if let Ok(Err(commands)) = Loaded::plan_in(directory).map(|stored| stored.agrees_with(plan))
+        {
+            return Err(LogError::Other { directory: directory.to_owned(), commands });
+        }
+        let bases = plan.parts.iter().map(Basis::without_inputs).collect();
+        Ok((Self::open_with(directory, plan, bases, shard)?, current_lines(directory)?))
+    }
+
+    /// Opens a shard's log for the runs of `plan`, whose parts have these `bases`. The earlier runs
+    /// that tested something else are superseded.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, if another process is writing the log, or if the directory holds a hunt
+    /// instead of a campaign, or the reverse.
+    #[doc(hidden)]
+    pub fn open_with(
+        directory: &Path,
+        plan: &Plan,
+        bases: Vec<Basis>,
+        shard: Shard,
+    ) -> Result<Self, LogError> {
         let io_error = |path: &Path| {
             let path = path.to_owned();
             move |error| LogError::File(path, error)
         };
         fs::create_dir_all(directory).map_err(io_error(directory))?;
-        let existing = match Loaded::read(directory) {
-            Ok(existing) => {
-                existing.plan.agrees_with(plan).map_err(|commands| LogError::Other {
-                    directory: directory.to_owned(),
-                    commands,
-                })?;
-                existing.records
-            }
-            Err(LogError::None(_)) => Vec::new(),
-            Err(error) => return Err(error),
-        };
+        let stored = Loaded::is_in(directory).then(|| read_plan_file(directory)).transpose()?;
+        if let Some(stored) =
+            stored.as_ref().filter(|stored| is_hunt(&stored.plan) != is_hunt(plan))
+        {
+            let first =
+                |plan: &Plan| plan.parts.iter().take(1).map(|part| &*part.command).collect();
+            let commands = [&stored.plan, plan].map(first);
+            return Err(LogError::Other { directory: directory.to_owned(), commands });
+        }
         let path = directory.join(format!("runs{}.jsonl", shard.suffix()));
         // A campaign writes its plan first. If there is no plan, a non-empty file must belong to
         // something else, so it is not overwritten.
-        let has_plan = Loaded::is_in(directory);
+        let has_plan = stored.is_some();
         for file in [&path, &summary_path(directory, shard)] {
             if file.symlink_metadata().is_ok_and(|it| it.is_symlink() || it.len() > 0 && !has_plan)
             {
@@ -115,10 +137,20 @@ impl Log {
             Ok(()) | Err(TryLockError::Error(_)) => {}
         }
         truncate_torn_line(&mut file).map_err(io_error(&path))?;
-        write_atomically(&directory.join(PLAN_FILE), shard, plan)?;
-        // The shard is about to get new records, so it must not be marked as complete.
-        let _ = fs::remove_file(summary_path(directory, shard));
-        Ok((Log { file, path }, existing))
+        let earlier = stored.as_ref().map_or(Vec::new(), |stored| stored.bases.clone());
+        let plan_file = PlanFile::new(plan, bases, earlier);
+        // This shard is about to get new records, and no shard has completed other parts or inputs.
+        let has_changed = stored.is_some_and(|stored| {
+            (&stored.bases, &stored.plan.parts) != (&plan_file.bases, &plan.parts)
+        });
+        for name in file_names(directory)? {
+            let completed = shard_from_file_name(&name, "summary", ".json");
+            if completed.is_some_and(|completed| has_changed || completed == shard) {
+                let _ = fs::remove_file(directory.join(name));
+            }
+        }
+        write_atomically(&directory.join(PLAN_FILE), shard, &plan_file)?;
+        Ok(Log { file, path, plan_file })
     }
 
     /// Appends a record. The write is unbuffered, so it survives a kill of this process.
@@ -132,9 +164,15 @@ impl Log {
     /// Appends a run's record that has fields beyond those of [`Record`]. [`Loaded::lines_of`]
     /// reads such records back.
     pub fn append_line(&mut self, record: &impl Serialize) -> Result<(), LogError> {
-        let mut line = serde_json::to_vec(record).expect("records have string keys only");
-        line.push(b'\n');
-        self.file.write_all(&line).map_err(|error| LogError::File(self.path.clone(), error))
+        let mut line = serde_json::to_value(record).expect("records have string keys only");
+        if let Some(basis) =
+            Cell::deserialize(&line).ok().and_then(|cell| self.plan_file.basis_of(&cell))
+        {
+            line["basis"] = basis.id.clone().into();
+        }
+        self.file
+            .write_all(format!("{line}\n").as_bytes())
+            .map_err(|error| LogError::File(self.path.clone(), error))
     }
 }
 
@@ -180,8 +218,8 @@ fn write_atomically(path: &Path, shard: Shard, contents: &impl Serialize) -> Res
 pub struct Loaded {
     /// The campaign plan.
     pub plan: Plan,
-    /// The records of all runs, in no particular order. Some may have been written before the plan
-    /// was changed.
+    /// The records of all runs that are not superseded, in no particular order. Some may be outside
+    /// the plan.
     pub records: Vec<Record>,
     /// The shards that have finished.
     pub complete: Vec<Shard>,
@@ -200,18 +238,7 @@ impl Loaded {
     /// Fails if the directory contains no campaign or its plan is invalid.
     #[doc(hidden)]
     pub fn plan_in(directory: &Path) -> Result<Plan, LogError> {
-        let path = directory.join(PLAN_FILE);
-        let text = match fs::read(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(LogError::None(directory.to_owned()));
-            }
-            read => read.map_err(|error| LogError::File(path.clone(), error))?,
-        };
-        serde_json::from_slice(&text).map_err(|source| LogError::Form {
-            file: path,
-            line: 1,
-            source,
-        })
+        read_plan_file(directory).map(|file| file.plan)
     }
 
     /// Reads the campaign in `directory`.
@@ -220,11 +247,9 @@ impl Loaded {
     /// Fails if the directory contains no campaign or its files are invalid.
     pub fn read(directory: &Path) -> Result<Self, LogError> {
         let plan = Self::plan_in(directory)?;
-        let (mut records, mut complete) = (Vec::new(), Vec::new());
+        let (records, mut complete) = (current_lines(directory)?, Vec::new());
         for name in file_names(directory)? {
-            if shard_from_file_name(&name, "runs", ".jsonl").is_some() {
-                records.extend(read_json_lines(&directory.join(name))?);
-            } else if let Some(shard) = shard_from_file_name(&name, "summary", ".json")
+            if let Some(shard) = shard_from_file_name(&name, "summary", ".json")
                 && summary_covers_plan(&directory.join(name), &plan, shard)
             {
                 complete.push(shard);
@@ -243,37 +268,26 @@ impl Loaded {
         field: &str,
     ) -> Result<Vec<T>, LogError> {
         let mut lines = Vec::new();
-        for name in file_names(directory)?
-            .iter()
-            .filter(|it| shard_from_file_name(it, "runs", ".jsonl").is_some())
-        {
-            let file = directory.join(name);
-            for (index, value) in read_json_lines::<serde_json::Value>(&file)?.iter().enumerate() {
-                if value.get(field).is_some()
-                    && Cell::deserialize(value).is_ok_and(|it| it == *cell)
-                {
-                    let parse_error =
-                        |source| LogError::Form { file: file.clone(), line: index + 1, source };
-                    lines.push(T::deserialize(value).map_err(parse_error)?);
-                }
+        read_logs(directory, &mut |line, superseded| {
+            let value: serde_json::Value = serde_json::from_slice(line)?;
+            if superseded.is_none()
+                && value.get(field).is_some()
+                && Cell::deserialize(&value)? == *cell
+            {
+                lines.push(T::deserialize(value)?);
             }
-        }
+            Ok(())
+        })?;
         Ok(lines)
     }
 
-    /// Reads every line of the logs in `directory`, with its evidence.
+    /// Reads each run in `directory` that is not superseded, with its evidence.
     ///
     /// # Errors
     /// Fails if a log cannot be read or parsed.
     #[doc(hidden)]
     pub fn lines(directory: &Path) -> Result<Vec<Line>, LogError> {
-        let mut lines = Vec::new();
-        for name in file_names(directory)? {
-            if shard_from_file_name(&name, "runs", ".jsonl").is_some() {
-                lines.extend(read_json_lines(&directory.join(name))?);
-            }
-        }
-        Ok(lines)
+        current_lines(directory)
     }
 
     /// Adds the records from another directory of the same campaign. The two plans must be equal.
@@ -333,19 +347,58 @@ fn shard_from_file_name(name: &str, stem: &str, extension: &str) -> Option<Shard
     number.strip_prefix('-')?.replacen("-of-", "/", 1).parse().ok()
 }
 
-/// Parses one value per line. Ignores an unterminated last line, left by a killed writer.
-fn read_json_lines<T: DeserializeOwned>(file: &Path) -> Result<Vec<T>, LogError> {
-    let text = fs::read(file).map_err(|error| LogError::File(file.to_owned(), error))?;
-    let mut lines: Vec<&[u8]> = text.split(|byte| *byte == b'\n').collect();
-    lines.pop();
-    let read = |(index, line)| {
-        serde_json::from_slice(line).map_err(|source| LogError::Form {
-            file: file.to_owned(),
-            line: index + 1,
-            source,
-        })
+pub(super) fn read_plan_file(directory: &Path) -> Result<PlanFile, LogError> {
+    let path = directory.join(PLAN_FILE);
+    let text = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return Err(LogError::None(directory.to_owned()));
+        }
+        read => read.map_err(|error| LogError::File(path.clone(), error))?,
     };
-    lines.into_iter().enumerate().map(read).collect()
+    let invalid = |source| LogError::Form { file: path, line: 1, source };
+    let mut file: PlanFile = serde_json::from_slice(&text).map_err(invalid)?;
+    if file.bases.is_empty() {
+        file.bases = file.plan.parts.iter().map(Basis::without_inputs).collect();
+    }
+    Ok(file)
+}
+
+/// Parses the lines of the logs that are not superseded.
+fn current_lines<T: DeserializeOwned>(directory: &Path) -> Result<Vec<T>, LogError> {
+    let mut lines = Vec::new();
+    read_logs(directory, &mut |line, superseded| match superseded {
+        None => serde_json::from_slice(line).map(|line| lines.push(line)),
+        Some(_) => Ok(()),
+    })?;
+    Ok(lines)
+}
+
+/// Receives a line of a log and, if it is superseded, the reason.
+type ReadLine<'a> = dyn FnMut(&[u8], Option<&str>) -> serde_json::Result<()> + 'a;
+
+/// Passes each line of the logs to `read`. Ignores an unterminated last line, left by a killed writer.
+pub(super) fn read_logs(directory: &Path, read: &mut ReadLine<'_>) -> Result<(), LogError> {
+    #[derive(Deserialize)]
+    struct Origin {
+        #[serde(flatten)]
+        cell: Cell,
+        #[serde(default)]
+        basis: String,
+    }
+    let plan = Loaded::is_in(directory).then(|| read_plan_file(directory)).transpose()?;
+    let mut names = file_names(directory)?;
+    names.retain(|name| shard_from_file_name(name, "runs", ".jsonl").is_some());
+    for file in names.iter().map(|name| directory.join(name)) {
+        let text = fs::read(&file).map_err(|error| LogError::File(file.clone(), error))?;
+        let lines = text.split_inclusive(|byte| *byte == b'\n');
+        for (text, line) in lines.filter_map(|text| text.strip_suffix(b"\n")).zip(1..) {
+            let parsed = serde_json::from_slice(text).and_then(|Origin { cell, basis }| {
+                read(text, plan.as_ref().and_then(|plan| plan.why_superseded(&cell, &basis)))
+            });
+            parsed.map_err(|source| LogError::Form { file: file.clone(), line, source })?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@
 //! | `log` | the files of a campaign |
 //! | `summary` | the verdict, and violations grouped by kind |
 //! | `triaged` | the summary with violations grouped by their evidence |
+//! | `basis`, `earlier_runs` | what each run tested, and which earlier runs still count |
 //! | `tally` | the untested runs, and the runs' warnings |
 //! | `survey` | the kinds of violation in a range of simulated seeds, which has no log |
 //! | `entries_file` | the generated file of known issues |
@@ -20,6 +21,8 @@
 //! Violations are grouped by kind because 400 failures are often only three bugs. Each kind's rate
 //! has a confidence interval, which helps to decide whether a rare violation is fixed.
 
+mod basis;
+mod earlier_runs;
 mod entries_file;
 mod log;
 mod minimised;
@@ -31,6 +34,10 @@ mod tally;
 mod trend;
 mod triaged;
 
+#[doc(hidden)]
+pub use basis::Basis;
+#[doc(hidden)]
+pub use earlier_runs::EarlierRuns;
 #[doc(hidden)]
 pub use entries_file::{ENTRIES_FILE, update_entries_file};
 pub use log::{Loaded, Log, LogError};

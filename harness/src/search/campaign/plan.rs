@@ -7,7 +7,7 @@ use rashomon_nemesis::verbs;
 use serde::{Deserialize, Serialize};
 
 use crate::search::comparison::plan::Mode;
-use crate::search::triage::record::Cell;
+use crate::search::triage::record::{Cell, Record};
 
 /// One combination of store, workload and faults (a [`Cell`]), with the command that runs it.
 #[derive(Clone, Debug, Eq, Serialize, Deserialize)]
@@ -97,6 +97,13 @@ impl Plan {
             let parts = (first as usize..self.parts.len()).step_by(shard.count as usize);
             parts.map(move |part| Slot { seed, round, part })
         })
+    }
+
+    /// Returns whether `run` is one of the plan's, or a hunt's rerun of one.
+    pub(super) fn includes(&self, run: &Record) -> bool {
+        (self.first..=self.last).contains(&run.seed)
+            && (run.round < self.repeat || run.is_rerun())
+            && self.parts.iter().any(|part| part.cell == run.cell)
     }
 
     /// Returns whether [`Self::slots`] assigns `slot` to `shard`.

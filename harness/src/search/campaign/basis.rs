@@ -1,0 +1,146 @@
+//! What a campaign's runs tested, so that a run counts only while that is unchanged.
+//!
+//! `campaign.json` lists every basis that its directory has had, and each line of a log names its own.
+//! Superseding a run therefore changes no log, which another shard may be writing. A run counts again
+//! if its basis returns.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Cell, Part, Plan};
+use crate::plan::Hosting;
+use crate::run_files::inputs::{self, Inputs};
+use crate::system::System;
+use crate::workload::WorkloadName;
+
+/// The name of this program among the inputs. It holds the checker and the built-in stores.
+const OWN_BINARY: &str = "the rashomon binary";
+
+/// Everything but the seed that decides the runs of one [`Part`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Basis {
+    /// Empty for the lines of releases that recorded no basis.
+    pub(super) id: String,
+    #[serde(flatten)]
+    pub(super) part: Part,
+    /// The checksum of each file, and the value of each option that the part's command lacks.
+    inputs: BTreeMap<String, String>,
+    /// Whether the store may change although `inputs` do not.
+    pub(super) has_unseen_inputs: bool,
+    /// Why these runs no longer count, if they do not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) superseded: Option<String>,
+}
+
+impl Basis {
+    /// Returns the basis of `part` as it is now. `store` is `None` in a simulation.
+    pub fn of(
+        part: &Part,
+        store: Option<(&dyn System, &[WorkloadName])>,
+        recovery_timeout: Option<Duration>,
+    ) -> Self {
+        let mut basis = Basis::without_inputs(part);
+        if let Some((store, workloads)) = store {
+            let is_complete;
+            (basis.inputs, is_complete) = Inputs::of(store, workloads).checksums();
+            basis.has_unseen_inputs = !is_complete || store.hosting() == Hosting::External;
+        }
+        basis.inputs.insert(OWN_BINARY.into(), inputs::own_checksum().into());
+        basis.inputs.extend(
+            recovery_timeout.map(|time| ("--recovery-timeout".into(), format!("{time:?}"))),
+        );
+        basis
+    }
+
+    pub(super) fn without_inputs(part: &Part) -> Self {
+        let (id, inputs) = Default::default();
+        Basis { id, part: part.clone(), inputs, has_unseen_inputs: false, superseded: None }
+    }
+
+    /// Returns the names of the inputs that the two do not share unchanged.
+    fn changed_inputs<'a>(&'a self, other: &'a Basis) -> impl Iterator<Item = &'a String> {
+        let names = self.inputs.keys().chain(other.inputs.keys());
+        names.filter(|name| self.inputs.get(*name) != other.inputs.get(*name))
+    }
+
+    /// Returns why the runs of `earlier` no longer count once these have begun, if they do not.
+    fn why_supersedes(&self, earlier: &Basis) -> Option<String> {
+        let (cell, earlier_cell) = (&self.part.cell, &earlier.part.cell);
+        if cell == earlier_cell && self.part != earlier.part {
+            return Some("the options changed".into());
+        } else if cell == earlier_cell && earlier.inputs.is_empty() {
+            return Some("an earlier release recorded no checksums".into());
+        }
+        // Another workload of the same store may have further inputs.
+        let is_shared = |name: &&String| {
+            let is_in_both = self.inputs.contains_key(*name) && earlier.inputs.contains_key(*name);
+            cell == earlier_cell
+                || is_in_both && (cell.store == earlier_cell.store || *name == OWN_BINARY)
+        };
+        self.changed_inputs(earlier).find(is_shared).map(|name| format!("{name} changed"))
+    }
+}
+
+/// The contents of `campaign.json`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct PlanFile {
+    #[serde(flatten)]
+    pub(super) plan: Plan,
+    /// At most one basis of each cell is not superseded.
+    #[serde(default)]
+    pub(super) bases: Vec<Basis>,
+}
+
+impl PlanFile {
+    /// Returns the file for `plan`, whose parts have the `current` bases, in a directory that has had
+    /// the `earlier` ones.
+    pub(super) fn new(plan: &Plan, mut current: Vec<Basis>, mut earlier: Vec<Basis>) -> Self {
+        for basis in &mut current {
+            // A resumed hunt always makes new runs, and may never repeat an earlier finding. So it
+            // keeps the runs of a release that recorded no checksums.
+            let is_same = |old: &Basis| {
+                let is_adopted = old.inputs.is_empty() && old.part.cell.is_hunt();
+                old.part == basis.part && (old.inputs == basis.inputs || is_adopted)
+            };
+            let same = earlier.iter().position(is_same).map(|index| earlier.remove(index));
+            let text = format!("{:?}", (&basis.part.command, &basis.inputs));
+            basis.id = same.map_or_else(|| inputs::short_checksum(text.as_bytes()), |old| old.id);
+            basis.has_unseen_inputs |= basis.id.is_empty();
+        }
+        for old in earlier.iter_mut().filter(|old| old.superseded.is_none()) {
+            old.superseded = current.iter().find_map(|basis| basis.why_supersedes(old));
+        }
+        PlanFile { plan: plan.clone(), bases: [earlier, current].concat() }
+    }
+
+    pub(super) fn current(&self) -> impl Iterator<Item = &Basis> {
+        self.bases.iter().filter(|basis| basis.superseded.is_none())
+    }
+
+    /// Returns the basis that new runs of `cell` have.
+    pub(super) fn basis_of(&self, cell: &Cell) -> Option<&Basis> {
+        self.current().find(|basis| basis.part.cell == *cell)
+    }
+
+    /// Returns why a run of `cell` with the basis `id` does not count, if it does not.
+    pub(super) fn why_superseded(&self, cell: &Cell, id: &str) -> Option<&str> {
+        match self.bases.iter().find(|basis| basis.id == id && basis.part.cell == *cell) {
+            Some(basis) => basis.superseded.as_deref(),
+            // Earlier releases forgot the options of a cell that left the plan.
+            None => self.basis_of(cell).map(|_| "its options were not recorded"),
+        }
+    }
+
+    /// Returns an input in which the same plan in `other` differs. Each shard may have built its own
+    /// Rashomon, and earlier releases recorded no inputs.
+    pub(super) fn differing_input<'a>(&'a self, other: &'a PlanFile) -> Option<&'a String> {
+        self.plan.parts.iter().find_map(|part| {
+            let known = |file: &'a PlanFile| {
+                file.basis_of(&part.cell).filter(|basis| !basis.inputs.is_empty())
+            };
+            known(self)?.changed_inputs(known(other)?).find(|name| *name != OWN_BINARY)
+        })
+    }
+}
