@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use rashomon_harness::campaign::{Basis, EarlierRuns, Ending, Log, Plan, Record, Shard};
+use rashomon_harness::campaign::{Basis, EarlierRuns, Ending, Log, Minimised, Plan, Record, Shard};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::campaign::report_directory;
 
@@ -29,7 +29,9 @@ pub(crate) fn open_log(
     // These files are named after a cell and a seed, so they would be taken for those of the new runs.
     let mut files = Vec::new();
     for (name, _) in before.difference(&file_names(&earlier)) {
-        files.push(directory.join(name));
+        files.extend(
+            ["", Minimised::SUFFIX].map(|ending| directory.join(format!("{name}{ending}"))),
+        );
         let short = |ending| directory.join(minimised::DIRECTORY).join(format!("{name}.{ending}"));
         files.extend(["json", "toml"].map(short));
     }

@@ -1,7 +1,7 @@
 //! Minimises one violation of each kind in a simulated campaign, and stores the result.
 //!
 //! The directory `minimised` has two files for each such run: the short scenario, and its
-//! description, which is written last. The budget is counted in simulated work, so the same runs
+//! description, which is written last. Its report is beside that of the whole run. The budget is counted in simulated work, so the same runs
 //! give the same files on every machine.
 
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::{Identified, Minimised, Shard, Summary};
+use rashomon_harness::campaign::{Cell, Identified, Minimised, Record, Shard, Signature, Summary};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::shell::quote;
 use rashomon_harness::text_file;
@@ -20,55 +20,24 @@ use rashomon_harness::triage::{Evidence, Line};
 use rashomon_report::campaign::report_directory;
 use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::shorten::shorten;
-use rashomon_simulator::{Scenario, Settings, pool};
+use rashomon_simulator::verdict::{CheckedRun, run_scenario};
+use rashomon_simulator::{RecordOptions, Scenario, Settings, Stores, pool};
 
 use super::jobs::JobKind;
-use super::{CampaignExecutor, Stored};
+use super::simulated::save_report;
+use super::{CampaignExecutor, Stored, record_with_verdict};
 use crate::output;
 
 /// The subdirectory of a campaign that holds the results.
 pub(super) const DIRECTORY: &str = "minimised";
-/// The work that all kinds of a large campaign may spend, as a percentage of the campaign's own.
+/// The work that all kinds of a campaign may spend, as a percentage of the campaign's own.
 const BUDGET_PERCENT: u64 = 13;
 /// The least that one kind may spend, as a multiple of the work of its run.
 const BUDGET_RUNS_MIN: u64 = 3;
 /// The most that one kind may spend, in the same unit. A kind is minimised on a single thread.
 const BUDGET_RUNS_MAX: u64 = 300;
-/// Number of runs from which a campaign is large. A share of fewer runs would leave long schedules.
-const LARGE_CAMPAIGN_RUNS: u64 = 100;
-/// What each kind of a small campaign may spend, as a multiple of the work of its run.
-const SMALL_BUDGET_RUNS: u64 = 25;
-/// The limit of that work, which an optimised build does in about a second.
-const SMALL_BUDGET_MAX: u64 = 1_100_000;
-
-/// What one kind may spend on minimising.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Budget {
-    /// The budget in a small campaign, which is the same in each of its shards.
-    Small,
-    /// The kind's share of the work of a large campaign.
-    Share(u64),
-}
-
-impl Budget {
-    /// Returns the budget of each of the `kinds` in a campaign of `runs` runs. `work` is that of the
-    /// runs in this shard.
-    fn of(runs: u64, work: u64, kinds: usize) -> Self {
-        if runs < LARGE_CAMPAIGN_RUNS {
-            return Budget::Small;
-        }
-        Budget::Share(work / 100 * BUDGET_PERCENT / kinds as u64)
-    }
-
-    /// Returns the work for minimising a run that took `own_work`.
-    fn work(self, own_work: u64) -> u64 {
-        let work = match self {
-            Budget::Small => own_work.saturating_mul(SMALL_BUDGET_RUNS).min(SMALL_BUDGET_MAX),
-            Budget::Share(work) => work.min(own_work.saturating_mul(BUDGET_RUNS_MAX)),
-        };
-        work.max(own_work.saturating_mul(BUDGET_RUNS_MIN))
-    }
-}
+/// The work that even a small campaign may spend, which an optimised build does in about two seconds.
+const BUDGET_MIN: u64 = 5_000_000;
 
 /// The stored results of minimising.
 #[derive(Debug, Default)]
@@ -143,9 +112,8 @@ impl CampaignExecutor<'_> {
                 return;
             }
             let works = lines.iter().filter_map(|line| line.evidence.as_ref()?.simulated_work());
-            // A limit can end a campaign long before its plan does.
-            let runs = if shard == Shard::WHOLE { lines.len() as u64 } else { stored.plan.runs() };
-            let budget = Budget::of(runs, works.fold(0, u64::saturating_add), kinds.len());
+            let share = works.fold(0, u64::saturating_add) / 100 * BUDGET_PERCENT;
+            let budget = share.max(BUDGET_MIN) / kinds.len() as u64;
             let mut results = Vec::new();
             let keep = |result: Option<Minimised>| {
                 results.extend(result);
@@ -172,29 +140,40 @@ impl CampaignExecutor<'_> {
     }
 
     /// Minimises one run within `budget`, and stores the result.
-    fn minimise_run(&self, task: &Task<'_>, budget: Budget) -> Option<Minimised> {
+    fn minimise_run(&self, task: &Task<'_>, budget: u64) -> Option<Minimised> {
         let Line { record, evidence } = task.line;
         let evidence: &Evidence = evidence.as_ref()?;
         // The logs of earlier releases lack the evidence.
-        let work = budget.work(evidence.simulated_work()?);
+        let own_work = evidence.simulated_work()?;
+        let [least, most] =
+            [BUDGET_RUNS_MIN, BUDGET_RUNS_MAX].map(|runs| own_work.saturating_mul(runs));
         let scenario = Scenario::generate(record.seed, task.settings);
-        let short = shorten(&scenario, evidence, work, &|| self.is_stopped())?;
+        let short = shorten(&scenario, evidence, budget.clamp(least, most), &|| self.is_stopped())?;
         // An interrupted result would depend on timing, and a resumed campaign would keep it.
         if self.is_stopped() {
             return None;
         }
         let file = self.directory.join(DIRECTORY).join(format!("{}.toml", task.name));
+        let violation = evidence.identifying_signature()?.clone();
+        let operations = short.scenario.operations.operations().len();
+        let mut run = run_scenario(&Stores, short.scenario, RecordOptions::NOTHING).ok()?;
+        run.judged.results.reproduce = replay_command(&file);
+        let Record { why, proof, .. } = describe(&run, &record.cell, &violation);
         let result = Minimised {
+            why,
+            proof,
+            nodes: Some(run.scenario.nodes).filter(|nodes| *nodes != scenario.nodes),
             cell: record.cell.clone(),
             seed: record.seed,
-            violation: evidence.identifying_signature()?.clone(),
+            violation,
             steps: short.faults,
             needs: short.kinds,
-            operations: short.scenario.operations.operations().len(),
+            operations,
             is_minimal: short.is_minimal,
             command: replay_command(&file),
         };
-        if let Err(error) = self.save(&result, &short.scenario, &file) {
+        let saved = save_report(&mut run, self.directory, &(task.name.clone() + Minimised::SUFFIX));
+        if let Err(error) = saved.and_then(|()| Ok(self.save(&result, &run.scenario, &file)?)) {
             let message = format!("cannot write {}: {error}", file.display());
             self.environment.observer.save_failed(&message);
             return None;
@@ -216,16 +195,17 @@ impl CampaignExecutor<'_> {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_small_campaign_spends_more_than_its_share() {
-        const RUN: u64 = 40_000;
-        let in_runs = |runs, kinds| Budget::of(runs, runs * RUN, kinds).work(RUN) / RUN;
-        assert_eq!([in_runs(1, 1), in_runs(10, 3), in_runs(99, 1)], [25; 3]);
-        assert_eq!([in_runs(100, 1), in_runs(1_000, 2), in_runs(1_000_000, 1)], [13, 65, 300]);
-        assert_eq!(Budget::Small.work(100 * RUN), 300 * RUN);
+/// Returns the record of `run` with the sentence and the diagram of `violation`, which is one of
+/// several that the run may have.
+fn describe(run: &CheckedRun, cell: &Cell, violation: &Signature) -> Record {
+    let mut results = run.judged.results.clone();
+    results.focus_on(&violation.guarantee);
+    let mut record = record_with_verdict(cell, &results);
+    if results.first_violated().is_none_or(|row| row.guarantee != violation.guarantee) {
+        record.proof.clear();
     }
+    if let Some(why) = Evidence::of(&results, None).why_of(violation) {
+        why.clone_into(&mut record.why);
+    }
+    record
 }

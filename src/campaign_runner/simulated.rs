@@ -1,7 +1,7 @@
 //! Executes one run of a campaign in the simulator, and writes the reports of such runs.
 //!
 //! No simulated run is saved during the campaign, because it can be repeated exactly. At the end,
-//! the first run with each kind of violation is simulated again to produce its report.
+//! the example of each kind of violation is simulated again to produce its report.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use rashomon_report::campaign::page_of;
 use rashomon_report::save;
 use rashomon_simulator::campaign::simulate;
 use rashomon_simulator::environment::simulated_kinds_of;
-use rashomon_simulator::verdict::run_seed;
+use rashomon_simulator::verdict::{CheckedRun, run_seed};
 use rashomon_simulator::{RecordOptions, Settings, Stores};
 
 use super::Failure;
@@ -38,8 +38,8 @@ pub(super) fn simulate_seed(cell: &Cell, settings: &Settings, seed: u64) -> Line
     Line { record, evidence: Some(evidence) }
 }
 
-/// Saves an HTML report for each kind of violation that has none yet, by simulating the first run
-/// with that violation again.
+/// Saves an HTML report for each kind of violation that has none yet, by simulating its example
+/// again.
 pub(crate) fn write_violation_reports(
     directory: &Path,
     jobs: &[Job],
@@ -59,11 +59,21 @@ pub(crate) fn write_violation_reports(
             continue;
         }
         let mut run = run_seed(settings, kind.first.seed, RecordOptions::NOTHING)?;
-        run.add_messages(&Stores)?;
-        output::create_directory_inside(directory, &page_of(kind))?;
-        let place = RunDir::open(place);
-        run.write_into(&place)?;
-        save(&run.judged, &place)?;
+        save_report(&mut run, directory, &page_of(kind))?;
     }
+    Ok(())
+}
+
+/// Writes the files and the report of `run` into the subdirectory `name` of `directory`.
+pub(super) fn save_report(
+    run: &mut CheckedRun,
+    directory: &Path,
+    name: &str,
+) -> Result<(), Failure> {
+    run.add_messages(&Stores)?;
+    output::create_directory_inside(directory, name)?;
+    let place = RunDir::open(directory.join(name));
+    run.write_into(&place)?;
+    save(&run.judged, &place)?;
     Ok(())
 }

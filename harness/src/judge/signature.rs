@@ -61,6 +61,26 @@ impl Signature {
         self.guarantee == RECOVERY
     }
 
+    /// Returns the label of the invariant `name`. A name that needs no label, or belongs to a
+    /// user-defined protocol, is returned unchanged.
+    #[doc(hidden)]
+    pub fn invariant_label(name: &str) -> &str {
+        match name {
+            "sense" => "valid messages",
+            "commit monotonic" => "monotonic commit index",
+            "chosen stays" => "chosen values stay chosen",
+            "one proposal" => "one proposal per ballot",
+            "one configuration" => "one configuration per epoch",
+            "nothing left behind" => "quorum intersection across configurations",
+            "kept promises" => "acceptors keep promises",
+            "quorums" => "sufficient quorums",
+            "dots name changes" => "unique version dots",
+            "told from the disk" => "durable acknowledgements",
+            "only tombstones go" => "only tombstones are collected",
+            _ => name,
+        }
+    }
+
     /// Returns the signature for a violation of the invariant `name`.
     pub fn invariant(name: &str) -> Self {
         Signature { guarantee: "invariant".into(), cause: name.into() }
@@ -72,7 +92,7 @@ impl fmt::Display for Signature {
         if crate::workload::commands::names_property(&self.cause) {
             return f.write_str(&self.cause);
         }
-        let cause = self.cause.replace('-', " ");
+        let cause = Self::invariant_label(&self.cause).replace('-', " ");
         if self.cause == self.guarantee {
             let is_finding = FindingKind::all().any(|kind| kind.as_str() == self.cause);
             return write!(f, "{cause}{}", if is_finding { "" } else { " violated" });

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use rashomon_harness::campaign::{Example, Identified, Kind, Minimised, Past, Trend, Triaged};
+use rashomon_harness::campaign::{Identified, Kind, Minimised, Past, Trend, Triaged};
 use rashomon_harness::figures::{count, many};
 
 use super::{headline, remarks};
@@ -43,48 +43,52 @@ fn report_path(place: &Path, run: &str) -> String {
 
 fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Entry {
     let Kind { system, signature, first, .. } = kind;
-    let mut facts = vec![
-        Fact::example(format!("seed {}: {}", first.seed, first.why)),
-        Fact::counterexample(&first.proof),
-    ];
+    let minimised = identified.and_then(|found| found.minimised.as_ref());
+    let short = minimised.filter(|short| !short.why.is_empty() && short.seed == first.seed);
+    let directory = first.run.as_ref().map(|run| place.join(run));
+    let command = Fact::command_of_run(&first.command, directory.as_deref());
+    let mut facts = match short {
+        Some(short) => vec![Fact::example(&short.why), Fact::counterexample(&short.proof)],
+        None => vec![
+            Fact::example(format!("seed {}: {}", first.seed, first.why)),
+            Fact::counterexample(&first.proof),
+        ],
+    };
     if let Some(found) = identified {
         facts.extend([Fact::logged(&found.evidence), Fact::associations(&found.associations)]);
     }
-    let directory = first.run.as_ref().map(|run| place.join(run));
-    let command = Fact::command_of_run(&first.command, directory.as_deref());
-    match identified.and_then(|found| found.minimised.as_ref()) {
-        Some(minimised) => facts.extend([
-            Fact::lines("minimised", other_minimised_run(minimised, first)),
-            Fact::schedule(&minimised.steps, minimised.is_minimal),
-            Fact::command(&minimised.command),
+    let mut run = first.run.clone();
+    if let Some(short) = short {
+        run = run.map(|name| name + Minimised::SUFFIX);
+        facts.extend([
+            Fact::lines(
+                "cluster",
+                short.nodes.map(|nodes| {
+                    format!(
+                        "{}, as after the membership changes of the whole run",
+                        many(nodes.into(), "node")
+                    )
+                }),
+            ),
+            Fact::schedule(&short.steps, short.is_minimal),
+            Fact::command(&short.command),
             command.labelled("whole run").as_detail(),
-        ]),
-        None => facts.push(command),
+        ]);
+    } else {
+        let describe =
+            |short: &Minimised| format!("only for {}: {}", short.violation, short.command);
+        facts.extend([command, Fact::lines("minimised", minimised.map(describe))]);
     }
-    facts.push(Fact::report(first.run.as_deref(), &|run| report_path(place, run)));
+    facts.push(Fact::report(run.as_deref(), &|run| report_path(place, run)));
     let title = identified.map_or(signature.to_string(), |found| found.title.clone());
     Entry {
         trend: kind.trend,
-        run: first.run.clone(),
-        guarantee: Some(signature.guarantee.clone()),
+        run,
+        guarantee: Some(short.map_or(signature, |short| &short.violation).guarantee.clone()),
         facts,
         known_issue: identified.map_or(String::new(), |found| found.known_issue.clone()),
         ..Entry::titled(format!("{system}: {title}"), format_frequency(kind))
     }
-}
-
-/// Names the run that was `minimised`, unless it is the `example`.
-fn other_minimised_run(minimised: &Minimised, example: &Example) -> Option<String> {
-    let Minimised { cell, seed, .. } = minimised;
-    let mut differences = String::new();
-    if cell.workload != example.workload {
-        differences += &format!(" of the {} workload", cell.workload);
-    }
-    if cell.faults != example.faults {
-        differences += &format!(" with --nemesis {}", cell.faults);
-    }
-    let is_example = *seed == example.seed && differences.is_empty();
-    (!is_example).then(|| format!("another run of this kind, seed {seed}{differences}"))
 }
 
 /// Adds the faults that all runs of a kind have to its title, if another kind has the same title.

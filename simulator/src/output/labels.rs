@@ -55,20 +55,7 @@ pub fn counter(key: &str) -> &str {
 /// Returns the label of the invariant `name`. A name that needs no label, or belongs to a
 /// user-defined protocol, is returned unchanged.
 pub fn invariant(name: &str) -> &str {
-    match name {
-        "sense" => "valid messages",
-        "commit monotonic" => "monotonic commit index",
-        "chosen stays" => "chosen values stay chosen",
-        "one proposal" => "one proposal per ballot",
-        "one configuration" => "one configuration per epoch",
-        "nothing left behind" => "quorum intersection across configurations",
-        "kept promises" => "acceptors keep promises",
-        "quorums" => "sufficient quorums",
-        "dots name changes" => "unique version dots",
-        "told from the disk" => "durable acknowledgements",
-        "only tombstones go" => "only tombstones are collected",
-        _ => name,
-    }
+    rashomon_harness::campaign::Signature::invariant_label(name)
 }
 
 #[cfg(test)]

@@ -4,12 +4,12 @@
 //! whole runs, so each scenario is cut off at its violation, which makes later runs cheap. Faults
 //! go first, because a campaign shows them. Operations are removed only if the budget is ample.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_harness::triage::Evidence;
-use rashomon_nemesis::{FaultKind, Node, Schedule, Step, TextDuration};
+use rashomon_nemesis::{Fault, FaultKind, Node, Pick, Schedule, Step, TextDuration};
 
 use super::checkpoints::Times;
 use super::edits::{
@@ -19,15 +19,15 @@ use super::edits::{
 use super::shrink::{Limits, Shrinker, Symptom};
 use crate::Scenario;
 use crate::faults::random_faults::RandomFault;
-use crate::scenario::environment::{Chance, Environment};
+use crate::scenario::environment::{Chance, Environment, Latency};
 use crate::system::Stores;
 use crate::verdict::CheckedRun;
 
 /// Maximum number of runs, which bounds the time of very short ones.
-const TRIES_MAX: usize = 2_000;
-/// The percentages of the budget after which each phase ends. The rest is for rounding the times.
-const LAST_FAULTS_PERCENT: u64 = 70;
-const ALL_FAULTS_PERCENT: u64 = 95;
+const TRIES_MAX: usize = 5_000;
+/// The percentages of the budget after which each phase ends. The rest confirms the result.
+const LAST_FAULTS_PERCENT: u64 = 50;
+const ALL_FAULTS_PERCENT: u64 = 90;
 /// Operations are removed only if the faults took less than this percentage of the budget.
 const OPERATIONS_PERCENT: u64 = 33;
 /// Operations are removed only if the budget pays for this many whole runs.
@@ -36,10 +36,13 @@ const OPERATIONS_RUNS_MIN: u64 = 50;
 const AFTERMATH: Duration = Duration::from_millis(300);
 /// The time for which clients work before the first of the steps that are moved to the start.
 const WARM_UP: Duration = Duration::from_millis(300);
-/// Number of times that the last faults are tried without success.
-const ATTEMPTS_MAX: u32 = 12;
-/// Each attempt with the same steps starts them this much later, which changes the whole run.
-const RETRY_DELAY: Duration = Duration::from_millis(13);
+/// A schedule with more steps than this is long.
+const SHORT_STEPS_MAX: usize = 12;
+/// Numbers of timings with which a run must pass without a fault before that fault is kept. Each
+/// applies once the one before removes nothing more, and the last only if several faults remain.
+const TIMINGS: [u32; 4] = [2, 10, 30, 90];
+/// A latency of 10 to 50 ms.
+const SLOW: Latency = Latency { least: 10_000_000, spread: 40_000_000 };
 /// The numbers of last faults that are tried without the earlier ones.
 const LAST_FAULTS: [usize; 6] = [1, 2, 3, 5, 8, 13];
 
@@ -65,29 +68,34 @@ pub fn shorten(
     stop: &dyn Fn() -> bool,
 ) -> Option<Shortened> {
     let latest = RefCell::new(Evidence::default());
+    let is_cutting = Cell::new(true);
     let lines_max = scenario.schedule.lines().len();
     let keep = |run: &CheckedRun, times: &Times| {
         let own = Some(run.evidence(times, None)).filter(|own| own.repeats(evidence))?;
         if run.scenario.schedule.lines().len() > lines_max {
             return None;
         }
-        let kept = cut_off(&with_timed_steps(run), own.time_of_repeating(evidence));
+        let kept = if is_cutting.get() {
+            cut_off(&with_timed_steps(run), own.time_of_repeating(evidence))
+        } else {
+            run.scenario.clone()
+        };
         latest.replace(own);
         Some(kept)
     };
     let limits = Limits { tries: TRIES_MAX, work, stop };
     let mut shrinker = Shrinker::new(&Stores, scenario.clone(), &keep, limits);
     let start = cut_off(scenario, evidence.time_of_violation());
-    let is_cut = start != *scenario;
-    let has_started = if is_cut { shrinker.run_candidate(start) } else { shrinker.try_prefixes() };
-    if !has_started && !shrinker.run_candidate(scenario.clone()) {
+    if !(shrinker.try_prefixes(start.time_limit)
+        || shrinker.run_candidate(start)
+        || shrinker.run_candidate(scenario.clone()))
+    {
         return None;
     }
     shrinker.limits.work = work / 100 * LAST_FAULTS_PERCENT;
     shrinker.keep_last_faults();
     shrinker.limits.work = work / 100 * ALL_FAULTS_PERCENT;
-    let is_minimal = shrinker.remove_faults();
-    (shrinker.limits.work, shrinker.retry_large) = (work, false);
+    shrinker.remove_faults();
     if !steps(&shrinker.best).is_empty() {
         shrinker.round_times();
     }
@@ -97,11 +105,16 @@ pub fn shorten(
         shrinker.remove_chunks(operations, with_operations);
     }
     // A scenario that was cut off has not been run in that form. If it passes, its witness remains.
-    let is_confirmed = shrinker.witness.as_ref()?.scenario == shrinker.best
-        || shrinker.run_candidate(shrinker.best.clone());
+    is_cutting.set(false);
+    if !shrinker.run_candidate(shrinker.best.clone()) {
+        shrinker.best = shrinker.witness.as_ref()?.scenario.clone();
+    }
+    shrinker.limits.work = work;
+    while shrinker.try_timings(&without_each_fault(&shrinker.best), 1) {}
+    let is_minimal = shrinker.best.schedule.sequence().is_empty()
+        && (!shrinker.should_stop() || fault_count(&shrinker.best) == 0);
     let run = shrinker.witness?;
-    let breach = run.recorded.breach.as_ref().map(|breach| Symptom::Breach(breach.invariant));
-    let expect = breach.or_else(|| Symptom::of(&run)).map(|symptom| symptom.to_string());
+    let expect = Symptom::of(&run).map(|symptom| symptom.to_string());
     // A run reaches only a small part of a sequence.
     let steps = with_timed_steps(&run).schedule.lines();
     let kinds = latest.borrow().fault_kinds_with(&steps);
@@ -110,7 +123,7 @@ pub fn shorten(
     Some(Shortened {
         faults: steps.into_iter().chain(environment).collect(),
         kinds,
-        is_minimal: is_minimal && is_confirmed,
+        is_minimal,
         scenario: Scenario { expect, ..run.scenario },
     })
 }
@@ -134,95 +147,106 @@ fn cut_off(scenario: &Scenario, at_ns: Option<u64>) -> Scenario {
 }
 
 impl Shrinker<'_> {
-    /// Tries ever longer beginnings of a scenario whose violation shows only at the end of a run.
-    fn try_prefixes(&mut self) -> bool {
-        let length = self.best.time_limit;
-        [16, 8, 4]
+    /// Tries ever longer parts of the first `length` of the scenario. Their final reads can show
+    /// damage that clients saw only much later.
+    fn try_prefixes(&mut self, length: Duration) -> bool {
+        [16, 8, 4, 2]
             .into_iter()
-            .any(|parts| self.try_candidate(truncated_at(&self.best, length / parts)))
+            .any(|parts| self.try_candidate_once(truncated_at(&self.best, length / parts)))
     }
 
-    /// Removes faults until none can be removed. Returns `false` if shrinking is stopped before that.
-    fn remove_faults(&mut self) -> bool {
-        loop {
+    /// Removes faults until none can be removed, or shrinking is stopped.
+    fn remove_faults(&mut self) {
+        let mut effort = 0;
+        while effort < TIMINGS.len().min(fault_count(&self.best) + 2) && !self.should_stop() {
             let before = self.best.clone();
-            self.try_change(with_steps(&calm(&self.best), Vec::new()));
-            self.try_change(calm(&self.best));
-            self.try_change(with_steps(&self.best, Vec::new()));
-            self.remove_kinds_of_steps();
-            self.remove_environment_faults();
-            self.remove_chunks(steps, with_steps);
-            if steps(&self.best).is_empty() && self.best == calm(&self.best) {
-                return true;
+            if effort == 0 {
+                self.try_candidate_once(with_steps(&calm(&self.best), Vec::new()));
+                self.try_candidate_once(with_steps(&self.best, Vec::new()));
+                self.remove_kinds_of_steps();
+                self.remove_chunks(steps, with_steps);
             }
-            if self.should_stop() {
-                return false;
-            }
-            // The remaining faults may matter only for this seed's timing, so try other seeds.
-            if self.best == before && std::mem::replace(&mut self.retry_large, true) {
-                return true;
-            }
+            self.try_timings(&in_simpler_environments(&self.best), TIMINGS[effort]);
+            while self.try_timings(&without_each_fault(&self.best), TIMINGS[effort]) {}
+            effort = if self.best == before { effort + 1 } else { 0 };
         }
     }
 
-    /// Tries `candidate` unless it is the best scenario already.
-    fn try_change(&mut self, candidate: Scenario) -> bool {
-        candidate != self.best && self.try_candidate(candidate)
+    /// Tries each of `candidates` with this number of `timings`, and returns whether one was kept. A
+    /// fault may matter only because it changes the timing.
+    fn try_timings(&mut self, candidates: &[Scenario], timings: u32) -> bool {
+        // Another seed has other settings. The last faults must not give way to extreme ones.
+        let may_reseed = fault_count(&self.best) > 2;
+        let retimed = |scenario: &Scenario, attempt: u32| match may_reseed
+            && attempt.is_multiple_of(2)
+        {
+            true => {
+                Scenario { seed: scenario.seed.wrapping_add(attempt.into()), ..scenario.clone() }
+            }
+            false => map_times(scenario, |time| time + Duration::from_millis(attempt.into())),
+        };
+        (0..timings).any(|attempt| {
+            candidates.iter().any(|scenario| {
+                !self.should_stop() && self.try_candidate_once(retimed(scenario, attempt))
+            })
+        })
     }
 
     /// Tries the last few faults alone, soon after the start. They are the likeliest cause, and
     /// such a run is so cheap that it can be retried until its timing is right.
     fn keep_last_faults(&mut self) {
-        let mut attempt: u32 = 0;
-        while attempt < ATTEMPTS_MAX && !self.should_stop() {
-            let all = steps(&self.best).iter().enumerate();
-            let injections = all.filter(|(_, step)| step.fault.is_injection());
-            let injections = Vec::from_iter(injections.map(|(index, _)| index));
+        loop {
+            let all = steps(&self.best);
+            let injections =
+                Vec::from_iter((0..all.len()).filter(|index| all[*index].fault.is_injection()));
             let first_steps = LAST_FAULTS
                 .iter()
                 .filter_map(|count| Some(injections[injections.len().checked_sub(*count)?]));
-            let warm_up = WARM_UP + RETRY_DELAY * attempt;
             let mut candidates =
-                Vec::from_iter(first_steps.filter_map(|first| self.starting_with(first, warm_up)));
+                Vec::from_iter(first_steps.filter_map(|first| self.starting_with(first)));
             // Only a much shorter run is worth retrying.
             candidates.retain(|moved| {
-                moved.time_limit * 2 <= self.best.time_limit
-                    || attempt == 0 && steps(moved).len() * 2 <= steps(&self.best).len()
+                moved.time_limit * 2 <= self.best.time_limit || steps(moved).len() * 2 <= all.len()
             });
-            // Every other attempt also does without the faults of the environment.
-            let is_calm = attempt.is_multiple_of(2);
-            let is_kept = candidates
-                .into_iter()
-                .any(|moved| self.try_candidate_once(if is_calm { calm(&moved) } else { moved }));
-            attempt = if is_kept { 0 } else { attempt + 1 };
+            let candidates = Vec::from_iter(candidates.into_iter().flat_map(|moved| {
+                let mut all = in_simpler_environments(&moved);
+                all.push(moved);
+                all
+            }));
+            let timings = if all.len() > SHORT_STEPS_MAX { TIMINGS[3] } else { TIMINGS[1] };
+            if !self.try_timings(&candidates, timings) {
+                return;
+            }
         }
     }
 
-    /// Returns the best scenario from its step `first` on, which is moved to `warm_up` after the
-    /// first election.
-    fn starting_with(&self, first: usize, warm_up: Duration) -> Option<Scenario> {
+    /// Returns the best scenario from its step `first` on, which is moved to soon after the first
+    /// election.
+    fn starting_with(&self, first: usize) -> Option<Scenario> {
         let late_steps = &steps(&self.best)[first..];
         let leaders = &self.witness.as_ref()?.judged.results.coverage.leaders;
         let elected = Duration::from_nanos(leaders.first().map_or(0, |leader| leader.time_ns));
-        let shift = late_steps[0].at.saturating_sub(elected + warm_up);
+        let shift = late_steps[0].at.saturating_sub(elected + WARM_UP);
         let late_operations = operations(&self.best).iter().filter(|planned| planned.at >= shift);
         let late = with_steps(&self.best, late_steps.to_vec());
         let late = with_operations(&late, late_operations.cloned().collect());
         let moved = with_rounded_times(&map_times(&late, |time| time.saturating_sub(shift)), 1_000);
-        // The steps must name the run's first leader where they named the leader of their time.
+        // The members of that time become the first nodes, and its leader becomes the first leader.
+        let mut nodes = members_after(self.best.nodes, &steps(&self.best)[..first]);
         let mut earlier = leaders
             .iter()
             .filter(|leader| Duration::from_nanos(leader.time_ns) <= late_steps[0].at);
         let pair = [leaders.first(), earlier.next_back()];
-        let [Some(one), Some(other)] = pair.map(|leader| leader?.node.parse::<Node>().ok()) else {
-            return Some(moved);
-        };
-        let swap = |node: Node| match node {
-            _ if node == one => Some(other),
-            _ if node == other => Some(one),
-            _ => Some(node),
-        };
-        Some(with_renamed_nodes(&moved, &swap))
+        if let [Some(one), Some(other)] = pair.map(|leader| leader?.node.parse::<Node>().ok())
+            && let Some(position) = nodes.iter().position(|node| *node == other)
+            && usize::from(one.0) <= nodes.len()
+        {
+            nodes.swap(usize::from(one.0) - 1, position);
+        }
+        let moved = Scenario { nodes: nodes.len() as u16, ..moved };
+        nodes.extend(late_steps.iter().flat_map(added_by));
+        let rename = |old: Node| Some(Node(1 + nodes.iter().position(|node| *node == old)? as u16));
+        Some(with_renamed_nodes(&moved, &rename))
     }
 
     /// Tries to remove all steps that inject one kind of fault, for each kind in turn.
@@ -231,24 +255,50 @@ impl Shrinker<'_> {
         let kinds: BTreeSet<FaultKind> = steps(&self.best).iter().filter_map(kind_of).collect();
         for kind in kinds.iter().filter(|_| kinds.len() > 1) {
             let others = steps(&self.best).iter().filter(|step| kind_of(step) != Some(*kind));
-            self.try_change(with_steps(&self.best, others.cloned().collect()));
+            self.try_candidate_once(with_steps(&self.best, others.cloned().collect()));
         }
     }
+}
 
-    /// Tries to remove the faults of the environment, starting with halves and ending with single ones.
-    fn remove_environment_faults(&mut self) {
-        let mut length = environment_faults(&self.best.climate).len().div_ceil(2);
-        while length > 0 {
-            let mut kept = 0;
-            while kept < environment_faults(&self.best.climate).len() {
-                let climate = without_faults(self.best.climate, kept, length);
-                if !self.try_change(Scenario { climate, ..self.best.clone() }) {
-                    kept += length;
-                }
-            }
-            length /= 2;
+/// Returns `scenario` without each fault of its environment, and without each of its steps.
+fn without_each_fault(scenario: &Scenario) -> Vec<Scenario> {
+    let calmer = environment_faults(&scenario.climate).into_iter();
+    let calmer = calmer.map(|fault| Scenario { climate: fault.without, ..scenario.clone() });
+    let all = steps(scenario);
+    let without = |index| with_steps(scenario, [&all[..index], &all[index + 1..]].concat());
+    calmer.chain((0..all.len()).map(without)).collect()
+}
+
+/// Returns `scenario` in environments with fewer faults. Several of them often serve only to widen a
+/// race, which a slow disk or a slow network does alone.
+fn in_simpler_environments(scenario: &Scenario) -> Vec<Scenario> {
+    let quiet = calm(scenario).climate;
+    let simpler =
+        [quiet, Environment { fsync: SLOW, ..quiet }, Environment { latency: SLOW, ..quiet }];
+    let faults = environment_faults(&scenario.climate).len();
+    let simpler = simpler.into_iter().filter(|climate| environment_faults(climate).len() < faults);
+    simpler.map(|climate| Scenario { climate, ..scenario.clone() }).collect()
+}
+
+/// Returns the number of steps, and of faults in the environment.
+fn fault_count(scenario: &Scenario) -> usize {
+    steps(scenario).len() + environment_faults(&scenario.climate).len()
+}
+
+/// Returns the members of a cluster that starts with `nodes` and then gets `steps`.
+fn members_after(nodes: u16, steps: &[Step]) -> Vec<Node> {
+    let mut members = BTreeSet::from_iter(Node::first(nodes));
+    for step in steps {
+        members.extend(added_by(step));
+        if let Fault::Remove(set) | Fault::Retire(set) = &step.fault {
+            members.retain(|node| !set.0.contains(&Pick::Node(*node)));
         }
     }
+    Vec::from_iter(members)
+}
+
+fn added_by(step: &Step) -> BTreeSet<Node> {
+    if let Fault::Add(Some(nodes)) = &step.fault { nodes.clone() } else { BTreeSet::new() }
 }
 
 /// One fault of an environment.
@@ -297,16 +347,11 @@ fn environment_faults(environment: &Environment) -> Vec<EnvironmentFault> {
     faults
 }
 
-/// Returns `environment` without up to `count` of its faults, from the one with the index `from` on.
-fn without_faults(mut environment: Environment, from: usize, count: usize) -> Environment {
-    for _ in 0..count {
-        let Some(fault) = environment_faults(&environment).into_iter().nth(from) else { break };
-        environment = fault.without;
-    }
-    environment
-}
-
 /// Returns `scenario` without the faults of its environment.
 fn calm(scenario: &Scenario) -> Scenario {
-    Scenario { climate: without_faults(scenario.climate, 0, usize::MAX), ..scenario.clone() }
+    let mut climate = scenario.climate;
+    while let Some(fault) = environment_faults(&climate).pop() {
+        climate = fault.without;
+    }
+    Scenario { climate, ..scenario.clone() }
 }

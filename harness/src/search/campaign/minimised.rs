@@ -8,13 +8,8 @@ use super::summary::{KindRuns, Summary, group_violations};
 use super::{Cell, Signature};
 use crate::search::triage::{Evidence, Run};
 
-/// Minimising that ran out of budget has shown which faults matter if at most this many kinds remain.
-const NEEDS_MAX: usize = 2;
 /// Violations in the same period of this length are equally cheap to minimise.
 const PERIOD_NS: u64 = 2_000_000_000;
-/// A run without a counterexample is minimised only if it fails about this many periods sooner than
-/// every run with one.
-const COUNTEREXAMPLE_PERIODS: u64 = 3;
 
 /// The short form of a simulated run that still shows the run's kind of violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,21 +31,40 @@ pub struct Minimised {
     pub is_minimal: bool,
     /// The command that replays the short scenario.
     pub command: String,
+    /// One sentence that describes the violation in the short run. It is empty in the results of
+    /// earlier releases, which preserved an invariant's violation but not what clients saw.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub why: String,
+    /// Text diagram of the short run's counterexample, if it has one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub proof: String,
+    /// The number of nodes at the start, if it differs because membership changes were left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<u16>,
 }
 
 impl Minimised {
+    /// The ending that turns the name of a run's directory into that of its short form.
+    pub const SUFFIX: &str = "-minimised";
+
     /// Returns whether this is the short form of `run`.
     pub(super) fn is_of(&self, run: &Run<'_>) -> bool {
-        let violation = run.evidence.and_then(Evidence::identifying_signature);
+        let mut violations = run.evidence.into_iter().flat_map(Evidence::counted);
         (self.seed, &self.cell) == (run.record.seed, &run.record.cell)
-            && violation == Some(&self.violation)
+            && violations.any(|violation| violation.signature == self.violation)
+    }
+
+    /// Returns whether the result has the symptom of `run`, and describes it.
+    pub(super) fn describes(&self, run: &Run<'_>) -> bool {
+        let symptom = run.evidence.and_then(Evidence::identifying_signature);
+        self.is_of(run) && symptom == Some(&self.violation) && !self.why.is_empty()
     }
 
     /// Returns the result for the run of `group` that is the best to minimise, of those that have one.
     pub(super) fn of_kind<'a>(group: &KindRuns<'_>, all: &'a [Self]) -> Option<&'a Self> {
         let with_result = |run: &Run<'_>| {
             let result = all.iter().find(|result| result.is_of(run))?;
-            Some((Unsuitability::of(run, group), result))
+            Some((Unsuitability::of(run), result))
         };
         let results = group.runs.iter().filter_map(with_result);
         results.min_by_key(|(unsuitability, _)| *unsuitability).map(|(_, result)| result)
@@ -59,7 +73,7 @@ impl Minimised {
 
 /// Returns the first of the runs of `group` that are the best to minimise.
 pub(super) fn run_to_minimise<'a>(group: &KindRuns<'a>) -> Run<'a> {
-    let best = group.runs.iter().min_by_key(|run| Unsuitability::of(run, group));
+    let best = group.runs.iter().min_by_key(|run| Unsuitability::of(run));
     *best.expect("a kind has runs")
 }
 
@@ -67,21 +81,22 @@ pub(super) fn run_to_minimise<'a>(group: &KindRuns<'a>) -> Run<'a> {
 /// the kind's example, so the best run of a campaign is also the best of its shard.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Unsuitability {
-    /// Whether another violation than the one in the kind's title identifies the run.
-    has_other_violation: bool,
+    /// Whether no client saw anything.
+    is_internal: bool,
+    lacks_counterexample: bool,
     /// The period of the violation. Every fault before it costs runs to remove, and each of these
     /// runs lasts until the violation.
     period: u64,
 }
 
 impl Unsuitability {
-    fn of(run: &Run<'_>, group: &KindRuns<'_>) -> Self {
-        let violation = run.evidence.and_then(Evidence::identifying_signature);
+    fn of(run: &Run<'_>) -> Self {
+        let symptom = run.evidence.and_then(Evidence::symptom);
         let at_ns = run.evidence.and_then(Evidence::time_of_violation).unwrap_or(u64::MAX);
-        let handicap = if run.record.proof.is_empty() { COUNTEREXAMPLE_PERIODS } else { 0 };
         Unsuitability {
-            has_other_violation: violation != Some(group.identity.subject()),
-            period: at_ns / PERIOD_NS + handicap,
+            is_internal: symptom.is_none_or(|symptom| symptom.is_root_cause),
+            lacks_counterexample: run.record.proof.is_empty(),
+            period: at_ns / PERIOD_NS,
         }
     }
 }
@@ -98,8 +113,8 @@ pub(super) fn with_needs<'a>(
     let groups = group_violations(runs, &summary.cells);
     let mut chosen =
         Vec::from_iter(groups.iter().filter_map(|group| Minimised::of_kind(group, minimised)));
-    chosen.retain(|result| result.is_minimal || result.needs.len() <= NEEDS_MAX);
-    let add_needs = |run: &Run<'a>| match chosen.iter().find(|result| result.is_of(run)) {
+    chosen.retain(|result| result.is_minimal);
+    let add_needs = |run: &Run<'a>| match chosen.iter().find(|result| result.describes(run)) {
         Some(&result) => Run { needs: Some(&result.needs), ..*run },
         None => *run,
     };

@@ -111,7 +111,7 @@ pub struct Kind {
     pub runs: u64,
     /// The 95 % confidence interval of `violations / runs`.
     pub rate: Option<Interval>,
-    /// An example: the run with the lowest seed, preferring runs that have a counterexample.
+    /// An example: the run that was minimised, or else the first that has a counterexample, if any does.
     pub first: Example,
     /// The change since an earlier campaign, if one was given for comparison.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -65,8 +65,7 @@ impl Survey {
             Vec::from_iter((0..lines.len()).filter(is_member))
         };
         let members = Vec::from_iter(self.kinds.iter().map(members_of));
-        let kinds =
-            members.iter().map(|runs| ComparedKind { runs, remaining: None, is_minimal: false });
+        let kinds = members.iter().map(|runs| ComparedKind { runs, needs: None });
         let runs = Vec::from_iter(lines.iter().map(Line::as_run));
         for (kind, found) in
             self.kinds.iter_mut().zip(associate(&runs, &[], &Vec::from_iter(kinds)))

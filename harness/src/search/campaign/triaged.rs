@@ -8,17 +8,13 @@ use serde::Serialize;
 use super::minimised::{Minimised, run_to_minimise, with_needs};
 use super::plan::{Plan, Shard};
 use super::summary::{KindRuns, Summary, group_violations, shard_records_by_slot};
-use super::{Cell, Ending, Record, Tally};
+use super::{Cell, Ending, Example, Record, Tally};
 use crate::search::triage::{
     Association, ComparedKind, Identity, KnownIssues, Leftovers, Line, Run, Severity, associate,
 };
 
 /// Returns the associations of each of `groups`, which are the kinds of violation in `runs`.
-fn associations_of(
-    groups: &[KindRuns<'_>],
-    runs: &[Run<'_>],
-    minimised: &[Minimised],
-) -> Vec<Vec<Association>> {
+fn associations_of(groups: &[KindRuns<'_>], runs: &[Run<'_>]) -> Vec<Vec<Association>> {
     fn slot(record: &Record) -> (u64, u32, &Cell) {
         (record.seed, record.round, &record.cell)
     }
@@ -27,15 +23,9 @@ fn associations_of(
         Vec::from_iter(group.runs.iter().map(|run| indices[&slot(run.record)]))
     };
     let members: Vec<Vec<usize>> = groups.iter().map(members_of).collect();
-    let kinds = groups.iter().zip(&members).map(|(group, members)| {
-        let short = Minimised::of_kind(group, minimised);
-        // A hunt minimises its runs by itself.
-        let of_hunt = || group.runs.iter().find_map(|run| run.needs);
-        ComparedKind {
-            runs: members,
-            remaining: short.map(|short| &short.needs).or_else(of_hunt),
-            is_minimal: short.is_some_and(|short| short.is_minimal),
-        }
+    let kinds = groups.iter().zip(&members).map(|(group, members)| ComparedKind {
+        runs: members,
+        needs: group.runs.iter().find_map(|run| run.needs),
     });
     associate(runs, &[], &Vec::from_iter(kinds))
 }
@@ -98,8 +88,14 @@ impl Triaged {
         let runs = &with_needs(runs, &summary, minimised)[..];
         let describe = |(group, associations): (KindRuns<'_>, _)| {
             let (result, best) = (Minimised::of_kind(&group, minimised), run_to_minimise(&group));
-            let is_done = result.is_some_and(|result| result.is_of(&best));
-            let KindRuns { kind, identity, .. } = group;
+            let is_done = result.is_some_and(|result| result.describes(&best));
+            let KindRuns { mut kind, mut identity, runs } = group;
+            if let Some(short) = result
+                && let Some(origin) = runs.iter().find(|run| short.describes(run))
+            {
+                identity.describe_run(&short.violation, short.is_minimal.then_some(&short.needs));
+                kind.first = Example::of(origin.record);
+            }
             let identified = Identified {
                 title: identity.title(None),
                 severity: identity.severity(),
@@ -114,7 +110,7 @@ impl Triaged {
             (kind, identified)
         };
         let groups = group_violations(runs, &summary.cells);
-        let associations = associations_of(&groups, runs, minimised);
+        let associations = associations_of(&groups, runs);
         let findings;
         (summary.kinds, findings) = groups.into_iter().zip(associations).map(describe).unzip();
         // A hunt's reruns are not among its runs, but their violations count.

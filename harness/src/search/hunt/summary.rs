@@ -309,18 +309,9 @@ impl Hunt {
         let members_of =
             |group: &ViolationGroup<'_>| Vec::from_iter(group.first_runs().filter_map(index_of));
         let members = Vec::from_iter(groups.iter().map(members_of));
-        // The faults of the shortest schedule that is known to show each finding.
-        let remaining_of = |group: &ViolationGroup<'_>| {
-            let minimised = &group.example.note.reproduction.as_ref()?.minimised;
-            let of_schedule =
-                || (minimised.reproduced > 0).then(|| minimised.timeline.fault_kinds());
-            minimised.needs.clone().or_else(of_schedule)
-        };
-        let remaining = Vec::from_iter(groups.iter().map(remaining_of));
         let kinds = groups.iter().enumerate().map(|(index, group)| ComparedKind {
             runs: &members[index],
-            remaining: remaining[index].as_ref(),
-            is_minimal: group.example.is_minimised() && group.example.as_run().needs.is_some(),
+            needs: group.example.as_run().needs.filter(|_| group.example.is_minimised()),
         });
         associate(&runs, &nodes, &Vec::from_iter(kinds))
     }

@@ -8,7 +8,7 @@ use super::state::Entry;
 use super::trial::{Setup, Trial};
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::search::campaign::Ending;
-use crate::search::triage::{Group, Identity};
+use crate::search::triage::{Evidence, Group, Identity};
 
 /// Number of crash points with the same violation from which it is taken to need none in particular.
 const DISTINCT_POINTS_MAX: usize = 4;
@@ -62,6 +62,12 @@ impl<'a> ViolationGroup<'a> {
         });
         let (witness, mut identity) = (witness.unwrap_or(example), group.identity.clone());
         witness.note.outcome.evidence.iter().for_each(|it| identity.quote_from(it));
+        let simulated =
+            witness.note.outcome.evidence.iter().filter(|evidence| evidence.simulation.is_some());
+        for symptom in simulated.filter_map(Evidence::identifying_signature) {
+            identity
+                .describe_run(symptom, example.as_run().needs.filter(|_| example.is_minimised()));
+        }
         ViolationGroup { identity, example, witness, entries }
     }
 

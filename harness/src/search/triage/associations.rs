@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use super::evidence::Evidence;
 use super::groups::Run;
 use super::record::{Cell, Ending};
-use crate::judge::fault_kinds::{self, Kinds};
+use crate::judge::fault_kinds::Kinds;
 use crate::judge::violation::Violation;
 use crate::plan::as_given;
 use exact_test::{Table, Tail};
@@ -72,7 +72,7 @@ pub struct Association {
     pub without: Share,
     /// The p-value, given the kind's other associations and before any correction.
     pub p_value: f64,
-    /// Whether minimising showed that the violation needs the fault.
+    /// Whether the minimised run needs the fault, and no run failed without it.
     pub is_confirmed: bool,
 }
 
@@ -81,10 +81,8 @@ pub struct Association {
 pub(crate) struct ComparedKind<'a> {
     /// The indices of the runs, in order.
     pub(crate) runs: &'a [usize],
-    /// The kinds of fault in the shortest schedule that shows the violation, if it was minimised.
-    pub(crate) remaining: Option<&'a Kinds>,
-    /// Whether none of those faults could be removed.
-    pub(crate) is_minimal: bool,
+    /// The kinds of fault in a run that was fully minimised.
+    pub(crate) needs: Option<&'a Kinds>,
 }
 
 /// Returns the associations of each of `kinds`, which are all the kinds in `runs`. `nodes` has the
@@ -193,20 +191,6 @@ struct Candidate {
 impl Candidate {
     fn applies_to(&self, sample: &Sample) -> bool {
         self.factor == Factor::Setting || !sample.has_other_settings
-    }
-
-    /// Returns the names that the shortest schedule of `kind` does not rule out.
-    fn possible_names(&self, kind: &ComparedKind<'_>) -> Vec<String> {
-        let is_possible = |name: &&String| match (self.factor, kind.remaining) {
-            (Factor::Fault, Some(remaining)) => remaining.contains(*name),
-            (Factor::FaultSet, Some(remaining)) => {
-                let may_remain =
-                    |word| !fault_kinds::is_name(word) || fault_kinds::contains(remaining, word);
-                !remaining.is_empty() && name.split(',').any(may_remain)
-            }
-            _ => true,
-        };
-        self.names.iter().filter(is_possible).cloned().collect()
     }
 }
 
@@ -347,10 +331,8 @@ impl Comparison {
     /// later ones explain.
     fn select(&self, kind: &ComparedKind<'_>, threshold: f64) -> Vec<Association> {
         let excess = |candidate: &Candidate| self.count(candidate).excess();
-        let is_possible = |candidate: &&Candidate| {
-            excess(candidate) > 0.0 && !candidate.possible_names(kind).is_empty()
-        };
-        let possible = Vec::from_iter(self.candidates.iter().filter(is_possible));
+        let possible =
+            Vec::from_iter(self.candidates.iter().filter(|candidate| excess(candidate) > 0.0));
         let mut stated: Vec<&Candidate> = Vec::new();
         while stated.len() < ASSOCIATIONS_MAX {
             let tested =
@@ -376,15 +358,19 @@ impl Comparison {
         }
         let describe = |(index, candidate): (usize, &&Candidate)| {
             let Table { with, without } = self.count(candidate);
+            // Of faults that occur in the same runs, minimising can tell which one matters.
+            let mut needed = candidate.names.clone();
+            needed.retain(|name| {
+                candidate.factor == Factor::Fault
+                    && kind.needs.is_some_and(|needs| needs.contains(name))
+            });
             Association {
                 factor: candidate.factor,
-                names: candidate.possible_names(kind),
+                is_confirmed: !needed.is_empty() && without.failed == 0,
+                names: if needed.is_empty() { candidate.names.clone() } else { needed },
                 with,
                 without,
                 p_value: given_others(&stated, index),
-                is_confirmed: candidate.factor == Factor::Fault
-                    && kind.remaining.is_some()
-                    && kind.is_minimal,
             }
         };
         stated.iter().enumerate().map(describe).collect()

@@ -69,9 +69,9 @@ pub struct Evidence {
     /// For a run without a violation, the lines that look fatal.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) fatal_lines: Vec<String>,
-    /// What the simulator saw, if a campaign simulated the run.
+    /// What the simulator saw, if the run was simulated.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) simulation: Option<Simulation>,
+    pub(crate) simulation: Option<Simulation>,
     /// The run's availability, latency, faults and warnings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) measures: Option<Measures>,

@@ -36,7 +36,7 @@ pub(super) enum Basis {
 #[derive(Clone, Debug)]
 pub struct Identity {
     basis: Basis,
-    /// One violation for each symptom, with its number of runs. The worst comes first.
+    /// One violation for each symptom, with its number of runs. The one in the title comes first.
     symptoms: Vec<(Violation, usize)>,
     guarantees: BTreeSet<String>,
     /// The log lines that identify the finding.
@@ -45,11 +45,10 @@ pub struct Identity {
     sufficient: BTreeSet<Kinds>,
     /// The sets of faults that preceded the violation in the runs as they were.
     preceding: BTreeSet<Kinds>,
-    /// The kinds of fault that minimising showed to be needed.
+    /// The kinds of fault that minimising showed to be needed, or none if a run had none.
     needs: Option<Kinds>,
     /// The internal invariants that the runs violated first.
     invariants: BTreeSet<String>,
-    is_simulated: bool,
     occurrences: Occurrences,
     /// Whether `lines` may have nothing to do with the bug. One run and its reruns have many lines
     /// in common.
@@ -98,7 +97,7 @@ impl Identity {
         let mut symptoms = Vec::from_iter(symptoms.into_values());
         let is_first = |it: &Violation| it.signature == members[0].worst().signature;
         rashomon_checker::sort::by(&mut symptoms, |(symptom, runs)| {
-            Reverse((symptom.severity, *runs, is_first(symptom)))
+            Reverse((!symptom.is_root_cause, symptom.severity, *runs, is_first(symptom)))
         });
         let settings = members.iter().map(|it| it.evidence.settings());
         let has_doubtful_line = matches!(&basis, Basis::Line(line) if {
@@ -114,13 +113,17 @@ impl Identity {
             basis,
             symptoms,
             invariants,
-            is_simulated: members[0].evidence.simulation.is_some(),
             occurrences,
             guarantees: members.iter().flat_map(|it| it.guarantees()).collect(),
             lines,
             sufficient: members.iter().map(|it| it.faults().clone()).collect(),
             preceding: members.iter().map(|member| member.worst().faults.clone()).collect(),
-            needs: members.iter().filter_map(|it| it.needs).min_by_key(|it| it.len()).cloned(),
+            needs: members
+                .iter()
+                .filter(|member| member.needs.is_some() || member.faults().is_empty())
+                .map(|member| member.faults())
+                .min_by_key(|faults| faults.len())
+                .cloned(),
             has_doubtful_line,
             lacks_frames: top_frames.len() > 1 || top_frames.contains(&None),
             has_several_forms: forms.len() > 1 || !members.iter().all(has_own_line),
@@ -135,10 +138,11 @@ impl Identity {
         &self.symptoms[0].0
     }
 
-    /// Returns the violation that the title names, and that minimising must preserve.
-    pub(crate) fn subject(&self) -> &Signature {
-        let mut symptoms = self.symptoms.iter().map(|(violation, _)| violation);
-        &symptoms.find(|violation| violation.is_root_cause).unwrap_or(self.worst()).signature
+    /// Makes the title describe one run, which has `symptom`. `needs` are its faults, if none of them
+    /// can be removed.
+    pub(crate) fn describe_run(&mut self, symptom: &Signature, needs: Option<&Kinds>) {
+        self.symptoms.sort_by_key(|(violation, _)| violation.signature != *symptom);
+        self.needs = needs.cloned();
     }
 
     /// Returns the signature of the finding in the run with `record`, which names only one of the
@@ -151,7 +155,8 @@ impl Identity {
 
     /// Returns the harm done by the worst symptom.
     pub fn severity(&self) -> Severity {
-        self.worst().severity
+        let all = self.symptoms.iter().map(|(violation, _)| violation.severity);
+        all.fold(Severity::Outage, Severity::max)
     }
 
     /// Returns each symptom with its number of runs, the worst first.
@@ -203,13 +208,8 @@ impl Identity {
     /// `point` is a crash point that was shown to be needed.
     pub fn title(&self, point: Option<&str>) -> String {
         let worst = self.worst();
-        let has_invariant = !self.invariants.is_empty() && matches!(self.basis, Basis::Key(_));
         let mut title = match (&*worst.symptom(), worst.severity) {
-            // Minimising preserves the invariant's violation, but not what clients then see.
-            _ if has_invariant => {
-                let names = Vec::from_iter(self.invariants.iter().map(String::as_str));
-                Signature::invariant(&names.join(" or ")).to_string()
-            }
+            _ if worst.is_root_cause => worst.signature.to_string(),
             (symptoms::LOST_WRITE, _) => "lost writes".to_owned(),
             (symptoms::NOT_RECOVERED, _) => "no recovery".to_owned(),
             (symptoms::CRASH, _) => "crash".to_owned(),
@@ -227,13 +227,12 @@ impl Identity {
         match &self.needs {
             _ if matches!(self.basis, Basis::Signature(_)) => {}
             _ if self.is_during_stop => title += " during a stop",
-            _ if self.sufficient.contains(&Kinds::new()) => title += " without faults",
+            Some(needs) if needs.is_empty() => title += " without faults",
             Some(needs) => {
-                // One simulated run is minimised, and the others may have had other faults.
-                let faults = if self.is_simulated { self.common_faults() } else { needs.clone() };
-                if !faults.is_empty() {
-                    title += &format!(" after {}", Vec::from_iter(faults).join(" and "));
-                }
+                title += &format!(
+                    " after {}",
+                    Vec::from_iter(needs.iter().map(|kind| fault_noun(kind))).join(" and ")
+                )
             }
             None => {}
         }
@@ -332,6 +331,19 @@ impl Identity {
             settings: self.settings.iter().filter(|it| !is_path(it)).cloned().collect(),
         };
         entry.to_string()
+    }
+}
+
+/// Returns a noun for a kind of fault, which is named after the verb of its step.
+fn fault_noun(kind: &str) -> &str {
+    match kind {
+        "slow" => "slow messages",
+        "hold" => "held messages",
+        "lose" => "lost messages",
+        "duplicate" => "duplicated messages",
+        "add" => "adding a node",
+        "remove" => "removing a node",
+        _ => kind,
     }
 }
 

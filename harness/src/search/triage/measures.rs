@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::evidence::Evidence;
 use crate::judge::fault_kinds;
 use crate::judge::warnings::Outage;
-use crate::results::{Latency, Results};
+use crate::results::{CAVEAT_PREFIX, Latency, Results};
 use crate::run::run_dir::RunDir;
 
 /// Number of warnings that are kept of a run.
@@ -44,7 +44,7 @@ pub struct Measures {
     /// The kinds of random fault that the store supports, if a campaign recorded them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub supported: Option<FaultKinds>,
-    /// The warnings that limit what the run's verdict shows.
+    /// The warnings and notes that limit what the run's verdict shows.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -78,12 +78,18 @@ impl Measures {
         let outage = history.and_then(|history| Outage::of(results, history));
         let shorten = |warning: &str| warning.chars().take(WARNING_LENGTH_MAX).collect();
         let claimed = results.guarantees.iter().filter(|row| row.given);
+        let notes = results.figures.iter().filter_map(|figure| figure.strip_prefix(CAVEAT_PREFIX));
         let mut measures = Measures {
             checked: Vec::from_iter(claimed.map(|row| &*row.guarantee)).join(","),
             nodes: Some(results.plan.nodes),
             available_permille: outage.and_then(available_permille),
             latency: history.and_then(latency),
-            warnings: results.verdict_warnings().take(WARNINGS_MAX).map(shorten).collect(),
+            warnings: results
+                .verdict_warnings()
+                .chain(notes)
+                .take(WARNINGS_MAX)
+                .map(shorten)
+                .collect(),
             ..Measures::default()
         };
         for fault in results.coverage.actual_faults() {

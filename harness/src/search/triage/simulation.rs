@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::verdict::FindingKind;
 use serde::{Deserialize, Serialize};
 
 use super::evidence::Evidence;
@@ -70,29 +69,41 @@ impl Evidence {
         self.violations.iter().find(|violation| violation.is_root_cause)
     }
 
-    /// Returns the signature of the violation that identifies the run: its first invariant, or else
-    /// its worst violation. Waived violations are ignored.
-    pub fn identifying_signature(&self) -> Option<&Signature> {
-        self.counted().next().map(|violation| &violation.signature)
+    /// Returns the run's symptom: the worst violation that clients saw, or else its first invariant.
+    /// Waived violations are ignored.
+    pub(crate) fn symptom(&self) -> Option<&Violation> {
+        self.counted().min_by_key(|violation| violation.is_root_cause)
     }
 
-    /// Returns this run's recurrence of the violation that identifies the `original` run.
+    /// Returns the signature of the run's symptom.
+    pub fn identifying_signature(&self) -> Option<&Signature> {
+        self.symptom().map(|violation| &violation.signature)
+    }
+
+    /// Returns the sentence that describes the run's violation with `signature`.
+    pub fn why_of(&self, signature: &Signature) -> Option<&str> {
+        Some(&self.violations.iter().find(|violation| violation.signature == *signature)?.why)
+    }
+
+    /// Returns this run's recurrence of the symptom of the `original` run.
     fn recurrence_of(&self, original: &Evidence) -> Option<&Violation> {
-        let wanted = original.counted().next()?;
-        let [own_cause, original_cause] =
-            [self, original].map(|evidence| evidence.root_cause().map(|cause| &cause.signature));
-        let [own_harm, original_harm] = [self, original]
-            .map(|evidence| evidence.violations.iter().map(|violation| violation.severity).max());
-        // Without an invariant, a worse symptom would make the run another kind of violation.
-        let is_same_kind = own_cause == original_cause
-            && (wanted.kind == FindingKind::Invariant || own_harm <= original_harm);
+        let wanted = original.symptom()?;
+        let harm = |evidence: &Evidence| {
+            let seen = evidence.violations.iter().filter(|violation| !violation.is_root_cause);
+            seen.map(|violation| violation.severity).max()
+        };
+        // Unless an invariant groups the runs, a worse symptom is another kind of violation.
+        let may_be_worse = original.root_cause().is_some() && !wanted.is_root_cause;
         let is_wanted = |violation: &&Violation| {
             violation.signature == wanted.signature && violation.severity == wanted.severity
         };
-        self.violations.iter().find(is_wanted).filter(|_| is_same_kind)
+        self.violations
+            .iter()
+            .find(is_wanted)
+            .filter(|_| may_be_worse || harm(self) <= harm(original))
     }
 
-    /// Returns whether this run has the violation that identifies the `original` run.
+    /// Returns whether this run has the symptom of the `original` run.
     pub fn repeats(&self, original: &Evidence) -> bool {
         self.recurrence_of(original).is_some()
     }
@@ -102,9 +113,9 @@ impl Evidence {
         self.recurrence_of(original)?.at_ns
     }
 
-    /// Returns the time by which the identifying violation had occurred, if it is known.
+    /// Returns the time by which the symptom had occurred, if it is known.
     pub fn time_of_violation(&self) -> Option<u64> {
-        self.counted().next()?.at_ns
+        self.symptom()?.at_ns
     }
 
     /// Returns the kinds of fault that took effect in the run, and those of its schedule's `steps`.

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use rashomon_harness::campaign::{Ending, Part, Record};
+use rashomon_harness::campaign::{Ending, Minimised, Part, Record};
 use rashomon_harness::figures::count;
 use serde::Serialize;
 
@@ -197,7 +197,10 @@ impl Details {
         let record = run.record;
         // A simulated campaign saves the example of each kind of violation afterwards. The examples
         // of single shards are left out, so that the page does not depend on the sharding.
-        let is_example = |name: &String| kinds.iter().any(|kind| kind.run.as_ref() == Some(name));
+        let is_example = |name: &String| {
+            let mut examples = kinds.iter().flat_map(|kind| &kind.run);
+            examples.any(|run| run.trim_end_matches(Minimised::SUFFIX) == name)
+        };
         let saved_later = || {
             let Record { cell, seed, .. } = record;
             let name = || report_directory(&cell.system(), &cell.workload, &cell.faults, *seed);

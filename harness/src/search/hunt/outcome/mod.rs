@@ -125,7 +125,10 @@ impl Outcome {
     #[doc(hidden)]
     pub fn of_simulation(timeline: &Timeline, judged: &Judged) -> Self {
         let Judged { results, history } = judged;
-        Outcome::with_evidence(timeline, results, Evidence::of(results, Some(history)))
+        let mut evidence = Evidence::of(results, Some(history));
+        // This groups the run as a simulated campaign does, although it checks no invariants.
+        evidence.simulation = Some(Default::default());
+        Outcome::with_evidence(timeline, results, evidence)
     }
 
     fn with_evidence(timeline: &Timeline, results: &Results, evidence: Evidence) -> Self {

@@ -48,7 +48,7 @@ fn associations(lines: &[Line], remaining: Option<&[&str]>) -> Vec<Association> 
     };
     let members = Vec::from_iter((0..lines.len()).filter(is_member));
     let remaining = remaining.map(|kinds| kinds.iter().map(|kind| (*kind).to_owned()).collect());
-    let kind = ComparedKind { runs: &members, remaining: remaining.as_ref(), is_minimal: true };
+    let kind = ComparedKind { runs: &members, needs: remaining.as_ref() };
     associate(&runs, &[], &[kind]).remove(0)
 }
 
@@ -195,8 +195,7 @@ fn random_outcomes_rarely_give_any_kind_an_association() {
         let has_kill = |index: &usize| runs[*index].evidence.unwrap().faults.contains("kill");
         members.push(members.concat().into_iter().filter(has_kill).collect());
         members.iter_mut().for_each(|indices| indices.sort_unstable());
-        let kinds =
-            members.iter().map(|runs| ComparedKind { runs, remaining: None, is_minimal: false });
+        let kinds = members.iter().map(|runs| ComparedKind { runs, needs: None });
         let found = associate(&runs, &[], &Vec::from_iter(kinds));
         kinds_seen += found.len();
         alarms += usize::from(!found.concat().is_empty());
