@@ -11,8 +11,10 @@ use std::path::{Path, PathBuf};
 
 use rashomon_checker::history::{LoadError, Problem};
 use rashomon_checker::verdict::etcd_report_files;
+use rashomon_harness::campaign::Loaded;
 use rashomon_harness::commands::{self, Properties};
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::shell::quote;
 use rashomon_stores::observe::trace::Event;
 use serde::Serialize;
 
@@ -167,12 +169,22 @@ impl HistorySources {
             self.histories.push(HistorySource::File(directory.to_owned()));
             return Ok(());
         }
+        let is_campaign = Loaded::is_in(directory);
+        if is_campaign {
+            let path = quote(directory.display());
+            print_stderr!(
+                "warning: {path} is a campaign or hunt, which keeps only some histories; for its verdict, run `rashomon report {path}`"
+            );
+        }
         for entry in entries {
             let path = entry.path();
+            let is_log = is_campaign
+                && path.is_file()
+                && entry.file_name().as_encoded_bytes().starts_with(b"runs");
             let kind = entry.file_type().map_err(failed)?;
             if entry.file_name().as_encoded_bytes().starts_with(b".") {
                 self.record_skipped(&path, SkipReason::Hidden);
-            } else if is_other_run_file(&path) {
+            } else if is_log || is_other_run_file(&path) {
                 self.record_skipped(&path, SkipReason::Name);
             } else if kind.is_dir() {
                 self.add_directory(&path)?;

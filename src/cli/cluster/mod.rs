@@ -4,21 +4,28 @@ pub(crate) mod node;
 pub(crate) mod snapshot;
 pub(crate) mod trace;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::{Duration, SystemTime};
 
 use clap::{Args, Subcommand};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::{FaultPlan, Node};
+use rashomon_harness::system::Cluster;
+use rashomon_nemesis::{Action, FaultPlan, Node, Shutdown};
 use rashomon_stores::catalogue::Store;
 use rashomon_systems::UnknownSystem;
 use rashomon_systems::builtin::address_file;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::timeout;
 
 use super::shared::signals::next_signal;
 use super::shared::system::{self, SelectedStore};
 use super::{fail, print_text};
 use crate::exit::Exit;
+
+/// Interval between checks for nodes that have died.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Start a cluster of a built-in store for manual use
 #[derive(Debug, Args)]
@@ -87,20 +94,47 @@ async fn run_until_signal(
         _ = next_signal() => None,
     };
     let result = match started {
-        Some(Ok(cluster)) => {
-            let leader = cluster.leader().await.map(|leader| leader.node);
-            let printed = print_addresses(plan, &directory, leader);
-            if printed.is_ok() {
-                next_signal().await;
-            }
+        Some(Ok(mut cluster)) => {
+            let result = tokio::select! {
+                biased;
+                _ = next_signal() => Ok(()),
+                failed = supervise(&mut *cluster, plan, &directory) => failed,
+            };
             cluster.stop().await;
-            printed
+            result
         }
         Some(Err(error)) => Err(error.into()),
         None => Ok(()),
     };
     let _ = fs::remove_dir_all(parent);
     result
+}
+
+/// Prints the addresses, reports each node that dies, and restarts the dead ones on SIGUSR1. Returns
+/// only after an error.
+async fn supervise(
+    cluster: &mut dyn Cluster,
+    plan: &Plan,
+    directory: &RunDir,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let mut requests = signal(SignalKind::user_defined1())?;
+    loop {
+        print_addresses(plan, directory, cluster.leader().await.map(|leader| leader.node))?;
+        while timeout(POLL_INTERVAL, requests.recv()).await.is_err() {
+            for finding in cluster.take_findings() {
+                print_stderr!(
+                    "warning: {}; to restart dead nodes, run `kill -USR1 {}`",
+                    finding.message,
+                    std::process::id()
+                );
+            }
+        }
+        let all = BTreeSet::from_iter(Node::first(plan.nodes));
+        let dead = cluster.survivors(&all).await.map_or(BTreeSet::new(), |up| &all - &up.serving);
+        // A node that does not respond may still have a process.
+        cluster.apply(&Action::Shutdown(Shutdown::Kill, dead.clone()), None, &[]).await?;
+        cluster.apply(&Action::Restart(dead), None, &[]).await?;
+    }
 }
 
 /// Prints the node addresses and example `curl` commands.
