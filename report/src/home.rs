@@ -110,7 +110,7 @@ impl Entry {
     }
 }
 
-/// The summary of a campaign in the index, with the outcome of each run.
+/// The row of a campaign, a hunt or a comparison in the index. A comparison has no rows or kinds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Campaign {
     /// Path of the campaign's directory, relative to the directory of all runs. Empty if the two

@@ -14,6 +14,7 @@
 //! | `hunt` | executes the runs that a hunt's scheduler chooses |
 //! | `page` | writes the page, and rewrites it during the runs |
 //! | `records` | the record of a finished run |
+//! | `reported` | the summary of a directory, which every command shows |
 //! | `stored` | the runs in a log, with their known issues waived |
 
 mod directory;
@@ -25,6 +26,7 @@ mod live;
 mod minimised;
 mod page;
 mod records;
+mod reported;
 mod simulated;
 mod stored;
 
@@ -39,6 +41,7 @@ pub(crate) use executor::{CampaignExecutor, ShardRuns};
 pub(crate) use limits::CampaignLimits;
 pub(crate) use page::{APPLIED_ISSUES_FILE, PAGE_FILE, RunningPage, render_page, write_page};
 pub(crate) use records::record_with_verdict;
+pub(crate) use reported::find_run;
 pub(crate) use simulated::write_violation_reports;
 pub(crate) use stored::{Stored, load_hunt};
 

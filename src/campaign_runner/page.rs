@@ -12,7 +12,6 @@ use rashomon_harness::campaign::{Loaded, Plan, Shard, update_entries_file};
 use rashomon_harness::text_file;
 use rashomon_harness::triage::KnownIssues;
 use rashomon_report::summary::{Runs, Stage, SummaryView};
-use rashomon_report::{campaign, hunt};
 
 use super::{Failure, Stored};
 use crate::output::OutputKind;
@@ -106,17 +105,7 @@ impl RunningPage<'_> {
         // The remaining runs are neither missing nor left out.
         summary.missing.clear();
         summary.planned = summary.counts.runs();
-        let view = match &stored.hunt {
-            Some(state) => {
-                let store = self.plan.parts[0].cell.system();
-                hunt::view(&state.summary(&summary), &store, &|run| Some(self.directory.join(run)))
-            }
-            None => {
-                let mut triaged = stored.triage(summary, Shard::WHOLE);
-                campaign::link(&mut triaged.summary, self.directory);
-                campaign::view(&triaged, None)
-            }
-        };
+        let view = stored.view(&mut summary, &[self.directory.to_owned()], self.directory);
         write_page(self.directory, &view, &stored, Stage::Running)?;
         Ok(())
     }

@@ -72,6 +72,12 @@ impl StoredComparison {
         Ok(stored)
     }
 
+    /// Names the stores that were compared.
+    pub(crate) fn title(&self) -> String {
+        let names = Vec::from_iter(self.standings.iter().map(|store| store.name.as_str()));
+        format!("comparison of {}", names.join(" and "))
+    }
+
     /// Returns the worst verdict of any store.
     pub(crate) fn verdict(&self) -> VerdictKind {
         let verdicts = self.standings.iter().map(|store| store.verdict);

@@ -20,16 +20,16 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flate2::read::MultiGzDecoder;
 use rashomon_checker::history::Rotated;
-use rashomon_harness::campaign::{Loaded, Summary};
 use rashomon_harness::plan::PlanFile;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::version::Versioned;
-use rashomon_report::campaign::link;
 use rashomon_report::home::{Campaign, Entry, Home, State};
 use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
+use super::summaries;
+use crate::compare::DATA_FILE;
 use crate::output::OutputKind;
 
 #[doc(hidden)]
@@ -189,14 +189,9 @@ impl Index {
             if self.campaigns.get(name).is_some_and(|(cached, _)| *cached == stamp) {
                 continue;
             }
-            if let Ok(loaded) = Loaded::read(path) {
-                let mut summary = Summary::merged(&loaded);
-                link(&mut summary, path);
-                let Loaded { plan, records, .. } = &loaded;
-                let line = Campaign::of(name.clone(), last_run_time(path), plan, records, &summary);
-                self.campaigns.insert(name.clone(), (stamp, line));
-                has_changed = true;
-            }
+            let row = summaries::row(name.clone(), last_run_time(path), path);
+            self.campaigns.insert(name.clone(), (stamp, row));
+            has_changed = true;
         }
         let before = self.campaigns.len();
         self.campaigns.retain(|name, _| found.iter().any(|(it, _)| it == name));
@@ -235,7 +230,7 @@ impl Index {
         self.runs.iter().filter(|(_, cached)| cached.entry.is_none()).map(|(name, _)| name.as_str())
     }
 
-    /// Returns the campaigns, newest first.
+    /// Returns the campaigns, hunts and comparisons, newest first.
     pub fn campaigns(&self) -> Vec<Campaign> {
         let mut all: Vec<Campaign> =
             self.campaigns.values().map(|(_, campaign)| campaign.clone()).collect();
@@ -263,7 +258,7 @@ impl RunDirectories {
     fn scan(directory: &Path) -> Self {
         let mut found =
             RunDirectories { parents: vec![directory.to_owned()], ..RunDirectories::default() };
-        if directory.join("campaign.json").is_file() {
+        if summaries::is_in(directory) {
             found.campaigns.push((String::new(), directory.to_owned()));
         }
         for (name, path) in subdirectories(directory) {
@@ -271,13 +266,10 @@ impl RunDirectories {
                 found.runs.push((name, path));
                 continue;
             }
-            let is_campaign = path.join("campaign.json").is_file();
-            if is_campaign || path.join("comparison.json").is_file() {
+            if summaries::is_in(&path) {
                 let below = subdirectories(&path).into_iter().filter(|(_, path)| is_run(path));
                 found.runs.extend(below.map(|(run, path)| (format!("{name}/{run}"), path)));
                 found.parents.push(path.clone());
-            }
-            if is_campaign {
                 found.campaigns.push((name, path));
             }
         }
@@ -317,7 +309,9 @@ fn directory_stamp(path: &Path) -> FileStamp {
 /// logs count, because other files, such as the index, may be newer.
 fn last_run_time(campaign: &Path) -> u64 {
     let entries = fs::read_dir(campaign).into_iter().flatten().flatten().map(|it| it.path());
-    let records = entries.filter(|path| path.extension().is_some_and(|it| it == "jsonl"));
+    let records = entries.filter(|path| {
+        path.extension().is_some_and(|it| it == "jsonl") || path.ends_with(DATA_FILE)
+    });
     records.filter_map(|path| file_stamp(&path)).map(FileStamp::seconds).max().unwrap_or(0)
 }
 

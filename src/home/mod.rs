@@ -4,3 +4,4 @@
 pub mod index;
 pub mod server;
 pub mod site;
+mod summaries;

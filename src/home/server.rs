@@ -25,6 +25,7 @@ use tokio::net::TcpListener;
 use tokio::sync::broadcast;
 
 use super::index::{Changes, Index};
+use super::summaries;
 
 /// Interval between checks for changes while a page is open.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,7 +36,7 @@ const FULL_REFRESH_POLLS: u32 = 10;
 
 /// File names served as HTML. Everything else is served as plain text, because the store under test
 /// may have written it.
-const HTML_FILE_NAMES: [&str; 2] = ["report.html", "comparison.html"];
+const HTML_FILE_NAMES: [&str; 3] = ["report.html", "comparison.html", summaries::PAGE_NAME];
 
 /// Content security policy for reports, which may come from someone else's run. Their scripts run
 /// in a separate origin, so they cannot read other runs, and they cannot load anything. Rashomon's
@@ -196,6 +197,17 @@ async fn stream_updates(
 
 async fn serve_file(State(shared): State<ServerState>, uri: Uri) -> Response {
     let read = move || {
+        if let Some((parent, name @ summaries::PAGE_NAME)) = uri.path().rsplit_once('/') {
+            let directory = if parent.is_empty() {
+                shared.root.to_path_buf()
+            } else {
+                resolve_url_path(&shared.root, parent)?
+            };
+            if let Some(page) = summaries::page(&directory) {
+                let name = directory.strip_prefix(&*shared.root).ok()?.join(name);
+                return Some((content_headers(&name), page).into_response());
+            }
+        }
         let path = resolve_url_path(&shared.root, uri.path())?;
         if path.is_dir() {
             // A listing has relative links, so its URL must end in a slash.

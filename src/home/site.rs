@@ -7,8 +7,10 @@ use std::path::Path;
 use rashomon_checker::history::Rotated;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::html::home::render;
+use rashomon_report::summary::BUG_REPORT_FILE;
 
 use super::index::Index;
+use super::summaries;
 use crate::output::{self, OutputKind, path_stays_inside_root};
 
 /// Writes the home page of the runs in `root` to `site`, and copies the files that it links to.
@@ -23,14 +25,15 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
     // Copying a file onto itself would empty it.
     let is_in_place = site.exists() && site.canonicalize()? == root.canonicalize()?;
     let home = Index::open(root).home();
-    let examples = home.campaigns.iter().flat_map(|campaign| &campaign.kinds);
-    let examples = examples.filter_map(|found| found.run.as_ref());
-    let runs = home.runs.iter().map(|entry| &entry.run).chain(examples);
+    let runs = home.runs.iter().map(|entry| &entry.run);
     for run in runs.filter(|run| !is_in_place && path_stays_inside_root(root, run)) {
         let (from, to) = (RunDir::open(root.join(run)), RunDir::open(site.join(run)));
         output::create_directory_inside(site, run)?;
         let history = Rotated::parts(&from.history())?;
-        for file in [from.report(), from.results(), from.plan()].iter().chain(&history) {
+        for file in [from.report(), from.results(), from.plan(), from.path().join(BUG_REPORT_FILE)]
+            .iter()
+            .chain(&history)
+        {
             if file.is_file() && !file.is_symlink() {
                 let copy = to.path().join(file.file_name().unwrap_or_default());
                 // An existing `index.html` shows that this directory is an earlier export, whose
@@ -47,6 +50,13 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
         }
     }
     fs::create_dir_all(site)?;
+    for name in home.campaigns.iter().map(|campaign| &campaign.run) {
+        let Some(summary) = summaries::page(&root.join(name)) else { continue };
+        output::create_directory_inside(site, name)?;
+        let file = site.join(name).join(summaries::PAGE_NAME);
+        OutputKind::Page.check(&file)?;
+        fs::write(file, summary)?;
+    }
     fs::write(page, render(&home, false))?;
     Ok(home.runs.len())
 }

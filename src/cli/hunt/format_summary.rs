@@ -8,7 +8,7 @@ use rashomon_harness::figures::{count, many};
 use rashomon_harness::hunt::{Covered, Reproduction};
 use rashomon_report::hunt::{elapsed, reproduction_text};
 
-use super::output::find_run;
+use crate::campaign_runner::find_run;
 
 pub(super) fn format_progress(
     left: Duration,

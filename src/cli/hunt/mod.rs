@@ -35,7 +35,7 @@ use crate::campaign_runner::{
     CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, load_hunt, open_log,
 };
 use crate::exit::Exit;
-pub(super) use output::{HuntOutput, report_hunt, summarise_hunt};
+pub(super) use output::{HuntOutput, report_hunt, write_findings};
 use progress::HuntProgress;
 
 /// Search a store for bugs, and find a short fault schedule that reproduces each

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, LogError, Shard, Summary};
 use rashomon_harness::shell::quote;
-use rashomon_harness::triage::KnownIssues;
-use rashomon_report::campaign::{link, view};
+use rashomon_report::campaign::link;
 use rashomon_report::summary::{Stage, SummaryView};
 
 use crate::campaign_runner::{APPLIED_ISSUES_FILE, Stored, render_page};
@@ -156,52 +155,34 @@ pub(super) fn has_results(directory: &Path) -> bool {
 /// Merges the campaign, hunt or range of seeds in `directory`, if there is one, and renders its page.
 pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
     let directories = searched(directory);
-    let Some(Campaign { merged, paths, earlier }) = merge(&directories)? else {
+    let Some(Campaign { merged, paths, .. }) = merge(&directories)? else {
         let seeds = merge(&directories)?.map(sim::shards::merged_view);
         let place = directory.to_owned();
         return Ok(seeds.map(|(view, exit)| MergedPage { page: view.page(), view, place, exit }));
     };
     let place = if let [only] = &paths[..] { only.clone() } else { directory.to_owned() };
-    let (known, mut all) = (applied_issues(&place)?, merged.clone());
-    let (mut stored, mut summary) = Stored::read(merged, &paths, known.clone())?;
-    if summary.verdict == Ending::Violation && ended_without_violation(&place) {
+    let applied = place.join(APPLIED_ISSUES_FILE);
+    if applied.exists() {
+        print_stderr!("note: applying the known issues in {}", applied.display());
+    }
+    let plan = merged.plan.clone();
+    let (stored, mut summary) = Stored::read_all(merged, &paths, &place)?;
+    if summary.verdict == Ending::Violation
+        && stored.plan == plan
+        && ended_without_violation(&place)
+    {
         print_stderr!(
             "warning: these runs ended without a violation, probably because of --known; \
              to apply that file again, run: rashomon merge {} --known FILE",
             quote(place.display())
         );
     }
-    // A later plan must not hide a violation that still stands.
-    earlier.widen(&mut all.plan);
-    if all.plan != stored.plan && stored.hunt.is_none() {
-        let (all, mut of_all) = Stored::read(all, &paths, known)?;
-        if of_all.verdict == Ending::Violation {
-            of_all.planned = of_all.counts.runs() + summary.left_out();
-            of_all.missing = summary.missing;
-            (stored, summary) = (all, of_all);
-        }
+    if let Some(found) = stored.hunt_summary(&summary, &paths) {
+        hunt::write_findings(&found, &paths);
     }
-    let render = |view: &SummaryView| render_page(&place, view, &stored, Stage::Finished);
-    if stored.hunt.is_some() {
-        let (summary, view) = hunt::summarise_hunt(&stored, &summary, &paths);
-        let exit = summary.verdict.into();
-        return Ok(Some(MergedPage { page: render(&view), view, place, exit }));
-    }
-    let mut triaged = stored.triage(summary, Shard::WHOLE);
-    paths.iter().for_each(|path| link(&mut triaged.summary, path));
-    let page = render(&view(&triaged, None));
-    let view = view(&triaged, Some(&place.display().to_string()));
-    Ok(Some(MergedPage { view, page, place, exit: triaged.summary.verdict.into() }))
-}
-
-/// Returns the known issues with which the page in `directory` was last written.
-fn applied_issues(directory: &Path) -> Result<KnownIssues, String> {
-    let path = directory.join(APPLIED_ISSUES_FILE);
-    if !path.exists() {
-        return Ok(KnownIssues::default());
-    }
-    print_stderr!("note: applying the known issues in {}", path.display());
-    KnownIssues::read(&path)
+    let view = stored.view(&mut summary, &paths, &place);
+    let page = render_page(&place, &view, &stored, Stage::Finished);
+    Ok(Some(MergedPage { exit: view.verdict.into(), view, page, place }))
 }
 
 /// Returns whether the summary that was saved in `directory` after the last run has no violation.

@@ -36,7 +36,8 @@ pub(crate) fn run(arguments: &RunsArguments) -> Exit {
     if !arguments.out.is_dir() {
         return report_no_runs(&arguments.out);
     }
-    let runs = readable_runs(&arguments.out);
+    let index = open_index(&arguments.out);
+    let runs = index.runs();
     let matching: Vec<&Entry> =
         runs.iter().filter(|entry| entry.matches(&arguments.words)).collect();
     if arguments.json {
@@ -45,6 +46,13 @@ pub(crate) fn run(arguments: &RunsArguments) -> Exit {
     }
     let shown = &matching[..matching.len().min(arguments.limit)];
     print_text(&table(shown, unix_seconds(SystemTime::now())));
+    // The runs that a campaign keeps do not tell its verdict.
+    for campaign in
+        index.campaigns().iter().filter(|_| arguments.words.is_empty()).take(arguments.limit)
+    {
+        let path = crate::cli::one_line(arguments.out.join(&campaign.run).display());
+        print_text(&format!("{:10} {}; in {path}\n", campaign.verdict.as_str(), campaign.sentence));
+    }
     if matching.len() > shown.len() {
         print_stderr!(
             "{} in all; use --limit {} to list them all",
@@ -55,8 +63,8 @@ pub(crate) fn run(arguments: &RunsArguments) -> Exit {
     Exit::Valid
 }
 
-/// Returns the runs in `directory`, and prints a warning for each one that cannot be read.
-fn readable_runs(directory: &Path) -> Vec<Entry> {
+/// Returns the index of `directory`, and prints a warning for each run that cannot be read.
+fn open_index(directory: &Path) -> Index {
     let index = Index::open(directory);
     for run in index.unreadable() {
         let path = crate::cli::one_line(directory.join(run).display());
@@ -64,7 +72,7 @@ fn readable_runs(directory: &Path) -> Vec<Entry> {
             "warning: {path} is skipped: its results.json or plan.toml is damaged, or from a later release"
         );
     }
-    index.runs()
+    index
 }
 
 fn report_no_runs(directory: &Path) -> Exit {
@@ -110,7 +118,7 @@ pub(crate) fn prune(arguments: &PruneArguments) -> Exit {
         let is_clean = !RunDir::open(arguments.out.join(&entry.run)).leases().exists();
         has_prunable_state && is_clean && entry.at <= cutoff && entry.matches(&arguments.words)
     };
-    let runs = readable_runs(&arguments.out);
+    let runs = open_index(&arguments.out).runs();
     let (mut bytes, mut removed) = (0, 0);
     for entry in runs.iter().filter(|entry| is_prunable(entry)) {
         let path = arguments.out.join(&entry.run);

@@ -17,28 +17,6 @@ export function worst(signs) {
   return [...WORST].find((sign) => signs.includes(sign)) ?? ".";
 }
 
-// Rows of a store in which everything is valid, as one: what is left is what somebody has to look at.
-export function folded(rows) {
-  const shown = [];
-  for (const store of new Set(rows.map((row) => row.name[0]))) {
-    const own = rows.filter((row) => row.name[0] === store);
-    const isQuiet = (row) => /^[v.]*$/.test(row.signs);
-    shown.push(...own.filter((row) => !isQuiet(row)));
-    for (const faults of new Set(own.map((row) => row.name[2]))) {
-      const all = own.filter((row) => row.name[2] === faults);
-      const quiet = all.filter(isQuiet);
-      if (quiet.length < 2) {
-        shown.push(...quiet);
-        continue;
-      }
-      const name = quiet.length === all.length ? `all ${quiet.length} workloads` : `${quiet.length} others`;
-      const sign = (place) => (quiet.every((row) => row.signs[place] === "v") ? "v" : ".");
-      shown.push({ name: [store, name, faults], signs: Array.from(quiet[0].signs, (_, place) => sign(place)).join("") });
-    }
-  }
-  return shown;
-}
-
 // How many seeds stand in a column of `least` to `most` pixels, and how wide that is.
 export function columns(seeds, width, least = 3, most = TALL) {
   const together = Math.max(1, Math.ceil((seeds * least) / width));

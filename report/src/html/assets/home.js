@@ -1,33 +1,14 @@
-// The page of all runs: campaigns with their heat maps, the table, and news from the server if there is one.
+// The page of all runs: a link to each campaign, the table, and news from the server if there is one.
 
 import { element } from "./dom.js";
 import { count } from "./format.js";
-import { folded, heatMap } from "./heat.js";
+import { heatMap } from "./heat.js";
 import { Rows, since } from "./rows.js";
 import { trend } from "./trend.js";
-
-// It is broken between its words alone, and not between `--` and `seed`.
-function commandLine(text) {
-  const words = text.split(" ").map((word) => element("span", {}, word));
-  return element("code", {}, ...words.flatMap((word, place) => (place === 0 ? [word] : [" ", word])));
-}
-
-function kind(found) {
-  const often = `in ${count(found.violations)} of ${count(found.runs)} runs`;
-  const title = found.run ? element("a", { href: `./${found.run}/report.html` }, found.title) : element("b", {}, found.title);
-  return element("li", {}, title, element("span", {}, often), element("p", {}, found.why), commandLine(found.command));
-}
 
 // What is left for the columns of a heat map beside its names; on a phone the first of them stands above.
 function room(width) {
   return Math.max(160, width - (width < 600 ? 170 : 330));
-}
-
-function seeds({ first, rows }) {
-  const hasFaults = new Set(rows.map((row) => row.name[2])).size > 1;
-  const last = first + Math.max(1, ...rows.map((row) => row.signs.length)) - 1;
-  const between = (from, to) => (to - from > 1 ? `seeds ${first + from} to ${first + to - 1}` : `seed ${first + from}`);
-  return { rows: folded(rows).map((row) => (hasFaults ? row : { ...row, name: row.name.slice(0, 2) })), ends: [`seed ${first}`, String(last)], between };
 }
 
 function showTrend(place, rows, campaigns) {
@@ -39,36 +20,19 @@ function showTrend(place, rows, campaigns) {
   return place.replaceChildren(element("h2", {}, "Violations by day"), heatMap(map, room(place.clientWidth)));
 }
 
-function campaign(it, isOpen) {
-  const name = it.run || "This campaign";
-  const verdict = it.verdict.toUpperCase();
-  const head = element("summary", {}, element("span", { class: "state" }, verdict), element("b", {}, name), element("span", {}, it.sentence),
-    element("time", {}, since(Date.now() / 1000 - it.at)));
-  const whole = element("details", { class: `campaign ${it.verdict}` }, head);
-  if (isOpen) whole.setAttribute("open", "");
-  const fill = () => {
-    if (!whole.open || whole.children.length > 1) return;
-    const isWide = whole.clientWidth > 1000 && it.kinds.length > 0;
-    const map = heatMap(seeds(it), room(whole.clientWidth / (isWide ? 2 : 1)));
-    const kinds = element("ul", { class: "kinds" }, ...it.kinds.map(kind));
-    whole.append(element("div", { class: isWide ? "inside wide" : "inside" }, ...(it.kinds.length > 0 ? [kinds] : []), map));
-  };
-  whole.addEventListener("toggle", fill);
-  requestAnimationFrame(fill);
-  return whole;
+function campaign(it) {
+  const href = [".", encodeURIComponent(it.run), "summary.html"].filter(Boolean).join("/");
+  return element("a", { class: `campaign ${it.verdict}`, href }, element("span", { class: "state" }, it.verdict.toUpperCase()),
+    element("b", {}, it.run), element("span", {}, it.sentence), element("time", {}, since(Date.now() / 1000 - it.at)));
 }
 
 function showCampaigns(place, campaigns) {
   if (campaigns.length === 0) return place.replaceChildren();
-  const open = new Set([...place.querySelectorAll("details[open]")].map((it) => it.dataset.run));
-  const isFirst = place.children.length === 0;
-  const all = campaigns.map((it, at) => {
-    const whole = campaign(it, isFirst ? at === 0 : open.has(it.run));
-    whole.dataset.run = it.run;
-    return whole;
-  });
-  return place.replaceChildren(element("h2", {}, "Campaigns"), ...all);
+  return place.replaceChildren(element("h2", {}, "Campaigns, hunts and comparisons"), ...campaigns.map(campaign));
 }
+
+// The runs of a campaign or comparison are on its own page.
+const isSingle = (run) => !run.run.includes("/");
 
 // How many runs there are of each state; a click lists them.
 function showTally(place, rows) {
@@ -81,7 +45,7 @@ function showTally(place, rows) {
 function begin() {
   const at = (id) => document.getElementById(id);
   const home = JSON.parse(at("home").textContent);
-  const rows = new Rows(at("runs"), home.runs);
+  const rows = new Rows(at("runs"), home.runs.filter(isSingle));
   showCampaigns(at("campaigns"), home.campaigns);
   showTally(at("tally"), rows);
   showTrend(at("trend"), rows, home.campaigns);
@@ -91,7 +55,7 @@ function begin() {
     const news = JSON.parse(event.data);
     const changed = new Set(news.runs.map((run) => run.run));
     const gone = new Set(news.gone);
-    rows.runs = [...news.runs, ...rows.runs.filter((run) => !changed.has(run.run) && !gone.has(run.run))];
+    rows.runs = [...news.runs.filter(isSingle), ...rows.runs.filter((run) => !changed.has(run.run) && !gone.has(run.run))];
     rows.choose();
     showTally(at("tally"), rows);
     if (news.campaigns) showCampaigns(at("campaigns"), (home.campaigns = news.campaigns));

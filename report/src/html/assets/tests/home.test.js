@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { columns, folded, worst } from "../heat.js";
+import { columns, worst } from "../heat.js";
 import { command } from "../pair.js";
 import { matches, since, sorted } from "../rows.js";
 import { trend } from "../trend.js";
@@ -49,11 +49,4 @@ test("only stores that can have the same operations get a command", () => {
   assert.equal(command([one, one]), "");
   assert.equal(command([one, { ...other, store: "raft with stale-read" }]), "");
   assert.equal(command([one, { ...other, workload: "bank" }]), "");
-});
-
-test("rows without a fault are told as one, and no other is", () => {
-  const row = (store, workload, signs, faults = "all") => ({ name: [store, workload, faults], signs });
-  const rows = [row("raft", "set", "vv"), row("raft", "bank", "vx"), row("raft", "register", "v."), row("paxos", "set", "vv"), row("paxos", "bank", "vv"), row("single", "set", "vv")];
-  const told = folded(rows).map((it) => `${it.name[0]} ${it.name[1]} ${it.signs}`);
-  assert.deepEqual(told, ["raft bank vx", "raft 2 others v.", "paxos all 2 workloads vv", "single set vv"]);
 });
