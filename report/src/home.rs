@@ -174,7 +174,7 @@ impl Campaign {
         };
         let runs = runs_of(plan, records);
         let last = runs.iter().map(|run| run.seed).max().unwrap_or(plan.first);
-        let mut rows = seed_rows(plan, &runs, (last - plan.first + 1) as usize);
+        let mut rows = seed_rows(plan, &runs, (last - plan.first).min(SEEDS_MAX - 1) as usize + 1);
         rows.iter_mut().for_each(|row| row.signs = row.signs.replace(TESTED_NOTHING, "."));
         Campaign {
             at,
@@ -188,6 +188,8 @@ impl Campaign {
     }
 }
 
+/// Number of seeds that a [`SeedRow`] has at most. The seeds in one directory can be far apart.
+const SEEDS_MAX: u64 = 1_000_000;
 /// The signs of a [`SeedRow`], from the best to the worst. A seed with several runs has the worst
 /// of their signs.
 const SIGNS: [u8; 6] = *b".ov?!x";

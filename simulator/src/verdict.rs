@@ -140,7 +140,7 @@ pub(crate) fn check_recorded(
     let results = &mut run.judged.results;
     if !system.is_selectable() {
         results.reproduce = own_program_command();
-    } else if let chosen @ [_, ..] = &*chosen_settings(&run.scenario).map_err(failed)? {
+    } else if let chosen @ [_, ..] = &*chosen_settings(&run.scenario).unwrap_or_default() {
         results.figures.push(format!("{SETTINGS_NOTE} {}", chosen.join(", ")));
     }
     Ok(run)

@@ -6,14 +6,14 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use rashomon_harness::campaign::{Basis, EarlierRuns, Ending, Log, Minimised, Plan, Record, Shard};
-use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::run::run_dir::utc;
 use rashomon_report::campaign::report_directory;
 
 use super::{Failure, minimised};
 use crate::output::create_directory_inside;
 
 /// The subdirectory for the reports and minimised scenarios of superseded simulated runs.
-const SUPERSEDED: &str = "superseded";
+pub(crate) const SUPERSEDED: &str = "superseded";
 
 /// Opens the log of `shard` for `plan`, whose parts have these `bases`. Also returns the runs that
 /// `directory` already has.
@@ -37,11 +37,13 @@ pub(crate) fn open_log(
     }
     files.retain(|file| file.exists());
     if !files.is_empty() {
-        create_directory_inside(directory, SUPERSEDED)?;
-        let archive = RunDir::create(&directory.join(SUPERSEDED), "files", SystemTime::now())?;
+        let archive = format!("{SUPERSEDED}/{}-{}", utc(SystemTime::now()), std::process::id());
+        create_directory_inside(directory, &archive)?;
         for file in files {
-            let moved =
-                fs::rename(&file, archive.path().join(file.file_name().unwrap_or_default()));
+            let moved = fs::rename(
+                &file,
+                directory.join(&archive).join(file.file_name().unwrap_or_default()),
+            );
             // Another shard may have moved it.
             if let (Err(error), true) = (moved, file.exists()) {
                 return Err(format!("cannot move {}: {error}", file.display()).into());

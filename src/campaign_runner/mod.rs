@@ -36,7 +36,7 @@ use rashomon_harness::results::Results;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-pub(crate) use directory::open_log;
+pub(crate) use directory::{SUPERSEDED, open_log};
 pub(crate) use executor::{CampaignExecutor, ShardRuns};
 pub(crate) use limits::CampaignLimits;
 pub(crate) use page::{APPLIED_ISSUES_FILE, PAGE_FILE, RunningPage, render_page, write_page};

@@ -30,8 +30,9 @@ impl Stored {
             EarlierRuns::read(directory)?.widen(&mut all.plan);
         }
         if all.plan != stored.plan && stored.hunt.is_none() {
-            let (all, of_all) = Stored::read(all, directories, known)?;
+            let (mut all, of_all) = Stored::read(all, directories, known)?;
             if of_all.verdict == Ending::Violation {
+                all.has_earlier_plans = true;
                 let planned = of_all.counts.runs() + summary.left_out();
                 return Ok((all, Summary { planned, missing: summary.missing, ..of_all }));
             }
@@ -51,7 +52,11 @@ impl Stored {
         let mut triaged = self.triage(summary.clone(), Shard::WHOLE);
         directories.iter().for_each(|path| campaign::link(&mut triaged.summary, path));
         let of_campaign = || campaign::view(&triaged, Some(&place.display().to_string()));
-        let view = of_hunt.map_or_else(of_campaign, |found| self.hunt_view(&found, directories));
+        let mut view =
+            of_hunt.map_or_else(of_campaign, |found| self.hunt_view(&found, directories));
+        if self.has_earlier_plans {
+            view.sentence += "; this includes runs that the latest command left out";
+        }
         *summary = triaged.summary;
         view
     }
@@ -63,7 +68,7 @@ impl Stored {
         directories: &[PathBuf],
     ) -> Option<hunt::Summary> {
         let mut summary = self.hunt.as_ref()?.summary(campaign);
-        summary.tally.warnings.splice(..0, self.uncounted.clone());
+        summary.tally.add_uncounted(&self.uncounted);
         summary
             .findings
             .iter_mut()

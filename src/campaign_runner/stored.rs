@@ -22,13 +22,24 @@ pub(crate) struct Stored {
     pub(crate) minimised: MinimisedRuns,
     /// The violations in the log that are superseded, or outside the plan.
     pub(crate) uncounted: Vec<Warning>,
+    /// Whether `plan` was extended to the runs of earlier commands.
+    pub(crate) has_earlier_plans: bool,
 }
 
 impl Stored {
     /// `lines` are already checked against `known`.
     pub(crate) fn of_campaign(plan: Plan, lines: Vec<Line>, known: KnownIssues) -> Self {
         let (reruns, minimised, uncounted) = Default::default();
-        Stored { plan, lines, reruns, known, hunt: None, minimised, uncounted }
+        Stored {
+            plan,
+            lines,
+            reruns,
+            known,
+            hunt: None,
+            minimised,
+            uncounted,
+            has_earlier_plans: false,
+        }
     }
 
     /// `lines` supply the runs that `hunt` lacks, such as one that panicked.
@@ -98,7 +109,7 @@ impl Stored {
         };
         let mut triaged =
             Triaged::with_minimised(summary, &runs, &self.known, &self.minimised.results);
-        triaged.tally.warnings.splice(..0, self.uncounted.clone());
+        triaged.tally.add_uncounted(&self.uncounted);
         triaged
     }
 }

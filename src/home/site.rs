@@ -52,7 +52,9 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
     fs::create_dir_all(site)?;
     for name in home.campaigns.iter().map(|campaign| &campaign.run) {
         let Some(summary) = summaries::page(&root.join(name)) else { continue };
-        output::create_directory_inside(site, name)?;
+        if !is_in_place {
+            output::create_directory_inside(site, name)?;
+        }
         let file = site.join(name).join(summaries::PAGE_NAME);
         OutputKind::Page.check(&file)?;
         fs::write(file, summary)?;

@@ -6,6 +6,7 @@ use std::path::Path;
 use rashomon_harness::campaign::{Ending, Loaded, Summary};
 use rashomon_report::campaign::short;
 use rashomon_report::home::Campaign;
+use rashomon_report::html::comparison;
 use rashomon_report::summary::{Stage, SummaryView};
 
 use crate::campaign_runner::{Failure, Stored, render_page};
@@ -49,7 +50,10 @@ pub(super) fn row(run: String, at: u64, directory: &Path) -> Campaign {
 pub(super) fn page(directory: &Path) -> Option<String> {
     if !Loaded::is_in(directory) {
         let page = Some(directory.join(compare::PAGE_FILE)).filter(|page| !page.is_symlink());
-        return fs::read_to_string(page?).ok();
+        let rebuilt = || StoredComparison::read(directory).ok()?.rebuild(directory).ok();
+        return fs::read_to_string(page?)
+            .ok()
+            .or_else(|| Some(comparison::render(&rebuilt()?, directory)));
     }
     let (stored, _, view) = read_campaign(directory).ok()?;
     Some(render_page(directory, &view, &stored, Stage::Finished))

@@ -199,14 +199,12 @@ fn all_figures(stores: &[StoreSummary]) -> Vec<Figure> {
 fn add_staleness(figures: &mut Vec<Figure>) {
     figures.push(Figure::stale_share("Stale reads"));
     for (index, (name, quantile)) in QUANTILES.into_iter().enumerate() {
-        figures.push(Figure::staleness(
-            &format!("Staleness of all reads in time, {name}"),
-            move |age| Some(Value::time(*quantile(&age.behind))),
-        ));
-        figures.push(Figure::staleness(
-            &format!("Staleness of all reads in writes, {name}"),
-            move |age| Some(Value::new(age.versions[index].into(), age.versions[index])),
-        ));
+        figures.push(Figure::staleness(&format!("All reads, time behind, {name}"), move |age| {
+            Some(Value::time(*quantile(&age.behind)))
+        }));
+        figures.push(Figure::staleness(&format!("All reads, writes behind, {name}"), move |age| {
+            Some(Value::new(age.versions[index].into(), age.versions[index]))
+        }));
     }
     let k = |age: &Staleness| Some(Value::new(age.k?.at_least.into(), writes(age.k)));
     figures.push(Figure::staleness("k-atomicity (writes)", k));

@@ -44,6 +44,9 @@ pub(super) fn sentence(counts: &Counts, tally: &Tally) -> String {
             text += &format!(", {} {outcome}", count(runs));
         }
     }
+    if let Some(earlier) = tally.earlier_violations {
+        text += &format!("; {} not counted", many(earlier.get() as usize, "earlier violation"));
+    }
     text
 }
 

@@ -27,7 +27,8 @@ use crate::verdict::CheckedRun;
 const TRIES_MAX: usize = 5_000;
 /// The percentages of the budget after which each phase ends. The rest confirms the result.
 const LAST_FAULTS_PERCENT: u64 = 50;
-const ALL_FAULTS_PERCENT: u64 = 90;
+const ALL_FAULTS_PERCENT: u64 = 88;
+const ROUNDING_PERCENT: u64 = 94;
 /// Operations are removed only if the faults took less than this percentage of the budget.
 const OPERATIONS_PERCENT: u64 = 33;
 /// Operations are removed only if the budget pays for this many whole runs.
@@ -97,7 +98,9 @@ pub fn shorten(
     shrinker.limits.work = work / 100 * ALL_FAULTS_PERCENT;
     shrinker.remove_faults();
     if !steps(&shrinker.best).is_empty() {
-        shrinker.round_times();
+        let rounded = [100_000, 1_000].map(|unit_us| with_rounded_times(&shrinker.best, unit_us));
+        shrinker.limits.work = work / 100 * ROUNDING_PERCENT;
+        shrinker.try_timings(&rounded, TIMINGS[2]);
     }
     if evidence.simulated_work().is_some_and(|own_work| work / OPERATIONS_RUNS_MIN >= own_work) {
         shrinker.limits.work = work / 100 * OPERATIONS_PERCENT;
@@ -338,11 +341,18 @@ fn environment_faults(environment: &Environment) -> Vec<EnvironmentFault> {
     add(format!("links differ in latency by up to {uneven} times"), &|calm| {
         calm.uneven = FAULT_FREE.uneven;
     });
+    let range = |time: Latency| {
+        format!(
+            "{:.1} to {:.1} ms",
+            time.least as f64 / 1e6,
+            (time.least + time.spread) as f64 / 1e6
+        )
+    };
     if latency.is_slow(FAULT_FREE.latency) {
-        add(format!("messages take {latency}"), &|calm| calm.latency = FAULT_FREE.latency);
+        add(format!("messages take {}", range(latency)), &|calm| calm.latency = FAULT_FREE.latency);
     }
     if fsync.is_slow(FAULT_FREE.fsync) {
-        add(format!("fsyncs take {fsync}"), &|calm| calm.fsync = FAULT_FREE.fsync);
+        add(format!("fsyncs take {}", range(fsync)), &|calm| calm.fsync = FAULT_FREE.fsync);
     }
     faults
 }

@@ -198,7 +198,7 @@ pub(super) struct Shrinker<'a> {
     pub(super) limits: Limits<'a>,
     /// Whether a large candidate scenario that shows no violation is rerun with other seeds, as
     /// small ones always are.
-    pub(super) retry_large: bool,
+    retry_large: bool,
 }
 
 impl<'a> Shrinker<'a> {
@@ -258,7 +258,7 @@ impl<'a> Shrinker<'a> {
 
     /// Runs `candidate`, and keeps it if it shows the same kind of violation. A candidate may pass
     /// by chance, so a small one is retried with other seeds.
-    pub(super) fn try_candidate(&mut self, mut candidate: Scenario) -> bool {
+    fn try_candidate(&mut self, mut candidate: Scenario) -> bool {
         let retry = self.retry_large || operations(&candidate).len() <= SMALL_SCENARIO_OPERATIONS;
         for _ in 0..if retry { 1 + EXTRA_SEEDS } else { 1 } {
             if self.try_candidate_once(candidate.clone()) {
@@ -433,7 +433,7 @@ impl<'a> Shrinker<'a> {
     }
 
     /// Tries to round all times, for readability.
-    pub(super) fn round_times(&mut self) {
+    fn round_times(&mut self) {
         for unit in [100_000, 10_000, 1_000] {
             if self.try_candidate(with_rounded_times(&self.best, unit)) {
                 return;

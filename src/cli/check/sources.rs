@@ -18,6 +18,8 @@ use rashomon_harness::shell::quote;
 use rashomon_stores::observe::trace::Event;
 use serde::Serialize;
 
+use crate::campaign_runner::SUPERSEDED;
+
 /// The argument that means standard input.
 const STDIN: &str = "-";
 
@@ -178,13 +180,14 @@ impl HistorySources {
         }
         for entry in entries {
             let path = entry.path();
-            let is_log = is_campaign
-                && path.is_file()
-                && entry.file_name().as_encoded_bytes().starts_with(b"runs");
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if is_campaign && (name == SUPERSEDED || name.starts_with("runs") && path.is_file()) {
+                continue;
+            }
             let kind = entry.file_type().map_err(failed)?;
             if entry.file_name().as_encoded_bytes().starts_with(b".") {
                 self.record_skipped(&path, SkipReason::Hidden);
-            } else if is_log || is_other_run_file(&path) {
+            } else if is_other_run_file(&path) {
                 self.record_skipped(&path, SkipReason::Name);
             } else if kind.is_dir() {
                 self.add_directory(&path)?;

@@ -164,6 +164,18 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     let earlier = Loaded::plan_in(&directory).ok();
     let (store, workloads) = (stores.own().name(), arguments.options.workloads(stores.own())?);
     let plan = hunt_plan(arguments, (&store, &workloads), earlier.as_ref());
+    // A hunt with other options may never repeat a finding that still stands.
+    if let Some(earlier) = earlier
+        && earlier.parts != plan.parts
+    {
+        let command = earlier.parts.first().map_or("", |part| &part.command);
+        let error = Failure::from(format!(
+            "{} holds the results of a different command: `{command}`",
+            directory.display()
+        ));
+        print_error(&*error, Some("repeat that command, or choose another directory with --out"));
+        return Ok(Exit::Usage);
+    }
     let (options, is_simulated) = (&arguments.options, arguments.options.sim);
     let basis =
         Basis::of(&plan.parts[0], Some((stores.own(), &workloads)), options.recovery.timeout);

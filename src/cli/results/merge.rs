@@ -79,8 +79,8 @@ fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
 struct Campaign {
     merged: Loaded,
     paths: Vec<PathBuf>,
-    /// All runs in the first directory.
-    earlier: EarlierRuns,
+    /// All runs in each directory.
+    earlier: Vec<EarlierRuns>,
 }
 
 impl Mergeable for Campaign {
@@ -89,7 +89,7 @@ impl Mergeable for Campaign {
             Ok(merged) => Ok(vec![Campaign {
                 merged,
                 paths: vec![directory.to_owned()],
-                earlier: EarlierRuns::read(directory)?,
+                earlier: vec![EarlierRuns::read(directory)?],
             }]),
             Err(LogError::None(_)) => Ok(Vec::new()),
             Err(error) => Err(error.into()),
@@ -103,22 +103,33 @@ impl Mergeable for Campaign {
 
     fn add(&mut self, other: Self) -> Result<(), [String; 2]> {
         self.merged.add(other.merged)?;
-        if let Some(input) = self.earlier.differing_input(&other.earlier) {
-            let version =
-                |paths: &[PathBuf]| format!("with {input} as it was for {}", paths[0].display());
-            return Err([version(&self.paths), version(&other.paths)]);
+        for (earlier, path) in self.earlier.iter().zip(&self.paths) {
+            if let Some(input) = earlier.differing_input(&other.earlier[0]) {
+                return Err([path, &other.paths[0]]
+                    .map(|path| format!("with {input} as it was for {}", path.display())));
+            }
         }
+        self.earlier.extend(other.earlier);
         self.paths.extend(other.paths);
         Ok(())
     }
 }
 
 fn print_campaign(
-    Campaign { merged, paths, .. }: Campaign,
+    Campaign { merged, paths, earlier }: Campaign,
     options: &SummaryOptions,
 ) -> Result<Exit, Failure> {
     let (baseline, path) = (options.baseline()?, &paths[0]);
     let (stored, summary) = Stored::read(merged, &paths, options.known.issues())?;
+    if earlier.iter().any(|runs| runs.build() != earlier[0].build()) {
+        print_stderr!(
+            "warning: different builds of rashomon ran these shards, so they may have tested different code"
+        );
+    }
+    // A shard may be missing because another one superseded it.
+    if let ([only], false) = (&earlier[..], summary.missing.is_empty()) {
+        only.reuse_notes(Shard::WHOLE).iter().for_each(|note| print_stderr!("{note}"));
+    }
     if let Some(output) = options.hunt_output_options().filter(|_| stored.hunt.is_some()) {
         let page = (paths.len() == 1).then_some(Stage::Finished);
         return Ok(hunt::report_hunt(&stored, &summary, &paths, page, output));
@@ -165,10 +176,9 @@ pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
     if applied.exists() {
         print_stderr!("note: applying the known issues in {}", applied.display());
     }
-    let plan = merged.plan.clone();
     let (stored, mut summary) = Stored::read_all(merged, &paths, &place)?;
     if summary.verdict == Ending::Violation
-        && stored.plan == plan
+        && !stored.has_earlier_plans
         && ended_without_violation(&place)
     {
         print_stderr!(

@@ -43,6 +43,47 @@ fn a_cluster_serves_requests_until_it_is_interrupted() {
 }
 
 #[test]
+fn a_dead_node_is_reported_and_restarts_with_its_data() {
+    let dir = TestDir::new();
+    let (reader, writer) = std::io::pipe().unwrap();
+    let mut up = Command::new(env!("CARGO_BIN_EXE_rashomon"))
+        .args(["cluster", "up", "--store", "single"])
+        .env("TMPDIR", dir.path())
+        .stdout(writer.try_clone().unwrap())
+        .stderr(writer)
+        .spawn()
+        .unwrap();
+    let (sender, lines) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        BufReader::new(reader).lines().try_for_each(|line| sender.send(line.unwrap()))
+    });
+    let next = |start: &str| loop {
+        let line = lines.recv_timeout(Duration::from_secs(60)).expect(start);
+        if let Some(rest) = line.strip_prefix(start) {
+            return rest.to_owned();
+        }
+    };
+    let url = || format!("{}/kv/x", next("n1  ").trim_end_matches("  leads"));
+    let signal = |name: &str, id: &str| {
+        assert!(rashomon_prerequisite::kill().args([name, id]).status().unwrap().success())
+    };
+    assert!(http_request(&url(), "PUT", r#"{"value": 987654}"#).starts_with("HTTP/1.1 200"));
+    let config = format!("--config\0{}", dir.path().display());
+    let is_node = |process: &std::fs::DirEntry| {
+        std::fs::read_to_string(process.path().join("cmdline"))
+            .is_ok_and(|line| line.contains(&config))
+    };
+    let node = std::fs::read_dir("/proc").unwrap().flatten().find(is_node).unwrap();
+    signal("-KILL", node.file_name().to_str().unwrap());
+    let id = up.id().to_string();
+    assert!(next("warning: n1 crashed").contains(&format!("`kill -USR1 {id}`")));
+    signal("-USR1", &id);
+    assert!(http_request(&url(), "GET", "").contains("987654"));
+    signal("-INT", &id);
+    assert_eq!(up.wait().unwrap().code(), Some(0));
+}
+
+#[test]
 fn cluster_up_rejects_external_stores_and_invalid_options() {
     let dir = TestDir::new();
     for (arguments, word) in

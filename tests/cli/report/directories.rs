@@ -125,6 +125,7 @@ fn a_rebuilt_page_waives_what_the_last_one_waived() {
     assert!(warned.stderr.contains("rashomon merge c --known FILE"), "{}", warned.full_output());
 
     // Waiving one of a run's violations removes its proof, which then must not explain the others.
+    fs::remove_dir_all(dir.path().join("c/minimised")).unwrap();
     let is_drawn = || report(&dir, "c", 1, "c/index.html").contains("class=\"picture\"");
     assert!(is_drawn());
     let log = fs::read_to_string(dir.path().join("c/runs.jsonl")).unwrap();

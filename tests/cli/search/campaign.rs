@@ -157,7 +157,7 @@ fn a_campaign_and_its_merged_shards_get_the_same_page() {
     assert_eq!(whole.code(), Some(1), "{}", whole.full_output());
     let expected = page("whole").expect("a campaign has a page");
     let first = json(&whole)["kinds"][0]["first"]["run"].as_str().expect("a run").to_owned();
-    assert!(expected.contains(&format!("href=\"./{first}/report.html\"")), "{expected}");
+    assert!(expected.contains(&format!("href=\"./{first}-minimised/report.html\"")), "{expected}");
     assert!(dir.path().join("whole").join(&first).join("report.html").is_file());
 
     run(&["--out=shards", "--shard=1/2"]);
@@ -165,18 +165,18 @@ fn a_campaign_and_its_merged_shards_get_the_same_page() {
     assert!(page("shards").is_err(), "a shard must not write a page of partial results");
     let entries = fs::read_dir(dir.path().join("shards")).expect("the directory exists").flatten();
     let reports = entries.filter(|entry| entry.path().join("report.html").is_file()).count();
-    assert_eq!(reports, 2, "each shard reports its own example");
+    assert_eq!(reports, 4, "each shard reports its own example, whole and minimised");
     assert_eq!(dir.rashomon(&["merge", "shards"]).code(), Some(1));
     let expected = expected.replace("whole/minimised/", "shards/minimised/");
     assert_eq!(page("shards").expect("merge writes the page"), expected);
 
-    // Without a result for the example, the schedule is that of another run, which is named.
+    // Without a result for the example, the other shard's run becomes the example.
     dir.write(&format!("shards/minimised/{first}.json"), "");
     let seed =
         json(&dir.rashomon(&["merge", "shards", "--json"]))["findings"][0]["minimised"]["seed"]
             .clone();
     let merged = dir.rashomon(&["merge", "shards"]);
-    let line = format!("\nminimised  another run of this kind, seed {seed}\n");
+    let line = format!("-{seed}-minimised/report.html\n");
     assert!(merged.stdout.contains(&line), "{}", merged.full_output());
     fs::remove_dir_all(dir.path().join("shards/minimised")).expect("the directory exists");
 

@@ -72,7 +72,8 @@ fn a_campaign_of_an_earlier_release_resumes_with_its_original_command() {
     let resumed = run(&dir, &format!("{command} --seeds 1..3 --out old"), 0);
     assert!(resumed.stderr.contains("continuing with --nemesis all"), "{}", resumed.stderr);
     let after = records(&dir, "old/runs.jsonl");
-    assert_eq!((&after[..4], after.len()), (&before[..], 6));
+    assert_eq!((&after[..4], after.len()), (&before[..], 10));
+    assert!(resumed.stderr.contains("4 earlier runs not reused"), "{}", resumed.stderr);
     assert!(after.iter().all(|record| record["faults"] == "all"), "{after:?}");
 
     let later = run(&dir, &format!("{command} --seeds 1..1 --out new --against old"), 0);
@@ -93,6 +94,9 @@ fn a_shard_of_an_earlier_release_is_completed_and_merged() {
     assert!(refusal.contains("--nemesis all") && refusal.contains("--nemesis walk"), "{refusal}");
 
     run(&dir, &format!("{command} --out old"), 0);
+    let partial = run(&dir, "merge old", 3).stderr;
+    assert!(partial.contains("2 earlier runs not reused, because an earlier release"), "{partial}");
+    run(&dir, &format!("{} --out old", command.replace("2/2", "1/2")), 0);
     let merged = run(&dir, "merge old --json", 0);
     let summary: Value = serde_json::from_str(&merged.stdout).expect("a summary");
     assert_eq!(summary["cells"][0]["faults"], "all", "{summary}");

@@ -41,24 +41,28 @@ fn a_cell_or_a_dot_leads_to_a_report_or_to_the_command_that_writes_it() {
     browser.show(&page);
     let title = "document.querySelector('#chosen h3').textContent";
 
-    browser.click("#grid canvas", 0.25);
-    browser.wait_for(&format!("{title}.endsWith('seed 1')"));
+    // The second seed is the example.
+    browser.click("#grid canvas", 0.75);
+    browser.wait_for(&format!("{title}.endsWith('seed 2')"));
     let link = browser.evaluate("document.querySelector('#chosen a').getAttribute('href')");
     let report = dir.path().join("c").join(link.as_str().unwrap());
-    assert!(fs::read_to_string(&report).unwrap().contains("seed 1</span>"), "{link}");
+    assert!(fs::read_to_string(&report).unwrap().contains("seed 2</span>"), "{link}");
+    let link = serde_json::Value::from(
+        link.as_str().unwrap().replace("/report.html", "-minimised/report.html"),
+    );
     let operation = browser.evaluate("document.querySelector('.op.culprit').getAttribute('href')");
     assert!(operation.as_str().unwrap().starts_with(&format!("{}#op=", link.as_str().unwrap())));
 
     browser.press("Escape");
-    browser.click(".strip a[href='#run=0.1'] > :last-child", 0.5);
-    browser.wait_for(&format!("{title}.endsWith('seed 2')"));
+    browser.click(".strip a[href='#run=0.0'] > :last-child", 0.5);
+    browser.wait_for(&format!("{title}.endsWith('seed 1')"));
     assert!(is_in_viewport(&mut browser, "#chosen pre"));
     let command = browser.evaluate("document.querySelector('#chosen pre').textContent");
     let script = format!("rashomon() {{ \"$0\" \"$@\"; }}; {}", command.as_str().unwrap());
     let mut shell = std::process::Command::new("sh");
     let again = dir.spawn(shell.args(["-c", &script, env!("CARGO_BIN_EXE_rashomon")])).finish();
     let report = fs::read_to_string(dir.latest_run().join("report.html"));
-    assert!(report.unwrap().contains("seed 2</span>"), "{}", again.full_output());
+    assert!(report.unwrap().contains("seed 1</span>"), "{}", again.full_output());
     assert_eq!(browser.problems(), [] as [&str; 0]);
 
     // Without the run's files, the page has the counterexample as text, and no dead link.

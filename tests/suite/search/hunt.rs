@@ -43,13 +43,15 @@ fn a_hunt_finds_a_planted_bug_and_its_log_can_be_resumed_and_merged() {
         ("partition", "partition --sim"),
     ] {
         let other = search.replace(old, new);
-        let other = dir.rashomon(&Vec::from_iter(
-            ["hunt", "--out=hunt", "--time-budget=1ms"].into_iter().chain(other.split(' ')),
-        ));
-        assert!(other.stdout.contains("an earlier violation"), "{}", other.full_output());
-        assert!(!other.stderr.contains("run reused"), "{}", other.full_output());
+        let other = dir
+            .rashomon(&Vec::from_iter(["hunt", "--out=hunt"].into_iter().chain(other.split(' '))));
+        assert!(
+            other.code() == Some(2)
+                && other.stderr.contains("holds the results of a different command"),
+            "{}",
+            other.full_output()
+        );
     }
-    assert_eq!(json(&hunt("1ms"))["findings"], summary["findings"], "the first hunt counts again");
 }
 
 #[test]

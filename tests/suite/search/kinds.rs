@@ -102,7 +102,7 @@ fn two_bugs_of_one_store_are_two_kinds_and_each_entry_matches_only_its_own() {
     let own: Value = serde_json::from_str(log.lines().next().unwrap()).unwrap();
     for line in read("1-later/runs.jsonl").lines() {
         let mut record: Value = serde_json::from_str(line).unwrap();
-        for key in ["store", "bug", "workload", "faults"] {
+        for key in ["store", "bug", "workload", "faults", "basis"] {
             record[key] = own[key].clone();
         }
         log += &format!("{record}\n");
@@ -132,14 +132,14 @@ fn most_planted_bugs_are_one_kind_whose_entry_covers_other_seeds() {
     assert!(100 * score.uncovered <= 5 * score.later_violations, "{score:?}");
 }
 
-/// Asserts that the command of the only kind in `summary` shows a violation of its invariant.
+/// Asserts that the command of the only kind in `summary` shows its example.
 fn assert_replays(dir: &TestDir, summary: &Value) {
     let [kind] = findings(summary) else { panic!("expected one kind: {summary}") };
     let command = kind["minimised"]["command"].as_str().expect("the kind is minimised");
     let replayed = json(dir, command.strip_prefix("rashomon ").unwrap()).to_string();
-    let invariant = summary["kinds"][0]["cause"].to_string();
+    let example = kind["minimised"]["why"].to_string();
     assert!(
-        replayed.contains(r#""verdict":"violation""#) && replayed.contains(&invariant),
+        replayed.contains(r#""verdict":"violation""#) && replayed.contains(&example),
         "{replayed}"
     );
 }
@@ -154,7 +154,7 @@ fn a_minimised_run_is_stored_and_replays_wherever_its_shard_is_moved() {
     let needs = kind["minimised"]["needs"].as_array().unwrap();
     let is_crash = |fault: &Value| fault == "kill" || fault == "power-loss";
     assert!(!needs.is_empty() && needs.iter().all(is_crash), "{kind}");
-    assert!(kind["title"].as_str().unwrap().contains("(invariant) after "), "{kind}");
+    assert!(kind["title"].as_str().unwrap().contains("lost writes after "), "{kind}");
 
     let files = fs::read_dir(dir.path().join("whole/minimised")).unwrap();
     let mut files = files.map(|file| file.unwrap().path());

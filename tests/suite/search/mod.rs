@@ -6,4 +6,5 @@ mod failed_tests;
 mod findings;
 mod hunt;
 mod kinds;
+mod one_summary;
 mod reuse;

@@ -270,8 +270,8 @@ def figures(samples):
         for label, percent in QUANTILES.items():
             rows[f"Latency {group}, {label}"] = duration(quantile(latencies, percent))
     for label, percent in QUANTILES.items():
-        rows[f"Staleness of all reads in time, {label}"] = duration(quantile(samples["time"], percent))
-        rows[f"Staleness of all reads in writes, {label}"] = f"{quantile(samples['writes'], percent):,}"
+        rows[f"All reads, time behind, {label}"] = duration(quantile(samples["time"], percent))
+        rows[f"All reads, writes behind, {label}"] = f"{quantile(samples['writes'], percent):,}"
     requests, delta = samples["requests"], max(samples["delta"])
     # A read that missed n writes needs k > n. No read is further behind than its key's initial value.
     k = Bounds(max(2, 1 + max(samples["writes"])), max(samples["versions"])) if delta else Bounds(1, 1)

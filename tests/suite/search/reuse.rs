@@ -18,7 +18,10 @@ fn rashomon(dir: &TestDir, line: &str) -> CommandOutput {
 /// Returns the exit code and the summary, without what depends on the directory and its past.
 fn results(run: &CommandOutput) -> (Option<i32>, Value) {
     let mut summary: Value = serde_json::from_str(&run.stdout).expect(&run.stderr);
-    summary.as_object_mut().unwrap().remove("warnings");
+    summary
+        .as_object_mut()
+        .unwrap()
+        .retain(|key, _| key != "warnings" && key != "earlier_violations");
     (run.code(), summary)
 }
 
@@ -127,6 +130,14 @@ fn a_changed_input_is_tested_again_and_cannot_be_merged() {
     campaign("--seeds 1..2 --shard 2/2 --out shards/2");
     let merged = rashomon(&dir, "merge shards");
     assert!(merged.code() == Some(2) && merged.stderr.contains("store.py"), "{}", merged.stderr);
+
+    // A script can start anything.
+    let store = fs::read_to_string(dir.path().join("store.toml")).unwrap();
+    dir.write("store.toml", store.replace("python3 store.py", "sh start.sh"));
+    dir.write("start.sh", r#"exec python3 store.py "$@""#);
+    campaign("--seed 1 --out out");
+    let doubtful = campaign("--seed 1 --out out");
+    assert!(doubtful.contains("warning: cannot tell"), "{doubtful}");
 }
 
 #[test]

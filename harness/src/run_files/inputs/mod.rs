@@ -108,7 +108,18 @@ impl Inputs {
         let has_variables = |file| fs::read_to_string(file).is_ok_and(|text| text.contains("${"));
         // A command such as `cargo run` or `pytest` does not name the code that it runs.
         let names_its_code = programs.iter().any(|file| !file.is_in_path && !file.is_supporting);
-        let is_complete = (!runs_in_project || names_its_code && !self.needs_working_directory)
+        // Nor does a shell script, or an installed script that launches a package.
+        let has_launcher = programs.iter().any(|file| {
+            let mut start = [0; 64];
+            let _ = fs::File::open(&file.path)
+                .and_then(|mut file| std::io::Read::read(&mut file, &mut start));
+            let start = String::from_utf8_lossy(&start);
+            let interpreter = start.lines().next().and_then(|line| line.strip_prefix("#!"));
+            interpreter.is_some_and(|name| file.is_in_path || name.contains("sh"))
+                || file.name().ends_with(".sh")
+        });
+        let is_complete = !has_launcher
+            && (!runs_in_project || names_its_code && !self.needs_working_directory)
             && !self.files.iter().any(has_variables)
             && !programs.iter().any(|program| program.is_secret)
             && self.mounted_directories.is_empty()

@@ -133,6 +133,11 @@ impl PlanFile {
         }
     }
 
+    /// Returns the checksum of the binary that made the current runs, if it was recorded.
+    pub(super) fn build(&self) -> Option<&String> {
+        self.current().last()?.inputs.get(OWN_BINARY)
+    }
+
     /// Returns an input in which the same plan in `other` differs. Each shard may have built its own
     /// Rashomon, and earlier releases recorded no inputs.
     pub(super) fn differing_input<'a>(&'a self, other: &'a PlanFile) -> Option<&'a String> {

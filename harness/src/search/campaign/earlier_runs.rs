@@ -86,6 +86,10 @@ impl EarlierRuns {
         let mut violations: Vec<_> = unplanned.chain(superseded).collect();
         violations.retain(|(_, run)| run.ending == Ending::Violation && !run.is_rerun());
         violations.sort_by_cached_key(|(state, run)| (state.clone(), run.cell.system(), run.seed));
+        // A hunt logs a run again once it has minimised it.
+        violations.dedup_by(|one, next| {
+            one.1.cell.is_hunt() && (&one.0, one.1.seed) == (&next.0, next.1.seed)
+        });
         let groups = violations
             .chunk_by(|one, next| (&one.0, one.1.cell.system()) == (&next.0, next.1.cell.system()));
         let describe = |group: &[(String, &Record)]| {
@@ -110,6 +114,11 @@ impl EarlierRuns {
                     .push(super::Part { cell: run.cell.clone(), command: run.command.clone() });
             }
         }
+    }
+
+    /// Returns the checksum of the binary that made the current runs, if it was recorded.
+    pub fn build(&self) -> Option<&String> {
+        self.file.build()
     }
 
     /// Returns an input in which the same plan differs between this directory and `other`.

@@ -21,7 +21,6 @@ use super::basis::{Basis, PlanFile};
 use super::plan::{Plan, Shard};
 use super::{Cell, Record};
 use crate::run_files::version::Versioned;
-use crate::search::hunt::is_hunt;
 use crate::search::triage::Line;
 use crate::text::text_file;
 
@@ -109,6 +108,7 @@ impl Log {
         };
         fs::create_dir_all(directory).map_err(io_error(directory))?;
         let stored = Loaded::is_in(directory).then(|| read_plan_file(directory)).transpose()?;
+        let is_hunt = |plan: &Plan| plan.parts.iter().any(|part| part.cell.is_hunt());
         if let Some(stored) =
             stored.as_ref().filter(|stored| is_hunt(&stored.plan) != is_hunt(plan))
         {

@@ -1,6 +1,8 @@
 //! What the runs' outcomes alone do not say: which tested nothing, which pass only because of known
 //! issues, and what they warned about.
 
+use std::num::NonZero;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Ending, Example};
@@ -16,6 +18,9 @@ pub struct Tally {
     pub untested: u64,
     /// Number of VALID runs that have a known issue.
     pub known: u64,
+    /// Number of violations in the directory that are superseded, or outside the plan.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_violations: Option<NonZero<u64>>,
     /// The first run that tested nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_untested: Option<Example>,
@@ -68,6 +73,12 @@ impl Tally {
                 self.add_warning(Warning { text: text.clone(), seed: record.seed, runs: 1 });
             }
         }
+    }
+
+    /// Adds the warnings about violations that do not count.
+    pub fn add_uncounted(&mut self, violations: &[Warning]) {
+        self.earlier_violations = NonZero::new(violations.iter().map(|group| group.runs).sum());
+        self.warnings.splice(..0, violations.to_vec());
     }
 
     /// Adds the tally of later runs.

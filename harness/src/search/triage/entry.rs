@@ -245,14 +245,19 @@ mod tests {
     }
 
     #[test]
-    fn a_title_names_only_the_faults_that_every_simulated_run_had() {
-        for (other_faults, expected) in [("pause slow", " after pause"), ("partition", "")] {
-            let lines = [(1, "kill pause"), (2, other_faults)]
-                .map(|(seed, faults)| simulated(seed, &["read safety"], &[], faults));
-            let needs = kinds("pause");
-            let runs = [Run { needs: Some(&needs), ..lines[0].as_run() }, lines[1].as_run()];
-            let title = group(&runs)[0].identity.title(None);
-            assert_eq!(title, format!("read safety (invariant){expected}"));
+    fn a_title_names_what_clients_saw_and_the_faults_of_the_minimised_run() {
+        for (seen, needs, expected) in [
+            (&[][..], None, "valid messages (invariant)"),
+            (&["stale"], None, "stale read (linearizable)"),
+            (&["stale"], Some("pause"), "stale read (linearizable) after pause"),
+        ] {
+            let lines = [
+                simulated(1, &["sense"], seen, "kill pause"),
+                simulated(2, &["sense"], &[], "partition"),
+            ];
+            let needs = needs.map(kinds);
+            let runs = [Run { needs: needs.as_ref(), ..lines[0].as_run() }, lines[1].as_run()];
+            assert_eq!(group(&runs)[0].identity.title(None), expected);
         }
     }
 

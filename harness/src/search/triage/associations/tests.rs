@@ -109,11 +109,15 @@ fn a_fault_that_only_accompanies_the_cause_is_not_stated() {
 }
 
 #[test]
-fn minimising_confirms_or_rules_out_a_fault() {
+fn minimising_confirms_a_fault_but_hides_none() {
     let lines = campaign(1, 60, needing(&["partition"]));
     assert!(associations(&lines, Some(&["partition", "kill"]))[0].is_confirmed);
-    assert_eq!(associations(&lines, Some(&["kill"])), []);
-    assert_eq!(associations(&lines, Some(&[])), []);
+    for needs in [&["kill"][..], &[]] {
+        assert_eq!(associations(&lines, Some(needs)), associations(&lines, None));
+    }
+    let mut lines = lines;
+    lines.push(line(&lines[0].record.cell, 1_000, &["kill"], true));
+    assert!(!associations(&lines, Some(&["partition"]))[0].is_confirmed, "a run failed without it");
 }
 
 /// Returns 20 seeds of each of `cells`, which fail where `fails` says so. The faults are the same.
@@ -130,7 +134,6 @@ fn workloads_fault_sets_and_settings_are_compared_across_cells() {
     let fault_sets = ["disk", "clock"].map(|faults| cell("raft", "set", faults));
     let lines = matrix(&fault_sets, |cell| cell.faults == "disk");
     assert_eq!(names(&lines), set(["disk"]));
-    assert_eq!(associations(&lines, Some(&["kill"])), []);
 
     let stores =
         ["eventual:r=1,w=1", "eventual:r=2,w=2", "raft"].map(|store| cell(store, "set", "all"));

@@ -1,0 +1,150 @@
+//! Every output of a campaign gives the same verdict and kinds, and one run explains each kind.
+
+use std::fs;
+
+use rashomon_harness::results::{CAVEAT_PREFIX, Results};
+use rashomon_harness::triage::Evidence;
+use serde_json::Value;
+
+use crate::support::{CommandOutput, TestDir};
+
+fn rashomon(dir: &TestDir, line: &str) -> CommandOutput {
+    dir.rashomon(&shlex::split(line).unwrap())
+}
+
+fn json(dir: &TestDir, line: &str) -> Value {
+    let run = rashomon(dir, &format!("{line} --json"));
+    serde_json::from_str(&run.stdout).expect(&run.stderr)
+}
+
+fn read(dir: &TestDir, path: &str) -> String {
+    fs::read_to_string(dir.path().join(path)).expect(path)
+}
+
+/// Exports `runs` to `site`, and returns the rows of its index.
+fn index_rows(dir: &TestDir, site: &str) -> Vec<Value> {
+    let served = rashomon(dir, &format!("serve --site {site}"));
+    assert_eq!(served.code(), Some(0), "{}", served.full_output());
+    let page = read(dir, &format!("{site}/index.html"));
+    let data = page.split_once("id=\"home\">").unwrap().1.split_once("</script>").unwrap().0;
+    serde_json::from_str::<Value>(data).unwrap()["campaigns"].as_array().unwrap().clone()
+}
+
+#[test]
+fn all_outputs_of_a_campaign_agree() {
+    let failing = "--bug follower-read --workload register,append";
+    for (options, code, word, headline, failures) in [
+        ("--nemesis none", 0, "VALID", "2 runs without a violation", 0),
+        (failing, 1, "VIOLATION", "4 violations of 1 kind in 4 runs", 4),
+        (&format!("{failing} --known known.toml"), 0, "VALID", "apart from 1 known issue", 0),
+        ("--schedule 'at 0s kill n1, n2, n3'", 3, "UNKNOWN", "no verdict in 2 runs", 0),
+    ] {
+        let dir = TestDir::new();
+        dir.write("known.toml", "[[issue]]\nname = 'all'\nsymptom = 'any'\nstore = 'raft'");
+        let campaign =
+            format!("campaign --sim --time-limit 2s --seeds 1..2 --out runs/c {options}");
+        let run = rashomon(&dir, &format!("{campaign} --junit junit.xml"));
+        let (page, summary) = (read(&dir, "runs/c/index.html"), json(&dir, &campaign));
+        let markdown = rashomon(&dir, &format!("{campaign} --markdown"));
+        let report = rashomon(&dir, "report runs/c");
+        assert_eq!(
+            [&run, &markdown, &report].map(CommandOutput::code),
+            [Some(code); 3],
+            "{}",
+            run.full_output()
+        );
+        let verdict_line = run.stdout.lines().last().unwrap();
+        let counts = verdict_line.trim_start_matches(word).trim().split(';').next().unwrap();
+        assert!(markdown.stdout.contains(&format!("**{word}**: {counts}")), "{}", markdown.stdout);
+        let [row] = &index_rows(&dir, "site")[..] else { panic!("expected one row") };
+        assert_eq!(read(&dir, "site/c/summary.html"), page);
+        assert!(page.contains(&format!("<title>{word} ")));
+        for text in [&run.stdout, &markdown.stdout, &report.stdout, &page] {
+            let mut kinds = summary["findings"].as_array().into_iter().flatten();
+            assert!(kinds.all(|kind| text.contains(kind["title"].as_str().unwrap())), "{text}");
+        }
+        for text in [run.stdout, report.stdout, page, rashomon(&dir, "runs").stdout] {
+            assert!(text.contains(word) && text.contains(headline), "{text}");
+        }
+        assert!(row["sentence"].to_string().contains(headline), "{row}");
+        for data in [row, &summary] {
+            assert_eq!(data["verdict"], word.to_lowercase());
+            assert_eq!(data["kinds"].as_array().unwrap().len(), failures.min(1));
+        }
+        assert_eq!(summary["violations"], failures);
+        assert_eq!(read(&dir, "junit.xml").matches("<failure").count(), failures);
+        let checked = rashomon(&dir, "check runs/c").full_output();
+        assert!(checked.contains("`rashomon report runs/c`") && !checked.contains("runs.jsonl"));
+    }
+}
+
+#[test]
+fn the_index_has_a_row_and_a_page_for_each_command() {
+    let dir = TestDir::new();
+    let hunt = json(&dir, "hunt --sim --bug stale-read --seed 1 --time-budget 5m");
+    assert_eq!(hunt["findings"].as_array().unwrap().len(), 1, "one bug is one finding");
+    rashomon(&dir, "compare --sim --seed 1 --time-limit 5s --rate 20");
+    fs::remove_file(dir.latest_run().join("comparison.html")).unwrap();
+    for options in ["--bug follower-read --seed 1", "--seed 1000000000000"] {
+        rashomon(&dir, &format!("campaign --sim --time-limit 2s --out runs/c {options}"));
+    }
+    for site in ["site", "runs"] {
+        let rows = index_rows(&dir, site);
+        assert_eq!(rows.len(), 3);
+        for row in rows {
+            let name = row["run"].as_str().unwrap();
+            let word = if name.contains("compare") { "VALID" } else { "VIOLATION" };
+            assert_eq!(row["verdict"], word.to_lowercase());
+            assert!(read(&dir, &format!("{site}/{name}/summary.html")).contains(word), "{name}");
+        }
+    }
+}
+
+#[test]
+fn the_printed_command_gives_the_printed_example_and_needs_each_step() {
+    for bug in ["stale-read", "amnesia", "ack-before-commit"] {
+        let dir = TestDir::new();
+        let campaign = format!("campaign --sim --bug {bug} --seeds 4..6 --time-limit 4s --out c");
+        let (text, summary) = (rashomon(&dir, &campaign).stdout, json(&dir, &campaign));
+        let field =
+            |name: &str| text.lines().find_map(|line| line.strip_prefix(name)).expect(&text).trim();
+        let (title, short) =
+            (&summary["findings"][0]["title"], &summary["findings"][0]["minimised"]);
+        assert!(title.as_str().unwrap().starts_with("stale read (linearizable) "), "{text}");
+        let command = short["command"].as_str().unwrap();
+        assert!(text.contains(command), "{text}");
+        let replayed = json(&dir, command.trim_start_matches("rashomon "));
+        let saved = read(&dir, &field("report ").replace("report.html", "results.json"));
+        assert_eq!(
+            replayed["finding"]["explanation"],
+            serde_json::from_str::<Value>(&saved).unwrap()["finding"]["explanation"]
+        );
+        assert!(
+            replayed["why"].as_str().unwrap().starts_with(field("example ").trim_end_matches(" …")),
+            "{text}"
+        );
+        let steps = short["steps"].as_array().unwrap();
+        assert!(steps.len() <= 5 && short["is_minimal"] == true, "{text}");
+        assert_eq!(steps.is_empty(), title.to_string().contains("without faults"), "{text}");
+        let scenario = read(&dir, command.rsplit(' ').next().unwrap());
+        for step in steps.iter().filter_map(Value::as_str).filter(|step| step.starts_with("at ")) {
+            dir.write("without.toml", scenario.replacen(&format!("{step}\n"), "", 1));
+            let without = json(&dir, "sim --scenario without.toml");
+            assert_ne!(without["finding"]["explanation"]["cause"], "stale-read", "{step}");
+        }
+    }
+}
+
+#[test]
+fn the_notes_of_a_run_reach_the_summary() {
+    let dir = TestDir::new();
+    rashomon(&dir, "campaign --sim --time-limit 2s --seed 1 --out c");
+    let run = rashomon(&dir, "test --sim --time-limit 2s --seed 1 --json");
+    let mut results = Results::from_json(run.stdout.as_bytes()).unwrap();
+    results.figures.push(format!("{CAVEAT_PREFIX}durability was not checked"));
+    let mut line: Value = serde_json::from_str(&read(&dir, "c/runs.jsonl")).unwrap();
+    line["evidence"] = serde_json::to_value(Evidence::of(&results, None)).unwrap();
+    dir.write("c/runs.jsonl", format!("{line}\n"));
+    let summary = rashomon(&dir, "merge c").stdout;
+    assert!(summary.contains("1 run, seed 1: durability was not checked"), "{summary}");
+}
