@@ -189,7 +189,7 @@ impl Index {
             if self.campaigns.get(name).is_some_and(|(cached, _)| *cached == stamp) {
                 continue;
             }
-            let row = summaries::row(name.clone(), last_run_time(path), path);
+            let row = summaries::row(name, last_run_time(path), path);
             self.campaigns.insert(name.clone(), (stamp, row));
             has_changed = true;
         }

@@ -23,9 +23,9 @@ pub(super) fn is_in(directory: &Path) -> bool {
 
 /// Returns the row of `directory`, which is called `run` and last changed at `at`. If its files cannot
 /// be read, the row says why.
-pub(super) fn row(run: String, at: u64, directory: &Path) -> Campaign {
+pub(super) fn row(run: &str, at: u64, directory: &Path) -> Campaign {
     let without_seeds = |verdict, sentence| Campaign {
-        run: run.clone(),
+        run: run.to_owned(),
         at,
         verdict,
         sentence,
@@ -37,7 +37,7 @@ pub(super) fn row(run: String, at: u64, directory: &Path) -> Campaign {
         read_campaign(directory).map(|(stored, summary, view)| Campaign {
             verdict: view.verdict,
             sentence: format!("{}: {}; {}", view.title, view.headline, view.sentence),
-            ..Campaign::of(run.clone(), at, &stored.plan, &stored.records(), &summary)
+            ..Campaign::of(run.to_owned(), at, &stored.plan, &stored.records(), &summary)
         })
     } else {
         StoredComparison::read(directory)

@@ -23,7 +23,7 @@ pub(crate) struct Value {
 }
 
 impl Value {
-    fn new(number: f64, text: impl ToString) -> Self {
+    fn new(number: f64, text: impl std::fmt::Display) -> Self {
         Value { number, text: text.to_string(), counts: None }
     }
 

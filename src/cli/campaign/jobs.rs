@@ -89,7 +89,7 @@ pub(super) fn expand_jobs(
                 match build_job(arguments, &options, &store, simulated) {
                     Ok(job) => jobs.push(job),
                     Err(error) => {
-                        rejected.push(Rejected { store: store.to_string(), workload, error })
+                        rejected.push(Rejected { store: store.to_string(), workload, error });
                     }
                 }
             }

@@ -44,6 +44,7 @@ use progress::Progress;
 /// grouped by kind. To resume an interrupted campaign, repeat the command with its directory as
 /// --out.
 #[derive(Clone, Debug, Args)]
+#[allow(clippy::duplicated_attributes, reason = "one function changes two arguments")]
 #[command(mut_arg("store", repeatable), mut_arg("nemesis", repeatable))]
 #[command(mut_arg("bug", |option| repeatable(option).value_delimiter(',')))]
 #[command(mut_arg("workload", |option| repeatable(option).value_delimiter(',')))]

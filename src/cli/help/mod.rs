@@ -164,15 +164,15 @@ mod tests {
     }
 
     /// Returns `command` and all visible commands below it, each with the words that invoke it.
-    fn with_paths(command: &Command, path: String) -> Vec<(String, Command)> {
+    fn with_paths(command: &Command, path: &str) -> Vec<(String, Command)> {
         let below = command.get_subcommands().filter(|command| !command.is_hide_set());
-        let below = below.flat_map(|command| with_paths(command, format!("{path} {command}")));
-        below.chain([(path.clone(), command.clone())]).collect()
+        let below = below.flat_map(|command| with_paths(command, &format!("{path} {command}")));
+        below.chain([(path.to_owned(), command.clone())]).collect()
     }
 
     #[test]
     fn every_command_has_two_valid_examples_and_names_only_its_own_options() {
-        let commands = with_paths(&definition(), "rashomon".into());
+        let commands = with_paths(&definition(), "rashomon");
         assert_eq!(commands.len(), TEXTS.len());
         for (path, command) in commands {
             let texts = &TEXTS[&path];
@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn short_help_fits_on_a_screen_and_long_help_has_every_option() {
         let mut too_long = String::new();
-        for (path, command) in with_paths(&definition(), "rashomon".into()) {
+        for (path, command) in with_paths(&definition(), "rashomon") {
             let help = |flag: &str| {
                 let parser = for_terminal(definition(), flag == "-h").term_width(80);
                 parser.try_get_matches_from(path.split(' ').chain([flag])).unwrap_err().to_string()

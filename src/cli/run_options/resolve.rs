@@ -50,13 +50,13 @@ impl RunOptions {
             let is_repeated = self.expect[..index].iter().any(|earlier| earlier.store == *name);
             match name {
                 None if is_repeated => {
-                    Err("--expect is given twice; separate guarantees by commas")?
+                    Err("--expect is given twice; separate guarantees by commas")?;
                 }
                 Some(name) if is_repeated => {
-                    print_stderr!("warning: only the first --expect for {name} applies")
+                    print_stderr!("warning: only the first --expect for {name} applies");
                 }
                 Some(name) if stores.iter().all(|store| store.to_string() != *name) => {
-                    Err(format!("--expect: {name} is not one of the stores being tested"))?
+                    Err(format!("--expect: {name} is not one of the stores being tested"))?;
                 }
                 _ => {}
             }

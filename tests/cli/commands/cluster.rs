@@ -65,7 +65,7 @@ fn a_dead_node_is_reported_and_restarts_with_its_data() {
     };
     let url = || format!("{}/kv/x", next("n1  ").trim_end_matches("  leads"));
     let signal = |name: &str, id: &str| {
-        assert!(rashomon_prerequisite::kill().args([name, id]).status().unwrap().success())
+        assert!(rashomon_prerequisite::kill().args([name, id]).status().unwrap().success());
     };
     assert!(http_request(&url(), "PUT", r#"{"value": 987654}"#).starts_with("HTTP/1.1 200"));
     let config = format!("--config\0{}", dir.path().display());

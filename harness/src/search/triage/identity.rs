@@ -229,10 +229,8 @@ impl Identity {
             _ if self.is_during_stop => title += " during a stop",
             Some(needs) if needs.is_empty() => title += " without faults",
             Some(needs) => {
-                title += &format!(
-                    " after {}",
-                    Vec::from_iter(needs.iter().map(|kind| fault_noun(kind))).join(" and ")
-                )
+                let nouns = Vec::from_iter(needs.iter().map(|kind| fault_noun(kind)));
+                title += &format!(" after {}", nouns.join(" and "));
             }
             None => {}
         }
