@@ -37,7 +37,7 @@ const BUDGET_RUNS_MIN: u64 = 3;
 /// The most that one kind may spend, in the same unit. A kind is minimised on a single thread.
 const BUDGET_RUNS_MAX: u64 = 300;
 /// The work that even a small campaign may spend, which an optimised build does in about two seconds.
-const BUDGET_MIN: u64 = 5_000_000;
+const BUDGET_MIN: u64 = 4_000_000;
 
 /// The stored results of minimising.
 #[derive(Debug, Default)]

@@ -11,6 +11,7 @@ use rashomon_report::summary::BUG_REPORT_FILE;
 
 use super::index::Index;
 use super::summaries;
+use crate::compare::DATA_FILE;
 use crate::output::{self, OutputKind, path_stays_inside_root};
 
 /// Writes the home page of the runs in `root` to `site`, and copies the files that it links to.
@@ -26,13 +27,20 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
     let is_in_place = site.exists() && site.canonicalize()? == root.canonicalize()?;
     let home = Index::open(root).home();
     let runs = home.runs.iter().map(|entry| &entry.run);
+    let runs = runs.chain(home.campaigns.iter().map(|campaign| &campaign.run));
     for run in runs.filter(|run| !is_in_place && path_stays_inside_root(root, run)) {
         let (from, to) = (RunDir::open(root.join(run)), RunDir::open(site.join(run)));
         output::create_directory_inside(site, run)?;
         let history = Rotated::parts(&from.history())?;
-        for file in [from.report(), from.results(), from.plan(), from.path().join(BUG_REPORT_FILE)]
-            .iter()
-            .chain(&history)
+        for file in [
+            from.report(),
+            from.results(),
+            from.plan(),
+            from.path().join(BUG_REPORT_FILE),
+            from.path().join(DATA_FILE),
+        ]
+        .iter()
+        .chain(&history)
         {
             if file.is_file() && !file.is_symlink() {
                 let copy = to.path().join(file.file_name().unwrap_or_default());
@@ -52,9 +60,6 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
     fs::create_dir_all(site)?;
     for name in home.campaigns.iter().map(|campaign| &campaign.run) {
         let Some(summary) = summaries::page(&root.join(name)) else { continue };
-        if !is_in_place {
-            output::create_directory_inside(site, name)?;
-        }
         let file = site.join(name).join(summaries::PAGE_NAME);
         OutputKind::Page.check(&file)?;
         fs::write(file, summary)?;

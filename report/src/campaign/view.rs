@@ -81,13 +81,19 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     }
     facts.push(Fact::report(run.as_deref(), &|run| report_path(place, run)));
     let title = identified.map_or(signature.to_string(), |found| found.title.clone());
+    let mut frequency = format_frequency(kind);
+    if let Some(found) =
+        identified.filter(|found| (found.runs_with_symptom as u64) < kind.violations)
+    {
+        frequency += &format!(", {} with this symptom", count(found.runs_with_symptom));
+    }
     Entry {
         trend: kind.trend,
         run,
         guarantee: Some(short.map_or(signature, |short| &short.violation).guarantee.clone()),
         facts,
         known_issue: identified.map_or(String::new(), |found| found.known_issue.clone()),
-        ..Entry::titled(format!("{system}: {title}"), format_frequency(kind))
+        ..Entry::titled(format!("{system}: {title}"), frequency)
     }
 }
 

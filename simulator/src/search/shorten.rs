@@ -76,6 +76,15 @@ pub fn shorten(
         if run.scenario.schedule.lines().len() > lines_max {
             return None;
         }
+        // The final reads move the leadership, which must not stand in for the last fault.
+        let needs_final_reads = steps(&run.scenario).is_empty()
+            && !is_in_workload(&run.scenario, own.time_of_repeating(evidence));
+        if is_cutting.get()
+            && needs_final_reads
+            && is_in_workload(scenario, evidence.time_of_violation())
+        {
+            return None;
+        }
         let kept = if is_cutting.get() {
             cut_off(&with_timed_steps(run), own.time_of_repeating(evidence))
         } else {
@@ -141,6 +150,11 @@ fn with_timed_steps(run: &CheckedRun) -> Scenario {
     scenario
 }
 
+/// Returns whether the time `at_ns` is known, and before the final reads of `scenario`.
+fn is_in_workload(scenario: &Scenario, at_ns: Option<u64>) -> bool {
+    at_ns.is_some_and(|at_ns| Duration::from_nanos(at_ns) <= scenario.time_limit)
+}
+
 /// Returns `scenario` without the steps after its violation at `at_ns`.
 fn cut_off(scenario: &Scenario, at_ns: Option<u64>) -> Scenario {
     let Some(at) = at_ns.map(Duration::from_nanos) else { return scenario.clone() };
@@ -163,13 +177,19 @@ impl Shrinker<'_> {
         let mut effort = 0;
         while effort < TIMINGS.len().min(fault_count(&self.best) + 2) && !self.should_stop() {
             let before = self.best.clone();
+            // A step shows on the timeline, so it explains more than a fault of the environment.
+            if self.best != calm(&self.best) {
+                self.try_timings(&[calm(&self.best)], TIMINGS[1]);
+            }
             if effort == 0 {
                 self.try_candidate_once(with_steps(&calm(&self.best), Vec::new()));
                 self.try_candidate_once(with_steps(&self.best, Vec::new()));
                 self.remove_kinds_of_steps();
                 self.remove_chunks(steps, with_steps);
             }
-            self.try_timings(&in_simpler_environments(&self.best), TIMINGS[effort]);
+            if effort > 0 && fault_count(&self.best) > 3 {
+                self.try_timings(&slowed(&self.best), TIMINGS[2]);
+            }
             while self.try_timings(&without_each_fault(&self.best), TIMINGS[effort]) {}
             effort = if self.best == before { effort + 1 } else { 0 };
         }
@@ -211,13 +231,14 @@ impl Shrinker<'_> {
             candidates.retain(|moved| {
                 moved.time_limit * 2 <= self.best.time_limit || steps(moved).len() * 2 <= all.len()
             });
-            let candidates = Vec::from_iter(candidates.into_iter().flat_map(|moved| {
-                let mut all = in_simpler_environments(&moved);
-                all.push(moved);
-                all
-            }));
-            let timings = if all.len() > SHORT_STEPS_MAX { TIMINGS[3] } else { TIMINGS[1] };
-            if !self.try_timings(&candidates, timings) {
+            let mut plain =
+                Vec::from_iter(candidates.iter().flat_map(|moved| [calm(moved), moved.clone()]));
+            plain.dedup();
+            let slow = Vec::from_iter(candidates.iter().flat_map(slowed).chain(candidates.clone()));
+            let is_long = all.len() > SHORT_STEPS_MAX;
+            if !(self.try_timings(&plain, TIMINGS[1])
+                || is_long && self.try_timings(&slow, TIMINGS[3]))
+            {
                 return;
             }
         }
@@ -272,15 +293,15 @@ fn without_each_fault(scenario: &Scenario) -> Vec<Scenario> {
     calmer.chain((0..all.len()).map(without)).collect()
 }
 
-/// Returns `scenario` in environments with fewer faults. Several of them often serve only to widen a
-/// race, which a slow disk or a slow network does alone.
-fn in_simpler_environments(scenario: &Scenario) -> Vec<Scenario> {
+/// Returns `scenario` with a slow disk, and with a slow network, instead of several faults of its
+/// environment. Those often serve only to widen a race.
+fn slowed(scenario: &Scenario) -> Vec<Scenario> {
+    if environment_faults(&scenario.climate).len() < 2 {
+        return Vec::new();
+    }
     let quiet = calm(scenario).climate;
-    let simpler =
-        [quiet, Environment { fsync: SLOW, ..quiet }, Environment { latency: SLOW, ..quiet }];
-    let faults = environment_faults(&scenario.climate).len();
-    let simpler = simpler.into_iter().filter(|climate| environment_faults(climate).len() < faults);
-    simpler.map(|climate| Scenario { climate, ..scenario.clone() }).collect()
+    let slow = [Environment { fsync: SLOW, ..quiet }, Environment { latency: SLOW, ..quiet }];
+    slow.map(|climate| Scenario { climate, ..scenario.clone() }).into()
 }
 
 /// Returns the number of steps, and of faults in the environment.

@@ -93,6 +93,8 @@ fn the_index_has_a_row_and_a_page_for_each_command() {
         assert_eq!(rows.len(), 3);
         for row in rows {
             let name = row["run"].as_str().unwrap();
+            let has_data = dir.path().join(format!("{site}/{name}/comparison.json")).is_file();
+            assert_eq!(has_data, name.contains("compare"));
             let word = if name.contains("compare") { "VALID" } else { "VIOLATION" };
             assert_eq!(row["verdict"], word.to_lowercase());
             assert!(read(&dir, &format!("{site}/{name}/summary.html")).contains(word), "{name}");

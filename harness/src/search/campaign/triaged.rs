@@ -35,6 +35,8 @@ fn associations_of(groups: &[KindRuns<'_>], runs: &[Run<'_>]) -> Vec<Vec<Associa
 pub struct Identified {
     /// The symptom and its evidence, in one line.
     pub title: String,
+    /// Number of runs that have the symptom in the title.
+    pub runs_with_symptom: usize,
     /// The harm done by the worst symptom.
     pub severity: Severity,
     /// The log lines that identify the bug.
@@ -98,6 +100,7 @@ impl Triaged {
             }
             let identified = Identified {
                 title: identity.title(None),
+                runs_with_symptom: identity.symptoms()[0].1,
                 severity: identity.severity(),
                 evidence: identity.lines().to_vec(),
                 faults: identity.preceding_faults(),

@@ -11,13 +11,13 @@ function room(width) {
   return Math.max(160, width - (width < 600 ? 170 : 330));
 }
 
-function showTrend(place, rows, campaigns) {
-  const { first, rows: kinds } = trend(rows.runs, campaigns, Date.now() / 1000);
+function showTrend(place, rows) {
+  const { first, rows: kinds } = trend(rows.runs, Date.now() / 1000);
   if (kinds.length === 0) return place.replaceChildren();
   const day = (at) => new Date((first + at) * 86400000).toLocaleDateString(undefined, { day: "numeric", month: "short", timeZone: "UTC" });
   const choose = (row) => ({ ...row, choose: () => rows.filterBy(`violation ${row.name.join(" ")}`) });
   const map = { rows: kinds.slice(0, 12).map(choose), ends: [day(0), "today"], between: day };
-  return place.replaceChildren(element("h2", {}, "Violations by day"), heatMap(map, room(place.clientWidth)));
+  return place.replaceChildren(element("h2", {}, "Violations in single runs, by day"), heatMap(map, room(place.clientWidth)));
 }
 
 function campaign(it) {
@@ -34,9 +34,9 @@ function showCampaigns(place, campaigns) {
 // The runs of a campaign or comparison are on its own page.
 const isSingle = (run) => !run.run.includes("/");
 
-// How many runs there are of each state; a click lists them.
-function showTally(place, rows) {
-  const of = (state) => rows.runs.filter((run) => run.state === state).length;
+// How many rows there are of each state; a click lists those runs.
+function showTally(place, rows, campaigns) {
+  const of = (state) => rows.runs.filter((run) => run.state === state).length + campaigns.filter((it) => it.verdict === state).length;
   const parts = ["running", "violation", "unknown", "valid"].map((state) => [of(state), state]).filter(([number]) => number > 0);
   const word = (number, state) => (state === "violation" && number > 1 ? "violations" : state);
   place.replaceChildren(...parts.map(([number, state]) => element("button", { type: "button", class: state, click: () => rows.filterBy(state) }, `${count(number)} ${word(number, state)}`)));
@@ -47,8 +47,8 @@ function begin() {
   const home = JSON.parse(at("home").textContent);
   const rows = new Rows(at("runs"), home.runs.filter(isSingle));
   showCampaigns(at("campaigns"), home.campaigns);
-  showTally(at("tally"), rows);
-  showTrend(at("trend"), rows, home.campaigns);
+  showTally(at("tally"), rows, home.campaigns);
+  showTrend(at("trend"), rows);
   if (!("live" in document.body.dataset)) return;
   // The server sends what is new or has changed.
   new EventSource("./-/news").addEventListener("message", (event) => {
@@ -57,9 +57,9 @@ function begin() {
     const gone = new Set(news.gone);
     rows.runs = [...news.runs.filter(isSingle), ...rows.runs.filter((run) => !changed.has(run.run) && !gone.has(run.run))];
     rows.choose();
-    showTally(at("tally"), rows);
     if (news.campaigns) showCampaigns(at("campaigns"), (home.campaigns = news.campaigns));
-    if (news.campaigns || news.runs.some((run) => run.state === "violation")) showTrend(at("trend"), rows, home.campaigns);
+    showTally(at("tally"), rows, home.campaigns);
+    if (news.runs.some((run) => run.state === "violation")) showTrend(at("trend"), rows);
   });
 }
 

@@ -8,22 +8,15 @@ export function dayOf(seconds) {
   return Math.floor((seconds - new Date(seconds * 1000).getTimezoneOffset() * 60) / DAY);
 }
 
-// The kinds of violation that runs and campaigns have shown, the latest first, each with a sign a day.
-export function trend(runs, campaigns, now) {
+// The kinds of violation that single runs have shown, the latest first, each with a sign a day.
+export function trend(runs, now) {
   const last = dayOf(now);
   const kinds = new Map();
   const tested = new Map();
   const note = (map, name, at) => map.set(name, (map.get(name) ?? new Set()).add(dayOf(at)));
-  const inside = campaigns.map((campaign) => `${campaign.run}/`);
   for (const run of runs) {
-    // A campaign tells of its own.
-    if (inside.some((name) => run.run.startsWith(name))) continue;
     if (run.state === "valid" || run.state === "violation") note(tested, run.store, run.at);
     if (run.state === "violation") note(kinds, `${run.store}: ${run.cause}`, run.at);
-  }
-  for (const campaign of campaigns) {
-    campaign.rows.forEach((row) => /[vx]/.test(row.signs) && note(tested, row.name[0], campaign.at));
-    campaign.kinds.forEach((kind) => note(kinds, kind.title, campaign.at));
   }
   const all = [...kinds.values()].flatMap((days) => [...days]);
   const first = Math.max(last - MOST + 1, Math.min(last - 6, ...all));

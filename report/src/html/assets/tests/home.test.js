@@ -35,12 +35,10 @@ test("times are told roughly", () => {
 test("a kind of violation has a row, and a day without it is one only if its store was run", () => {
   const now = 1_700_000_000;
   const seen = (name, state, daysAgo) => ({ ...run(name, state, now - daysAgo * 86400, 1), cause: state === "violation" ? "stale read" : "" });
-  const runs = [seen("a", "violation", 3), seen("b", "valid", 1), seen("night/c", "violation", 0)];
-  const kind = { title: "Paxos: lost update (linearizable)" };
-  const campaigns = [{ run: "night", at: now, rows: [{ name: ["Paxos", "set", "all"], signs: "vx" }], kinds: [kind] }];
-  const { rows } = trend(runs, campaigns, now);
-  assert.deepEqual(rows.map((row) => [row.name[1], row.signs]), [["lost update (linearizable)", "......x"], ["stale read", "...x.v."]]);
-  assert.deepEqual(trend([], [], now).rows, []);
+  const runs = [seen("a", "violation", 3), seen("b", "valid", 1)];
+  const { rows } = trend(runs, now);
+  assert.deepEqual(rows.map((row) => [row.name[1], row.signs]), [["stale read", "...x.v."]]);
+  assert.deepEqual(trend([], now).rows, []);
 });
 
 test("only stores that can have the same operations get a command", () => {
