@@ -76,7 +76,8 @@ pub fn shorten(
         if run.scenario.schedule.lines().len() > lines_max {
             return None;
         }
-        // The final reads move the leadership, which must not stand in for the last fault.
+        // The final reads move the leadership, so the search must not let them stand in for the last
+        // fault. The last pass accepts that, because a minimal run needs each of its faults.
         let needs_final_reads = steps(&run.scenario).is_empty()
             && !is_in_workload(&run.scenario, own.time_of_repeating(evidence));
         if is_cutting.get()

@@ -177,8 +177,8 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
         return Ok(Exit::Usage);
     }
     let (options, is_simulated) = (&arguments.options, arguments.options.sim);
-    let basis =
-        Basis::of(&plan.parts[0], Some((stores.own(), &workloads)), options.recovery.timeout);
+    // Another --recovery-timeout must not supersede the findings either.
+    let basis = Basis::of(&plan.parts[0], Some((stores.own(), &workloads)), None);
     let (log, earlier_runs) = open_log(&directory, &plan, vec![basis], shard)?;
     earlier_runs.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
     let known = arguments.known.issues();
