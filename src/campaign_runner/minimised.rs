@@ -1,8 +1,8 @@
 //! Minimises one violation of each kind in a simulated campaign, and stores the result.
 //!
 //! The directory `minimised` has two files for each such run: the short scenario, and its
-//! description, which is written last. Its report is beside that of the whole run. The budget is counted in simulated work, so the same runs
-//! give the same files on every machine.
+//! description, which is written last. Its report is beside that of the whole run. The budget is
+//! counted in simulated work, so the same runs give the same files on every machine.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

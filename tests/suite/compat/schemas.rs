@@ -79,6 +79,14 @@ impl<'a> Comparison<'a> {
                     self.compare_properties(old, new)?;
                     true
                 }
+                // This restricts only arrays.
+                "items"
+                    if old.get("type").is_some_and(|kinds| {
+                        members(kinds).iter().all(|kind| *kind != "array")
+                    }) =>
+                {
+                    true
+                }
                 "items" => {
                     let pairs = members(before).into_iter().zip(members(value));
                     for (before, item) in pairs {
