@@ -35,7 +35,7 @@ pub struct Totals {
 }
 
 impl Totals {
-    /// Adds up `runs`, each of which had a workload of so many `seconds`.
+    /// Adds up `runs`, whose workloads each lasted `seconds`.
     pub(super) fn of(runs: &[RunMeasures], seconds: f64) -> Self {
         let all: Vec<&Measures> = runs.iter().map(|run| &run.all).collect();
         let reads: Vec<&Measures> = runs.iter().map(|run| &run.reads).collect();
