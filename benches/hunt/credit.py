@@ -45,6 +45,29 @@ def repeats_needed(seen: Observation) -> int | None:
     return max(needed, MIN_REPEATS) if needed <= MAX_REPEATS else None
 
 
+def has_evidence(seen: Observation, wanted: Confirmation, directory: Path) -> bool:
+    """Returns whether all conditions of `wanted` hold in the hunt `directory`, except for its repeats on the control."""
+    is_described = (
+        seen.meets(wanted)
+        and (seen.is_minimised or not wanted.minimised)
+        and bool(re.search(wanted.point, seen.point))
+        and bool(re.search(wanted.source, seen.sources))
+    )
+    if not is_described or not (wanted.log or wanted.not_logged or wanted.faults or wanted.revisions):
+        return is_described
+    if seen.run is None:
+        return False
+    run = directory / seen.run
+    explained = re.search(wanted.why, seen.why)
+    log = wanted.log.replace("$1", re.escape(explained[1])) if explained and explained.groups() else wanted.log
+    return (
+        (not log or evidence.is_logged(run, log) is True)
+        and (not wanted.not_logged or evidence.is_logged(run, wanted.not_logged) is False)
+        and (not wanted.faults or bool(re.search(wanted.faults, evidence.faults(run))))
+        and (not wanted.revisions or (evidence.revisions(run, seen.nodes) or "none") == wanted.revisions)
+    )
+
+
 @dataclass(frozen=True)
 class Hunt:
     """A hunt, with the bugs that are scored in it."""
@@ -66,35 +89,13 @@ class Hunt:
             return self.result.failure or "unfinished"
         return None if self.seen or self.result.summary["coverage"]["tested"]["workloads"] else "nothing tested"
 
-    def _has_evidence(self, seen: Observation, wanted: Confirmation) -> bool:
-        """Returns whether all conditions of `wanted` hold, except for its repeats on the control."""
-        is_described = (
-            seen.meets(wanted)
-            and (seen.is_minimised or not wanted.minimised)
-            and bool(re.search(wanted.point, seen.point))
-            and bool(re.search(wanted.source, seen.sources))
-        )
-        if not is_described or not (wanted.log or wanted.not_logged or wanted.faults or wanted.revisions):
-            return is_described
-        if seen.run is None:
-            return False
-        run = self.directory / seen.run
-        explained = re.search(wanted.why, seen.why)
-        log = wanted.log.replace("$1", re.escape(explained[1])) if explained and explained.groups() else wanted.log
-        return (
-            (not log or evidence.is_logged(run, log) is True)
-            and (not wanted.not_logged or evidence.is_logged(run, wanted.not_logged) is False)
-            and (not wanted.faults or bool(re.search(wanted.faults, evidence.faults(run))))
-            and (not wanted.revisions or (evidence.revisions(run, seen.nodes) or "none") == wanted.revisions)
-        )
-
     def exit_codes(self, seen: Observation, bug: Bug) -> Sequence[int]:
         """Returns the exit codes of the repeats of `seen` on the control of `bug`."""
         return self.result.repeats.get(bug.control.name, {}).get(seen.command, []) if bug.control else []
 
     def repeats_left(self, seen: Observation, bug: Bug) -> int | None:
         """Returns how many more runs the control must pass to confirm `bug`, or None if nothing can confirm it."""
-        met = [wanted for wanted in bug.confirm if self._has_evidence(seen, wanted)] if seen.matches(bug) else []
+        met = [wanted for wanted in bug.confirm if seen.matches(bug) and has_evidence(seen, wanted, self.directory)]
         if any(not wanted.control for wanted in met):
             return 0
         needed, codes = repeats_needed(seen), self.exit_codes(seen, bug)
