@@ -38,3 +38,50 @@ fn an_advised_mapping_can_be_added_as_another_flag() {
     }
     assert_eq!(dir.rashomon(&words).code(), Some(1));
 }
+
+#[test]
+fn one_advice_names_every_field_even_if_the_first_record_lacks_it() {
+    let dir = TestDir::new();
+    for records in [
+        r#"{"process":0,"cmd":{"tag":"Read"},"res":{"value":null},"begin":0,"end":1}
+           {"process":0,"cmd":{"tag":"Write","val":5},"res":{},"begin":2,"end":3}
+           {"process":1,"cmd":{"tag":"Read"},"res":{"value":READ},"begin":4,"end":5}"#,
+        r#"{"method":"write","value":5,"result":"ok","start":0,"end":1}
+           {"method":"read","result":READ,"start":2,"end":3}"#,
+        r#"{"id":"a1","phase":"start","action":"write","value":5,"ts":1}
+           {"id":"a1","phase":"end","seen":"timeout","ts":2}
+           {"id":"a2","phase":"start","action":"read","ts":3}
+           {"id":"a2","phase":"end","seen":"ok","ts":4}
+           {"id":"a3","phase":"start","action":"read","ts":5}
+           {"id":"a3","phase":"end","seen":"ok","value":READ,"ts":6}"#,
+        r#"{"kind":"call","op":1,"worker":1,"body":{"cmd":"write","value":5}}
+           {"kind":"return","op":1,"worker":1}
+           {"kind":"call","op":2,"worker":2,"body":{"cmd":"read"}}
+           {"kind":"return","op":2,"worker":2,"body":{"value":READ}}"#,
+    ] {
+        for (read, code) in [("5", 0), ("6", 1)] {
+            dir.write("h.jsonl", &records.replace("READ", read));
+            let refusal = dir.rashomon(&["check", "h.jsonl"]).full_output();
+            let advice = refusal.split("add --map ").nth(1).expect(&refusal);
+            let checked = dir.rashomon(&[
+                "check",
+                "h.jsonl",
+                "--map",
+                advice.split_whitespace().next().unwrap(),
+            ]);
+            assert_eq!(checked.code(), Some(code), "{refusal}{}", checked.full_output());
+        }
+    }
+}
+
+#[test]
+fn a_mapped_field_must_be_in_one_of_the_merged_files() {
+    let dir = TestDir::new();
+    dir.write("a.csv", "process,f,value,call,return,why\n0,put,a,1,2,slow\n");
+    dir.write("b.csv", "process,f,value,call,return\n1,get,,3,4\n1,get,a,5,6\n");
+    for (map, code) in [("error=why", 0), ("error=none", 1), ("error=typo", 2)] {
+        let checked = dir.rashomon(&["check", "--merge", "a.csv", "b.csv", "--map", map]);
+        assert_eq!(checked.code(), Some(code), "{}", checked.full_output());
+        assert_eq!(checked.full_output().contains("no record has `typo`"), code == 2);
+    }
+}

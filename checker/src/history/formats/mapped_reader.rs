@@ -13,6 +13,7 @@ use crate::history::parsing::syntax::ParseError;
 use crate::history::records::flat_record::{FlatRecord, ROOT};
 use crate::history::records::outcomes::OutcomeCounts;
 use crate::history::records::row_collector::{RecordPlace, RowCollector};
+use crate::history::records::suggestions::{MAX_SAMPLED_RECORDS, suggest_mapping};
 use crate::history::value::Value;
 
 /// Converts records that are already parsed to events.
@@ -36,6 +37,8 @@ pub(crate) struct RecordReader<'m> {
     /// The outcomes of all files, if this is one of several.
     pub(crate) merged: Option<&'m OutcomeCounts>,
     pub(crate) collector: RowCollector<'m>,
+    /// The first records, which show what the fields mean if one is refused.
+    samples: Vec<Value>,
     records: u32,
     /// Byte offset of the first record.
     first_at: Option<usize>,
@@ -52,10 +55,32 @@ impl<'m> RecordReader<'m> {
             numbers_records: false,
             collector: RowCollector::new(mapping),
             merged: None,
+            samples: Vec::new(),
             records: 0,
             first_at: None,
             error: None,
         }
+    }
+
+    /// Notes a record that is not clearly an event.
+    pub(crate) fn sample(&mut self, record: &Value) {
+        self.samples.extend((self.samples.len() < MAX_SAMPLED_RECORDS).then(|| record.clone()));
+    }
+
+    /// Takes the error about the first invalid record, and adds advice about the fields that it lacks.
+    fn take_error(&mut self) -> Option<ParseError> {
+        let (mut error, lacking) =
+            (self.error.take()?, std::mem::take(&mut self.collector.builder.lacking));
+        let suggested = suggest_mapping(self.mapping, &self.samples, lacking);
+        if let Some(advice) = suggested.or_else(|| self.record.suggest_mapping(lacking)) {
+            error.message += &format!("; {advice}");
+        } else if lacking == [RecordField::F] {
+            error.message += "; specify which field holds the operation name, as in --map f=FIELD";
+            if self.mapping.is_detected(RecordField::F) {
+                error.message += "; Go writes only the exported fields of a struct";
+            }
+        }
+        Some(error)
     }
 
     /// Reads a record that has been parsed to a value.
@@ -103,16 +128,21 @@ impl<'m> RecordReader<'m> {
         mut self,
         rest: ParsedRecords,
     ) -> Result<(EventBatch, Vec<Warning>), ParseError> {
-        let mut errors = Vec::from_iter(self.error.take());
+        let mut errors = Vec::from_iter(self.take_error());
         // If no record is an event, say why the first is not.
         if let Some(other) = rest.first_skipped_record.as_ref().filter(|_| !rest.has_event) {
             self.read_parsed(other);
             self.first_at = self.first_at.min(Some(other.at));
-            errors.extend(self.error.take());
+            errors.extend(self.take_error());
         }
-        if let Some(at) = self.first_at {
-            self.record.check_paths().map_err(|message| ParseError::invalid_event(at, message))?;
+        let path_errors = self.record.path_errors();
+        // Another of several files may have the path.
+        if let Some((at, message)) = self.first_at.zip(path_errors.first())
+            && (self.merged.is_none() || !errors.is_empty())
+        {
+            return Err(ParseError::invalid_event(at, message.clone()));
         }
+        self.collector.reading.path_errors = Some(path_errors);
         errors.extend(self.collector.error_about_processes());
         errors.extend(self.collector.separate_combined_values(&self.record));
         if let Some(error) = errors.into_iter().min_by_key(|error| error.at) {

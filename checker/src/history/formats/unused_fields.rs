@@ -10,7 +10,7 @@ use crate::history::error::{LocatedProblem, Position, Problem};
 use crate::history::event::EventType;
 use crate::history::loading::batch::{EventRow, InternTables};
 use crate::history::records::outcome_words::Signal;
-use crate::history::records::vocabulary::{FIELD_SYNONYMS, is_named};
+use crate::history::records::vocabulary::{FIELD_SYNONYMS, RESULT_SYNONYMS, is_named};
 use crate::history::value::intern::ValueId;
 
 /// Fields that loggers add, and that never hold the value.
@@ -18,8 +18,6 @@ const LOGGER_FIELDS: &str = "latency duration thread host level logger msg messa
 const KEY_ALIASES: &str = "k keys keyid keyname register reg object obj objectid";
 const TIME_ALIASES: &str = "t ts at timestamp timens timeus timems timenanos timestampns timestampus \
                      timestampms nanos datetime walltime";
-/// Names under which other recorders store the result of a read.
-const RESULT_ALIASES: &str = "result results res response returned ret out output";
 /// Operation names that take no argument and return no result.
 const FUNCTIONS_WITHOUT_VALUE: [&str; 4] = ["acquire", "release", "lock", "unlock"];
 /// Maximum number of unknown fields to remember. Twice as many are allowed for names that may
@@ -241,7 +239,7 @@ impl UnusedFields {
             return Err(problem_at_first_value(first, message));
         }
         let is_result =
-            |name: &str| RESULT_ALIASES.split(' ').any(|it| it.eq_ignore_ascii_case(name));
+            |name: &str| RESULT_SYNONYMS.split(' ').any(|it| it.eq_ignore_ascii_case(name));
         let result = self.fields.iter().find(|field| is_result(&field.name));
         if let (Some(field), Some(false)) = (result, self.has_read_value) {
             let name = &field.name;

@@ -297,6 +297,9 @@ impl<'a> RecordSplitter<'a, '_> {
         let record = ParsedRecord { value, at, line: self.line_number_at(at) };
         let text = &self.text[at..end];
         self.records.spans_lines |= text.contains('\n');
+        if let Some(reader) = self.reader.as_mut().filter(|_| !self.records.has_event) {
+            reader.sample(&record.value);
+        }
         match self.mapping {
             Some(mapping) if !may_be_event(&record.value, mapping) => {
                 if looks_like_event(text, mapping) {

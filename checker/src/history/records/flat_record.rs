@@ -12,8 +12,8 @@ use std::slice;
 use rustc_hash::FxHashMap;
 
 use super::outcome_words::Signal;
-use super::vocabulary::{FIELD_SYNONYMS, is_named};
-use crate::common::text::quote;
+use super::suggestions::suggest_mapping;
+use super::vocabulary::is_named;
 use crate::history::formats::mapping::{Mapping, RecordField};
 use crate::history::parsing::json::JsonParser;
 use crate::history::parsing::syntax::{ParseError, ParserBuffers};
@@ -21,9 +21,6 @@ use crate::history::value::Value;
 
 /// The column of the record itself, which is the parent of its top-level fields.
 pub(crate) const ROOT: usize = 0;
-
-/// Number of wrapped records from whose fields a mapping is suggested.
-const MAX_SAMPLED_RECORDS: usize = 100;
 
 /// The fields that a mapping may take from an outcome field.
 const SIGNAL_FIELDS: [(RecordField, Signal); 5] = [
@@ -448,86 +445,33 @@ impl<'m> FlatRecord<'m> {
         !self.columns_named(path).is_empty()
     }
 
-    /// Fails if the user has mapped a field to a path that no record has, other than `none`.
-    pub(crate) fn check_paths(&self) -> Result<(), String> {
+    /// Returns an error for each field that the user has mapped to a path which no record has.
+    pub(crate) fn path_errors(&self) -> Vec<String> {
         let exists = |path: &String| path == "none" || self.has_column(path);
-        for field in RecordField::all().into_iter().filter(|field| self.mapping.is_given(*field)) {
-            if !self.sources[field as usize].iter().any(|source| source.iter().all(exists)) {
-                let missing = self.paths(field).filter(|path| !exists(path));
-                let missing = Vec::from_iter(missing.map(String::as_str)).join("` or `");
-                return Err(format!(
-                    "--map takes the {} from `{missing}`, but no record has `{missing}`; correct \
-                     the path, or leave it out",
-                    field.name()
-                ));
-            }
-        }
-        Ok(())
+        let is_missing = |field: &RecordField| {
+            self.mapping.is_given(*field)
+                && !self.sources[*field as usize].iter().any(|source| source.iter().all(exists))
+        };
+        let error = |field| {
+            let missing = self.paths(field).filter(|path| !exists(path));
+            let missing = Vec::from_iter(missing.map(String::as_str)).join("` or `");
+            format!(
+                "--map takes the {} from `{missing}`, but no record has `{missing}`; correct the \
+                 path, or leave it out",
+                field.name()
+            )
+        };
+        RecordField::all().into_iter().filter(is_missing).map(error).collect()
     }
 
-    /// Returns a clause that suggests a `--map` for the fields that no column has supplied, if the
-    /// name of some column suggests one for `needed`.
+    /// Like [`suggest_mapping`], for the columns so far.
     pub(crate) fn suggest_mapping(&self, needed: &[RecordField]) -> Option<String> {
-        if let Some((name, records)) = self.inner_records() {
-            let mut inner = FlatRecord::new(self.mapping);
-            records
-                .iter()
-                .take(MAX_SAMPLED_RECORDS)
-                .for_each(|record| inner.set_value(ROOT, record.clone()));
-            let mapping =
-                inner.suggest_mapping(&RecordField::all()).map(|advice| format!("; {advice}"));
-            let path = quote(format!(".{name}"));
-            return Some(format!(
-                "to check the records inside it, extract them, as with jq {path}{}",
-                mapping.unwrap_or_default()
-            ));
-        }
-        let (mut unused, mut entries, mut is_helpful) = (Vec::new(), Vec::new(), false);
-        for (Column { name, used_by, .. }, cell) in self.columns.iter().zip(&self.cells) {
-            match cell {
-                Cell::Value(Value::Map(_)) if is_named(name, "output result") => {
-                    let is_unmapped = !self.mapping.has_entry_for(RecordField::Output);
-                    entries.extend(is_unmapped.then(|| format!("output={name}.value")));
-                }
-                _ if *used_by != 0 => {}
-                Cell::Value(Value::Map(members)) => {
-                    unused.extend(
-                        members.iter().map(|(member, _)| format!("{name}.{}", member.name())),
-                    );
-                }
-                _ => unused.push(name.clone()),
-            }
-        }
-        for (field, synonyms) in FIELD_SYNONYMS {
-            let is_missing =
-                self.locations[field as usize].is_empty() && !self.mapping.is_given(field);
-            let named = |synonym| unused.iter().find(|path| is_named(path, synonym));
-            if let Some(path) = synonyms.split(' ').find_map(named).filter(|_| is_missing) {
-                entries.push(format!("{}={path}", field.name()));
-                if field == RecordField::Call
-                    && path.to_lowercase().ends_with("ms")
-                    && !self.mapping.has_unit()
-                {
-                    entries.push("time-unit=ms".to_owned());
-                }
-                is_helpful |= needed.contains(&field);
-            }
-        }
-        let entries = quote(entries.join(","));
-        is_helpful.then(|| format!("to read the fields by their names, add --map {entries}"))
-    }
-
-    /// Returns the name and the items of the longest list of maps, if this record only wraps others.
-    fn inner_records(&self) -> Option<(&str, &[Value])> {
-        let lists = self.columns.iter().zip(&self.cells).filter_map(|(column, cell)| match cell {
-            Cell::Value(Value::List(items)) if matches!(items.first(), Some(Value::Map(_))) => {
-                Some((&*column.name, &items[..]))
-            }
-            _ => None,
-        });
-        lists
-            .max_by_key(|(_, items)| items.len())
-            .filter(|_| self.locations.iter().all(Vec::is_empty))
+        let fields =
+            self.columns.iter().zip(&self.cells).skip(1).map(|(column, cell)| match cell {
+                Cell::Value(map @ Value::Map(_)) => (Value::text(&column.name), map.clone()),
+                _ => (Value::text(&column.name), Value::Nil),
+            });
+        suggest_mapping(self.mapping, &[Value::Map(fields.collect())], needed)
     }
 }
 

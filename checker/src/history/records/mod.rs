@@ -10,5 +10,6 @@ pub(crate) mod reading;
 pub(crate) mod row_builder;
 pub(crate) mod row_collector;
 pub(crate) mod signals;
+pub(crate) mod suggestions;
 pub(crate) mod timeline;
 pub(crate) mod vocabulary;

@@ -61,6 +61,8 @@ pub(crate) struct Reading {
     pub(crate) outcomes: OutcomeCounts,
     /// The aliases in `--map` that no record has, or `None` if no mapping was applied.
     pub(crate) unmatched: Option<Vec<String>>,
+    /// Likewise, an error for each path in `--map` that no record has.
+    pub(crate) path_errors: Option<Vec<String>>,
 }
 
 impl Reading {
@@ -77,10 +79,12 @@ impl Reading {
         for (outcome, records) in &other.outcomes {
             *self.outcomes.entry(outcome.clone()).or_default() += records;
         }
-        if let Some(theirs) = &other.unmatched {
-            self.unmatched
-                .get_or_insert_with(|| theirs.clone())
-                .retain(|entry| theirs.contains(entry));
+        for (ours, theirs) in
+            [(&mut self.unmatched, &other.unmatched), (&mut self.path_errors, &other.path_errors)]
+        {
+            if let Some(theirs) = theirs {
+                ours.get_or_insert_with(|| theirs.clone()).retain(|entry| theirs.contains(entry));
+            }
         }
     }
 

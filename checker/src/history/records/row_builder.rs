@@ -44,6 +44,8 @@ pub(crate) struct RowBuilder<'m> {
     pub(crate) unmatched: Vec<(&'m str, &'m str)>,
     /// Whether some type or outcome field holds a number.
     pub(crate) has_codes: bool,
+    /// The fields for lack of which the latest record was refused.
+    pub(crate) lacking: &'static [RecordField],
 }
 
 impl<'m> RowBuilder<'m> {
@@ -56,6 +58,7 @@ impl<'m> RowBuilder<'m> {
             texts: vec![None; CACHE_SLOTS],
             unmatched: mapping.aliases().collect(),
             has_codes: false,
+            lacking: &[],
         }
     }
 
@@ -167,15 +170,8 @@ impl<'m> RowBuilder<'m> {
         match record.get(RecordField::Value, text) {
             Some(Datum::Other(value)) if is_transaction(&value) => Ok(self.name("txn")),
             _ => {
-                let advice = record.suggest_mapping(&[RecordField::F]).unwrap_or_else(|| {
-                    let advice =
-                        "specify which field holds the operation name, as in --map f=FIELD";
-                    match self.mapping.is_detected(RecordField::F) {
-                        true => format!("{advice}; Go writes only the exported fields of a struct"),
-                        false => advice.to_owned(),
-                    }
-                });
-                Err(format!("the record has no `f` field; {advice}"))
+                self.lacking = &[RecordField::F];
+                Err("the record has no `f` field".to_owned())
             }
         }
     }

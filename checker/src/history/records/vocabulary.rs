@@ -24,6 +24,9 @@ pub(crate) const FIELD_SYNONYMS: [(RecordField, &str); 8] = [
     (RecordField::Output, "out returned gotvalue"),
 ];
 
+/// Names under which other recorders store the result of a read.
+pub(crate) const RESULT_SYNONYMS: &str = "result results res response returned ret out output";
+
 /// Returns whether the last step of the field path `name` is one of `names`, which are separated by
 /// spaces. Case and punctuation do not matter.
 pub(crate) fn is_named(name: &str, names: &str) -> bool {

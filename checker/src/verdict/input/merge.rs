@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use crate::history::records::outcomes::Conventions;
+use crate::history::records::outcomes::{Conventions, OutcomeCounts};
 use crate::history::records::reading::Reading;
 use crate::history::{
     Event, EventType, FINAL_READS, Format, History, Interpretation, LoadError, Loaded, Mapping,
@@ -32,6 +32,9 @@ pub(crate) fn load(
         |file: &String, why: &str| CheckError::NotMergeable { file: file.clone(), why: why.into() };
     let (mut parts, mut names, mut watches) = (Vec::new(), Vec::new(), Vec::new());
     let (all_parts, reading) = read_parts(paths, spec).map_err(LoadError::from)?;
+    if let Some(why) = reading.path_errors.iter().flatten().next() {
+        return Err(not_mergeable(&name, why));
+    }
     for (part, file) in all_parts.into_iter().zip(&all_names) {
         if part.format == Format::EtcdWatch {
             watches.push((file.clone(), part.events));
@@ -146,9 +149,11 @@ pub(crate) fn load(
 /// that lacks some of those is read again with all of them.
 fn read_parts(paths: &[PathBuf], spec: &Spec) -> Result<(Vec<Part>, Reading), ReadError> {
     let options = ReadOptions { share: None, ..spec.read };
+    let unknown = OutcomeCounts::default();
     let read =
         |path, merged| read_part(path, options, Interpretation { merged, ..spec.interpretation() });
-    let mut parts = paths.iter().map(|path| read(path, None)).collect::<Result<Vec<_>, _>>()?;
+    let mut parts =
+        paths.iter().map(|path| read(path, Some(&unknown))).collect::<Result<Vec<_>, _>>()?;
     let (mut first, mut second) = (Reading::default(), Reading::default());
     parts.iter().for_each(|part| first.merge(&part.reading));
     for (part, path) in parts.iter_mut().zip(paths) {

@@ -20,7 +20,7 @@ use crate::history::value::intern::ValueId;
 
 impl RowCollector<'_> {
     /// Sets the outcomes and results of the completions. `merged` has the outcomes of all files, if this
-    /// is one of several.
+    /// is one of several; they are empty until each file has been read.
     pub(super) fn apply_outcomes(&mut self, columns: &[Column], merged: Option<&OutcomeCounts>) {
         let can_state_unknown = self.mapping.is_disabled(RecordField::IsUnknown)
             || columns.iter().any(|column| match column.signal {
@@ -52,7 +52,7 @@ impl RowCollector<'_> {
                 *counts.entry(recorded.clone()).or_default() += positions.len();
                 (recorded, fields, positions)
             }));
-        let conventions = Conventions::of(merged.unwrap_or(&counts));
+        let conventions = Conventions::of(merged.filter(|all| !all.is_empty()).unwrap_or(&counts));
         self.reading.is_foreign |= counts
             .keys()
             .any(|it| it.kind == EventType::Ok && conventions.decide(it) != Decision::Succeeded);

@@ -134,9 +134,8 @@ impl<'m> RowCollector<'m> {
                 None if self.mapping.is_empty() => "the record has no `process` field",
                 _ => "the record has neither a `type` field nor a `call` field",
             };
-            let needed = [RecordField::Process, RecordField::Type, RecordField::Call];
-            let advice = record.suggest_mapping(&needed).map(|advice| format!("; {advice}"));
-            return Err(format!("{problem}{}", advice.unwrap_or_default()));
+            self.builder.lacking = &[RecordField::Process, RecordField::Type, RecordField::Call];
+            return Err(problem.to_owned());
         };
         let Some(record_type) = self.builder.record_type(&word) else {
             return Err(format!(
