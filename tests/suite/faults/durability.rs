@@ -122,3 +122,13 @@ fn a_kill_at_a_first_write_exposes_an_empty_file() {
 fn a_node_that_stops_serving_after_a_failed_call_is_restarted() {
     assert_correct_store_passes("log", "at 1s when n1 calls fsync on log then fail EIO");
 }
+
+#[test]
+fn a_crash_point_at_any_sync_is_reached() {
+    let Some(run) = run("log", "none", "at 500ms when n1 calls sync on * then kill n1 for 100ms")
+    else {
+        return;
+    };
+    let output = run.full_output();
+    assert!(run.code() == Some(0) && output.contains("n1 killed"), "{output}");
+}

@@ -379,7 +379,8 @@ impl Tracer {
             let is_file =
                 matches_pattern(files, path) || matches_pattern(&format!("*/{files}"), path);
             let is_on_stack = |name: &String| stack.iter().any(|function| function.is_named(name));
-            let is_call = [name, exact_name, CrashPoint::ANY_CALL].contains(&call.as_str());
+            let is_call = [name, exact_name, CrashPoint::ANY_CALL].contains(&call.as_str())
+                || call == CrashPoint::ANY_SYNC && matches!(name, "fsync" | "fdatasync" | "msync");
             is_call && is_file && within.iter().all(is_on_stack)
         };
         let occurrence = Occurrence { first: self.first, is_counted: !is_tool_file };

@@ -17,7 +17,7 @@ use crate::language::syntax::{Cursor, ParseError, count_with_noun, quote_token, 
 pub enum CrashPoint {
     /// The start of a file system call: `calls fdatasync on wal/* in wal.Save`.
     Call {
-        /// One of [`CrashPoint::CALLS`], [`CrashPoint::FIRST_WRITE`] or [`CrashPoint::ANY_CALL`].
+        /// One of [`CrashPoint::CALLS`], [`CrashPoint::FIRST_WRITE`], `sync` or [`CrashPoint::ANY_CALL`].
         call: String,
         /// A pattern for the file's path, relative to the node's data directory.
         files: String,
@@ -64,6 +64,10 @@ impl CrashPoint {
 
     /// Name of the pseudo-call that matches every disk call.
     pub const ANY_CALL: &'static str = "any";
+
+    /// Name of the pseudo-call that matches `fsync`, `fdatasync` and `msync`.
+    #[doc(hidden)]
+    pub const ANY_SYNC: &'static str = "sync";
 
     /// Returns the point that is `calls` disk calls later than this one.
     #[must_use]
@@ -139,7 +143,8 @@ impl CrashPoint {
             (word == "calls").then_some(())
         })?;
         let call = cursor.peek();
-        let calls = [&Self::CALLS[..], &[Self::FIRST_WRITE, Self::ANY_CALL]].concat();
+        let calls =
+            [&Self::CALLS[..], &[Self::FIRST_WRITE, Self::ANY_CALL, Self::ANY_SYNC]].concat();
         if !calls.contains(&call) {
             return Err(cursor.unknown_name_error("disk call", &calls));
         }
