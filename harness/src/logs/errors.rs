@@ -27,6 +27,7 @@ const COMMON_WORDS: &str = "a aborted active actual address allocation already a
 const DISTINCTIVE_WORDS_MIN: usize = 2;
 /// Number of lines at the end of a log that may give the reason for an exit.
 const LAST_LINES: usize = 3;
+const FAILURE_PHRASES: [&str; 5] = ["unable to ", "cannot ", "can't ", "could not ", "failed to "];
 
 fn is_listed(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
@@ -89,5 +90,11 @@ pub(crate) fn last_error(log: &[String]) -> Option<&str> {
         let first_word = line.split([' ', ':']).next().unwrap_or_default();
         severity::has_error_level(line) || first_word.eq_ignore_ascii_case("error")
     };
-    last_lines.find(is_error).filter(|line| core(line).is_some())
+    // Some programs have no level for errors.
+    let reports_failure = |line: &&str| {
+        FAILURE_PHRASES.iter().any(|phrase| line.to_lowercase().contains(phrase))
+            && !severity::has_lower_level(line, line.len())
+    };
+    let very_last = last_lines.clone().next().filter(reports_failure);
+    last_lines.find(is_error).or(very_last).filter(|line| core(line).is_some())
 }

@@ -3,7 +3,7 @@
 //!
 //! 1. the error with which a node or command failed, with its top frame if the error is generic, or
 //!    the name of an internal invariant or of the user's failed test or assertion;
-//! 2. a log template that occurs in failing runs and in no valid run;
+//! 2. a log template that occurs in failing runs and in no valid run, unless a process exited;
 //! 3. the violated guarantee, together with the kinds of fault that the violation needs.
 //!
 //! The findings of simulated runs are then joined if they are related; see `related`.
@@ -110,10 +110,13 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
     join_outages_with_known_errors(&mut keyed, &mut rest);
     let baseline = Baseline::of(runs);
     let mut clusters = Vec::new();
+    // Only the last lines of a process say why it exited, and those have been tried as its key.
+    let exits = Vec::from_iter(rest.extract_if(.., |failure| failure.worst().exit().is_some()));
     while let Some((line, members)) = baseline.best_template(&rest) {
         rest.retain(|it| !members.iter().any(|member| member.index == it.index));
         clusters.push(Cluster::of(Basis::Line(line), &members));
     }
+    rest.extend(exits);
     // A run that needs fewer faults comes first, so that runs with more faults can join it.
     rest.sort_by_cached_key(|it| {
         let settings = it.evidence.settings().len();

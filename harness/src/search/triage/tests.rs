@@ -537,3 +537,16 @@ fn every_random_fault_has_a_kind_that_a_known_issue_can_name() {
     }
     assert!(seen.len() > 15 && seen.iter().all(|kind| fault_kinds::is_name(kind)), "{seen:?}");
 }
+
+#[test]
+fn an_exit_is_identified_only_by_the_lines_of_its_own_process() {
+    const OWN: &str = "46:M 16:07:10.997 # Unable to obtain the length of the base file";
+    for (exit, lines) in [("status-7", &[][..]), ("signal-11", &[]), (OWN, &[OWN])] {
+        let failing =
+            (0..3).map(|seed| logging(run(seed, &[exit], "kill"), "ERROR harmless rewrite"));
+        let valid = (10..30).map(|seed| logging(run(seed, &[], "kill"), ""));
+        let [group] = &groups(&Vec::from_iter(failing.chain(valid)))[..] else { panic!("{exit}") };
+        assert_eq!(group.identity.lines(), lines);
+        assert!(!group.identity.known_issue().contains("harmless"), "{exit}");
+    }
+}
