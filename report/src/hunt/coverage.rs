@@ -9,11 +9,6 @@ use rashomon_nemesis::verbs;
 
 use crate::document::{Block, Column, Row, Table, Text};
 
-/// The start of the name of an activity that tracing has found by its files.
-const RARE_CALLS: &str = "rare calls on ";
-/// Maximum number of such activities that get a row each.
-const RARE_ROWS_MAX: usize = 5;
-
 /// Returns the rows of the section on coverage.
 pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {
     // The row `not tested` has the faults, with their reasons.
@@ -66,38 +61,42 @@ pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {
     rows
 }
 
+/// Like [`coverage_rows`], with a line in place of the table and without the figures of crash points.
+pub(super) fn brief_rows(covered: &Covered) -> Vec<Row> {
+    let drilled = covered.activities.iter().filter(|activity| activity.runs > 0);
+    let drills = format!(
+        "{} of {} activities; {} of {} interrupted (see --verbose)",
+        drilled.clone().count(),
+        covered.activities.len(),
+        count(drilled.clone().map(|activity| activity.interrupted).sum::<usize>()),
+        many(drilled.map(|activity| activity.cycles).sum(), "cycle")
+    );
+    let brief = |row: Row| match &*row.label {
+        "drills" => Some(Row::text("drills", drills.clone())),
+        "fault patterns" | "disk calls" | "functions" | "crash points" => None,
+        "faults" if !covered.untested_faults.is_empty() => None,
+        _ => Some(row),
+    };
+    let mut rows = Vec::from_iter(coverage_rows(covered).into_iter().filter_map(brief));
+    // The end may be cut.
+    rows.sort_by_key(|row| !matches!(&*row.label, "took effect" | "drills" | "not tested"));
+    rows
+}
+
 /// Returns a table of the activities that have had drills, and a list of the others.
 fn drills_row(activities: &[ActivityCounts]) -> Option<Row> {
     let (tested, untested): (Vec<_>, Vec<_>) = activities.iter().partition(|row| row.runs > 0);
     let columns = ["runs", "cycles", "interrupted", "steps", "crash points"].map(Column::numeric);
     let mut table = Table::new([Column::new("activity")].into_iter().chain(columns));
-    for (name, figures) in folded(&tested) {
-        table.push([name].into_iter().chain(figures.map(count)).map(Text::from));
+    for row in &tested {
+        let figures =
+            [row.runs, row.cycles, row.interrupted, row.steps_interrupted, row.crash_points];
+        table.push([row.name.clone()].into_iter().chain(figures.map(count)).map(Text::from));
     }
-    let names = Vec::from_iter(folded(&untested).into_iter().map(|(name, _)| name)).join(", ");
+    let names = Vec::from_iter(untested.iter().map(|row| &*row.name)).join(", ");
     let table = (!tested.is_empty()).then_some(Block::Table(table));
     let list = (!untested.is_empty()).then(|| Block::line(format!("not tested: {names}")));
     (!activities.is_empty()).then(|| Row::new("drills", table.into_iter().chain(list)))
-}
-
-/// Returns the name and the figures of each activity. Those on rarely used files may be added up.
-fn folded(activities: &[&ActivityCounts]) -> Vec<(String, [usize; 5])> {
-    let row_of = |row: &&ActivityCounts| {
-        (
-            row.name.clone(),
-            [row.runs, row.cycles, row.interrupted, row.steps_interrupted, row.crash_points],
-        )
-    };
-    let (mut rare, mut rows): (Vec<_>, Vec<_>) =
-        activities.iter().map(row_of).partition(|(name, _)| name.starts_with(RARE_CALLS));
-    if rare.len() > RARE_ROWS_MAX {
-        let others = rare.split_off(RARE_ROWS_MAX - 1);
-        let sum =
-            std::array::from_fn(|column| others.iter().map(|(_, figures)| figures[column]).sum());
-        rare.push((format!("{RARE_CALLS}{}", many(others.len(), "other file")), sum));
-    }
-    rows.extend(rare);
-    rows
 }
 
 /// Returns the coverage row for one list of choices, such as the workloads, unless it is empty.

@@ -315,3 +315,23 @@ fn the_functions_of_earlier_releases_still_work() {
     let text = crate::known::leftovers_text(&leftovers, &|run| format!("out/{run}"));
     assert!(text.contains("empty tc.log, seen in 2 runs\nexample    n1 cannot start\n"), "{text}");
 }
+
+#[test]
+fn the_terminal_has_40_lines_and_12_for_each_finding_however_much_happened() {
+    for (findings, others) in [(0, 1), (0, 30), (1, 3), (5, 30), (6, 30), (20, 30)] {
+        let long = full().to_string().replace("rashomon test", &"then kill n1; ".repeat(700));
+        let mut summary: Value = serde_json::from_str(&long).unwrap();
+        for list in ["findings", "waived", "weaknesses", "fatal_lines", "doubts"] {
+            summary[list] =
+                json!(vec![&summary[list][0]; if list == "findings" { findings } else { others }]);
+        }
+        let text = view(&parse(summary), "galera", &|_| None).text(&Look::default());
+        assert!(text.lines().count() <= 40 + 12 * findings, "{text}");
+        assert!(text.lines().all(|line| line.len() < 200), "{text}");
+        for heading in
+            ["empty tc.log", "Documented weakness", "Fatal log line", "without a verdict"]
+        {
+            assert!(text.contains(heading), "{text}");
+        }
+    }
+}

@@ -6,7 +6,7 @@ use rashomon_harness::campaign::{Shard, Signature};
 use rashomon_harness::figures::many;
 use rashomon_harness::hunt::{Reproduction, Summary, SuspectedBug, WeaknessSeen};
 
-use super::coverage::coverage_rows;
+use super::coverage::{brief_rows, coverage_rows};
 use super::{discoveries, elapsed, headline, reproduction_rate};
 use crate::document::{Block, Column, Table, Text};
 use crate::finding::repeat_advice;
@@ -46,6 +46,7 @@ pub fn view(summary: &Summary, store: &str, find_run: FindRun<'_>) -> SummaryVie
     ));
     view.properties = PropertyRow::of_hunt(&summary.properties);
     view.tested = coverage_rows(&summary.coverage);
+    view.tested_briefly = Some(brief_rows(&summary.coverage));
     let plot = Block::Figure(discoveries::draw(&summary.findings, summary.seconds));
     view.figures.push(Block::section("Findings over time", [plot]));
     view

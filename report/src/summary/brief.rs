@@ -21,6 +21,8 @@ const MAX_SENTENCE_LINES: usize = 2;
 const MIN_DIAGRAM_LINES: usize = 3;
 /// Number of characters above which a command is replaced, if another has the same effect.
 const MAX_COMMAND_LENGTH: usize = 300;
+/// Number of characters above which a command is left out in any case.
+const MAX_PRINTED_COMMAND_LENGTH: usize = 1_000;
 /// The text that follows the operation which a counterexample is about.
 const MARK: &str = "<- ";
 const NOT_MINIMISED: &str = "not fully minimised";
@@ -114,7 +116,8 @@ fn lines_within(value: &Value, look: &Look, room: usize) -> Vec<String> {
             vec![match alternative {
                 _ if is_one_line && length(text) <= MAX_COMMAND_LENGTH => text.clone(),
                 Some(alternative) => alternative.clone(),
-                None if is_one_line => text.clone(),
+                None if is_one_line && length(text) <= MAX_PRINTED_COMMAND_LENGTH => text.clone(),
+                None if is_one_line => "the command is long (see --verbose)".to_owned(),
                 None => "the command has several lines (see --verbose)".to_owned(),
             }]
         }

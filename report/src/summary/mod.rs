@@ -68,6 +68,8 @@ pub struct SummaryView {
     pub page_path: Option<PathBuf>,
     /// The saved file with each kind's entry for a file of known issues.
     pub known_issues_path: Option<PathBuf>,
+    /// The rows that stand for `tested` in a terminal. With them, the text has a limited length.
+    pub(crate) tested_briefly: Option<Vec<Row>>,
     /// The outcomes of the runs.
     pub(crate) outcomes: Option<OutcomeGrid>,
     /// The assertions and commands of the user's own tests.
@@ -133,6 +135,7 @@ impl SummaryView {
             headline: String::new(),
             sentence: tally::sentence(counts, tally),
             kinds: Vec::new(),
+            tested_briefly: None,
             notes: tally::notes(counts, tally),
             tested: Vec::new(),
             page_path: None,

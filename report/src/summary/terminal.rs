@@ -15,6 +15,8 @@ const MAX_PROPERTY_ROWS: usize = 30;
 const COVERAGE_LABEL_WIDTH: usize = 16;
 /// Number of entries of one sort of which only the heading is shown. Further ones are counted.
 const MAX_HEADINGS: usize = 5;
+/// With the headline and the verdict, a hunt takes 40 lines apart from its findings.
+const MAX_SECTION_LINES: usize = 36;
 
 /// How much is shown of the entries of one sort, unless the output is verbose.
 #[derive(Clone, Copy)]
@@ -60,14 +62,20 @@ impl SummaryView {
     /// Formats the summary for a terminal. [`Detail::Quiet`] leaves only the verdict line, unless
     /// the runs ended with an error, which the rest explains.
     pub fn text(&self, look: &Look) -> String {
-        let mut blocks = Vec::new();
+        // The facts are already wrapped, and the verdict stays on the last line.
+        let render = |blocks: &[Block]| to_terminal(blocks, &Look { width: None, ..*look });
+        let (mut text, mut blocks) = (String::new(), Vec::new());
         if look.detail != Detail::Quiet || !self.verdict.is_verdict() {
-            blocks.push(Block::line(&self.headline));
+            text += &render(&[Block::line(&self.headline)]);
             if let Some(grid) = &self.outcomes {
-                blocks.extend([Block::Gap, grid.text_table(), OutcomeGrid::text_legend()]);
+                text += &render(&[Block::Gap, grid.text_table(), OutcomeGrid::text_legend()]);
             }
-            blocks.extend(self.tested_blocks());
-            blocks.extend(self.note_blocks(look));
+            let brief = self.tested_briefly.as_ref().filter(|_| look.detail != Detail::Verbose);
+            let mut sections = self.tested_sections(brief.unwrap_or(&self.tested));
+            sections.extend(self.note_sections(look));
+            let sections = Vec::from_iter(sections.iter().map(|section| render(section)));
+            let gaps = self.kinds.len().min(Limit::KINDS.entries);
+            text += &fit(&sections, brief.map_or(usize::MAX, |_| MAX_SECTION_LINES - gaps));
             blocks.extend(entry_blocks(&Vec::from_iter(&self.kinds), Limit::KINDS, look));
             blocks.push(Block::Gap);
             blocks.extend(self.known_issue_blocks(look));
@@ -77,15 +85,18 @@ impl SummaryView {
         let verdict =
             Row::text(self.verdict.as_str(), self.sentence.clone() + &page.unwrap_or_default());
         blocks.push(Block::rows([verdict.styled(verdict_colour(self.verdict_kind()))]));
-        // The facts are already wrapped, and the verdict stays on the last line.
-        to_terminal(&blocks, &Look { width: None, ..*look })
+        text + &render(&blocks)
     }
 
     /// Returns the notes, with an empty line before each topic.
     pub(super) fn note_blocks(&self, look: &Look) -> Vec<Block> {
+        self.note_sections(look).concat()
+    }
+
+    fn note_sections(&self, look: &Look) -> Vec<Vec<Block>> {
         let blocks_about =
             |topic| entry_blocks(&Vec::from_iter(self.notes_about(topic)), Limit::of(topic), look);
-        self.topics().into_iter().flat_map(blocks_about).collect()
+        self.topics().into_iter().map(blocks_about).collect()
     }
 
     /// Says where the entries for a file of known issues are. Verbose output also has the entries,
@@ -110,19 +121,37 @@ impl SummaryView {
         blocks
     }
 
-    fn tested_blocks(&self) -> Vec<Block> {
+    fn tested_sections(&self, tested: &[Row]) -> Vec<Vec<Block>> {
         let mut blocks = Vec::new();
         if !self.properties.is_empty() {
             let title = format!("Properties: {}", properties::totals(&self.properties));
             let table = properties::terminal_table(&self.properties, MAX_PROPERTY_ROWS);
-            blocks.extend([Block::Gap, Block::section(title, table)]);
+            blocks.push(vec![Block::Gap, Block::section(title, table)]);
         }
-        if !self.tested.is_empty() {
-            let rows = Block::Rows { rows: self.tested.clone(), label_width: COVERAGE_LABEL_WIDTH };
-            blocks.extend([Block::Gap, Block::section("Coverage", [rows])]);
+        if !tested.is_empty() {
+            let rows = Block::Rows { rows: tested.to_vec(), label_width: COVERAGE_LABEL_WIDTH };
+            blocks.push(vec![Block::Gap, Block::section("Coverage", [rows])]);
         }
         blocks
     }
+}
+
+/// Joins `sections` in at most `room` lines, by cutting the longest ones.
+fn fit(sections: &[String], room: usize) -> String {
+    let lengths = Vec::from_iter(sections.iter().map(|section| section.lines().count()));
+    let fits =
+        |limit: &usize| lengths.iter().map(|length| length.min(limit)).sum::<usize>() <= room;
+    let limit = (1..=lengths.iter().sum()).rfind(fits).unwrap_or(1);
+    let mut text = String::new();
+    for (section, length) in sections.iter().zip(&lengths) {
+        let shown = if *length > limit { limit - 1 } else { *length };
+        text.extend(section.split_inclusive('\n').take(shown));
+        text.extend(
+            (shown < *length)
+                .then(|| format!("and {} more lines (see --verbose)\n", length - shown)),
+        );
+    }
+    text
 }
 
 /// Returns the headings and facts of `entries`. An empty line precedes the first entry, and each
