@@ -46,7 +46,7 @@ def repeats_needed(seen: Observation) -> int | None:
 
 
 def has_evidence(seen: Observation, wanted: Confirmation, directory: Path) -> bool:
-    """Returns whether all conditions of `wanted` hold in the hunt `directory`, except for its repeats on the control."""
+    """Returns whether all conditions of `wanted` hold in the hunt `directory`, except for repeats on the control."""
     is_described = (
         seen.meets(wanted)
         and (seen.is_minimised or not wanted.minimised)

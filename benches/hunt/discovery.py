@@ -28,7 +28,7 @@ from install import InstallError, install
 from matching import Observation, observations
 from scoreboard import HERE, ROOT, absolute, identify, log, parse_summary, positive
 
-# A hunt reruns its findings in the last quarter of its budget, which is thus never reached.
+# A hunt makes most reruns of its findings in the last quarter of its budget, which is thus never reached.
 BUDGET_PER_LIMIT = 4 / 3
 # How often a hunt's log is checked for new runs, in seconds.
 POLL = 0.2
@@ -108,11 +108,12 @@ def hunt(rashomon: str, subject: Subject, seed: int, cwd: Path, out: Path) -> Ti
                 if runs.exists() and runs.stat().st_size > size:
                     size = runs.stat().st_size
                     times = times_so_far(rashomon, subject, directory) | times
+            has_given_up = run.poll() is not None
         finally:
             run.send_signal(signal.SIGINT)
-    if not size:
-        raise ValueError(f"the hunt of {subject.name} made no run; see {out / 'log'}")
-    return times
+    if has_given_up or not size:
+        raise ValueError(f"the hunt of {subject.name} ended early or made no run; see {out / 'log'}")
+    return times_so_far(rashomon, subject, directory) | times
 
 
 def floor(rashomon: str, subject: Subject, seed: int, cwd: Path, out: Path) -> Times:
@@ -147,7 +148,7 @@ def render(subjects: Sequence[Subject], columns: dict[str, dict[str, list[Times]
     """Formats each column's times for each subject and seed. A miss counts as the limit, so `>` marks a lower bound."""
     rows = [["bug", *columns], ["---", *["---:"] * len(columns)]]
     medians: dict[str, list[float]] = {title: [] for title in columns}
-    for subject, bug in ((subject, bug) for subject in subjects for bug in subject.rows):
+    for subject, bug in ((listed, row) for listed in subjects for row in listed.rows):
         rows.append([bug])
         for title, column in columns.items():
             seeds = column.get(subject.name, [])
@@ -159,7 +160,8 @@ def render(subjects: Sequence[Subject], columns: dict[str, dict[str, list[Times]
             else:
                 rows[-1].append(f"{count} alarms in {len(seeds)}" if seeds else "")
     means = (f"{statistics.geometric_mean(times):.1f} s" if times else "" for times in medians.values())
-    return "\n".join(f"| {' | '.join(row)} |" for row in [*rows, ["geometric mean", *means]])
+    rows.append(["geometric mean, with misses at their limit", *means])
+    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
 
 
 def compare(options: argparse.Namespace) -> int:

@@ -83,18 +83,20 @@ def runs_with_faults(bug: Bug, runs: Sequence[Conditions]) -> str:
 
 
 def attempts(bug: Bug, hunts: Sequence[Hunt]) -> str:
-    """Says whether the bug's activity ran and how often it was interrupted, or else counts the suitable runs."""
+    """Says whether the bug's activity ran and how often it was interrupted, and counts the suitable runs."""
     coverages = [hunt.result.summary["coverage"] for hunt in hunts if hunt.result.summary]
+    runs = [run for hunt in hunts for run in hunt.runs]
+    # An activity's cycles may all have lacked the bug's fault or setting.
+    suitable = [runs_with_faults(bug, runs)] if runs else []
     if not bug.activity or not any("activities" in coverage for coverage in coverages):
-        runs = [run for hunt in hunts for run in hunt.runs]
-        return runs_with_faults(bug, runs) if runs else ""
+        return "".join(suitable)
     listed = [activity for coverage in coverages for activity in coverage.get("activities", [])]
     parts = []
     for name in bug.activity.split("|"):
         cycles = sum(activity["cycles"] for activity in listed if activity["name"] == name)
         interrupted = sum(activity["interrupted"] for activity in listed if activity["name"] == name)
         parts.append(f"{name}: {interrupted} of {cycles} cycles interrupted" if cycles else f"{name}: never ran")
-    return "; ".join(parts)
+    return "; ".join(parts + suitable)
 
 
 def control(bug: Bug, hunts: Sequence[Hunt]) -> str:

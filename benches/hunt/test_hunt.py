@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from unittest import mock
 
+import discovery
 import evidence
 import scoreboard
 import supervisor
@@ -332,7 +333,8 @@ class Table(WithRuns):
             ("etcd-15271", "catch-up: 0 of 10 cycles interrupted; catch-up after compact-log: never ran"),
             ("etcd-15247", "2 of 2 runs"),
         ]:
-            self.assertEqual(table.attempts(BUGS[name], hunts), expected)
+            suitable = table.runs_with_faults(BUGS[name], [*hunts[0].runs] * 2)
+            self.assertEqual(table.attempts(BUGS[name], hunts), "; ".join(dict.fromkeys([expected, suitable])))
 
     def test_partial_results(self):
         hunts = [hunt(Target("nats-2.9.10"), result([finding("no-lost-writes"), finding("crash")]))]
@@ -556,3 +558,18 @@ class Supervisor(unittest.TestCase):
         )
         with self.assertRaisesRegex(supervisor.MeasurementError, "has no time"):
             supervisor.unaimed("then when n1 calls fsync on * then kill victim", 10, latest)
+
+
+class DiscoveryTest(unittest.TestCase):
+    def test_a_miss_counts_as_the_limit_and_a_control_not_at_all(self):
+        subjects = [discovery.Subject("db", 90, [], {"a": "", "b": ""}), discovery.Subject("correct", 20, [], {})]
+        times = {"db": [{"a": 1, "b": 5}, {"a": 10}, {}], "correct": [{}, {"correct": 3}, {}]}
+        cells = [line.split("|")[2].strip() for line in discovery.render(subjects, {"new": times}).splitlines()[2:]]
+        self.assertEqual(cells, ["10.0 s (2 of 3)", "> 90.0 s (1 of 3)", "1 alarms in 3", "30.0 s"])
+
+    def test_every_listed_release_has_its_bugs(self):
+        with mock.patch.object(discovery, "install", return_value=Path("binary")):
+            subjects = discovery.read_subjects(scoreboard.HERE / "discovery.toml", ["published"], Path("cache"))
+        self.assertTrue(subjects)
+        for subject in subjects:
+            self.assertEqual({bug.target.name for bug in subject.published}, {subject.name})
