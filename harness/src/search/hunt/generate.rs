@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{CrashPoint, Directive, Fault};
 
-use super::coverage::properties::Pioneer;
+use super::drill::FIRST_DRILLS;
 use super::search_space::{Space, StoreConfig, UPGRADE, workload_weight};
 use super::state::Hunt;
 use super::timeline::Timeline;
@@ -41,12 +41,12 @@ const RATE_WINDOW: usize = 200;
 /// few bugs depend on anything but the moment of a crash.
 const DRILL_SHARE: f64 = 0.6;
 const SINGLE_NODE_DRILL_SHARE: f64 = 0.75;
+/// Number of its variable settings that a run of a real store changes on average, at least.
+const CHANGED_SETTINGS_MIN: f64 = 1.5;
+/// The limit on the share that this amounts to, so that the defaults are tested too.
+const CHANGED_SHARE_MAX: f64 = 0.75;
 /// Share of the runs that set all thresholds near their minimum together.
 const SMALL_THRESHOLDS_SHARE: f64 = 1.0 / 3.0;
-/// Share of the other runs that have the settings of a run which logged something rare.
-const RARE_SETUP_SHARE: f64 = 0.2;
-/// Share of the runs that imitate one that has just satisfied a `sometimes` assertion first.
-const IMITATING_SHARE: f64 = 0.6;
 /// The range of the number of commands that start per second.
 const COMMAND_RATES: (u64, u64) = (20, 200);
 /// Maximum number of a template's drivers that run at a time.
@@ -90,30 +90,29 @@ impl Hunt {
         let excluded = known.iter().flat_map(|trigger| trigger.points.clone()).collect();
         let latest = || self.entries().skip(self.entries().count().saturating_sub(RATE_WINDOW));
         known.retain(|it| sample >= 1.0 - it.rate(latest()));
-        let mut generator =
-            Generator { space, hunt: self, excluded, needs_new_settings: false, seed, rng };
+        let mut generator = Generator { space, hunt: self, excluded, seed, rng };
         let is_new = |trial: &Trial| {
             let (store, own) = (&trial.setup.store, &space.targets[0].store);
             !self.known.is_triggered_by(store, &trial.timeline.fault_kinds(), own)
                 && !known.iter().any(|it| it.is_met_by(trial))
         };
-        let first = generator.trial();
+        let opening = space.has_drills.then(|| generator.opening()).flatten();
+        let first = opening.unwrap_or_else(|| generator.trial());
         if !avoids || is_new(&first) {
             return first;
         }
-        generator.needs_new_settings = true;
         (1..GENERATION_ATTEMPTS_MAX).map(|_| generator.trial()).find(is_new).unwrap_or(first)
     }
 }
 
 /// The source of a run's variable settings.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Settings<'a> {
+pub(super) enum Settings {
+    /// Nothing is added to the user's settings.
+    Own,
     Random,
     /// Every threshold is near its minimum, which makes rare activities common.
     Small,
-    /// Those of an earlier run, if the store still has them.
-    Like(&'a Setup),
 }
 
 /// Whether a run shortens the store's timers.
@@ -128,8 +127,6 @@ pub(super) struct Generator<'a> {
     pub(super) hunt: &'a Hunt,
     /// The crash points after which violations have occurred.
     pub(super) excluded: BTreeSet<CrashPoint>,
-    /// Whether the settings of earlier runs are avoided, because they may lead to a known violation.
-    pub(super) needs_new_settings: bool,
     pub(super) seed: u64,
     pub(super) rng: ChaCha8Rng,
 }
@@ -145,22 +142,19 @@ impl Generator<'_> {
         let share = if has_clusters { DRILL_SHARE } else { SINGLE_NODE_DRILL_SHARE };
         // The noise lets a run that must avoid a known violation be of the other kind.
         let is_drill = self.space.has_drills
-            && (self.number() < 2
+            && (self.number() < FIRST_DRILLS
                 || self.hunt.tally().drills.share() < share + self.rng.random_range(-0.1..0.1));
         is_drill.then(|| self.drill()).flatten().unwrap_or_else(|| self.walk())
     }
 
     fn walk(&mut self) -> Trial {
-        let promising = self.hunt.tally().properties.promising();
-        let focus =
-            promising.choose(&mut self.rng).filter(|_| self.rng.random_bool(IMITATING_SHARE));
-        let workload = self.choose_workload(focus);
-        let (target, mut setup) = self.choose_setup(workload, focus);
+        let workload = self.choose_workload();
+        let (target, mut setup) = self.choose_setup(workload);
         let target = target.for_workload(workload);
         // The first run shows the throughput.
         let is_first = self.number() == 0;
         let fault_free_share = if target.nodes == 1 { 0.25 } else { 0.05 };
-        let is_chosen = !is_first && focus.is_none() && self.rng.random_bool(fault_free_share);
+        let is_chosen = !is_first && self.rng.random_bool(fault_free_share);
         // A hunt may have time for very few runs, and has no verdict without a fault.
         let is_fault_free = is_first || is_chosen && self.hunt.tally().has_tried_faults();
         setup.rate = self.choose_rate(is_fault_free) as u32;
@@ -169,7 +163,7 @@ impl Generator<'_> {
         }
         let command_time = self.hunt.tally().command_time(workload.name);
         let length = self.choose_length(&target).max(length_for_commands(command_time));
-        let (mut kinds, due) = self.choose_kinds(&target, focus, length);
+        let (mut kinds, due) = self.choose_kinds(&target, length);
         kinds.retain(|it| !is_fault_free || it.admin_action().is_some() && !is_first);
         let has_faults = kinds.iter().any(|it| it.admin_action().is_none());
         let start_time = if target.can_trace { self.overhead(&target).min(length / 2) } else { 0 };
@@ -182,16 +176,15 @@ impl Generator<'_> {
     }
 
     /// Chooses the workload that has had the fewest runs for its weight, give or take.
-    fn choose_workload(&mut self, focus: Option<&Pioneer>) -> WorkloadName {
+    fn choose_workload(&mut self) -> WorkloadName {
         let (workloads, rng) = (&self.space.workloads, &mut self.rng);
-        let needed = focus.map(|it| it.setup.workload_name()).filter(|_| rng.random_bool(0.5));
         let scored = workloads.iter().map(|it| {
             let runs = self.hunt.tally().runs_of(it.name) + rng.random_range(0.3..0.6);
             (runs / f64::from(workload_weight(*it)), *it)
         });
         let least =
             scored.min_by(|one, other| one.0.total_cmp(&other.0)).expect("there are workloads");
-        workloads.iter().copied().find(|it| Some(it.name) == needed).unwrap_or(least.1)
+        least.1
     }
 
     pub(super) fn choose_rate(&mut self, must_saturate: bool) -> u64 {
@@ -213,50 +206,27 @@ impl Generator<'_> {
     }
 
     /// Chooses the store's settings and size, and the clients except for their rate.
-    fn choose_setup(
-        &mut self,
-        workload: WorkloadName,
-        focus: Option<&Pioneer>,
-    ) -> (StoreConfig, Setup) {
-        let rng = &mut self.rng;
-        let example = focus.map(|it| &it.setup).filter(|_| rng.random_bool(0.6));
+    fn choose_setup(&mut self, workload: WorkloadName) -> (StoreConfig, Setup) {
         let targets = Vec::from_iter(self.space.targets.iter().filter(|it| it.supports(workload)));
-        let weight = |it: &&StoreConfig| {
-            let fits = example.is_none_or(|setup| setup.fixed_store() == it.store)
-                && (it.nodes > 1 || focus.is_none_or(|pioneer| pioneer.setup.nodes == 1));
-            it.weight * u32::from(fits)
-        };
-        let base = *targets.choose_weighted(rng, weight).unwrap_or(&targets[0]);
-        self.setup_of(
-            base,
-            workload,
-            example.map_or(Settings::Random, Settings::Like),
-            Timers::Random,
-        )
+        let base =
+            *targets.choose_weighted(&mut self.rng, |target| target.weight).unwrap_or(&targets[0]);
+        self.setup_of(base, workload, Settings::Random, Timers::Random)
     }
 
     /// Chooses values for some of `variations`.
-    fn choose_settings(&mut self, variations: &[Variation], settings: Settings<'_>) -> Vec<String> {
+    fn choose_settings(&mut self, variations: &[Variation], settings: Settings) -> Vec<String> {
         let rng = &mut self.rng;
-        let share = *[0.0, 0.15, 0.3, 0.3, 0.6].choose(rng).expect("there are shares");
-        let settings = match settings {
-            Settings::Random if !self.space.has_drills => Settings::Random,
-            Settings::Random if rng.random_bool(SMALL_THRESHOLDS_SHARE) => Settings::Small,
-            Settings::Random if rng.random_bool(RARE_SETUP_SHARE) => {
-                self.hunt.tally().rare_setups.choose(rng).map_or(Settings::Random, Settings::Like)
-            }
-            given => given,
-        };
-        let is_offered = |name: &str| variations.iter().any(|variation| variation.name() == name);
-        if let Settings::Like(example) = settings
-            && example.varied_names().all(is_offered)
-        {
-            return example.varied_settings().to_vec();
+        let mut share: f64 = *[0.0, 0.15, 0.3, 0.3, 0.6].choose(rng).expect("there are shares");
+        if self.space.has_drills {
+            share =
+                share.max(CHANGED_SHARE_MAX.min(CHANGED_SETTINGS_MIN / variations.len() as f64));
         }
-        let choose = |variation: &Variation| match variation
-            .near_minimum()
-            .filter(|_| matches!(settings, Settings::Small))
-        {
+        let is_small = match settings {
+            Settings::Own => return Vec::new(),
+            Settings::Random => self.space.has_drills && rng.random_bool(SMALL_THRESHOLDS_SHARE),
+            Settings::Small => true,
+        };
+        let choose = |variation: &Variation| match variation.near_minimum().filter(|_| is_small) {
             Some(small) => small.generate(rng),
             None => {
                 rng.random_bool(variation.probability(share)).then(|| variation.generate(rng))?
@@ -270,7 +240,7 @@ impl Generator<'_> {
         &mut self,
         base: &StoreConfig,
         workload: WorkloadName,
-        settings: Settings<'_>,
+        settings: Settings,
         timers: Timers,
     ) -> (StoreConfig, Setup) {
         let mut settings = self.choose_settings(&base.variations, settings);
@@ -318,14 +288,9 @@ impl Generator<'_> {
         (target, setup)
     }
 
-    /// Chooses the kinds of step that a run may have: a random subset, those of the run in
-    /// `focus`, and those that have taken effect least often, which are also returned apart.
-    fn choose_kinds(
-        &mut self,
-        target: &StoreConfig,
-        focus: Option<&Pioneer>,
-        length: u64,
-    ) -> (Vec<Step>, Vec<Step>) {
+    /// Chooses the kinds of step that a run may have: a random subset, and those
+    /// that have taken effect least often, which are also returned apart.
+    fn choose_kinds(&mut self, target: &StoreConfig, length: u64) -> (Vec<Step>, Vec<Step>) {
         let (rng, tally) = (&mut self.rng, self.hunt.tally());
         // Disk errors need crash points, which only drills have.
         let mut offered = target.steps.clone();
@@ -334,12 +299,8 @@ impl Generator<'_> {
         let mut least_tested = offered.clone();
         least_tested.sort_by_cached_key(|it| it.kind().map_or(0, |kind| tally.faults_of(&kind)));
         least_tested.truncate(1 + (length / LENGTH_PER_KIND).min(3) as usize);
-        let is_needed = |it: &&Step| {
-            focus.zip(it.kind()).is_some_and(|(pioneer, kind)| pioneer.kinds.contains(&kind))
-        };
         // Of two incompatible kinds, the earlier one stays.
-        let mut kinds = Vec::from_iter(offered.iter().filter(is_needed).cloned());
-        kinds.extend(least_tested.iter().cloned());
+        let mut kinds = least_tested.clone();
         let breadth = *[0.5, 1.0, 1.0, 2.0].choose(rng).expect("there are breadths");
         let chance = |step: &Step| match (walk::takes_out_of_service(step), step.admin_action()) {
             (true, _) => 0.35,
@@ -409,7 +370,7 @@ fn harms_disk(step: &Step) -> bool {
     matches!(step.step.fault, Fault::File(..))
 }
 
-/// Returns whether one run must not have both kinds of step, because one would excuse the damage
+/// Returns whether one walk must not have both kinds of step, because one would excuse the damage
 /// done by the other or keep it from being healed, or they could lose a quorum's data together.
 fn is_incompatible(one: &Step, other: &Step, target: &StoreConfig) -> bool {
     let changes_cluster =

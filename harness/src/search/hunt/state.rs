@@ -144,6 +144,16 @@ impl Entry {
         minimised.unwrap_or_else(|| outcome.trimmed(&trial.timeline))
     }
 
+    /// Returns whether the run could not be made, as when its cluster did not start.
+    pub(super) fn has_failed(&self) -> bool {
+        self.record.ending == Ending::Infrastructure || self.note.outcome.has_doubtful_size
+    }
+
+    /// Returns whether the run was made, whatever its verdict.
+    pub(super) fn has_worked(&self) -> bool {
+        self.record.ending.is_verdict() && !self.has_failed()
+    }
+
     /// Returns whether the run's violation has been minimised.
     pub(super) fn is_minimised(&self) -> bool {
         self.note.reproduction.as_ref().is_some_and(|it| !it.is_provisional)
@@ -293,7 +303,7 @@ impl Hunt {
             self.tally.add_end(&entry, known.is_none());
         }
         let is_counted = known.is_some_and(|it| it.record.ending.is_verdict());
-        if entry.record.ending.is_verdict() && !is_counted && entry.record.round == 0 {
+        if entry.has_worked() && !is_counted && entry.record.round == 0 {
             self.points.record_run(&entry.note.trial, &seen, entry.fired_crash_points());
             self.tally.add(&entry);
         }
@@ -405,7 +415,7 @@ impl Hunt {
 
     /// Returns whether a run or rerun has ended with a verdict after the elapsed time `age`.
     pub(super) fn has_verdict_after(&self, age: f64) -> bool {
-        self.entries.values().any(|it| it.record.ending.is_verdict() && it.note.ended_after > age)
+        self.entries.values().any(|it| it.has_worked() && it.note.ended_after > age)
     }
 
     /// Returns the number of distinct findings.

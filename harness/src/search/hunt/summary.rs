@@ -356,7 +356,7 @@ impl Hunt {
             untested,
             untested_faults: self
                 .choices()
-                .map_or(Vec::new(), |choices| untested_faults(choices, &effective_faults)),
+                .map_or(Vec::new(), |choices| untested_faults(choices, &effective_faults, self)),
             effective_faults,
             crashes_tried,
             crashes_hit,

@@ -219,11 +219,6 @@ impl Evidence {
             && self.waivers().all(|it| *it == Waiver::expected())
     }
 
-    /// Returns whether a run without a violation logged a line that no earlier one did.
-    pub(crate) fn has_unusual_lines(&self) -> bool {
-        self.violations.is_empty() && !self.templates.is_empty()
-    }
-
     /// Returns the violations that are not waived.
     pub(crate) fn counted(&self) -> impl Iterator<Item = &Violation> {
         self.violations.iter().filter(|it| it.waiver.is_none())

@@ -1,16 +1,10 @@
-//! Counts the results of assertions and commands across a hunt's runs, and remembers the runs that
-//! reached a new situation.
+//! Counts the results of assertions and commands across a hunt's runs.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::judge::fault_kinds::Kinds;
-use crate::search::hunt::trial::{Setup, Trial};
 use crate::workload::commands::{Properties, PropertyKind, PropertyStatus};
-
-/// Number of runs for which a run that has satisfied a `sometimes` assertion first is imitated.
-const IMITATION_RUNS: usize = 8;
 
 /// The result of one property in one run.
 pub(crate) type PropertyResult = (PropertyKind, String, PropertyStatus);
@@ -37,27 +31,15 @@ pub struct PropertyRuns {
     pub untested: usize,
 }
 
-/// A run that was the first to satisfy a `sometimes` or `reachable` assertion.
-#[derive(Clone, Debug)]
-pub(crate) struct Pioneer {
-    /// The run's position among those with a verdict.
-    number: usize,
-    /// The kinds of fault and the admin actions.
-    pub(crate) kinds: Kinds,
-    pub(crate) setup: Setup,
-}
-
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PropertyTally {
     properties: BTreeMap<(PropertyKind, String), PropertyRuns>,
     runs: usize,
-    pioneers: Vec<Pioneer>,
 }
 
 impl PropertyTally {
-    pub(crate) fn add(&mut self, trial: &Trial, results: &[PropertyResult]) {
+    pub(crate) fn add(&mut self, results: &[PropertyResult]) {
         self.runs += 1;
-        let mut is_pioneer = false;
         for &(kind, ref name, status) in results {
             let new = || PropertyRuns {
                 kind,
@@ -68,7 +50,6 @@ impl PropertyTally {
                 untested: 0,
             };
             let property = self.properties.entry((kind, name.clone())).or_insert_with(new);
-            is_pioneer |= kind.is_goal() && status == PropertyStatus::Held && property.held == 0;
             property.held += usize::from(status == PropertyStatus::Held);
             property.failed += usize::from(status == PropertyStatus::Failed);
             property.status = if property.failed > 0 {
@@ -77,16 +58,6 @@ impl PropertyTally {
                 status.max(property.status)
             };
         }
-        self.pioneers.retain(|pioneer| self.runs < pioneer.number + IMITATION_RUNS);
-        let kinds = trial.timeline.fault_kinds();
-        if is_pioneer && !kinds.is_empty() {
-            self.pioneers.push(Pioneer { number: self.runs, kinds, setup: trial.setup.clone() });
-        }
-    }
-
-    /// Returns the recent pioneers. Similar runs are the most likely to get further.
-    pub(crate) fn promising(&self) -> &[Pioneer] {
-        &self.pioneers
     }
 
     /// Returns the properties, with the worst status first.

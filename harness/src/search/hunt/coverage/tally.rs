@@ -8,13 +8,7 @@ use super::properties::PropertyTally;
 use crate::search::campaign::Ending;
 use crate::search::hunt::state::Entry;
 use crate::search::hunt::timeline::step::StepExt;
-use crate::search::hunt::trial::{Setup, Trial};
-use crate::search::triage::Evidence;
-
-/// Number of runs after which a log line that none of them had counts as rare.
-const ORDINARY_RUNS: u32 = 8;
-/// Number of setups that are remembered for their rare log lines.
-const RARE_SETUPS_MAX: usize = 8;
+use crate::search::hunt::trial::Trial;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally {
@@ -34,8 +28,6 @@ pub(crate) struct Tally {
     timeouts: BTreeMap<u64, [u32; 2]>,
     /// Number of runs, and their total duration in seconds.
     total: (u32, f64),
-    /// The setups of the latest runs that logged something rare.
-    pub(crate) rare_setups: Vec<Setup>,
     pub(crate) properties: PropertyTally,
     pub(crate) drills: DrillTally,
 }
@@ -43,7 +35,7 @@ pub(crate) struct Tally {
 impl Tally {
     /// Counts a run that is starting. Otherwise all jobs would choose the same workload.
     pub(crate) fn add_start(&mut self, seed: u64, trial: &Trial) {
-        self.drills.add_run(seed, trial, true);
+        self.drills.add_run(seed, trial);
         if trial.drill.is_none() {
             self.running.insert(seed, trial.setup.workload_name().to_owned());
         }
@@ -53,7 +45,7 @@ impl Tally {
     pub(crate) fn add_end(&mut self, entry: &Entry, is_new: bool) {
         self.running.remove(&entry.record.seed);
         let trial = &entry.note.trial;
-        self.drills.add_run(entry.record.seed, trial, false);
+        self.drills.add_run(entry.record.seed, trial);
         let workload = trial.setup.workload_name().to_owned();
         *self.runs.entry(workload).or_default() += u32::from(is_new && trial.drill.is_none());
     }
@@ -67,11 +59,6 @@ impl Tally {
             *self.faults.entry(kind).or_default() += usize::from(note.trial.drill.is_none());
         }
         self.drills.add_result(&note.trial, &note.outcome);
-        let has_rare_line = note.outcome.evidence.as_ref().is_some_and(Evidence::has_unusual_lines);
-        if has_rare_line && self.total.0 >= ORDINARY_RUNS {
-            self.rare_setups.insert(0, note.trial.setup.clone());
-            self.rare_setups.truncate(RARE_SETUPS_MAX);
-        }
         // A waived failure to recover lasts until a timeout, which says nothing about other runs.
         if record.ending == Ending::Valid && !note.outcome.is_excused {
             let overhead = ((record.seconds * 1e3) as u64).saturating_sub(timeline.length);
@@ -88,7 +75,7 @@ impl Tally {
             self.timeouts.entry(timeout).or_default()
                 [usize::from(record.ending != Ending::Unknown)] += 1;
         }
-        self.properties.add(&note.trial, &note.outcome.properties);
+        self.properties.add(&note.outcome.properties);
         self.total = (self.total.0 + 1, self.total.1 + record.seconds);
     }
 

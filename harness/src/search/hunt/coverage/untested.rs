@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use rashomon_checker::verdict::{Finding, FindingKind};
 use serde::{Deserialize, Serialize};
 
-use crate::judge::fault_kinds::{self, SUSPEND};
+use crate::judge::fault_kinds::{self, Kinds, SUSPEND};
+use crate::search::campaign::Ending;
 use crate::search::hunt::search_space::{Choices, Omission};
+use crate::search::hunt::{Entry, Hunt};
 
 const MORE_TIME: &str = "use a longer --time-budget";
 
@@ -26,19 +28,31 @@ pub struct UntestedFaults {
 pub(in crate::search::hunt) fn untested_faults(
     choices: &Choices,
     effective: &BTreeMap<String, usize>,
+    hunt: &Hunt,
 ) -> Vec<UntestedFaults> {
     if choices.omitted.is_empty() {
         return Vec::new();
     }
     let unlucky = Omission::new("none took effect in a run with a verdict", MORE_TIME);
     let mut groups = vec![UntestedFaults { kinds: Vec::new(), omission: unlucky.clone() }];
+    let failing = Omission::new("every run with them failed", "see the errors of those runs");
+    let kinds_of = |is_counted: fn(&Entry) -> bool| {
+        let runs = hunt.entries().filter(|entry| is_counted(entry));
+        Kinds::from_iter(runs.flat_map(|entry| entry.note.trial.timeline.fault_kinds()))
+    };
+    let failed = &kinds_of(|entry| entry.record.ending == Ending::Infrastructure)
+        - &kinds_of(Entry::has_worked);
     let has_custom = effective.keys().any(|kind| kind.starts_with("inject "));
     let custom = (choices.faults.contains("inject") && !has_custom).then_some("inject");
     for kind in fault_kinds::all().into_iter().chain(custom) {
         if effective.contains_key(kind) {
             continue;
         }
-        let omission = choices.omitted.get(kind).unwrap_or(&unlucky);
+        let omission = choices.omitted.get(kind).unwrap_or(if failed.contains(kind) {
+            &failing
+        } else {
+            &unlucky
+        });
         match groups.iter_mut().find(|group| group.omission == *omission) {
             Some(group) => group.kinds.push(kind.to_owned()),
             None => groups

@@ -27,9 +27,8 @@ pub(crate) enum Activity {
     MembershipChange,
     /// One of the user's commands, which runs inside a node.
     Command(String),
-    /// Work that the store starts by itself now and then, on the files with this pattern.
+    /// Background work on these files. Only the logs of earlier releases have this and the next.
     RareCalls(String),
-    /// Work that the store starts by itself now and then, and logs.
     RareLogLines,
 }
 
@@ -55,12 +54,11 @@ impl Activity {
             let action =
                 step.admin_action().filter(|name| ![TRANSFER_LEADER, UPGRADE].contains(name));
             let Some(action) = action else { continue };
-            let can_miss = has_peers && target.can_miss(step);
-            activities.extend(can_miss.then(|| Activity::CatchUp(Some(action.to_owned()))));
             // A slow action concerns replication, so it matters most to a node that is away.
-            if !(can_miss && target.is_slow(step)) {
-                activities.push(Activity::Admin(action.to_owned()));
-            }
+            activities.push(match has_peers && target.can_miss(step) && target.is_slow(step) {
+                true => Activity::CatchUp(Some(action.to_owned())),
+                false => Activity::Admin(action.to_owned()),
+            });
         }
         // Without a way to crash a node, only the drills that isolate one have a fault.
         activities.retain(|activity| target.shutdown().is_some() || activity.needs_peers());
@@ -73,9 +71,8 @@ impl Activity {
             || matches!(self, Activity::Recovery | Activity::Stop | Activity::Admin(_))
     }
 
-    /// Returns whether the activity is known only from the crash points that runs have reached.
-    pub(crate) fn is_discovered(&self) -> bool {
-        matches!(self, Activity::Command(_) | Activity::RareCalls(_) | Activity::RareLogLines)
+    pub(crate) fn is_command(&self) -> bool {
+        matches!(self, Activity::Command(_))
     }
 
     pub(super) fn needs_peers(&self) -> bool {

@@ -1,17 +1,17 @@
 //! Writes the steps of a drill's cycles. All cycles of a run have the same steps, except for the
-//! crash point. Times are in milliseconds.
+//! crash point and the kind of crash. Times are in milliseconds.
 
 use std::time::Duration;
 
 use rand::RngExt;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{
-    CallError, CrashPoint, Directive, Event, Fault, NodeSet, Partition, Pick, Role, Then, When,
+    CallError, CrashPoint, Directive, Event, Fault, NodeSet, Partition, Pick, Role, Shutdown, Then,
+    When,
 };
 
 use super::{Activity, Drill, Method};
-use crate::judge::fault_kinds::POWER_LOSS;
 use crate::search::hunt::coverage::point_coverage::any_disk_call;
 use crate::search::hunt::generate::round;
 use crate::search::hunt::search_space::{StoreConfig, TRANSFER_LEADER};
@@ -29,7 +29,9 @@ const RANDOM_DELAYS: (u64, u64) = (10, 400);
 const TIME_AFTER_ERROR: u64 = 400;
 /// The range of the time for which a thread is held at a crash point. Other threads go on meanwhile,
 /// and may acknowledge what this one has not finished.
-const HOLD_TIMES: (u64, u64) = (1, 300);
+const HOLD_TIMES: (u64, u64) = (5, 250);
+/// Share of the crashes that differ in kind from the previous one. A slow store gets only a few.
+const CRASH_CHANGE_SHARE: f64 = 0.7;
 /// The least time for which a cycle waits for one of the user's commands to pass.
 const COMMAND_WAIT: u64 = 600;
 /// Maximum number of writes that a node misses before it catches up.
@@ -46,8 +48,6 @@ pub(super) struct Pace {
     pub(super) has_commands: bool,
     /// The time that one of them takes; 0 for clients, and if none has passed.
     pub(super) command_time: u64,
-    /// The time between two occurrences of an activity that the store starts by itself.
-    pub(super) interval: u64,
 }
 
 /// The steps around the interruption of an activity.
@@ -57,8 +57,8 @@ struct Phases {
     before: Vec<Step>,
     /// The steps that start it.
     start: Vec<Step>,
-    /// The wait for its end.
-    end: Option<Step>,
+    /// The waits for its end.
+    end: Vec<Step>,
     /// The steps that undo it.
     after: Vec<Step>,
     /// The node that does the work.
@@ -73,6 +73,8 @@ pub(super) struct Cycle {
     pub(super) steps: Vec<Step>,
     /// The position of the step that interrupts the activity.
     pub(super) interrupts_at: Option<usize>,
+    /// Whether only one node may reach the crash points.
+    has_fixed_node: bool,
 }
 
 impl Cycle {
@@ -80,9 +82,8 @@ impl Cycle {
     pub(super) fn aimed_at(&self, point: CrashPoint, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let mut steps = self.steps.clone();
         if let Some(when) = self.interrupts_at.and_then(|at| steps[at].crash_point_mut()) {
-            // Whichever node has the point reaches it. Only one gets disk errors, so that a majority
-            // keeps the data.
-            if *point.anchor() != any_disk_call() && !matches!(when.then, Then::Fail(_)) {
+            // Whichever node has the point reaches it.
+            if *point.anchor() != any_disk_call() && !self.has_fixed_node {
                 when.nodes = Pick::Everyone.into();
             }
             when.hold = match when.then {
@@ -99,7 +100,7 @@ impl Cycle {
 /// Returns a random time to hold a thread before its node crashes.
 pub(super) fn hold_time(rng: &mut ChaCha8Rng) -> Duration {
     let time = round(log_uniform(HOLD_TIMES.0..=HOLD_TIMES.1, rng));
-    Duration::from_millis(if rng.random_bool(0.5) { 0 } else { time })
+    Duration::from_millis(if rng.random_bool(1.0 / 3.0) { 0 } else { time })
 }
 
 /// Returns `step` for `nodes`. A network fault cuts them off from the rest.
@@ -113,9 +114,20 @@ pub(super) fn aimed(step: &Step, nodes: impl Into<NodeSet>) -> Step {
     step
 }
 
-/// Returns the shutdown with which `method` crashes the nodes of `target`, if it has one.
-pub(super) fn crash_of(method: Method, target: &StoreConfig) -> Option<&Step> {
-    if method.cuts_power() { target.step(POWER_LOSS) } else { target.shutdown() }
+/// Turns about half of the kills in `steps` into power losses, so that each kind follows each.
+pub(super) fn mix_crashes(steps: &mut [Step], rng: &mut ChaCha8Rng) {
+    let (mut cuts_power, mut is_armed) = (rng.random(), false);
+    for step in steps {
+        // A crash point and its fallback have the same kind.
+        is_armed = step.crash_point().is_some() || is_armed && !step.waits_for_crash_point();
+        match &mut step.step.fault {
+            Fault::Shutdown(kind @ Shutdown::Kill, _) if cuts_power => *kind = Shutdown::Unplug,
+            Fault::Restart(_) if step.directive.is_none() && !is_armed => {
+                cuts_power ^= rng.random_bool(CRASH_CHANGE_SHARE)
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Makes the random choices that all cycles of one drill share.
@@ -125,36 +137,44 @@ pub(super) struct CycleWriter<'a> {
     /// The shutdown that crashes a node, if the hunt has one.
     pub(super) crash: Option<&'a Step>,
     pub(super) pace: Pace,
-    /// Whether the run only discovers what the activity does, so that nothing else may happen.
-    pub(super) is_survey: bool,
+    pub(super) crashes_all_nodes: bool,
     pub(super) rng: &'a mut ChaCha8Rng,
 }
 
 impl CycleWriter<'_> {
     /// Returns the cycle, or `None` if the store lacks a step for it.
     pub(super) fn write(mut self) -> Option<Cycle> {
-        let Drill { activity, beside, method, .. } = self.drill;
+        let Drill { activity, method, .. } = self.drill;
         let node = self.steady_node();
-        let mut phases = self.phases(activity, node)?;
-        if let Some(other) = beside {
-            let other = self.phases(other, node)?;
-            self.overlap(&mut phases, other);
-        }
-        let Phases { before, mut start, end, after, subject, deadline } = phases;
+        let Phases { before, mut start, end, after, subject, deadline } =
+            self.phases(activity, node)?;
         let mut steps = vec![self.wait_for_writes(self.pace.rate / 8 + 2)];
         steps.extend(before);
         let mut interrupts_at = None;
+        let has_fallback = *method == Method::Crashes
+            && !matches!(activity, Activity::Stop | Activity::MembershipChange);
+        // Disk errors must leave a majority its data, and a fallback must not crash a second node.
+        let has_fixed_node =
+            *method == Method::DiskErrors || has_fallback && !self.crashes_all_nodes;
         if *method == Method::Uninterrupted {
             steps.extend(start.into_iter().chain(end));
         } else if !method.is_aimed() {
             steps.extend(start);
             steps.push(self.random_delay());
             interrupts_at = Some(steps.len());
-            let victims = if self.crashes_all_nodes() { Pick::Everyone } else { subject };
-            steps.push(aimed(self.crash?, victims));
+            if *method == Method::Outages {
+                let outage = *self.target.gentle_outages().choose(self.rng)?;
+                steps.push(aimed(outage, subject));
+                steps.extend(
+                    (outage.verb() != "stop")
+                        .then(|| step::random_wait(round(self.target.election_time / 4))),
+                );
+            } else {
+                steps.push(self.crash_of(subject)?);
+            }
         } else {
             let watched = match subject {
-                _ if *method == Method::DiskErrors => node,
+                _ if has_fixed_node => node,
                 // This selector picks another node in each step.
                 Pick::Random(1) => Pick::Everyone,
                 _ => subject,
@@ -165,10 +185,13 @@ impl CycleWriter<'_> {
             interrupts_at = Some(steps.len() + armed_after);
             start.insert(armed_after, interruption);
             steps.extend(start);
-            // An action does not end while its node is paused or cut off.
-            let is_awaited = matches!(activity, Activity::Admin(_)) && *method != Method::Outages;
-            steps.extend(end.filter(|_| is_awaited));
+            let is_awaited = matches!(activity, Activity::Admin(_));
+            steps.extend(end.into_iter().filter(|_| is_awaited));
             steps.push(self.wait_for(Event::CrashPoint, deadline));
+            // If the point is not reached, the node crashes anyway. Otherwise it is already down.
+            if has_fallback {
+                steps.push(self.crash_of(node)?);
+            }
             steps.extend(aftermath);
         }
         steps.extend(step::heals_of(&steps));
@@ -179,7 +202,7 @@ impl CycleWriter<'_> {
             steps.push(self.wait_for(Event::Answer(returned.into()), self.target.election_time));
         }
         steps.extend(after);
-        Some(Cycle { steps, interrupts_at })
+        Some(Cycle { steps, interrupts_at, has_fixed_node })
     }
 
     /// Returns one node for the whole run. If members change, it can only be a selector.
@@ -190,17 +213,15 @@ impl CycleWriter<'_> {
         }
     }
 
-    fn crashes_all_nodes(&mut self) -> bool {
-        // Peers hide what one node loses, unless the activity is about them.
-        let share = if self.drill.activity.needs_peers() { 0.15 } else { 0.4 };
-        self.target.exposed_count() > 1 && self.rng.random_bool(share)
+    fn crash_of(&self, subject: Pick) -> Option<Step> {
+        Some(aimed(self.crash?, if self.crashes_all_nodes { Pick::Everyone } else { subject }))
     }
 
     /// Returns the step that waits for a crash point on `nodes`, and the steps that follow the wait.
     fn interruption(&mut self, nodes: Pick) -> Option<(Step, Vec<Step>)> {
         let when = |then| Directive::When(When::new(nodes.into(), any_disk_call(), then));
         let mut victims = NodeSet::from(Role::Victim);
-        let (fault, aftermath) = match self.drill.method {
+        match self.drill.method {
             Method::Holds => return Some((Step::then_directive(when(Then::Continue)), Vec::new())),
             Method::DiskErrors => {
                 let error = if self.rng.random() { CallError::Io } else { CallError::NoSpace };
@@ -209,21 +230,11 @@ impl CycleWriter<'_> {
                     [self.wait_for(writes, TIME_AFTER_ERROR), aimed(self.crash?, nodes)];
                 return Some((Step::then_directive(when(Then::Fail(error))), aftermath.into()));
             }
-            Method::Outages => {
-                let outages = self.target.gentle_outages();
-                let outage = *outages.choose(self.rng)?;
-                let is_stop = matches!(outage.step.fault, Fault::Shutdown(..));
-                let lasts = step::random_wait(round(self.target.election_time / 2));
-                (outage, Vec::from_iter((!is_stop).then_some(lasts)))
-            }
-            _ => {
-                victims.0.extend(self.crashes_all_nodes().then_some(Pick::from(Role::Others)));
-                (self.crash?, Vec::new())
-            }
-        };
-        let mut step = aimed(fault, victims);
+            _ => victims.0.extend(self.crashes_all_nodes.then_some(Pick::from(Role::Others))),
+        }
+        let mut step = aimed(self.crash?, victims);
         step.directive = Some(when(Then::Fault));
-        Some((step, aftermath))
+        Some((step, Vec::new()))
     }
 
     /// Returns the steps that provoke `activity`, on `node` if any one node can do it.
@@ -232,7 +243,7 @@ impl CycleWriter<'_> {
         let mut phases = Phases {
             before: Vec::new(),
             start: Vec::new(),
-            end: None,
+            end: Vec::new(),
             after: Vec::new(),
             subject: node,
             deadline: target.election_time.max(1_000),
@@ -249,7 +260,7 @@ impl CycleWriter<'_> {
             }
             Activity::Admin(action) => {
                 phases.start = vec![aimed(target.admin_step(action)?, node)];
-                phases.end = Some(step::wait(Some(Event::Admin), ACTION_DEADLINE));
+                phases.end = vec![step::wait(Some(Event::Admin), ACTION_DEADLINE)];
                 phases.deadline = BACKGROUND_TIME;
             }
             Activity::CatchUp(action) => self.catch_up(action.as_deref(), &mut phases)?,
@@ -257,11 +268,16 @@ impl CycleWriter<'_> {
                 let change = self.leader_change()?;
                 phases.subject = *[Pick::Leader, Pick::Random(1)].choose(self.rng)?;
                 phases.start = vec![change];
-                phases.end = Some(self.wait_for(Event::Election, target.election_time));
+                // The former leader can be wrong only about writes that it has missed.
+                phases.end = vec![
+                    self.wait_for(Event::Election, target.election_time),
+                    self.wait_for_writes(self.pace.rate / 8 + 2),
+                    self.random_delay(),
+                ];
             }
             Activity::MembershipChange => self.membership_change(&mut phases)?,
             // A command that is in progress may be past its crash point, and others may run first.
-            _ => phases.deadline = 1_000 + 3 * self.pace.interval + 4 * self.pace.command_time,
+            _ => phases.deadline = 1_000 + 4 * self.pace.command_time,
         }
         Some(phases)
     }
@@ -279,23 +295,32 @@ impl CycleWriter<'_> {
         let outage = aimed(self.outage()?, isolated);
         let missed = match action {
             Some(_) => self.pace.rate / 8 + 2,
-            None => self.pace.rate.clamp(2, MISSED_WRITES_MAX),
+            None => (self.pace.rate / 4).clamp(2, MISSED_WRITES_MAX),
         };
         phases.start = step::heals_of(std::slice::from_ref(&outage));
         phases.before = vec![outage, self.wait_for_writes(missed)];
+        // After any action, such as a compaction, the node may need a snapshot.
+        let is_quick = |step: &&Step| {
+            step.admin_action().is_some() && !target.is_disruptive(step) && target.can_miss(step)
+        };
+        let action = match action {
+            Some(action) => Some(target.admin_step(action)?),
+            None => {
+                target.steps.iter().filter(is_quick).choose(self.rng).filter(|_| self.rng.random())
+            }
+        };
         if let Some(action) = action {
-            let action = target.admin_step(action)?;
             let nodes = if target.is_slow(action) { Pick::Leader } else { Role::Others.into() };
             phases.before.push(aimed(action, nodes));
             phases.before.push(step::wait(Some(Event::Admin), ACTION_DEADLINE));
         }
-        if target.profile.has_leader && !self.is_survey && self.rng.random_bool(0.3) {
+        if target.profile.has_leader && self.rng.random_bool(0.3) {
             let change = [self.leader_change()?];
             let heals = step::heals_of(&change);
             if self.rng.random() {
                 phases.start.push(self.random_delay());
                 phases.start.extend(change);
-                phases.end = Some(self.wait_for(Event::Election, target.election_time));
+                phases.end = vec![self.wait_for(Event::Election, target.election_time)];
             } else {
                 phases.before.extend(change);
                 phases.before.push(step::random_wait(round(target.election_time / 2)));
@@ -307,8 +332,8 @@ impl CycleWriter<'_> {
         phases.deadline += self.pace.start_time;
         let answer = Event::Answer(phases.subject.into());
         let is_answer_awaited = matches!(phases.subject, Pick::Node(_));
-        if phases.end.is_none() && !is_answer_awaited {
-            phases.end = Some(self.wait_for(answer, phases.deadline));
+        if phases.end.is_empty() && !is_answer_awaited {
+            phases.end = vec![self.wait_for(answer, phases.deadline)];
         }
         Some(())
     }
@@ -334,24 +359,6 @@ impl CycleWriter<'_> {
             (phases.before, phases.start) = (vec![add, wait], vec![removal]);
         }
         Some(())
-    }
-
-    /// Makes `other` overlap the activity with these `phases`. It starts while a node is away, or else
-    /// just before the activity.
-    fn overlap(&mut self, phases: &mut Phases, other: Phases) {
-        let mut steps = other.before;
-        steps.extend(other.start);
-        steps.push(self.random_delay());
-        let is_away =
-            matches!(self.drill.activity, Activity::CatchUp(_)) && self.rng.random_bool(0.7);
-        // Right after the outage, a former leader still accepts requests.
-        let position = match is_away {
-            true if self.rng.random() => 1,
-            true => phases.before.len(),
-            false => 0,
-        };
-        phases.before.splice(position..position, steps);
-        phases.after.extend(other.after);
     }
 
     /// Returns a kind of fault that takes a node out of service. Its connections and its memory
@@ -383,7 +390,7 @@ impl CycleWriter<'_> {
             let count = self.rng.random_range(1..=2);
             return self.wait_for(Event::Writes(count), deadline.max(COMMAND_WAIT));
         }
-        let count = round(log_uniform(1 + most / 50..=most, self.rng));
+        let count = round(log_uniform(1 + most / 8..=most, self.rng));
         // Only some operations are writes that succeed.
         let writing = 4_000 * count / self.pace.rate.max(1);
         self.wait_for(
@@ -400,7 +407,7 @@ impl CycleWriter<'_> {
     fn random_delay(&mut self) -> Step {
         // Peers notice a change only after some of their timeouts.
         let of_peers =
-            if self.drill.activity.needs_peers() { self.target.election_time / 2 } else { 0 };
+            if self.drill.activity.needs_peers() { self.target.election_time / 4 } else { 0 };
         let mean = log_uniform(RANDOM_DELAYS.0..=RANDOM_DELAYS.1.max(of_peers), self.rng);
         step::random_wait(round(mean.max(self.pace.command_time / 2)))
     }

@@ -6,16 +6,22 @@
 //! |---|---|
 //! | `activity` | the things that a store does, and that a drill can provoke |
 //! | `choose` | which activity is next, how it is interrupted, and in which cluster |
+//! | `opening` | the first runs of every hunt |
+//! | `stage` | the load, length and schedule of a chosen drill |
 //! | `cycle` | the steps of a cycle |
 
 mod activity;
 mod choose;
 mod cycle;
+mod opening;
+mod stage;
 
 use serde::{Deserialize, Serialize};
 
 pub(crate) use activity::Activity;
 
+/// Number of runs at the start of a hunt that are drills.
+pub(super) const FIRST_DRILLS: u64 = 6;
 /// Maximum number of cycles in a run.
 pub(super) const CYCLES_MAX: u64 = 150;
 
@@ -24,7 +30,7 @@ pub(super) const CYCLES_MAX: u64 = 150;
 pub(crate) struct Drill {
     /// The activity that is interrupted.
     pub(crate) activity: Activity,
-    /// Another activity that overlaps it.
+    /// An overlapping activity, which only the logs of earlier releases have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) beside: Option<Activity>,
     pub(crate) method: Method,
@@ -34,17 +40,18 @@ pub(crate) struct Drill {
 }
 
 impl Drill {
-    fn activities(&self) -> impl Iterator<Item = &Activity> {
-        [&self.activity].into_iter().chain(&self.beside)
+    fn new(activity: Activity, method: Method) -> Self {
+        Drill { activity, beside: None, method, interrupts_at: None }
     }
 
     fn changes_members(&self) -> bool {
-        self.activities().any(|activity| *activity == Activity::MembershipChange)
+        self.activity == Activity::MembershipChange
     }
 
     /// Returns the drill's admin actions, as kinds of fault.
     pub(super) fn admin_kinds(&self) -> impl Iterator<Item = String> {
-        self.activities().filter_map(Activity::admin_action).map(|action| format!("admin {action}"))
+        let activities = [&self.activity].into_iter().chain(&self.beside);
+        activities.filter_map(Activity::admin_action).map(|action| format!("admin {action}"))
     }
 }
 
@@ -54,38 +61,51 @@ impl Drill {
 pub(crate) enum Method {
     /// The activity runs to its end, and races with the clients.
     Uninterrupted,
-    /// Kills at random times, which need no tracing.
-    RandomKills,
-    RandomPowerLosses,
-    /// Kills at one step after another. The following methods are aimed at steps too.
-    Kills,
-    PowerLosses,
-    DiskErrors,
-    /// The node is stopped, paused or cut off.
+    /// Kills and power losses at random times.
+    #[serde(alias = "random-kills", alias = "random-power-losses")]
+    RandomCrashes,
+    /// The node is stopped, paused or cut off at a random time.
     Outages,
+    /// Kills and power losses at one step after another. The following methods are aimed at steps too.
+    #[serde(alias = "kills", alias = "power-losses")]
+    Crashes,
+    DiskErrors,
     /// The activity's thread is held, and then goes on.
     Holds,
 }
 
 impl Method {
-    /// Every method, with its share of an activity's drills.
-    const WEIGHTS: [(Method, f64); 8] = [
-        (Method::Uninterrupted, 2.0),
-        (Method::RandomKills, 3.0),
-        (Method::RandomPowerLosses, 0.7),
-        (Method::Kills, 3.0),
-        (Method::PowerLosses, 3.0),
-        (Method::DiskErrors, 1.2),
-        (Method::Outages, 0.8),
-        (Method::Holds, 0.6),
+    const ALL: [Method; 6] = [
+        Method::Uninterrupted,
+        Method::RandomCrashes,
+        Method::Outages,
+        Method::Crashes,
+        Method::DiskErrors,
+        Method::Holds,
     ];
+
+    /// Returns the method's share of the drills of `activity`.
+    fn weight(self, activity: &Activity) -> f64 {
+        match (self, activity) {
+            // The state is rare in itself, and a crash would end the clients' sessions.
+            (Method::Uninterrupted, Activity::CatchUp(_)) => 10.0,
+            // Peers act at a node's outage whichever step it was at, and their steps vary between cycles.
+            (Method::RandomCrashes | Method::Outages | Method::Crashes, _)
+                if activity.needs_peers() =>
+            {
+                3.0
+            }
+            (Method::Crashes, _) => 6.0,
+            // Untraced cycles are the quickest, and an action is over in a moment.
+            (Method::RandomCrashes, Activity::Admin(_))
+            | (Method::Uninterrupted | Method::DiskErrors, Activity::Writes) => 4.0,
+            (Method::Uninterrupted | Method::RandomCrashes | Method::DiskErrors, _) => 1.5,
+            (Method::Outages | Method::Holds, _) => 0.6,
+        }
+    }
 
     /// Returns whether the method needs crash points.
     pub(crate) fn is_aimed(self) -> bool {
-        !matches!(self, Method::Uninterrupted | Method::RandomKills | Method::RandomPowerLosses)
-    }
-
-    pub(crate) fn cuts_power(self) -> bool {
-        matches!(self, Method::RandomPowerLosses | Method::PowerLosses)
+        matches!(self, Method::Crashes | Method::DiskErrors | Method::Holds)
     }
 }

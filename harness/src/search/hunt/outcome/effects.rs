@@ -11,21 +11,23 @@ use crate::search::hunt::timeline::step::{Step, StepExt};
 
 /// The steps that took effect or reached their crash point.
 #[derive(Debug, Default)]
-pub(super) struct Effects {
+pub(super) struct Effects<'a> {
     /// Their indices, in chronological order.
     pub(super) effective: Vec<usize>,
-    /// Their times, in milliseconds.
-    pub(super) times: Vec<u64>,
+    /// Their records.
+    pub(super) faults: Vec<&'a FaultSpan>,
     /// The indices of the power losses that discarded nothing.
     pub(super) harmless: BTreeSet<usize>,
 }
 
-impl Effects {
-    pub(super) fn of(steps: &[Step], plan: &FaultPlan, faults: &[FaultSpan]) -> Self {
+impl<'a> Effects<'a> {
+    pub(super) fn of(steps: &[Step], plan: &FaultPlan, faults: &'a [FaultSpan]) -> Self {
         let request = |step: &Step| Some(Request::of(&step.step.fault, step.directive.as_ref()));
         let mut unused: Vec<Option<Request>> = steps.iter().map(request).collect();
         let mut effects = Effects::default();
         let mut last_action = None;
+        // The step that stands in for the latest crash point, and when that point's crash was healed.
+        let mut fallback: Option<(usize, u64)> = None;
         // A failed disk call is recorded after its crash point, which stands for the step.
         for fault in faults.iter().filter(|it| it.kind != DISK_ERROR) {
             let Some(request) = Request::behind(fault, plan) else { continue };
@@ -33,6 +35,10 @@ impl Effects {
             let action = (fault.kind == ADMIN).then_some((&fault.asked, fault.from_ns / 1_000_000));
             if action.is_some() && std::mem::replace(&mut last_action, action) == action {
                 continue;
+            }
+            // A crash of a node that is already down leaves no record.
+            if let Some((index, _)) = fallback.take_if(|(_, healed)| *healed <= fault.from_ns) {
+                unused[index] = None;
             }
             let is_fulfilled = match request {
                 Request::Directive(Directive::When(_)) => fault.stack().is_some(),
@@ -47,8 +53,25 @@ impl Effects {
             };
             if let Some(index) = (0..steps.len()).find(matches_fault) {
                 unused[index] = None;
+                if steps[index].follows && is_fulfilled {
+                    // Nor does a crash point that was not reached, and later cycles may have the same.
+                    let over =
+                        steps[..index].iter().rposition(Step::waits_for_crash_point).unwrap_or(0);
+                    (0..over)
+                        .filter(|earlier| steps[*earlier].follows)
+                        .for_each(|earlier| unused[earlier] = None);
+                    let healed = || {
+                        faults
+                            .iter()
+                            .find(|crash| crash.id > fault.id && crash.action().is_some())?
+                            .to_ns
+                    };
+                    fallback = fallback_of(steps, index)
+                        .and_then(|step| Some((step, healed()?)))
+                        .or(fallback);
+                }
                 effects.effective.extend(is_fulfilled.then_some(index));
-                effects.times.extend(is_fulfilled.then_some(fault.from_ns / 1_000_000));
+                effects.faults.extend(is_fulfilled.then_some(fault));
             }
             // A power loss at a crash point is recorded after that point, too.
             if is_fulfilled && fault.discarded_nothing() {
@@ -58,6 +81,16 @@ impl Effects {
         }
         effects
     }
+}
+
+/// Returns the step that injects the fault of the crash point at `index` if that is not reached.
+fn fallback_of(steps: &[Step], index: usize) -> Option<usize> {
+    steps[index].crash_point()?;
+    let next = index + steps[index..].iter().position(Step::waits_for_crash_point)? + 1;
+    steps
+        .get(next)
+        .filter(|step| step.directive.is_none() && step.verb() == steps[index].verb())
+        .map(|_| next)
 }
 
 /// What a step asks for, without its times. A timeline that was read from a plan has merged times.

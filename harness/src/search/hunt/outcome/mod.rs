@@ -2,6 +2,7 @@
 //! Also determines which steps of the fault schedule took effect.
 
 mod effects;
+mod late;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +27,7 @@ use crate::system::System;
 use crate::workload::commands::Properties;
 use crate::workload::commands::executions::{ExecutionOutcome, Executions};
 use effects::Effects;
+pub(super) use late::late_steps;
 
 /// Schedule verbs that damage files.
 const FLIP: &str = "flip";
@@ -66,6 +68,12 @@ pub struct Outcome {
     /// Indices of the effective steps whose power loss discarded nothing, and so was only a kill.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) harmless: BTreeSet<usize>,
+    /// Indices of the effective steps that were to interrupt an activity, but came after its end.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) late: BTreeSet<usize>,
+    /// Whether the run could not be made, at a cluster size that the store may not support.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_doubtful_size: bool,
     /// Number of steps at the end of the sequence that did not begin. The log omits these steps.
     #[serde(skip)]
     pub(super) steps_left: usize,
@@ -136,14 +144,14 @@ impl Outcome {
         let last = faults.iter().map(|fault| fault.from_ns / 1_000_000).max().unwrap_or(0);
         let steps_left = faults.iter().find_map(FaultSpan::steps_left).unwrap_or(0);
         let begun = &timeline.steps[..timeline.steps.len().saturating_sub(steps_left)];
-        let Effects { effective, times, harmless } =
+        let Effects { effective, faults, harmless } =
             Effects::of(begun, &results.plan.faults, faults);
         Outcome {
             steps_left,
             effective,
             harmless,
             effective_at: if results.verdict == VerdictKind::Violation {
-                times
+                faults.iter().map(|fault| fault.from_ns / 1_000_000).collect()
             } else {
                 Vec::new()
             },

@@ -101,3 +101,32 @@ fn each_fault_is_attributed_to_its_own_step() {
         assert!(Effects::of(&steps, &plan, &[idle]).effective.is_empty());
     }
 }
+
+#[test]
+fn equal_cycles_get_their_own_faults_whichever_crash_points_were_reached() {
+    let schedule: Schedule = "then when n1 calls sync on * then kill victim
+        then wait for crash-point within 1s; then kill n1; then restart; then repeat 4 times"
+        .parse()
+        .unwrap();
+    let (steps, plan) = (schedule.typed_lines(), FaultPlan::Given(schedule.clone()));
+    let point = schedule.step_text(0).unwrap();
+    for reached in 0..16 {
+        let (mut faults, mut expected) = (Vec::<FaultSpan>::new(), Vec::new());
+        for cycle in 0..4 {
+            let is_reached = reached >> cycle & 1 == 1;
+            let records = if is_reached {
+                &[("crash-point", &*point), ("kill", "kill victim")][..]
+            } else {
+                &[("kill", "kill n1")]
+            };
+            for (kind, asked) in records {
+                faults.push(serde_json::from_value(serde_json::json!({
+                    "id": faults.len(), "kind": kind, "asked": asked, "done": format!("{kind} n1"), "sentence": "",
+                    "from_ns": 10 * cycle, "to_ns": 10 * cycle + 5, "took_effect": true, "observed": "stack: f",
+                })).unwrap());
+            }
+            expected.push(4 * cycle + if is_reached { 0 } else { 2 });
+        }
+        assert_eq!(Effects::of(&steps, &plan, &faults).effective, expected);
+    }
+}

@@ -318,6 +318,9 @@ impl Hunter {
             if entry.record.ending != Ending::Infrastructure
                 || space.has_workload(&entry.note.trial.setup.workload)
             {
+                if entry.has_failed() && !runner.has_operations(&entry.record) {
+                    self.space.excuse_size(&mut entry, &self.state());
+                }
                 return Some((entry, rerun));
             }
             runner.delete_directory(&mut entry.record);
@@ -338,6 +341,7 @@ impl Hunter {
         (runner.log)(&entry);
         let is_untraced_failure = !entry.record.ending.is_verdict()
             && !(runner.plan)(&entry.note.trial).is_ok_and(|(_, plan)| is_traced(&plan));
+        let has_worked = entry.has_worked();
         let (mut hunt, seed) = (self.state(), entry.record.seed);
         let known = hunt.findings();
         hunt.add(entry);
@@ -349,9 +353,9 @@ impl Hunter {
             runner.executor.report(Progress::Run(record, &note.trial.setup));
         }
         let mut scheduler = self.scheduler();
-        scheduler.runs += 1;
+        scheduler.runs += usize::from(!note.outcome.has_doubtful_size);
         scheduler.has_untraced_failure |= is_untraced_failure;
-        scheduler.verdicts += usize::from(record.ending.is_verdict());
+        scheduler.verdicts += usize::from(has_worked);
         if scheduler.last_progress.elapsed() >= PROGRESS_INTERVAL {
             scheduler.last_progress = Instant::now();
             let runs = hunt.entries().count();

@@ -60,7 +60,7 @@ pub(in crate::search::hunt) struct StoreConfig {
     pub(in crate::search::hunt) pads_values: bool,
     claims_durability: bool,
     /// Whether the cluster has its default size, or the size that the user has asked for.
-    pub(super) has_usual_size: bool,
+    pub(in crate::search::hunt) has_usual_size: bool,
 }
 
 /// A limit on the steps of a hunt's runs.
@@ -222,9 +222,9 @@ impl StoreConfig {
         self.steps.iter().find(|step| step.admin_action() == Some(action))
     }
 
-    /// Returns the simplest step that ends a node's process.
+    /// Returns the simplest step that crashes a node, or else one that stops it.
     pub(in crate::search::hunt) fn shutdown(&self) -> Option<&Step> {
-        [KILL, "stop", POWER_LOSS].into_iter().find_map(|verb| self.step(verb))
+        [KILL, POWER_LOSS, "stop"].into_iter().find_map(|verb| self.step(verb))
     }
 
     /// Returns the steps that take a node out of service without crashing it. Only peers notice a pause.

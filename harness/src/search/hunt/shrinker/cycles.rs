@@ -7,7 +7,7 @@ use crate::search::hunt::outcome::Outcome;
 use crate::search::hunt::timeline::Timeline;
 use crate::search::hunt::timeline::step::{self, Step, StepExt};
 
-/// Number of cycles before the violation that are each tried alone.
+/// Number of cycles before the violation that are tried alone, and then together.
 const LAST_CYCLES: usize = 2;
 /// The mean time after which a fault that has lost its crash point is injected, in milliseconds.
 const RANDOM_DELAY: u64 = 100;
@@ -15,13 +15,10 @@ const RANDOM_DELAY: u64 = 100;
 /// Returns the distinct cycles of `timeline` that may have caused the violation, in order.
 pub(super) fn suspects(timeline: &Timeline, outcome: &Outcome) -> Vec<Vec<Step>> {
     let Some(length) = timeline.cycle else { return Vec::new() };
-    let is_aimed = timeline.targeted_crash_points().next().is_some();
     let mut cycles: Vec<Vec<Step>> = Vec::new();
     for index in outcome.effective_before_violation() {
         let cycle = timeline.steps.chunks(length).nth(index / length);
-        let counts =
-            !is_aimed || timeline.steps.get(index).is_some_and(|step| step.crash_point().is_some());
-        if let Some(cycle) = cycle.filter(|_| counts) {
+        if let Some(cycle) = cycle {
             cycles.retain(|earlier| earlier != cycle);
             cycles.push(cycle.to_vec());
         }
@@ -43,9 +40,12 @@ pub(super) fn at_random_time(cycle: &[Step]) -> Option<Vec<Step>> {
     let awaited = cycle.iter().position(Step::waits_for_crash_point).filter(|at| *at > armed)?;
     let fault = cycle[armed].without_crash_point()?;
     let start = cycle[armed + 1..awaited].iter().filter(|step| step.wait().is_none());
+    // The cycle may already have the fault, in case the point is not reached.
+    let verb = fault.verb();
+    let rest = cycle[awaited + 1..].iter().skip_while(|step| step.verb() == verb);
     let steps =
         cycle[..armed].iter().chain(start).cloned().chain([step::random_wait(RANDOM_DELAY), fault]);
-    Some(steps.chain(cycle[awaited + 1..].iter().cloned()).collect())
+    Some(steps.chain(rest.cloned()).collect())
 }
 
 impl ScheduleShrinker<'_> {
@@ -73,6 +73,7 @@ impl ScheduleShrinker<'_> {
         }
         let mut candidates = Vec::from_iter(suspects.iter().rev().take(LAST_CYCLES).cloned());
         candidates.extend(suspects.last().and_then(|cycle| at_random_time(cycle)));
+        candidates.extend(suspects.last_chunk::<LAST_CYCLES>().map(|last| last.concat()));
         for cycle in candidates {
             if self.try_cycle(cycle)? {
                 return Some(());

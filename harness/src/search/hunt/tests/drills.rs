@@ -28,28 +28,16 @@ pub(super) fn reaches(trial: &Trial, step: &Step) -> bool {
 }
 
 #[test]
-fn every_activity_is_surveyed_then_interrupted_and_then_paired() {
+fn every_activity_is_drilled() {
     let (hunt, log) = &*HUNT;
     let counts = hunt.coverage().activities;
     let expected = "writes, first start, recovery, graceful stop, admin compact, admin defrag, \
-        catch-up, catch-up after compact, catch-up after defrag, catch-up after rescale, \
-        leader change, membership change, rare calls on log7/*";
+        catch-up, catch-up after rescale, \
+        leader change, membership change";
     assert_eq!(Vec::from_iter(counts.iter().map(|row| &*row.name)).join(", "), expected);
     for row in &counts {
         assert!(row.runs > 0 && row.cycles > 0 && row.interrupted <= row.cycles, "{row:?}");
     }
-    let mut first_runs = BTreeMap::new();
-    for (trial, drill) in
-        drills(log).filter(|(_, drill)| drill.activity.is_provoked() && drill.beside.is_none())
-    {
-        first_runs.entry(&drill.activity).or_insert((drill.method, trial.timeline.lists_points));
-    }
-    assert!(
-        first_runs.values().all(|first| *first == (Method::Uninterrupted, true)),
-        "{first_runs:?}"
-    );
-    let first_pair = drills(log).position(|(_, drill)| drill.beside.is_some()).unwrap();
-    assert!(first_pair > first_runs.len(), "{first_pair}");
     let cost = |is_counted: &dyn Fn(&Trial) -> bool| -> u64 {
         let trials = log.iter().map(|entry| &entry.note.trial).filter(|trial| is_counted(trial));
         trials.map(|trial| trial.timeline.length * u64::from(trial.setup.nodes)).sum()
@@ -100,7 +88,7 @@ fn a_cycle_heals_its_faults_and_is_short() {
             drill.activity,
             Activity::CatchUp(_) | Activity::LeaderChange | Activity::MembershipChange
         );
-        assert!(has_peers || drill.beside.is_some() || length < 10, "{drill:?}: {length}");
+        assert!(has_peers || length < 10, "{drill:?}: {length}");
         sizes.entry(has_peers).or_default().insert(trial.setup.nodes);
         let failing = trial.timeline.steps.iter().filter(|step| step.verb() == "fail");
         let nodes =
@@ -126,8 +114,8 @@ fn a_power_loss_that_discards_nothing_is_only_a_kill() {
     let cuts_power = |entry: &&Entry| {
         let drill = entry.note.trial.drill.as_ref();
         drill.is_some_and(|drill| {
-            drill.activity == Activity::Writes && drill.method == Method::PowerLosses
-        })
+            drill.activity == Activity::Writes && drill.method == Method::RandomCrashes
+        }) && entry.note.trial.timeline.has_power_loss()
     };
     let mut entry = HUNT.1.iter().find(cuts_power).unwrap().clone();
     entry.note.choices.clone_from(&HUNT.1[0].note.choices);
@@ -139,7 +127,7 @@ fn a_power_loss_that_discards_nothing_is_only_a_kill() {
     hunt.add(entry);
     let Covered { effective_faults, activities, .. } = hunt.coverage();
     assert_eq!(effective_faults, [("kill".into(), cycles - 2), ("power-loss".into(), 2)].into());
-    assert_eq!((activities[0].cycles, activities[0].interrupted), (cycles, 2));
+    assert_eq!((activities[0].cycles, activities[0].interrupted), (cycles, cycles));
 }
 
 #[test]
@@ -161,6 +149,8 @@ fn a_drill_shrinks_to_its_failing_cycle_and_a_number_of_repeats() {
     let trials = drills(&HUNT.1).filter(|(_, drill)| is_aimed(drill)).step_by(9);
     for (number, (trial, drill)) in trials.enumerate() {
         let mut timeline = trial.timeline.clone();
+        timeline.steps = timeline.steps.iter().map(Step::as_kill).collect();
+        timeline.tracks_first_start = false;
         timeline.steps.truncate(8 * timeline.cycle.unwrap());
         let points = Vec::from_iter(timeline.targeted_crash_points().cloned());
         let (culprit, kinds) = (&points[number % points.len()], timeline.fault_kinds());
@@ -217,11 +207,8 @@ fn a_crash_point_and_the_tracking_of_the_first_start_stay_only_if_they_are_neede
 #[test]
 fn other_symptoms_in_the_drill_of_an_admin_action_are_a_finding_until_a_rerun_lacks_the_action() {
     let of_activity = |activity: Activity| {
-        let is_wanted = |drill: &Drill| {
-            drill.activity == activity
-                && drill.method == Method::RandomKills
-                && drill.beside.is_none()
-        };
+        let is_wanted =
+            |drill: &Drill| drill.activity == activity && drill.method == Method::RandomCrashes;
         HUNT.1
             .iter()
             .find(|entry| entry.note.trial.drill.as_ref().is_some_and(is_wanted))
@@ -254,4 +241,40 @@ fn other_symptoms_in_the_drill_of_an_admin_action_are_a_finding_until_a_rerun_la
         hunt.add(rerun);
         assert_eq!(hunt.findings(), 1, "{guarantees:?}");
     }
+}
+
+#[test]
+fn a_drill_shrinks_to_a_kill_and_a_power_loss_if_it_needs_both() {
+    let shows = |tried: &Timeline| has(tried, "kill") && has(tried, "power-loss");
+    let timeline = HUNT.1[1].note.trial.timeline.clone();
+    let run = super::minimise::with_all_steps_effective(timeline);
+    let found = super::minimise::minimise_against(&run, shows).0;
+    assert!(
+        shows(&found.timeline) && found.timeline.lines().len() <= 11,
+        "{:?}",
+        found.timeline.lines()
+    );
+}
+
+#[test]
+fn the_fallback_of_a_crash_point_is_the_same_crash_of_the_same_nodes() {
+    let mut checked = BTreeSet::new();
+    for (trial, drill) in drills(&HUNT.1).filter(|(_, drill)| drill.method == Method::Crashes) {
+        for cycle in
+            trial.timeline.cycle.iter().flat_map(|length| trial.timeline.steps.chunks(*length))
+        {
+            let aimed = &cycle[drill.interrupts_at.unwrap()];
+            let next = &cycle[cycle.iter().position(Step::waits_for_crash_point).unwrap() + 1];
+            if next.kind().is_some() {
+                let nodes = if aimed.action().contains("others") {
+                    "everyone".into()
+                } else {
+                    aimed.crash_point().unwrap().nodes.to_string()
+                };
+                assert_eq!(next.action(), format!("{} {nodes}", aimed.verb()), "{drill:?}");
+                checked.insert(&drill.activity);
+            }
+        }
+    }
+    assert!(checked.contains(&Activity::Recovery) && checked.len() > 4, "{checked:?}");
 }

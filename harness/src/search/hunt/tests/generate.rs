@@ -327,26 +327,3 @@ fn no_trial_names_a_spared_node() {
     let words = BTreeSet::from_iter(text.split([' ', ',']));
     assert_eq!(["n1", "n2", "n3", "n4"].map(|it| words.contains(it)), [true, false, true, true]);
 }
-
-#[test]
-#[ignore = "gate"]
-fn the_runs_after_one_that_first_satisfies_an_assertion_get_its_faults_more_often() {
-    use crate::workload::commands::{PropertyKind, PropertyStatus};
-    let space = Space::of(&[&store(true)]).unwrap();
-    let log = run_fake_hunt_in(&space, 120, |_| false).1;
-    // Counts how many of the next runs share the faults of a run, with and without its assertion.
-    let mut imitations = [0, 0];
-    for (index, pioneer) in log.iter().enumerate().skip(60).step_by(3) {
-        let kinds = pioneer.note.trial.timeline.fault_kinds();
-        for (count, status) in
-            imitations.iter_mut().zip([PropertyStatus::Held, PropertyStatus::NeverTrue])
-        {
-            let (mut hunt, mut pioneer) = (Hunt::default(), pioneer.clone());
-            pioneer.note.outcome.properties = vec![(PropertyKind::Sometimes, "new".into(), status)];
-            log[..index].iter().cloned().chain([pioneer]).for_each(|entry| hunt.add(entry));
-            let next = (200..205).map(|seed| hunt.trial(&space, seed).timeline.fault_kinds());
-            *count += next.map(|it| it.intersection(&kinds).count()).sum::<usize>();
-        }
-    }
-    assert!(2 * imitations[0] > 3 * imitations[1], "{imitations:?}");
-}

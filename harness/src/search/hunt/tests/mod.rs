@@ -1,6 +1,7 @@
 //! Tests of a hunt's logic, using fake run results instead of real processes.
 
 mod drills;
+mod early;
 mod generate;
 mod minimise;
 mod state;

@@ -273,12 +273,13 @@ impl Timeline {
 
     /// Returns the kinds of fault in the timeline, as findings and known issues name them.
     pub(super) fn fault_kinds(&self) -> Kinds {
-        self.first_cycle().iter().filter_map(Step::kind).collect()
-    }
-
-    /// Returns the steps of the first cycle, which has every kind of step, or else all steps.
-    fn first_cycle(&self) -> &[Step] {
-        &self.steps[..self.cycle.unwrap_or(usize::MAX).min(self.steps.len())]
+        // A drill has hundreds of steps, but few verbs. Only actions and custom faults also have a name.
+        let mut verbs = std::collections::BTreeSet::new();
+        let is_new = |step: &&Step| {
+            verbs.insert((step.verb(), step.admin_action().map(str::to_owned)))
+                || step.verb() == "inject"
+        };
+        self.steps.iter().filter(is_new).filter_map(Step::kind).collect()
     }
 
     pub(super) fn targeted_crash_points(&self) -> impl Iterator<Item = &CrashPoint> {
@@ -290,6 +291,6 @@ impl Timeline {
     }
 
     pub(super) fn has_power_loss(&self) -> bool {
-        self.first_cycle().iter().any(|step| step.verb() == POWER_LOSS)
+        self.steps.iter().any(|step| step.verb() == POWER_LOSS)
     }
 }

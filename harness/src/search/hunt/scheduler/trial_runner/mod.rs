@@ -4,6 +4,7 @@ use std::fs;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rashomon_checker::history::{Process, read_file};
 use rashomon_nemesis::SeenPoint;
 
 use super::cpu_load::overload;
@@ -12,6 +13,7 @@ use crate::plan::Plan;
 use crate::run::run_dir::RunDir;
 use crate::search::campaign::{Cell, Ending, Record};
 use crate::search::hunt::coverage::point_coverage::is_outside_store;
+use crate::search::hunt::outcome::late_steps;
 use crate::search::hunt::{Choices, Entry, Hunt, Outcome, Timeline, Trial};
 use crate::system::{System, Unsuitable};
 
@@ -109,6 +111,7 @@ impl TrialRunner<'_> {
                 outcome.excuse_damage(&trial.timeline, system, record);
                 overload().into_iter().for_each(|it| outcome.excuse_overload(it, record));
             }
+            outcome.late = late_steps(trial, results, directory);
             outcome.add_logs(directory, record, self.executor.ordinary());
             // Only runs traced for crash points have this file.
             let file = fs::read(directory.crash_points()).unwrap_or_default();
@@ -203,6 +206,15 @@ impl TrialRunner<'_> {
         }
         self.add(entry.clone());
         entry
+    }
+
+    /// Returns whether the run of `record` got as far as its workload.
+    pub(super) fn has_operations(&self, record: &Record) -> bool {
+        let run = record.run.as_ref().map(|run| RunDir::open(self.executor.directory().join(run)));
+        let recording = run.and_then(|run| read_file(&run.history()).ok());
+        recording.is_some_and(|it| {
+            it.events.iter().any(|event| matches!(event.process, Process::Client(_)))
+        })
     }
 
     pub(super) fn delete_directory(&self, record: &mut Record) {

@@ -63,6 +63,19 @@ impl Space {
         if workloads.is_empty() { whole() } else { narrowed }
     }
 
+    /// Makes a failed run count as untested, if the hunt chose its size and no run of that size has
+    /// worked. Many replicated stores cannot run on one node.
+    pub(crate) fn excuse_size(&self, entry: &mut Entry, hunt: &Hunt) {
+        let nodes = entry.note.trial.setup.nodes;
+        let is_usual = self.targets.iter().any(|it| it.has_usual_size && it.nodes == nodes);
+        let is_proven =
+            || hunt.entries().any(|it| it.has_worked() && it.note.trial.setup.nodes == nodes);
+        if entry.has_failed() && !is_usual && !is_proven() {
+            entry.note.outcome.has_doubtful_size = true;
+            (entry.record.ending, entry.record.untested) = (Ending::Unknown, true);
+        }
+    }
+
     /// Returns whether runs in this space may use the workload `name`, with any options.
     pub(crate) fn has_workload(&self, name: &str) -> bool {
         self.workloads.iter().any(|workload| name.split(':').next() == Some(workload.name))
@@ -89,14 +102,22 @@ impl Space {
     /// Returns the conditions to drop, each with its failed runs. The first of these runs has no
     /// other explanation: each of its other conditions has worked in some run.
     fn failing_conditions<'a>(&self, hunt: &'a Hunt) -> BTreeMap<Condition<'a>, Vec<&'a Entry>> {
-        let failed = || hunt.entries().filter(|it| it.record.ending == Ending::Infrastructure);
+        let failed = || hunt.entries().filter(|it| it.has_failed());
         if failed().next().is_none() {
             return BTreeMap::new();
         }
-        let worked = || hunt.entries().filter(|it| it.record.ending.is_verdict());
+        let worked = || hunt.entries().filter(|it| it.has_worked());
         let proven: BTreeSet<_> = worked().flat_map(|it| self.conditions(&it.note.trial)).collect();
-        let suspects =
-            |entry: &'a Entry| self.conditions(&entry.note.trial).filter(|it| !proven.contains(it));
+        let suspects = |entry: &'a Entry| {
+            let mut unproven = Vec::from_iter(
+                self.conditions(&entry.note.trial).filter(|it| !proven.contains(it)),
+            );
+            // Every traced run has faults, which cannot be proven while tracing fails.
+            if matches!(unproven.last(), Some(Condition::Tracing | Condition::TracingWithAsyncIo)) {
+                unproven.retain(|condition| !matches!(condition, Condition::Fault(_)));
+            }
+            unproven.into_iter()
+        };
         let mut failures: BTreeMap<_, Vec<&Entry>> = BTreeMap::new();
         for entry in failed() {
             suspects(entry).for_each(|suspect| failures.entry(suspect).or_default().push(entry));

@@ -147,8 +147,7 @@ fn a_store_that_needs_asynchronous_io_loses_only_simulated_power_losses() {
     };
     let narrowed = hunt(&space, is_refused).0.space;
     assert_eq!(Vec::from_iter(space.choices().without(&narrowed.choices()).faults), ["power-loss"]);
-    let survey = Hunt::default().trial(&narrowed, 0).timeline;
-    assert_eq!(survey.lines(), ["list crash-points", "allow async-io"]);
+    assert_eq!(Hunt::default().trial(&narrowed, 1).timeline.lines()[0], "allow async-io");
 }
 
 #[test]
@@ -201,4 +200,27 @@ fn unimplemented_workloads_are_dropped_unless_none_would_remain() {
         }
     }
     assert_eq!(narrowed(&all).space.choices(), space.choices());
+}
+
+#[test]
+fn only_a_size_that_the_hunt_chose_may_fail_without_failing_the_hunt() {
+    let (space, cell) = (space(false), plan("store", None, 0, Shard::WHOLE).parts.remove(0).cell);
+    for (broken, is_excused) in [(1, true), (5, true), (3, false)] {
+        let mut hunt = Hunt::default();
+        for seed in 0..RUNS {
+            let trial = hunt.trial(&space.narrowed(&[], &hunt).space, seed);
+            let ending =
+                if trial.setup.nodes == broken { Ending::Infrastructure } else { Ending::Valid };
+            let record = Record::new(&cell, seed, ending, String::new(), String::new());
+            let mut entry =
+                hunt.entry(record, (trial, Outcome::default()), Vec::new(), &Choices::default());
+            space.excuse_size(&mut entry, &hunt);
+            hunt.add(entry);
+        }
+        assert_eq!(hunt.entries().all(|entry| entry.record.ending.is_verdict()), is_excused);
+        assert!(
+            !space.narrowed(&[], &hunt).space.choices().sizes.contains(&broken.to_string()),
+            "{broken}"
+        );
+    }
 }
