@@ -354,12 +354,13 @@ impl Database for ZooKeeperEnsemble {
 
     fn replica_properties(&self, at: Endpoint, _: bool) -> BoxFuture<'_, ReplicaProperties> {
         Box::pin(async move {
-            let response = answer_within(STATUS_TIMEOUT, send_srvr_command(at)).await;
+            let response = answer_within(STATUS_TIMEOUT, send_command(at, "srvr")).await;
             let response = response.unwrap_or_default();
             let values = field(&response, "Zxid:").zip(field(&response, "Node count:"));
             let count =
                 values.map(|(zxid, count)| (format!("znode count at zxid {zxid}"), count.into()));
-            count.into_iter().collect()
+            let digests = answer_within(STATUS_TIMEOUT, send_command(at, "hash")).await;
+            count.into_iter().chain(latest_digest(&digests.unwrap_or_default())).collect()
         })
     }
 
@@ -385,6 +386,7 @@ impl Database for ZooKeeperEnsemble {
         args.push(node.0.to_string().into());
         args.push(self.java.clone().into());
         args.extend(JAVA_OPTIONS.map(Into::into));
+        args.push("-Dzookeeper.4lw.commands.whitelist=srvr,hash".into());
         args.extend(["-cp".into(), self.class_path()]);
         args.push("org.apache.zookeeper.server.quorum.QuorumPeerMain".into());
         args.push(file.into());
@@ -419,7 +421,7 @@ impl ZooKeeperEnsemble {
 impl DatabaseApi for ZooKeeperEnsemble {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         Box::pin(async move {
-            let response = answer_within(STATUS_TIMEOUT, send_srvr_command(endpoint)).await?;
+            let response = answer_within(STATUS_TIMEOUT, send_command(endpoint, "srvr")).await?;
             parse_status(&response).ok_or_else(|| NotServing::answering(&response))
         })
     }
@@ -469,14 +471,22 @@ impl DatabaseApi for ZooKeeperEnsemble {
     }
 }
 
-/// Returns a server's response to the admin command `srvr`, which is not part of the client
+/// Returns a server's response to a four-letter admin `command`, which is not part of the client
 /// protocol.
-async fn send_srvr_command(endpoint: Endpoint) -> io::Result<String> {
+async fn send_command(endpoint: Endpoint, command: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(endpoint.address).await?;
-    stream.write_all(b"srvr").await?;
+    stream.write_all(command.as_bytes()).await?;
     let mut response = String::new();
     stream.read_to_string(&mut response).await?;
     Ok(response)
+}
+
+/// Returns the last digest in a response to `hash`, as a replica's property. Since 3.6, a server records
+/// one for every 128th zxid. It also shows a difference that leaves the number of znodes equal.
+fn latest_digest(response: &str) -> Option<(String, String)> {
+    let (zxid, digest) = response.lines().last()?.split_once(": ")?;
+    let zxid = u64::from_str_radix(zxid, 16).ok()?;
+    Some((format!("digest of all znodes at zxid {zxid:#x}"), digest.to_owned()))
 }
 
 /// Returns the text after `name` in a response to `srvr`.
@@ -495,6 +505,16 @@ fn parse_status(response: &str) -> Option<NodeStatus> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_list_of_digests_gives_a_property() {
+        let latest = ("digest of all znodes at zxid 0x200000100".into(), "-7".into());
+        assert_eq!(latest_digest("200000080: 12\n200000100: -7\n"), Some(latest));
+        for other in ["", "hash is not executed because it is not in the whitelist.\n", "Error: no"]
+        {
+            assert_eq!(latest_digest(other), None);
+        }
+    }
 
     #[test]
     fn external_settings_are_removed_from_the_configuration() {
