@@ -62,7 +62,7 @@ impl<'a> Suggestion<'a> {
             |value: &'a Value| if let Value::Map(members) = value { &members[..] } else { &[] };
         let mut unused: BTreeMap<String, Vec<&Value>> = BTreeMap::new();
         let mut add = |path, value: &'a Value| {
-            unused.entry(path).or_default().extend((!value.is_nil()).then_some(value))
+            unused.entry(path).or_default().extend((!value.is_nil()).then_some(value));
         };
         let mut flat = FlatRecord::new(mapping);
         for record in records {
