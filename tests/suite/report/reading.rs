@@ -85,3 +85,22 @@ fn a_mapped_field_must_be_in_one_of_the_merged_files() {
         assert_eq!(checked.full_output().contains("no record has `typo`"), code == 2);
     }
 }
+
+#[test]
+fn a_violation_does_not_rest_on_reads_whose_results_were_not_read() {
+    let dir = TestDir::new();
+    for (field, map, code) in [
+        ("5", "node=none", 3),
+        ("5", "output=seen", 0),
+        ("5", "output=none", 1),
+        (r#"{"body":5}"#, "node=none", 3),
+        (r#"{"body":5}"#, "output=seen.body", 0),
+        ("7", "node=none", 1),
+    ] {
+        let write = r#"{"process":0,"f":"write","value":5,"call":1,"return":2}"#;
+        let read = format!(r#"{{"process":1,"f":"read","seen":{field},"call":3,"return":4}}"#);
+        dir.write("h.jsonl", &format!("{write}\n{read}\n"));
+        let checked = dir.rashomon(&["check", "h.jsonl", "--map", map]);
+        assert_eq!(checked.code(), Some(code), "{}", checked.full_output());
+    }
+}

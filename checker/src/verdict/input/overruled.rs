@@ -79,6 +79,7 @@ fn doubtful_operations(spec: &Spec, history: &History) -> BTreeMap<Rule, Vec<OpI
             doubtful.entry(rule).or_default().push(operation.id());
         }
     }
+    doubtful.extend(results.unread_results());
     doubtful
 }
 
@@ -150,6 +151,44 @@ impl Results<'_> {
         let mut rule = Rule::new(f, format!("result {result}"), INDETERMINATE);
         rule.advise_aliases(&result, meanings);
         Some(rule)
+    }
+
+    /// Returns all reads if none has a value, while written values are in an unread field that is a map,
+    /// or that at most as many records have.
+    fn unread_results(&self) -> Option<(Rule, Vec<OpId>)> {
+        let history = self.history;
+        let is_read = |it: &Operation<'_>| {
+            it.outcome() == Outcome::Ok && FunctionKind::of(it.f()) == FunctionKind::Read
+        };
+        let reads = || history.operations().filter(is_read);
+        let is_settled =
+            self.spec.map.as_ref().is_some_and(|map| map.is_given(RecordField::Output));
+        if !history.reading.is_foreign
+            || is_settled
+            || reads().any(|it| it.output_id() != ValueId::NIL)
+        {
+            return None;
+        }
+        let ids = Vec::from_iter(reads().map(Operation::id));
+        let is_written = |word: &str| {
+            let mut forms = word.parse().map(Value::Int).into_iter().chain([Value::text(word)]);
+            forms.any(|form| history.values().find(&form).is_some_and(|id| self.is_written(id)))
+        };
+        let field = history.unused.varying().find(|field| {
+            let may_be_of_reads = field.values().count() <= ids.len();
+            field.values().any(|(_, text)| match text.strip_prefix('{') {
+                Some(members) => members.split([' ', ',', '"', '}']).any(is_written),
+                None => may_be_of_reads && is_written(text),
+            })
+        })?;
+        let mut rule = Rule::new(
+            reads().next()?.f(),
+            format!("no result, and an unread {}", field.name),
+            INDETERMINATE,
+        );
+        rule.advise("that has the result", &format!("output={}", field.name));
+        rule.advise("no read found a value", "output=none");
+        Some((rule, ids))
     }
 
     /// Returns whether `text` is a known outcome, or in a foreign history any word or message.
