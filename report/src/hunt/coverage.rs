@@ -61,7 +61,7 @@ pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {
     rows
 }
 
-/// Like [`coverage_rows`], with a line in place of the table and without the figures of crash points.
+/// Like [`coverage_rows`], with a line in place of the table and without the details.
 pub(super) fn brief_rows(covered: &Covered) -> Vec<Row> {
     let drilled = covered.activities.iter().filter(|activity| activity.runs > 0);
     let drills = format!(
@@ -73,13 +73,15 @@ pub(super) fn brief_rows(covered: &Covered) -> Vec<Row> {
     );
     let brief = |row: Row| match &*row.label {
         "drills" => Some(Row::text("drills", drills.clone())),
-        "fault patterns" | "disk calls" | "functions" | "crash points" => None,
+        "fault patterns" | "functions" | "crash points" => None,
         "faults" if !covered.untested_faults.is_empty() => None,
         _ => Some(row),
     };
     let mut rows = Vec::from_iter(coverage_rows(covered).into_iter().filter_map(brief));
     // The end may be cut.
-    rows.sort_by_key(|row| !matches!(&*row.label, "took effect" | "drills" | "not tested"));
+    rows.sort_by_key(|row| {
+        !matches!(&*row.label, "took effect" | "drills" | "disk calls" | "not tested")
+    });
     rows
 }
 

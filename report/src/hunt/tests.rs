@@ -281,7 +281,8 @@ fn the_terminal_shows_every_part_in_order() {
     let mut rest = &*text;
     for part in [
         "2 findings in 15 runs",
-        "\nCoverage\nworkloads       set\n",
+        "\nCoverage\ndisk calls      12 crash points seen",
+        "\nworkloads       set\n",
         ": empty tc.log, seen in 2 runs\nexample    n1 cannot start\nreason     a known issue\n",
         "\nDocumented weakness: stale read, seen in 4 runs\nexample    n2 returned 1\n",
         "\nFatal log line, in 1 run without a violation\nlogged     FATAL: no space\n",

@@ -123,7 +123,7 @@ pub(super) fn mix_crashes(steps: &mut [Step], rng: &mut ChaCha8Rng) {
         match &mut step.step.fault {
             Fault::Shutdown(kind @ Shutdown::Kill, _) if cuts_power => *kind = Shutdown::Unplug,
             Fault::Restart(_) if step.directive.is_none() && !is_armed => {
-                cuts_power ^= rng.random_bool(CRASH_CHANGE_SHARE)
+                cuts_power ^= rng.random_bool(CRASH_CHANGE_SHARE);
             }
             _ => {}
         }
