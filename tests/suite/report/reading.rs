@@ -60,7 +60,7 @@ fn one_advice_names_every_field_even_if_the_first_record_lacks_it() {
            {"kind":"return","op":2,"worker":2,"body":{"value":READ}}"#,
     ] {
         for (read, code) in [("5", 0), ("6", 1)] {
-            dir.write("h.jsonl", &records.replace("READ", read));
+            dir.write("h.jsonl", records.replace("READ", read));
             let refusal = dir.rashomon(&["check", "h.jsonl"]).full_output();
             let advice = refusal.split("add --map ").nth(1).expect(&refusal);
             let checked = dir.rashomon(&[
@@ -99,7 +99,7 @@ fn a_violation_does_not_rest_on_reads_whose_results_were_not_read() {
     ] {
         let write = r#"{"process":0,"f":"write","value":5,"call":1,"return":2}"#;
         let read = format!(r#"{{"process":1,"f":"read","seen":{field},"call":3,"return":4}}"#);
-        dir.write("h.jsonl", &format!("{write}\n{read}\n"));
+        dir.write("h.jsonl", format!("{write}\n{read}\n"));
         let checked = dir.rashomon(&["check", "h.jsonl", "--map", map]);
         assert_eq!(checked.code(), Some(code), "{}", checked.full_output());
     }
