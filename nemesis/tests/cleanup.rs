@@ -14,7 +14,7 @@ use rashomon_nemesis::hosts::Hosts;
 use rashomon_nemesis::{
     CleanupJournal, FsyncFault, FsyncInjector, Launch, MARK, Node, NodeProcess, Volume, heal,
 };
-use rashomon_prerequisite::{Need, has};
+use rashomon_prerequisite::{Need, has, leaked_loop_devices};
 
 /// Environment variable that makes this test binary act as a harness to be killed. Its value is the
 /// harness's directory.
@@ -85,9 +85,9 @@ fn until(holds: impl Fn() -> bool) {
     }
 }
 
-/// Lists the resources that refer to `directory`: processes (by command line or environment),
-/// mounts and loop devices.
-fn leftovers(directory: &Path) -> Vec<String> {
+/// Lists the resources that refer to `directory`: processes (by command line or environment) and
+/// mounts.
+fn processes_and_mounts(directory: &Path) -> Vec<String> {
     let name = directory.to_str().expect("a UTF-8 path");
     let mut found = Vec::new();
     for process in procfs::process::all_processes().expect("read /proc").flatten() {
@@ -104,13 +104,12 @@ fn leftovers(directory: &Path) -> Vec<String> {
     let mounts =
         mounts.into_iter().flatten().filter(|mount| mount.mount_point.starts_with(directory));
     found.extend(mounts.map(|mount| mount.mount_point.display().to_string()));
-    for device in fs::read_dir("/sys/block").into_iter().flatten().flatten() {
-        let file = fs::read_to_string(device.path().join("loop/backing_file")).unwrap_or_default();
-        if file.contains(name) {
-            found.push(file);
-        }
-    }
     found
+}
+
+/// Lists the resources in `directory` that remain after a clean-up.
+fn leftovers(directory: &Path) -> Vec<String> {
+    [processes_and_mounts(directory), leaked_loop_devices(directory)].concat()
 }
 
 /// As a child harness, acquires every resource and waits to be killed. Otherwise, checks that a
@@ -128,7 +127,8 @@ async fn a_normal_shutdown_releases_all_resources() {
     let Resources { nodes, fsyncs, mut volume, hosts } = acquire_resources(&root).await;
     assert_eq!(hosts.is_some(), has(&PRIVILEGED));
     drop(hosts);
-    assert!(leftovers(&root).len() >= nodes.len(), "{:?}", leftovers(&root));
+    let before = processes_and_mounts(&root);
+    assert!(before.len() >= nodes.len(), "{before:?}");
     drop(fsyncs);
     if let Some(volume) = &mut volume {
         volume.thaw().expect("the operation succeeds as root");
@@ -198,9 +198,9 @@ fn heal_cleans_up_after_a_kill_at_any_time() {
         let journal = text();
         written += journal.matches("took").count();
         let actions = heal(&file).expect("clean up");
-        // A loop device is detached only when its last user closes it.
+        // A tool that the harness had just started may still be exiting.
         let began = std::time::Instant::now();
-        while !leftovers(&root).is_empty() && began.elapsed() < Duration::from_secs(5) {
+        while !processes_and_mounts(&root).is_empty() && began.elapsed() < Duration::from_secs(5) {
             thread::sleep(Duration::from_millis(10));
         }
         assert_eq!(leftovers(&root), [""; 0], "{after:?} {actions:#?}\n{journal}");
@@ -225,10 +225,10 @@ fn heal_removes_every_resource_of_a_killed_harness() {
     let hosts = hosts.filter(|hosts| *hosts != "none");
     let switch = hosts.map(|hosts| PathBuf::from(format!("/run/netns/{hosts}-switch")));
     assert!(switch.iter().all(|switch| switch.exists()), "{switch:?}");
-    // Expect at least four leftovers, the sleeping processes. As root there are four more: a writer
-    // blocked on the frozen disk, the tracer, the mount and its loop device.
-    let before = leftovers(&root);
-    assert!(before.len() >= if has(&PRIVILEGED) { 8 } else { 4 }, "{before:#?}");
+    // Expect at least four leftovers, the sleeping processes. As root there are three more: a writer
+    // blocked on the frozen disk, the tracer and the mount.
+    let before = processes_and_mounts(&root);
+    assert!(before.len() >= if has(&PRIVILEGED) { 7 } else { 4 }, "{before:#?}");
 
     // The kernel resumes stopped processes when their process group is orphaned, so stop this one
     // only after the harness is dead.

@@ -151,12 +151,7 @@ fn dropping_a_volume_cleans_up_after_any_fault() {
         assert!(mounted().contains(at.to_str().expect("a UTF-8 path")));
         drop(disk.volume);
         assert!(!mounted().contains(at.to_str().expect("a UTF-8 path")));
-        let devices = fs::read_dir("/sys/block").expect("read /sys").flatten();
-        let image = disk.directory.path().to_str().expect("a UTF-8 path").to_owned();
-        for device in devices {
-            let file = device.path().join("loop/backing_file");
-            assert!(!fs::read_to_string(file).unwrap_or_default().contains(&image));
-        }
+        assert_eq!(rashomon_prerequisite::leaked_loop_devices(disk.directory.path()), [""; 0]);
     }
 }
 

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
-use std::{env, thread};
+use std::time::{Duration, Instant};
+use std::{env, fs, thread};
 
 /// If this variable is set, as `.ci/run` does, a missing prerequisite fails the test.
 pub const REQUIRED: &str = "RASHOMON_REQUIRE_PREREQUISITES";
@@ -140,6 +141,24 @@ pub fn recorded_data(variable: &str) -> Option<PathBuf> {
         report(&format_args!("{variable} does not name a directory of recorded histories"));
     }
     directory
+}
+
+/// Waits until no loop device is attached to a file in `directory`, and returns the files that still
+/// have one after 30 s. The kernel detaches a device only when its last user closes it, and other
+/// tests open every device or copy every mount.
+pub fn leaked_loop_devices(directory: &Path) -> Vec<String> {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    loop {
+        let devices = fs::read_dir("/sys/block").into_iter().flatten().flatten();
+        let files: Vec<String> = devices
+            .filter_map(|device| fs::read_to_string(device.path().join("loop/backing_file")).ok())
+            .filter(|file| Path::new(file).starts_with(directory))
+            .collect();
+        if files.is_empty() || Instant::now() > deadline {
+            return files;
+        }
+        thread::sleep(Duration::from_millis(10));
+    }
 }
 
 /// Writes to the real standard error: the test harness would hide the `eprintln!` of a passing

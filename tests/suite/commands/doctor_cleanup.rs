@@ -116,12 +116,7 @@ fn leftovers(directory: &Path) -> Vec<String> {
     let files = fs::read_dir(directory).expect("the directory exists").flatten();
     let mut leftovers: Vec<String> = files.map(|file| file.path().display().to_string()).collect();
     leftovers.extend(mounts(directory).map(|point| format!("mounted {}", point.display())));
-    for device in fs::read_dir("/sys/block").into_iter().flatten().flatten() {
-        let file = fs::read_to_string(device.path().join("loop/backing_file")).unwrap_or_default();
-        if Path::new(&file).starts_with(directory) {
-            leftovers.push(format!("{} has {file}", device.path().display()));
-        }
-    }
+    leftovers.extend(rashomon_prerequisite::leaked_loop_devices(directory));
     for process in all_processes().expect("/proc is readable").flatten() {
         let environment = process.environ().unwrap_or_default();
         let temporary = environment.get(OsStr::new("TMPDIR"));
@@ -179,7 +174,7 @@ fn heal_cleans_up_after_a_doctor_killed_at_any_moment() {
             continue;
         }
         doctor.stop_with("-KILL");
-        found += usize::from(!leftovers(&doctor.directory).is_empty());
+        found += usize::from(fs::read_dir(&doctor.directory).unwrap().next().is_some());
         let healed = doctor.heal();
         let stdout = String::from_utf8_lossy(&healed.stdout);
         assert_eq!(healed.status.code(), Some(0), "{healed:?}");
