@@ -246,7 +246,12 @@ impl CrashPointCoverage {
             weight: importance(point),
             calls_max,
         }));
-        anchors.extend((*activity == Activity::Writes).then(Anchor::of_syncs));
+        match activity {
+            Activity::Writes => anchors.push(Anchor::of_syncs()),
+            // The first calls after an action's request are mostly those of the clients' writes.
+            Activity::Admin(_) if anchors.is_empty() => anchors = Anchor::of_background_work(),
+            _ => {}
+        }
         if !activity.is_command() {
             anchors.push(self.start_of(activity, anchors.iter().map(|anchor| anchor.weight).sum()));
         }

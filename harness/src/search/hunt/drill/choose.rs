@@ -90,7 +90,12 @@ impl Generator<'_> {
             drill_weight(*workload)
                 * u32::from(!activity.is_command() || workload.commands().is_some())
         };
-        let workload = *self.space.workloads.choose_weighted(&mut self.rng, weight).ok()?;
+        // A short hunt drills most activities only once, so that drill gets a workload that reveals most.
+        let is_first = self.hunt.tally().drills.cost_of(activity) == 0;
+        let least = if is_first { self.space.workloads.iter().map(weight).max()? } else { 0 };
+        let chance =
+            |workload: &WorkloadName| weight(workload) * u32::from(weight(workload) >= least);
+        let workload = *self.space.workloads.choose_weighted(&mut self.rng, chance).ok()?;
         let has_peers = activity.needs_peers() || self.rng.random_bool(CLUSTER_SHARE);
         // Peers hide what one node loses, unless the activity is about them.
         let crashes_all_nodes =

@@ -72,3 +72,21 @@ fn each_pair_of_fault_workload_and_setting_occurs_early() {
     }
     assert_eq!(late, []);
 }
+
+#[test]
+#[cfg_attr(not(target_arch = "x86_64"), ignore = "needs tracing")]
+fn the_first_drill_of_an_action_has_the_best_workload_and_aims_at_replaced_files() {
+    let space = Space::of(&[&store(true)]).unwrap().with_variations(find);
+    let mut aimed = 0;
+    for seed in 0..10 {
+        let runs = first_runs(&space, seed, 30);
+        let mut drills = runs.iter().filter_map(|run| Some((run, run.drill.as_ref()?)));
+        let (run, drill) =
+            drills.find(|(_, drill)| drill.activity.to_string() == "admin defrag").unwrap();
+        assert_eq!(run.setup.workload_name(), "set");
+        let has_rename = run.timeline.lines().iter().any(|line| line.contains("calls rename on *"));
+        assert_eq!(has_rename, drill.method.is_aimed());
+        aimed += usize::from(has_rename);
+    }
+    assert!(aimed > 0);
+}
