@@ -248,8 +248,10 @@ impl CrashPointCoverage {
         }));
         match activity {
             Activity::Writes => anchors.push(Anchor::of_syncs()),
-            // The first calls after an action's request are mostly those of the clients' writes.
-            Activity::Admin(_) if anchors.is_empty() => anchors = Anchor::of_background_work(),
+            // The first calls after such an activity begins are mostly those of the clients' writes.
+            Activity::Admin(_) | Activity::CatchUp(_) if anchors.is_empty() => {
+                anchors = Anchor::of_background_work()
+            }
             _ => {}
         }
         if !activity.is_command() {

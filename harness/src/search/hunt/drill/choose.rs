@@ -23,6 +23,8 @@ const KILLS_ONLY_SHARE: f64 = 0.25;
 const FIRST_START_TRACKING_SHARE: f64 = 0.35;
 /// Share of the aimed drills of writes that interrupt the store's background work.
 const BACKGROUND_SHARE: f64 = 0.25;
+/// Share of the catch-ups with small thresholds, so that a node soon misses enough to need a snapshot.
+const SNAPSHOT_SHARE: f64 = 0.7;
 /// The weight of one admin action, and the limit on that of all together.
 const ACTION_WEIGHT: f64 = 3.0;
 const ALL_ACTIONS_WEIGHT: f64 = 12.0;
@@ -46,8 +48,8 @@ impl Generator<'_> {
             let weight = match activity {
                 Activity::Writes => 8.0,
                 // A cluster costs more than a single node.
-                Activity::CatchUp(Some(_)) => 6.0,
-                Activity::CatchUp(None) | Activity::Command(_) => 3.0,
+                Activity::CatchUp(_) => 9.0,
+                Activity::LeaderChange | Activity::Command(_) => 3.0,
                 Activity::Admin(_) => ACTION_WEIGHT.min(ALL_ACTIONS_WEIGHT / actions as f64),
                 Activity::FirstStart | Activity::Stop => 0.7,
                 _ => 1.5,
@@ -61,7 +63,10 @@ impl Generator<'_> {
 
     /// Generates a drill of `activity`, with the method that is most overdue.
     fn drill_of(&mut self, activity: &Activity) -> Option<Trial> {
-        let mut stage = self.choose_stage(activity, Settings::Random)?;
+        let needs_snapshots =
+            matches!(activity, Activity::CatchUp(_)) && self.rng.random_bool(SNAPSHOT_SHARE);
+        let settings = if needs_snapshots { Settings::Small } else { Settings::Random };
+        let mut stage = self.choose_stage(activity, settings)?;
         let drill = Drill::new(activity.clone(), self.choose_method(activity, &stage)?);
         let mut anchors = self.hunt.crash_point_coverage().anchors(activity, stage.setup.nodes);
         let is_race = drill.method == Method::Uninterrupted && !activity.needs_peers();

@@ -88,14 +88,16 @@ impl Method {
     fn weight(self, activity: &Activity) -> f64 {
         match (self, activity) {
             // The state is rare in itself, and a crash would end the clients' sessions.
-            (Method::Uninterrupted, Activity::CatchUp(_)) => 10.0,
+            (Method::Uninterrupted, Activity::CatchUp(Some(_))) => 10.0,
+            // Installing a snapshot takes several steps.
+            (Method::Crashes, Activity::CatchUp(None)) => 10.0,
             // Peers act at a node's outage whichever step it was at, and their steps vary between cycles.
-            (Method::RandomCrashes | Method::Outages | Method::Crashes, _)
-                if activity.needs_peers() =>
-            {
-                3.0
-            }
+            (
+                Method::Uninterrupted | Method::RandomCrashes | Method::Outages | Method::Crashes,
+                _,
+            ) if activity.needs_peers() => 3.0,
             (Method::Crashes, _) => 6.0,
+            (Method::DiskErrors, Activity::Admin(_)) => 3.0,
             // Untraced cycles are the quickest, and an action is over in a moment.
             (Method::RandomCrashes, Activity::Admin(_))
             | (Method::Uninterrupted | Method::DiskErrors, Activity::Writes) => 4.0,
