@@ -16,6 +16,9 @@
 //! The stores contain no test-specific logic except for *mutants*: planted bugs that are enabled by
 //! name and serve to test Rashomon itself. Each store lists them in its `mutants` module.
 
+#[macro_use]
+mod planted;
+
 #[doc(hidden)]
 pub mod catalogue;
 #[doc(hidden)]

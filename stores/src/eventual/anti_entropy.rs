@@ -46,9 +46,7 @@ impl Eventual {
             .map(|at| (start + at) % count)
             .filter(|at| own[*at] != theirs[*at])
             .collect();
-        if self.has_bug(Bug::LeafSkipped) {
-            differing.retain(|leaf| leaf % 4 != 0);
-        }
+        planted!(self.options, LeafSkipped => differing.retain(|leaf| leaf % 4 != 0));
         if differing.is_empty() {
             return;
         }

@@ -75,7 +75,8 @@ impl Eventual {
         out: &mut Effects<Self>,
     ) -> Result<(), Refusal> {
         self.check_capacity(self.options.settings.reads)?;
-        let uses_context = self.options.settings.sessions && !self.has_bug(Bug::TokenIgnored);
+        let uses_context = self.options.settings.sessions;
+        planted!(self.options, TokenIgnored => let uses_context = false);
         let needs = context.filter(|_| uses_context).map(|context| context.seen.clone());
         let wait = AwaitedQuorum::ReadQuorum {
             needs: needs.unwrap_or_default(),
@@ -112,11 +113,11 @@ impl Eventual {
             out.reply(request, Ok(output));
             return Ok(());
         };
-        if self.has_bug(Bug::AckBeforeDisk) {
+        planted!(self.options, AckBeforeDisk => {
             out.reply_at_once(request, Ok(output));
             self.replicate_to_peers(key, &object, out);
             return Ok(());
-        }
+        });
         let wait = AwaitedQuorum::WriteQuorum {
             needs: object.seen.clone(),
             stored: RespondedNodes::new(),
@@ -175,7 +176,7 @@ impl Eventual {
                 let reply = Ok(Output::Causal { context, output });
                 // The reply need not wait for writes to other keys to become durable.
                 out.reply_after(self.last_write_of_key(&key), request, reply);
-                self.read_repair(&key, &object, digests, out);
+                self.read_repair(&key, object, digests, out);
             }
         }
         true
@@ -184,7 +185,8 @@ impl Eventual {
     /// Returns `true` if the coordinator and `others` acknowledging replicas form a write quorum.
     fn has_write_quorum(&self, others: usize) -> bool {
         let writes = usize::from(self.options.settings.writes);
-        others + 1 >= writes || self.has_bug(Bug::SentIsStored)
+        planted!(self.options, SentIsStored => return true);
+        others + 1 >= writes
     }
 
     /// Returns `true` if a read can complete. A read quorum must have responded. In addition, the
@@ -200,26 +202,21 @@ impl Eventual {
     fn read_repair(
         &mut self,
         key: &Key,
-        object: &Object,
+        object: Arc<Object>,
         digests: BTreeMap<NodeId, u64>,
         out: &mut Effects<Self>,
     ) {
-        let digest = self.digest(key);
-        let always = self.has_bug(Bug::RepairsAll);
-        let stale: Vec<NodeId> = match always {
-            true => self.others.clone(),
-            false => digests.into_iter().filter(|(_, d)| *d != digest).map(|(id, _)| id).collect(),
-        };
+        planted!(self.options, RepairsAll
+            => return self.broadcast(&Body::Store { key: key.clone(), object }, out));
+        let own = self.digest(key);
+        let stale: Vec<NodeId> =
+            digests.into_iter().filter(|(_, digest)| *digest != own).map(|(id, _)| id).collect();
         if stale.is_empty() {
             return;
         }
-        if !always {
-            out.note(Note::Repaired { key: key.clone(), nodes: stale.len() });
-        }
-        let object = match self.has_bug(Bug::OlderRepaired) {
-            true => self.write_back_older_value(key, object.clone(), out),
-            false => Arc::new(object.clone()),
-        };
+        out.note(Note::Repaired { key: key.clone(), nodes: stale.len() });
+        planted!(self.options, OlderRepaired
+            => let object = self.write_back_older_value(key, object, out));
         for to in stale {
             let (key, object) = (key.clone(), object.clone());
             self.send(to, Body::Store { key, object }, out);
@@ -258,16 +255,13 @@ impl Eventual {
         theirs: &Object,
         out: &mut Effects<Self>,
     ) {
-        if self.has_bug(Bug::OlderRepaired) {
-            self.remember_older_value(key, theirs);
-        }
-        if !self.has_bug(Bug::OwnCopyRead) {
-            self.merge_peer_state(key, theirs, out);
-        }
+        planted!(self.options, OlderRepaired => self.remember_older_value(key, theirs));
+        let digest = if *theirs == Object::default() { 0 } else { theirs.digest(key) };
+        planted!(self.options, OwnCopyRead => let theirs = &Object::default());
+        self.merge_peer_state(key, theirs, out);
         if let Some(pending) = self.pending.get_mut(&read)
             && let AwaitedQuorum::ReadQuorum { digests, .. } = &mut pending.wait
         {
-            let digest = if *theirs == Object::default() { 0 } else { theirs.digest(key) };
             digests.insert(from, digest);
             self.reply_if_quorum_reached(read, out);
         }

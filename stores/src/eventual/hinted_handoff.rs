@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::message::Body;
 use super::mutants::Bug;
-use super::object::{Object, Replaced, Version};
+use super::object::Object;
 use super::{Eventual, Note};
 use crate::kv::Key;
 use crate::replica::{Effects, NodeId, Time};
@@ -98,30 +98,11 @@ impl Eventual {
             }
             out.note(Note::HandedOff { to: peer, keys: due.len() });
             for key in due {
-                if self.has_bug(Bug::HintRestamped) {
-                    self.rewrite_with_new_timestamp(&key, out);
-                }
+                planted!(self.options, HintRestamped => self.rewrite_with_new_timestamp(&key, out));
                 let object = self.object(&key);
                 self.hints.record_sent(peer, &key, self.now, self.options.hints_max);
                 self.send(peer, Body::Store { key, object }, out);
             }
         }
-    }
-
-    /// Implements the planted bug [`Bug::HintRestamped`]: rewrites the key's latest value with a
-    /// new timestamp.
-    fn rewrite_with_new_timestamp(&mut self, key: &Key, out: &mut Effects<Self>) {
-        let Some(value) = self.get(key).and_then(Object::latest).map(|last| last.value.clone())
-        else {
-            return;
-        };
-        self.apply_local_update(
-            key,
-            |object, dot, at, rule| {
-                let seen = object.seen.clone();
-                object.write(Version { dot, at, value }, Replaced::Seen(&seen), rule);
-            },
-            out,
-        );
     }
 }

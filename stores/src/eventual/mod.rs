@@ -20,7 +20,7 @@
 //! | `merkle_tree` | the Merkle tree of a node's data |
 //! | `tombstones` | garbage collection of tombstones |
 //! | [`message`] | peer messages |
-//! | [`mutants`] | planted bugs |
+//! | [`mutants`] | planted bugs; the other modules are correct without their `planted!` statements |
 //!
 //! **Durability.** A state is durable before it is sent to a client or a peer.
 //!
@@ -302,12 +302,8 @@ impl Eventual {
                 }
             }
         }
-        if self.has_bug(Bug::CountForgotten) {
-            self.count = 0;
-        }
-        if self.has_bug(Bug::ClockForgotten) {
-            latest = Stamp::default();
-        }
+        planted!(self.options, CountForgotten => self.count = 0);
+        planted!(self.options, ClockForgotten => latest = Stamp::default());
         self.clock = Clock::after(latest);
         self.clock_lag = latest.time().saturating_sub(self.now);
         Ok(())
@@ -349,7 +345,8 @@ impl Eventual {
             }
             Body::IsDead { key, digest } => self.on_tombstone_ack(from, &key, digest),
             Body::Collect { key, digest } => {
-                if self.digest(&key) == digest || self.has_bug(Bug::CollectedAnyway) {
+                planted!(self.options, CollectedAnyway => let digest = self.digest(&key));
+                if self.digest(&key) == digest {
                     self.garbage_collect_key(&key, out);
                 }
             }
@@ -406,12 +403,12 @@ impl Eventual {
             out.note(Note::Siblings { key: key.clone(), count });
         }
         let slot = slot(key);
-        if self.has_bug(Bug::NoTombstones) && object.is_tombstone() {
+        planted!(self.options, NoTombstones if object.is_tombstone() => {
             self.remove_from_memory(key);
             writes.push(Write::Erase(slot.clone(), slot));
             out.persist(writes);
             return;
-        }
+        });
         writes.push(Write::Put(slot, Record::Object(object.clone())));
         let ticket = out.persist(writes);
         self.insert_in_memory(key, object, ticket);
@@ -479,23 +476,17 @@ impl Eventual {
     /// Returns the timestamp for a new update.
     fn next_timestamp(&mut self) -> Stamp {
         let at = self.clock.tick(self.adjusted_time());
-        match self.options.bug {
-            Some(Bug::WallClock) => {
-                Clock::default().tick(self.now.saturating_sub(self.wall_clock_lag))
-            }
-            Some(Bug::TiesByArrival) => {
-                Clock::default().tick(Duration::from_secs(self.adjusted_time().as_secs()))
-            }
-            _ => at,
-        }
+        planted!(self.options, WallClock
+            => return Clock::default().tick(self.now.saturating_sub(self.wall_clock_lag)));
+        planted!(self.options, TiesByArrival
+            => return Clock::default().tick(Duration::from_secs(self.adjusted_time().as_secs())));
+        at
     }
 
     /// Sends a message once all earlier writes are durable.
     fn send(&mut self, to: NodeId, body: Body, out: &mut Effects<Self>) {
         let message = Message { at: self.clock.tick(self.adjusted_time()), body };
-        if self.has_bug(Bug::SaidTwice) {
-            out.send(to, message.clone());
-        }
+        planted!(self.options, SaidTwice => out.send(to, message.clone()));
         out.send(to, message);
     }
 
@@ -507,9 +498,9 @@ impl Eventual {
     }
 
     fn set_anti_entropy_timer(&mut self, out: &mut Effects<Self>) {
-        let slow = if self.has_bug(Bug::SeldomExchange) { 10 } else { 1 };
+        let every = self.options.exchange_every;
+        planted!(self.options, SeldomExchange => let every = every * 10);
         // Add jitter, so that nodes that started together do not stay synchronised.
-        let every = self.options.exchange_every * slow;
         let wait = self.rng.random_range(every / 2..=every * 3 / 2);
         out.set_timer(Timer::Exchange, self.now + wait);
     }

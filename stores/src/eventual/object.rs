@@ -94,20 +94,19 @@ impl Object {
     /// Merges another state of the same key: the result is the least upper bound of both.
     pub fn merge(&mut self, other: &Object, rule: Rule) {
         match rule.conflicts {
-            Conflicts::LastWriter => self.merge_last_writer_wins(other, rule.bug),
-            Conflicts::Siblings => self.merge_siblings(other, rule.bug),
+            Conflicts::LastWriter => self.merge_last_writer_wins(other, rule),
+            Conflicts::Siblings => self.merge_siblings(other, rule),
         }
-        self.merge_sets(other, rule.bug);
-        self.merge_counters(other, rule.bug);
+        self.merge_sets(other, rule);
+        self.merge_counters(other, rule);
         self.seen.merge(&other.seen);
     }
 
-    fn merge_last_writer_wins(&mut self, other: &Object, bug: Option<Bug>) {
+    fn merge_last_writer_wins(&mut self, other: &Object, rule: Rule) {
         let Some(theirs) = other.versions.first() else { return };
-        let wins = self.versions.first().is_none_or(|own| match bug {
-            Some(Bug::TiesByArrival) => theirs.at > own.at,
-            _ => theirs.last_writer_key() > own.last_writer_key(),
-        });
+        let own = self.versions.first();
+        let wins = own.is_none_or(|own| theirs.last_writer_key() > own.last_writer_key());
+        planted!(rule, TiesByArrival => let wins = own.is_none_or(|own| theirs.at > own.at));
         if wins {
             self.versions = vec![theirs.clone()];
         }
@@ -115,7 +114,7 @@ impl Object {
 
     /// Merges the concurrent versions of two states. A version is dropped if the other state has
     /// seen it but does not hold it, because it was overwritten there.
-    fn merge_siblings(&mut self, other: &Object, bug: Option<Bug>) {
+    fn merge_siblings(&mut self, other: &Object, rule: Rule) {
         let has =
             |object: &Object, dot: Dot| object.versions.iter().any(|existing| existing.dot == dot);
         let mut versions: Vec<Version> = Vec::new();
@@ -128,32 +127,28 @@ impl Object {
         }
         versions.sort_by_key(|version| version.dot);
         versions.dedup_by_key(|version| version.dot);
-        if bug == Some(Bug::SiblingDropped)
-            && let Some(latest) =
-                versions.iter().max_by_key(|version| version.last_writer_key()).cloned()
-        {
-            versions = vec![latest];
-        }
         self.versions = versions;
+        planted!(rule, SiblingDropped
+            => self.versions = self.latest().into_iter().cloned().collect());
     }
 
-    fn merge_sets(&mut self, other: &Object, bug: Option<Bug>) {
-        if bug == Some(Bug::LargerSetWins) {
+    fn merge_sets(&mut self, other: &Object, rule: Rule) {
+        planted!(rule, LargerSetWins => {
             if (other.elements.len(), &other.elements) > (self.elements.len(), &self.elements) {
                 self.elements.clone_from(&other.elements);
             }
             return;
-        }
+        });
         self.elements.extend(other.elements.iter().cloned());
     }
 
-    fn merge_counters(&mut self, other: &Object, bug: Option<Bug>) {
-        if bug == Some(Bug::LargerSumWins) {
+    fn merge_counters(&mut self, other: &Object, rule: Rule) {
+        planted!(rule, LargerSumWins => {
             if other.sum() > self.sum() {
                 self.tallies.clone_from(&other.tallies);
             }
             return;
-        }
+        });
         for (node, theirs) in &other.tallies {
             let own = self.tallies.entry(*node).or_default();
             own.added = own.added.max(theirs.added);
@@ -164,13 +159,21 @@ impl Object {
     /// Applies a local write to the register, superseding the versions in `replaced`.
     pub fn write(&mut self, version: Version, replaced: Replaced<'_>, rule: Rule) {
         let dot = version.dot;
+        self.remove_replaced(&version, replaced, rule);
+        if rule.conflicts == Conflicts::Siblings || self.versions.is_empty() {
+            self.versions.push(version);
+            self.versions.sort_by_key(|version| version.dot);
+        }
+        self.seen.learn(dot);
+        planted!(rule, VectorPruned => self.seen.keep_top_nodes(3));
+    }
+
+    /// Removes the versions that a write of `version` supersedes.
+    fn remove_replaced(&mut self, version: &Version, replaced: Replaced<'_>, rule: Rule) {
+        planted!(rule, NothingReplaced => return);
         match (rule.conflicts, replaced) {
-            _ if rule.bug == Some(Bug::NothingReplaced) => {}
-            (Conflicts::Siblings, Replaced::Seen(seen)) if rule.bug == Some(Bug::NodeReplaces) => {
-                self.versions.clear();
-                self.seen.merge(seen);
-            }
             (Conflicts::Siblings, Replaced::Seen(seen)) => {
+                planted!(rule, NodeReplaces => self.versions.clear());
                 self.versions.retain(|existing| !seen.contains(existing.dot));
                 // Merging the client's context also marks as overwritten the versions that the
                 // client saw on other replicas.
@@ -188,14 +191,6 @@ impl Object {
                     self.seen.merge(seen);
                 }
             }
-        }
-        if rule.conflicts == Conflicts::Siblings || self.versions.is_empty() {
-            self.versions.push(version);
-            self.versions.sort_by_key(|version| version.dot);
-        }
-        self.seen.learn(dot);
-        if rule.bug == Some(Bug::VectorPruned) {
-            self.seen.keep_top_nodes(3);
         }
     }
 

@@ -45,7 +45,9 @@ impl Eventual {
     /// Starts or stops tracking `key` for garbage collection, depending on whether its new state is
     /// a tombstone.
     pub(super) fn track_tombstone(&mut self, key: &Key, object: &Object, digest: u64) {
-        if object.is_tombstone() && (self.is_gc_coordinator() || self.has_bug(Bug::HastyGrave)) {
+        let is_coordinator = self.is_gc_coordinator();
+        planted!(self.options, HastyGrave => let is_coordinator = true);
+        if is_coordinator && object.is_tombstone() {
             let tombstone = TombstoneGcState {
                 digest,
                 acked_by: RespondedNodes::new(),
@@ -67,13 +69,15 @@ impl Eventual {
     /// Runs one garbage collection pass. Asks the peers to acknowledge tombstones, and removes the
     /// tombstones that all peers acknowledged at least a grace period ago.
     pub(super) fn collect_tombstones(&mut self, out: &mut Effects<Self>) {
-        let (peer_count, hasty) = (self.others.len(), self.has_bug(Bug::HastyGrave));
-        let grace = if hasty { Duration::from_millis(200) } else { self.options.grace };
+        let grace = self.options.grace;
+        planted!(self.options, HastyGrave => let grace = Duration::from_millis(200));
         let (now, requery_after) =
             (self.now, self.options.resend_after * TOMBSTONE_REQUERY_INTERVALS);
         let (mut to_query, mut due) = (Vec::new(), Vec::new());
         for (key, tombstone) in &mut self.tombstones {
-            if hasty || tombstone.acked_by.len() == peer_count {
+            let is_on_all_nodes = tombstone.acked_by.len() == self.others.len();
+            planted!(self.options, HastyGrave => let is_on_all_nodes = true);
+            if is_on_all_nodes {
                 if tombstone.grace_start + grace <= now && due.len() < TOMBSTONES_PER_PASS_MAX {
                     due.push((key.clone(), tombstone.digest));
                 }
@@ -89,9 +93,8 @@ impl Eventual {
         }
         for (key, digest) in due {
             self.garbage_collect_key(&key, out);
-            if !hasty {
-                self.broadcast(&Body::Collect { key, digest }, out);
-            }
+            planted!(self.options, HastyGrave => continue);
+            self.broadcast(&Body::Collect { key, digest }, out);
         }
     }
 

@@ -87,6 +87,18 @@ pub struct Acceptor {
 /// A response, and the writes that must be durable before it is sent.
 pub(super) type AcceptorResponse = (Body, Vec<Write<Record>>);
 
+/// Returns the cell of `key`, which is first added to `cells` and `keys` if necessary.
+fn cell_mut<'a>(
+    cells: &'a mut FxHashMap<Key, Cell>,
+    keys: &mut BTreeSet<Key>,
+    key: &Key,
+) -> &'a mut Cell {
+    cells.entry(key.clone()).or_insert_with(|| {
+        keys.insert(key.clone());
+        Cell::default()
+    })
+}
+
 impl Acceptor {
     /// Creates an empty acceptor.
     pub(super) fn new(bug: Option<Bug>) -> Self {
@@ -101,14 +113,6 @@ impl Acceptor {
     /// Iterates over all keys with a promise or an accepted state, in key order.
     pub fn cells(&self) -> impl DoubleEndedIterator<Item = (&Key, &Cell)> {
         self.keys.iter().map(|key| (key, &self.cells[key]))
-    }
-
-    /// Returns the promise and accepted state of `key`, creating an empty entry if necessary.
-    fn key_entry_mut(&mut self, key: &Key) -> &mut Cell {
-        self.cells.entry(key.clone()).or_insert_with(|| {
-            self.keys.insert(key.clone());
-            Cell::default()
-        })
     }
 
     /// Returns the highest ballot promised for `key`.
@@ -137,19 +141,18 @@ impl Acceptor {
 
     /// Loads a stored record during recovery.
     pub(super) fn load(&mut self, slot: Slot, record: Record) -> Result<(), RecoverError> {
-        let loses_promises = self.bug == Some(Bug::PromiseForgotten);
         match (slot, record) {
             (MIN_GC_GENERATIONS_SLOT, Record::Ages(ages)) => self.ages = ages,
-            (Slot::Named(3, _), Record::Promised(_)) if loses_promises => {}
             (Slot::Named(3, key), Record::Promised(ballot)) => {
-                self.key_entry_mut(&key).promised = ballot;
+                planted!(self, PromiseForgotten => return Ok(()));
+                cell_mut(&mut self.cells, &mut self.keys, &key).promised = ballot;
             }
             (Slot::Named(4, key), Record::Accepted(ballot, state)) => {
-                let (bug, cell) = (self.bug, self.key_entry_mut(&key));
-                if loses_promises {
-                    cell.promised = ballot;
-                }
-                if ballot > cell.promised && bug != Some(Bug::AcceptUnpromised) {
+                let cell = cell_mut(&mut self.cells, &mut self.keys, &key);
+                planted!(self, PromiseForgotten => cell.promised = ballot);
+                let is_promised = ballot <= cell.promised;
+                planted!(self, AcceptUnpromised => let is_promised = true);
+                if !is_promised {
                     let why = format!("{key:?} was accepted at {ballot}, above its promise");
                     return Err(RecoverError(why));
                 }
@@ -165,24 +168,21 @@ impl Acceptor {
     /// Returns `false` if a message from `proposer` was sent before a tombstone was
     /// garbage-collected, which its generation number `age` shows.
     pub(super) fn is_gc_generation_current(&self, proposer: NodeId, age: Age) -> bool {
+        planted!(self, AgeUnchecked => return true);
         self.ages.get(&proposer).is_none_or(|min_age| age >= *min_age)
-            || self.bug == Some(Bug::AgeUnchecked)
     }
 
     /// Handles a `Prepare` request (phase 1).
     pub(super) fn on_prepare(&mut self, key: &Key, ballot: Ballot) -> AcceptorResponse {
-        let (bug, cell) = (self.bug, self.key_entry_mut(key));
+        let cell = cell_mut(&mut self.cells, &mut self.keys, key);
         // A prepare for an already accepted ballot is a delayed duplicate.
         if ballot < cell.promised || ballot == cell.accepted {
             return (Body::Conflict { ballot, promised: cell.promised }, Vec::new());
         }
         cell.promised = ballot;
-        let (accepted, state) = match bug {
-            Some(Bug::PromiseWithoutValue) if cell.accepted.node != ballot.node => {
-                Default::default()
-            }
-            _ => (cell.accepted, cell.state.clone()),
-        };
+        planted!(self, PromiseWithoutValue if cell.accepted.node != ballot.node
+            => let cell = &mut Cell::default());
+        let (accepted, state) = (cell.accepted, cell.state.clone());
         let write = Write::Put(promise_slot(key), Record::Promised(ballot));
         (Body::Promise { ballot, accepted, state }, vec![write])
     }
@@ -195,16 +195,17 @@ impl Acceptor {
         state: Arc<Register>,
         next: Option<Ballot>,
     ) -> AcceptorResponse {
-        let (bug, cell) = (self.bug, self.key_entry_mut(key));
-        let unchecked = bug == Some(Bug::OldBallotAccepted);
-        if ballot < cell.promised && ballot != cell.accepted && !unchecked {
+        let cell = cell_mut(&mut self.cells, &mut self.keys, key);
+        let is_preempted = ballot < cell.promised && ballot != cell.accepted;
+        planted!(self, OldBallotAccepted => let is_preempted = false);
+        if is_preempted {
             return (Body::Conflict { ballot, promised: cell.promised }, Vec::new());
         }
         if ballot == cell.accepted {
             return (Body::Accepted { ballot }, Vec::new());
         }
-        let min_promise = if bug == Some(Bug::AcceptUnpromised) { cell.promised } else { ballot };
-        let promised = next.unwrap_or(min_promise).max(cell.promised);
+        let promised = next.unwrap_or(ballot).max(cell.promised);
+        planted!(self, AcceptUnpromised if next.is_none() => let promised = cell.promised);
         let record = Record::Accepted(ballot, state.clone());
         *cell = Cell { promised, accepted: ballot, state };
         let writes = vec![

@@ -211,7 +211,8 @@ impl Paxos {
     /// tombstone: all members.
     pub(super) fn gc_quorum_size(&self) -> usize {
         let members = &self.configuration.members;
-        if self.has_bug(Bug::CollectedEarly) { members.accept } else { members.nodes.len() }
+        planted!(self.options, CollectedEarly => return members.accept);
+        members.nodes.len()
     }
 
     /// Sends the request for the current stage of garbage collection to the nodes that have not
@@ -253,14 +254,14 @@ impl Paxos {
         tombstone: Ballot,
         out: &mut Effects<Self>,
     ) {
-        let early = self.has_bug(Bug::CollectedEarly);
-        let cell = self.acceptor.cell(key).filter(|cell| early || cell.accepted == tombstone);
-        let Some(cell) = cell.cloned() else {
+        let cell = self.acceptor.cell(key).filter(|cell| cell.accepted == tombstone);
+        planted!(self.options, CollectedEarly => let cell = self.acceptor.cell(key));
+        let Some(state) = cell.map(|cell| cell.state.clone()) else {
             return self.send_response(from, key, Body::InUse { tombstone }, out);
         };
-        if !self.has_bug(Bug::CacheOutlivesTombstone)
-            && let Some(key_state) = self.key_states.get_mut(key)
-        {
+        let key_state = self.key_states.get_mut(key);
+        planted!(self.options, CacheOutlivesTombstone => let key_state = None);
+        if let Some(key_state) = key_state {
             key_state.cache = None;
             if key_state.round.is_some() {
                 self.abandon_proposal(key, out);
@@ -272,9 +273,8 @@ impl Paxos {
         let reservation = self.reserve_ballot_counters();
         let reserves = reservation.is_some();
         writes.extend(reservation);
-        if !self.has_bug(Bug::SessionsBuried) {
-            writes.extend(self.archive.archive_sessions(&cell.state));
-        }
+        planted!(self.options, SessionsBuried => let state = Arc::default());
+        writes.extend(self.archive.archive_sessions(&state));
         let ticket = out.persist(writes);
         if reserves {
             self.reservation = ticket;

@@ -39,7 +39,7 @@ use super::acceptor::{CONFIGURATION, Record};
 use super::key_state::RoundPhase;
 use super::message::{Body, Epoch, Message};
 use super::mutants::Bug;
-use super::{Note, Options, Paxos, QuorumError, Quorums, mutants};
+use super::{Note, Options, Paxos, QuorumError, Quorums};
 use crate::kv::Value;
 use crate::replica::{Effects, NodeId, NodeSet, Refusal, Write};
 
@@ -67,7 +67,9 @@ impl Members {
         nodes: BTreeMap<NodeId, Epoch>,
         options: &Options,
     ) -> Result<Self, QuorumError> {
-        let Quorums { prepare, accept } = mutants::quorums(nodes.len(), options)?;
+        let Quorums { prepare, accept } =
+            Quorums::of(nodes.len(), options.prepare_quorum, options.accept_quorum)?;
+        planted!(options, QuorumsApart => let prepare = (nodes.len() - accept).max(1));
         Ok(Members { nodes, prepare, accept })
     }
 
@@ -197,11 +199,12 @@ impl Paxos {
     /// from acceptors. A removed node may still hold the value of a key that has since been
     /// deleted.
     pub(super) fn is_authorised_sender(&self, from: NodeId, body: &Body) -> bool {
+        planted!(self.options, NonMemberCounted if !body.is_request() => return true);
         match body {
             // Any node may send or request a configuration.
             Body::Adopt { .. } | Body::Behind { .. } => true,
             body if body.is_request() => self.configuration.is_member(from),
-            _ => self.configuration.is_acceptor(from) || self.has_bug(Bug::NonMemberCounted),
+            _ => self.configuration.is_acceptor(from),
         }
     }
 
@@ -236,7 +239,9 @@ impl Paxos {
         let anew = joined.is_some() && joined != self.configuration.join_epoch(self.id);
         let record = Record::Configuration(configuration.clone());
         let mut writes = vec![Write::Put(CONFIGURATION, record)];
-        if anew && !self.has_bug(Bug::OldStateKept) {
+        let has_stale_state = anew;
+        planted!(self.options, OldStateKept => let has_stale_state = false);
+        if has_stale_state {
             writes.extend(self.acceptor.clear());
         }
         out.persist(writes);

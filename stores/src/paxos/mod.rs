@@ -16,7 +16,7 @@
 //! | [`membership`] | cluster configurations and their ordering (§2.3) |
 //! | `reconfiguration` | the stages of a membership change |
 //! | [`message`] | ballots and peer messages |
-//! | [`mutants`] | planted bugs |
+//! | [`mutants`] | planted bugs; the other modules are correct without their `planted!` statements |
 //!
 //! Every node is both proposer and acceptor for every key. A node's messages to itself bypass the
 //! network, but its own acceptor's responses count only once they are durable, like those of other
@@ -258,7 +258,8 @@ impl Replica for Paxos {
     ) -> Result<Self, RecoverError> {
         let first = setup.members.iter().map(|node| (*node, 0)).collect();
         let first = Members::of(first, &options).map_err(|why| RecoverError(why.to_string()))?;
-        let options = options.with_harmless_change();
+        planted!(options, TwoRoundsAlways => let options = Options { one_round: false, ..options });
+        planted!(options, OneAtATime => let options = Options { batch_max: 1, ..options });
         let mut paxos = Paxos {
             id: setup.id,
             configuration: Arc::new(Configuration::first(first)),
@@ -381,12 +382,13 @@ impl Paxos {
     /// Allocates a new ballot. Its counter is higher than that of `above`, and than any counter
     /// that this node has used or seen.
     fn next_ballot(&mut self, above: Ballot, out: &mut Effects<Self>) -> Ballot {
-        let step = if self.has_bug(Bug::BallotsInTens) { 10 } else { 1 };
-        self.counter = self.counter.max(above.counter) + step;
+        self.counter = self.counter.max(above.counter) + 1;
+        planted!(self.options, BallotsInTens => self.counter += 9);
         if let Some(write) = self.reserve_ballot_counters() {
             self.reservation = out.persist(vec![write]);
         }
-        let node = if self.has_bug(Bug::BallotsCollide) { NodeId(0) } else { self.id };
+        let node = self.id;
+        planted!(self.options, BallotsCollide => let node = NodeId(0));
         Ballot { epoch: self.configuration.epoch, counter: self.counter, node }
     }
 
@@ -489,9 +491,10 @@ impl Paxos {
         let message = Message { key: key.clone(), body };
         if to == self.id {
             self.loopback.push_back(message);
-        } else if self.reservation <= self.durable || self.has_bug(Bug::BallotUnreserved) {
+        } else if self.reservation <= self.durable {
             out.send_at_once(to, message);
         } else {
+            planted!(self.options, BallotUnreserved => return out.send_at_once(to, message));
             out.send(to, message);
         }
     }
@@ -504,10 +507,9 @@ impl Paxos {
         let message = Message { key: key.clone(), body };
         if to == self.id {
             self.loopback_after_sync.push_back((out.last_ticket(), message));
-        } else if needs_fsync && !self.has_bug(Bug::AnswerBeforeFsync) {
-            if self.has_bug(Bug::EverythingTwice) {
-                out.send(to, message.clone());
-            }
+        } else if needs_fsync {
+            planted!(self.options, AnswerBeforeFsync => return out.send_at_once(to, message));
+            planted!(self.options, EverythingTwice => out.send(to, message.clone()));
             out.send(to, message);
         } else {
             out.send_at_once(to, message);

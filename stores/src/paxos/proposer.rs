@@ -26,6 +26,7 @@
 //! carries its session, and the state records whether it was executed. A command without a session
 //! is never proposed twice; its client gets an indeterminate result.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +43,7 @@ use super::message::{Ballot, Body, KeyOperation};
 use super::mutants::Bug;
 use super::reconfiguration::MEMBERSHIP_TIMER_KEY;
 use super::{Note, Paxos};
-use crate::kv::{Key, Output, Register, Value};
+use crate::kv::{Command, Key, Output, Register, Value};
 use crate::replica::{Effects, NodeId, NodeSet, Refusal, Reply, RequestId, Time};
 
 /// Returns a random duration between zero and `max`, inclusive.
@@ -211,7 +212,6 @@ impl Paxos {
         (accepted, state): (Ballot, Arc<Register>),
         out: &mut Effects<Self>,
     ) {
-        let takes_first = self.has_bug(Bug::FirstValueChosen);
         let configuration = self.configuration.clone();
         let Some(round) = self.round_with_ballot(key, ballot) else { return };
         let RoundPhase::Prepare(promises) = &mut round.phase else { return };
@@ -224,13 +224,11 @@ impl Paxos {
             return;
         }
         let promised = promises.iter().map(|(node, ..)| *node).collect();
-        let highest = promises
-            .drain(..)
-            .reduce(|best, next| if next.1 > best.1 && !takes_first { next } else { best });
-        let Some((_, parent, state)) = highest else { return };
-        if self.has_bug(Bug::ReadNotProposed) {
-            self.serve_reads_unproposed(key, &state, out);
-        }
+        let promises = std::mem::take(promises);
+        let highest = promises.iter().min_by_key(|(_, accepted, _)| Reverse(accepted));
+        planted!(self.options, FirstValueChosen => let highest = promises.first());
+        let Some((_, parent, state)) = highest.cloned() else { return };
+        planted!(self.options, ReadNotProposed => self.serve_reads_unproposed(key, &state, out));
         self.start_accept_phase(key, ballot, (parent, state), promised, out);
     }
 
@@ -292,7 +290,12 @@ impl Paxos {
         let session = command.session.as_ref();
         let archived_output =
             session.and_then(|session| self.archive.look_up(session).cached_output());
-        archived_output.unwrap_or_else(|| self.apply_command(command, Arc::make_mut(state)))
+        archived_output.unwrap_or_else(|| {
+            let register = Arc::make_mut(state);
+            planted!(self.options, AppliedAgain
+                => return register.apply(&Command { session: None, op: command.op.clone() }));
+            register.apply_with_full_session_table(command, self.options.sessions_max)
+        })
     }
 
     /// Returns `true` if the current proposal for `key` replicates a tombstone to all acceptors,
@@ -312,19 +315,18 @@ impl Paxos {
         ballot: Ballot,
         out: &mut Effects<Self>,
     ) {
-        let current = self.key_states.get(key).and_then(|key_state| key_state.round.as_ref());
-        let ballot = match current {
-            Some(round) if self.has_bug(Bug::OldAckCounted) => round.ballot,
-            _ => ballot,
-        };
-        let (one_ack_suffices, configuration) =
-            (self.has_bug(Bug::OneAckIsEnough), self.configuration.clone());
-        let Some(round) = self.round_with_ballot(key, ballot) else { return };
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let Some(round) = &mut key_state.round else { return };
+        planted!(self.options, OldAckCounted => let ballot = round.ballot);
+        if ballot != round.ballot {
+            return;
+        }
         let RoundPhase::Accept(proposal) = &mut round.phase else { return };
         round.conflicts.remove(&from);
         proposal.acks.insert(from);
-        if (one_ack_suffices || configuration.is_accept_quorum(&proposal.acks)) && !proposal.chosen
-        {
+        let has_quorum = self.configuration.is_accept_quorum(&proposal.acks);
+        planted!(self.options, OneAckIsEnough => let has_quorum = true);
+        if has_quorum && !proposal.chosen {
             proposal.chosen = true;
             let batch = std::mem::take(&mut proposal.batch);
             let accepted = proposal.acks.to_vec();
@@ -463,14 +465,9 @@ impl Paxos {
         let by = round.conflicts.values().max().copied().unwrap_or_default();
         let (ballot, times) = (round.ballot, key_state.conflict_streak);
         out.note(Note::Overtaken { key: key.clone(), ballot, by, times });
-        if let RoundPhase::Accept(Proposal { parent, before, batch, .. }) = round.phase {
-            if self.has_bug(Bug::CacheKept) {
-                let ballot = self.next_ballot(by, out);
-                if let Some(key_state) = self.key_states.get_mut(key) {
-                    key_state.cache = Some(CachedChosenState { ballot, parent, state: before });
-                }
-            }
-            for (pending, _) in batch.into_iter().rev() {
+        if let RoundPhase::Accept(proposal) = round.phase {
+            planted!(self.options, CacheKept => self.cache_base_of(key, &proposal, by, out));
+            for (pending, _) in proposal.batch.into_iter().rev() {
                 self.requeue_or_fail_request(key, pending, out);
             }
         }
@@ -488,7 +485,9 @@ impl Paxos {
             // A membership change's compare-and-set is idempotent, so it can be proposed again.
             KeyOperation::Write(_) if matches!(pending.origin, RequestOrigin::Change(_)) => true,
             KeyOperation::Write(command) => {
-                command.session.is_some() && !self.has_bug(Bug::CertainRefusal)
+                planted!(self.options, CertainRefusal
+                    => return self.reply_not_chosen(key, &pending, out));
+                command.session.is_some()
             }
         };
         match self.key_states.get_mut(key) {
@@ -500,7 +499,8 @@ impl Paxos {
     /// Replies with an error that the request was not chosen. The error states whether the request
     /// may still take effect.
     fn reply_not_chosen(&mut self, key: &Key, pending: &PendingRequest, out: &mut Effects<Self>) {
-        let proposed = pending.proposed && !self.has_bug(Bug::CertainRefusal);
+        let proposed = pending.proposed;
+        planted!(self.options, CertainRefusal => let proposed = false);
         self.reply_to_origin(pending.origin, key, Err(Refusal::NotChosen { proposed }), out);
     }
 
@@ -549,9 +549,8 @@ impl Paxos {
                 // respond, so give up on this ballot.
                 self.abandon_proposal(key, out);
             } else if key_state.round.is_some() {
-                if self.has_bug(Bug::ChangedWhenResent) {
-                    self.recompute_proposal_in_reverse(key);
-                }
+                planted!(self.options, ChangedWhenResent
+                    => self.recompute_proposal_in_reverse(key));
                 self.send_round_requests(key, out);
             } else {
                 self.send_tombstone_gc_requests(key, out);

@@ -254,9 +254,8 @@ impl Paxos {
         let reverses = current.is_member(node) == adds && next.nodes.contains_key(&node) != adds;
         if reverses {
             self.revert_membership_change(out);
-        } else if self.has_bug(Bug::NoRescan) {
-            self.start_sending_sessions(out);
         } else {
+            planted!(self.options, NoRescan => return self.start_sending_sessions(out));
             let cursors = current.members.nodes.keys().map(|node| (*node, None)).collect();
             let (done, keys) = (BTreeSet::new(), BTreeSet::new());
             self.enter_change_stage(ChangeStage::Listing { cursors, done, keys }, out);
@@ -286,10 +285,9 @@ impl Paxos {
             return Err(format!("{} is the only member", change.node));
         }
         let next = Members::of(nodes, &self.options).map_err(|error| error.to_string())?;
-        match self.has_bug(Bug::OneStepChange) {
-            true => planned.members = next,
-            false => planned.next = Some(next),
-        }
+        planted!(self.options, OneStepChange
+            => return Ok(Configuration { members: next, ..planned }));
+        planned.next = Some(next);
         Ok(planned)
     }
 
@@ -365,7 +363,7 @@ impl Paxos {
     ) {
         let epoch = self.configuration.epoch;
         let (keys, more) = self.acceptor.keys_after(after.as_ref(), self.options.listed_max);
-        let more = more && !self.has_bug(Bug::FirstPageListed);
+        planted!(self.options, FirstPageListed => let more = false);
         self.send_response(from, &REGISTER.into(), Body::Listed { epoch, after, keys, more }, out);
     }
 

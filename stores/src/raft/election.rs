@@ -5,7 +5,7 @@
 
 use rand::RngExt;
 
-use super::log::{HardState, Index, Payload, Term};
+use super::log::{EntryId, HardState, Payload};
 use super::message::Body;
 use super::mutants::Bug;
 use super::{Candidate, Leader, Note, Raft, RoleState, Timer, log};
@@ -24,9 +24,7 @@ impl Raft {
     /// partition cannot depose a working leader (§4.2.3). Leases rely on this too (§6.4.1). A
     /// leader itself ignores candidates only if check quorum is enabled.
     pub(super) fn has_recent_leader(&self, now: Time) -> bool {
-        if self.has_bug(Bug::Disruptable) || self.has_bug(Bug::LeaseUnprotected) {
-            return false;
-        }
+        planted!(self.options, Disruptable | LeaseUnprotected => return false);
         match self.state {
             RoleState::Leader(_) => self.options.check_quorum,
             _ => self
@@ -70,7 +68,7 @@ impl Raft {
     pub(super) fn on_request_pre_vote(
         &mut self,
         candidate: NodeId,
-        last: (Term, Index),
+        last: EntryId,
         out: &mut Effects<Self>,
     ) {
         let granted = self.is_up_to_date(last);
@@ -97,9 +95,10 @@ impl Raft {
     /// Starts an election in the next term. `transfer` is set if the election is part of a
     /// leadership transfer (§3.10).
     pub(super) fn start_election(&mut self, now: Time, transfer: bool, out: &mut Effects<Self>) {
-        let term = self.hard.term + if self.has_bug(Bug::TermsInTens) { 10 } else { 1 };
-        let vote = Some(self.id).filter(|_| !self.has_bug(Bug::OwnVoteUnrecorded));
-        self.hard = HardState { term, vote };
+        let term = self.hard.term + 1;
+        planted!(self.options, TermsInTens => let term = self.hard.term + 10);
+        self.hard = HardState { term, vote: Some(self.id) };
+        planted!(self.options, OwnVoteUnrecorded => self.hard.vote = None);
         let vote_ticket = out.persist(vec![log::write_hard_state(self.hard)]);
         let unanswered = self.others.clone();
         let candidate = Candidate { votes: [].into(), vote_ticket, unanswered, transfer };
@@ -126,13 +125,12 @@ impl Raft {
 
     /// Returns `true` if a log that ends with `last` is at least as up to date as this node's.
     /// Compares the last terms first, then the lengths (§3.6.1).
-    fn is_up_to_date(&self, last: (Term, Index)) -> bool {
-        let (last_term, last_index) = (self.log.last_term(), self.log.last_index());
-        match self.options.bug {
-            Some(Bug::VoteUnchecked) => true,
-            Some(Bug::LengthFirst) => (last.1, last.0) >= (last_index, last_term),
-            _ => last >= (last_term, last_index),
-        }
+    fn is_up_to_date(&self, last: EntryId) -> bool {
+        let own = EntryId { index: self.log.last_index(), term: self.log.last_term() };
+        planted!(self.options, VoteUnchecked => return true);
+        planted!(self.options, LengthFirst
+            => return (last.index, last.term) >= (own.index, own.term));
+        (last.term, last.index) >= (own.term, own.index)
     }
 
     /// Grants at most one vote per term (§3.4), and only to a candidate whose log is up to date.
@@ -140,14 +138,14 @@ impl Raft {
         &mut self,
         now: Time,
         candidate: NodeId,
-        last: (Term, Index),
+        last: EntryId,
         transfer: bool,
         out: &mut Effects<Self>,
     ) {
         let can_vote = self.hard.vote.is_none_or(|vote| vote == candidate);
-        let skip_log_check = transfer && self.has_bug(Bug::TransferUnchecked);
-        let granted = (can_vote || self.has_bug(Bug::SecondVote))
-            && (skip_log_check || self.is_up_to_date(last));
+        planted!(self.options, SecondVote => let can_vote = true);
+        let granted = can_vote && self.is_up_to_date(last);
+        planted!(self.options, TransferUnchecked if transfer => let granted = can_vote);
         if granted && self.hard.vote.is_none() {
             self.hard.vote = Some(candidate);
             out.persist(vec![log::write_hard_state(self.hard)]);
@@ -156,9 +154,8 @@ impl Raft {
         if granted {
             self.reset_election_timer(now, out);
         }
-        if self.has_bug(Bug::VoteBeforeFsync) {
-            return self.send_at_once(candidate, Body::Vote { granted }, out);
-        }
+        planted!(self.options, VoteBeforeFsync
+            => return self.send_at_once(candidate, Body::Vote { granted }, out));
         self.send(candidate, Body::Vote { granted }, out);
     }
 
@@ -170,14 +167,12 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         let (quorum, counts) = (self.quorum(), self.quorum_members().contains(&from));
-        let count_twice = self.has_bug(Bug::VoteCountedTwice);
         let RoleState::Candidate(candidate) = &mut self.state else { return };
         candidate.unanswered.retain(|node| *node != from);
         if granted && counts {
-            // The planted bug `vote-counted-twice` records each vote under a fresh node id, so that
-            // a duplicate counts again.
-            let fresh_id = NodeId(u16::MAX - candidate.votes.len() as u16);
-            candidate.votes.insert(if count_twice { fresh_id } else { from });
+            planted!(self.options, VoteCountedTwice
+                => let from = NodeId(u16::MAX - candidate.votes.len() as u16));
+            candidate.votes.insert(from);
         }
         if candidate.votes.len() >= quorum {
             self.become_leader(now, out);
@@ -188,8 +183,9 @@ impl Raft {
     /// are known to be committed too (§3.6.2, §6.4).
     fn become_leader(&mut self, now: Time, out: &mut Effects<Self>) {
         let (term, last_index) = (self.hard.term, self.log.last_index());
-        let mut leader = Leader::new(&self.others, last_index, now);
-        self.restore_stale_match_indices(&mut leader);
+        let leader = Leader::new(&self.others, last_index, now);
+        planted!(self.options, MatchRemembered
+            => let leader = self.bug_state.with_old_matches(leader));
         self.state = RoleState::Leader(Box::new(leader));
         self.counters.elections_won += 1;
         self.record_leader(self.id);

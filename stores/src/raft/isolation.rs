@@ -107,9 +107,8 @@ impl Raft {
         mut transaction: Transaction,
         out: &mut Effects<Self>,
     ) {
-        if self.has_bug(Bug::OwnChangesUnseen) {
-            transaction.steps.sort_by_key(|step| !step.is_read());
-        }
+        planted!(self.options, OwnChangesUnseen
+            => transaction.steps.sort_by_key(|step| !step.is_read()));
         let Some(level) = self.options.isolation else {
             return self.propose(id, Payload::Transaction(transaction.into()), out);
         };
@@ -126,14 +125,17 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         let ReadPhase { transaction, level, view } = &mut *phase;
-        let one_by_one = *level == Isolation::ReadCommitted || self.has_bug(Bug::TornSnapshot);
+        let one_by_one = *level == Isolation::ReadCommitted;
+        planted!(self.options, TornSnapshot => let one_by_one = true);
         let batch_size = if one_by_one { 1 } else { usize::MAX };
         let missing =
             level.read_phase_keys(transaction).skip(view.values.len()).collect::<Vec<_>>();
-        let state = self.read_phase_state(transaction);
+        let state = &self.store;
+        planted!(self.options, DirtySnapshot => let state = &self.uncommitted_state());
+        planted!(self.options, PipelinedSnapshot if !transaction.only_reads()
+            => let state = &self.uncommitted_state());
         view.values.extend(missing.iter().take(batch_size).map(|key| state.get(key)));
         view.at = state.changes();
-        drop(state);
         if missing.len() > batch_size {
             return self.on_read_request(id, ReadTarget::Transaction(phase), out);
         }
@@ -146,13 +148,10 @@ impl Raft {
     /// Returns `true` if the key of `step` is checked for conflicts at `level`: the transaction
     /// aborts if the key changes between its reads and its commit.
     fn is_checked_for_conflicts(&self, level: Isolation, step: &Step) -> bool {
-        match self.options.bug {
-            Some(Bug::FirstCommitterForgotten) => return false,
-            Some(Bug::AppendsUnvalidated) => return matches!(step, Step::Write { .. }),
-            Some(Bug::ReadsUnvalidated) => return !step.is_read(),
-            Some(Bug::AllValidated) => return true,
-            _ => {}
-        }
+        planted!(self.options, FirstCommitterForgotten => return false);
+        planted!(self.options, AppendsUnvalidated => return matches!(step, Step::Write { .. }));
+        planted!(self.options, ReadsUnvalidated => return !step.is_read());
+        planted!(self.options, AllValidated => return true);
         match level {
             Isolation::ReadCommitted => false,
             Isolation::Snapshot => !step.is_read(),
@@ -165,18 +164,15 @@ impl Raft {
     fn finish_read_phase(&mut self, id: RequestId, phase: ReadPhase, out: &mut Effects<Self>) {
         let ReadPhase { mut transaction, mut view, .. } = phase;
         view.truncate_to_read_limit();
-        match self.options.bug {
-            Some(Bug::LateTimestamp) => view.at = self.uncommitted_state().changes(),
-            Some(Bug::ComputedTooEarly) => self.precompute_writes(&mut transaction),
-            _ => {}
-        }
+        planted!(self.options, LateTimestamp => view.at = self.uncommitted_state().changes());
+        planted!(self.options, ComputedTooEarly => self.precompute_writes(&mut transaction));
         let only_reads = transaction.only_reads();
         transaction.view = Some(view);
         if only_reads {
             // A read-only transaction is idempotent, so it needs no deduplication.
             transaction.session = None;
-        }
-        if only_reads && !self.has_bug(Bug::ReadsInLog) {
+            planted!(self.options, ReadsInLog
+                => return self.propose(id, Payload::Transaction(transaction.into()), out));
             let output = self.store.transact(&transaction);
             return out.reply_at_once(id, Ok(output));
         }

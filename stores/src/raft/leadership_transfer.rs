@@ -63,12 +63,10 @@ impl Raft {
         }
         let matched = leader.followers.get(to).map(|progress| progress.matched);
         let caught_up = matched == Some(self.log.last_index());
-        if !handover.timeout_now_sent && (caught_up || self.options.bug == Some(Bug::EagerTransfer))
-        {
+        planted!(self.options, EagerTransfer => let caught_up = true);
+        if caught_up && !handover.timeout_now_sent {
             handover.timeout_now_sent = true;
-            if self.options.bug != Some(Bug::TransferKeepsLease) {
-                leader.contact.revoke_lease();
-            }
+            leader.contact.revoke_lease();
             out.note(Note::TimeoutNow { to });
             self.send_at_once(to, Body::TimeoutNow, out);
         }

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use super::log::{Index, Payload};
 use super::mutants::Bug;
 use super::replication::Progress;
-use super::{Note, Raft, RoleState};
+use super::{Note, Raft, RoleState, mutants};
 use crate::kv::Output;
 use crate::replica::{Admin, Effects, NodeId, NodeSet, Refusal, RequestId, Time};
 
@@ -188,13 +188,12 @@ impl Raft {
     /// Returns the nodes that count towards a quorum.
     #[inline(always)]
     pub(super) fn quorum_members(&self) -> Cow<'_, NodeSet> {
-        let Membership { voters, learners, .. } = self.members();
-        let with = |more: &[NodeId]| Cow::Owned(voters.iter().chain(more).copied().collect());
-        match (self.options.bug, &self.state) {
-            (Some(Bug::LearnerCounts), _) => with(learners),
-            (Some(Bug::RemovedLeaderLeads), RoleState::Leader(_)) => with(&[self.id]),
-            _ => Cow::Borrowed(voters),
-        }
+        let members = self.members();
+        planted!(self.options, LearnerCounts
+            => return mutants::voters_and(members, &members.learners));
+        planted!(self.options, RemovedLeaderLeads if matches!(self.state, RoleState::Leader(_))
+            => return mutants::voters_and(members, &[self.id]));
+        Cow::Borrowed(&members.voters)
     }
 
     /// Returns the highest value, such as a match index, that a majority of voters has reached, or
@@ -249,10 +248,10 @@ impl Raft {
             RoleState::Leader(leader) => {
                 let changing =
                     leader.change.is_some() || self.configurations.latest_index() > self.commit;
-                let busy =
-                    leader.handover.is_some() || changing && !self.has_bug(Bug::TwoChangesAtOnce);
-                let no_commit_in_term = !self.has_committed_in_term();
-                if !busy && (!no_commit_in_term || self.has_bug(Bug::EarlyReconfiguration)) {
+                planted!(self.options, TwoChangesAtOnce => let changing = false);
+                let committed_in_term = self.has_committed_in_term();
+                planted!(self.options, EarlyReconfiguration => let committed_in_term = true);
+                if committed_in_term && !changing && leader.handover.is_none() {
                     return true;
                 }
                 Refusal::Busy
@@ -333,7 +332,9 @@ impl Raft {
         };
         let (request, node, elapsed) = (*request, *node, now.saturating_sub(*round_start));
         let caught_up = leader.followers.get(node).is_some_and(|p| p.matched >= *target_index);
-        if caught_up && elapsed <= promote_within || self.options.bug == Some(Bug::EagerVoter) {
+        let is_ready = caught_up && elapsed <= promote_within;
+        planted!(self.options, EagerVoter => let is_ready = true);
+        if is_ready {
             if config_committed {
                 let members = self.members().clone().with_voter(node);
                 let index = self.propose_members(members, out);
@@ -360,7 +361,8 @@ impl Raft {
             leader.change = None;
             out.reply_at_once(request, Ok(Output::Done));
         }
-        if removed && !self.has_bug(Bug::RemovedLeaderLeads) {
+        planted!(self.options, RemovedLeaderLeads => return);
+        if removed {
             self.leader = None;
             self.become_follower(self.now, out);
         }

@@ -17,7 +17,7 @@
 //! | `leadership_transfer` | leadership transfer (§3.10) |
 //! | [`snapshot`] | log compaction, and sending snapshots to followers (§5) |
 //! | [`message`] | the messages between nodes |
-//! | [`mutants`] | planted bugs |
+//! | [`mutants`] | planted bugs; the other modules are correct without their `planted!` statements |
 //!
 //! Votes and AppendEntries responses wait until all earlier writes are durable. A leader's
 //! AppendEntries requests do not: it sends them while writing the same entries to its own disk
@@ -172,9 +172,7 @@ pub struct Raft {
     store: kv::Store,
     /// Index of the last log entry that is durable on this node.
     durable: Index,
-    /// The disk writes that are not durable yet: each one's sequence number, and the log's last
-    /// index after it.
-    unsynced: VecDeque<(Ticket, Index)>,
+    unsynced: VecDeque<UnsyncedWrite>,
     state: RoleState,
     leader: Option<NodeId>,
     /// Arrival time of the last message from a leader.
@@ -184,6 +182,14 @@ pub struct Raft {
     counters: StatusCounters,
     /// Extra state used only by planted bugs.
     bug_state: BugState,
+}
+
+/// A write to the log that is not durable yet.
+#[derive(Clone, Copy, Debug)]
+struct UnsyncedWrite {
+    ticket: Ticket,
+    /// The log's last index after the write.
+    last_index: Index,
 }
 
 #[derive(Clone, Debug)]
@@ -250,11 +256,15 @@ impl Replica for Raft {
         // depends. It therefore ignores candidates as if it had just heard from a leader; see
         // `quorum_contact`.
         let restarted = !disk.is_empty();
-        let protects_lease = restarted && options.bug != Some(Bug::LeaseForgotten);
-        let last_leader_contact =
-            (protects_lease && options.reads == ReadMode::Lease).then_some(now);
-        let recovered = mutants::apply_recovery_bug(options.bug, log::read_disk(disk)?, out);
+        let last_leader_contact = (restarted && options.reads == ReadMode::Lease).then_some(now);
+        planted!(options, LeaseForgotten => let last_leader_contact = None);
+        let recovered = log::read_disk(disk)?;
+        planted!(options, Amnesia => let recovered = mutants::erase_disk(out));
         let RecoveredState { hard, snapshot, log } = recovered;
+        planted!(options, VoteForgotten | TermForgotten
+            => let hard = HardState { vote: None, ..hard });
+        planted!(options, TermForgotten => let hard = HardState { term: log.last_term(), ..hard });
+        planted!(options, TailForgotten => let log = mutants::without_last_entry(log));
         let store = match &snapshot {
             Some(snapshot) => snapshot.state.clone(),
             None if options.isolation.is_some() => {
@@ -262,8 +272,8 @@ impl Replica for Raft {
             }
             None => kv::Store::default().with_full_session_table(options.sessions_max),
         };
-        let skipped = options.bug == Some(Bug::EntrySkipped) && log.last_index() > log.base().index;
-        let applied = log.base().index + Index::from(skipped);
+        let applied = log.base().index;
+        planted!(options, EntrySkipped => let applied = log.last_index().min(applied + 1));
         let members = match &snapshot {
             Some(snapshot) => snapshot.members.clone(),
             None => Arc::new(Membership::of(setup.members)),
@@ -323,10 +333,10 @@ impl Replica for Raft {
             Input::Timer(Timer::Heartbeat) => self.on_heartbeat_timer(now, out),
             Input::Stored(ticket) => self.on_writes_durable(now, ticket, out),
         }
-        if self.has_bug(Bug::DurableAtOnce) {
+        planted!(self.options, DurableAtOnce => {
             self.on_writes_durable(now, out.last_ticket(), out);
             out.skip_durability_waits();
-        }
+        });
     }
 
     fn status(&self) -> Status {
@@ -411,7 +421,14 @@ impl Raft {
         if body.is_unsolicited_vote_request() && self.has_recent_leader(now) {
             return;
         }
-        if term < self.hard.term && !self.accepts_stale_term(&body) {
+        let is_stale = term < self.hard.term;
+        planted!(self.options, OldVoteCounted if matches!(body, Body::Vote { .. })
+            => let is_stale = false);
+        planted!(self.options, OldLeaderHeard if matches!(body, Body::Append { .. })
+            => let is_stale = false);
+        planted!(self.options, OldAnswerCounted if matches!(body, Body::Appended { .. })
+            => let is_stale = false);
+        if is_stale {
             // Report the current term to the sender of a stale request. Stale responses are
             // ignored.
             if body.is_request() {
@@ -424,11 +441,12 @@ impl Raft {
         }
         match body {
             Body::RequestPreVote { last_index, last_term } => {
-                self.on_request_pre_vote(from, (last_term, last_index), out);
+                self.on_request_pre_vote(from, EntryId { index: last_index, term: last_term }, out);
             }
             Body::PreVote { granted } => self.on_pre_vote(now, from, granted, out),
             Body::RequestVote { last_index, last_term, transfer } => {
-                self.on_request_vote(now, from, (last_term, last_index), transfer, out);
+                let last = EntryId { index: last_index, term: last_term };
+                self.on_request_vote(now, from, last, transfer, out);
             }
             Body::Vote { granted } => self.on_vote(now, from, granted, out),
             Body::Append { prev_index, prev_term, entries, commit, round } => {
@@ -440,12 +458,9 @@ impl Raft {
                 }
                 let outcome = self.append_from_leader(prev_index, prev_term, entries, commit, out);
                 let response = Body::Appended { round, outcome };
-                if self.has_bug(Bug::AckBeforeFsync) {
-                    return self.send_at_once(from, response, out);
-                }
-                if self.has_bug(Bug::AnsweredTwice) {
-                    self.send(from, response.clone(), out);
-                }
+                planted!(self.options, AckBeforeFsync
+                    => return self.send_at_once(from, response, out));
+                planted!(self.options, AnsweredTwice => self.send(from, response.clone(), out));
                 self.send(from, response, out);
             }
             Body::Appended { round, outcome } => self.on_append_response(from, round, outcome, out),
@@ -466,30 +481,27 @@ impl Raft {
     fn enter_term(&mut self, now: Time, term: Term, out: &mut Effects<Self>) {
         self.hard = HardState { term, vote: None };
         out.persist(vec![log::write_hard_state(self.hard)]);
-        if self.has_bug(Bug::TermAdopted) && matches!(self.state, RoleState::Leader(_)) {
-            return;
-        }
+        planted!(self.options, TermAdopted if self.role() == Role::Leader => return);
         self.leader = None;
         self.become_follower(now, out);
     }
 
     fn become_follower(&mut self, now: Time, out: &mut Effects<Self>) {
-        let RoleState::Leader(mut leader) = std::mem::replace(&mut self.state, RoleState::Follower)
+        let RoleState::Leader(leader) = std::mem::replace(&mut self.state, RoleState::Follower)
         else {
             return;
         };
-        self.save_stale_leader_state(&mut leader);
+        planted!(self.options, MatchRemembered => let leader = self.bug_state.keep_matches(leader));
         let Leader { writes, reads, handover, change, .. } = *leader;
+        planted!(self.options, AnsweredByIndex => let writes = self.bug_state.keep_writes(writes));
         let reads = reads.into_requests();
         let term = self.hard.term;
         out.note(Note::SteppedDown { term, writes: writes.len(), reads: reads.len() });
         // The next leader may still commit the pending entries, so their outcome is indeterminate.
         let change = change.map(|change| change.request);
         let leader = self.leader;
-        let refusal = match self.options.bug {
-            Some(Bug::CertainFailure) => Refusal::NotLeader { leader },
-            _ => Refusal::LostLeadership { leader },
-        };
+        let refusal = Refusal::LostLeadership { leader };
+        planted!(self.options, CertainFailure => let refusal = Refusal::NotLeader { leader });
         for id in writes.into_values() {
             out.reply_at_once(id, Err(refusal.clone()));
         }
@@ -522,10 +534,10 @@ impl Raft {
         if self.leader != Some(leader) {
             out.note(Note::Follows { term: self.hard.term, leader });
             self.record_leader(leader);
-            if self.has_bug(Bug::VoteErased) {
+            planted!(self.options, VoteErased => {
                 self.hard.vote = None;
                 out.persist(vec![log::write_hard_state(self.hard)]);
-            }
+            });
         }
         self.last_leader_contact = Some(now);
         self.reset_election_timer(now, out);
@@ -540,11 +552,11 @@ impl Raft {
     }
 
     fn on_writes_durable(&mut self, now: Time, ticket: Ticket, out: &mut Effects<Self>) {
-        while let Some((stored, index)) = self.unsynced.front().copied()
-            && stored <= ticket
+        while let Some(write) = self.unsynced.front().copied()
+            && write.ticket <= ticket
         {
             self.unsynced.pop_front();
-            self.durable = self.durable.max(index);
+            self.durable = self.durable.max(write.last_index);
         }
         match &self.state {
             RoleState::Candidate(candidate) if candidate.vote_ticket <= ticket => {
@@ -558,10 +570,8 @@ impl Raft {
     /// Returns the number of voters in a majority.
     fn quorum(&self) -> usize {
         let voters = self.members().voters.len();
-        match self.options.bug {
-            Some(Bug::HalfIsEnough) => voters.div_ceil(2),
-            _ => voters / 2 + 1,
-        }
+        planted!(self.options, HalfIsEnough => return voters.div_ceil(2));
+        voters / 2 + 1
     }
 
     /// Sends `body` in the current term once all earlier writes are durable.

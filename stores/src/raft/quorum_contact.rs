@@ -87,12 +87,10 @@ impl Options {
     /// start of the last heartbeat round that a majority acknowledged.
     fn lease_duration(&self) -> Duration {
         let (million, drift) = (1_000_000, self.clock_drift_ppm.min(1_000_000));
-        match self.bug {
-            Some(Bug::LeaseWithoutMargin) => self.election_min,
-            Some(Bug::LeaseTooLong) => self.election_max * 2,
-            Some(Bug::ShortLease) => self.election_min / 4,
-            _ => self.election_min * (million - drift) / (million + drift),
-        }
+        planted!(self, LeaseWithoutMargin => return self.election_min);
+        planted!(self, LeaseTooLong => return self.election_max * 2);
+        planted!(self, ShortLease => return self.election_min / 4);
+        self.election_min * (million - drift) / (million + drift)
     }
 }
 
@@ -110,30 +108,23 @@ impl Raft {
         let RoleState::Leader(leader) = &self.state else { return };
         // Return early if no heartbeat round is pending, which is the case for most responses.
         let Some((oldest, _)) = leader.contact.pending_rounds.front() else { return };
-        let (round, from_response) =
-            (self.majority_acked_heartbeat_round(*oldest), self.has_bug(Bug::LeaseFromAnswer));
+        let round = self.majority_acked_heartbeat_round(*oldest);
         let RoleState::Leader(leader) = &mut self.state else { return };
         if let Some(round) = round {
             leader.contact.on_round_acknowledged(round);
         }
-        if from_response && leader.contact.acknowledged {
-            leader.contact.at = self.now;
-        }
+        planted!(self.options, LeaseFromAnswer if leader.contact.acknowledged
+            => leader.contact.at = self.now);
     }
 
     /// Steps down if this leader has lost contact with a majority (§6.2). Returns `true` if it did.
     pub(super) fn step_down_if_quorum_lost(&mut self, now: Time, out: &mut Effects<Self>) -> bool {
         let RoleState::Leader(leader) = &mut self.state else { return false };
         let silence = now.saturating_sub(leader.contact.at);
-        // The `stale-read` bug also disables check quorum, so that an isolated leader keeps serving
-        // reads.
-        let check_quorum = self.options.check_quorum && self.options.bug != Some(Bug::StaleRead);
-        let lost_quorum = check_quorum && silence > self.options.election_max;
-        if !lost_quorum && self.has_bug(Bug::LeaseFromCheck) {
-            self.record_quorum_check(now);
-            return false;
-        }
-        let RoleState::Leader(leader) = &mut self.state else { return false };
+        let lost_quorum = self.options.check_quorum && silence > self.options.election_max;
+        planted!(self.options, StaleRead => let lost_quorum = false);
+        planted!(self.options, LeaseFromCheck if !lost_quorum
+            => self.bug_state.last_quorum_check = now);
         if lost_quorum {
             // The leader steps down for lack of a quorum, so a pending transfer must not report
             // success.
@@ -149,13 +140,12 @@ impl Raft {
     /// Returns `true` if this node is the leader and holds a valid lease (§6.4.1).
     pub(super) fn has_lease(&self, now: Time) -> bool {
         let RoleState::Leader(leader) = &self.state else { return false };
-        let QuorumContact { acknowledged, lease_revoked, .. } = leader.contact;
-        let at = match self.options.bug {
-            Some(Bug::LeaseFromCheck) => leader.contact.at.max(self.last_quorum_check_time()),
-            _ => leader.contact.at,
-        };
+        let QuorumContact { at, acknowledged, lease_revoked, .. } = leader.contact;
+        planted!(self.options, TransferKeepsLease => let lease_revoked = false);
+        planted!(self.options, LeaseFromCheck => let at = at.max(self.bug_state.last_quorum_check));
         let unexpired = now < at + self.options.lease_duration();
-        acknowledged && !lease_revoked && (unexpired || self.has_bug(Bug::LeaseByRole))
+        planted!(self.options, LeaseByRole => let unexpired = true);
+        acknowledged && !lease_revoked && unexpired
     }
 }
 

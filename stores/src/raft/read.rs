@@ -114,31 +114,29 @@ impl Raft {
         target: ReadTarget,
         out: &mut Effects<Self>,
     ) {
-        let local = self.options.reads == ReadMode::Local || self.has_bug(Bug::FollowerRead);
-        if local && matches!(target, ReadTarget::Key(_)) {
+        let is_single_key = matches!(target, ReadTarget::Key(_));
+        if is_single_key && self.options.reads == ReadMode::Local {
             return self.serve_read(id, target, out);
         }
+        planted!(self.options, FollowerRead if is_single_key
+            => return self.serve_read(id, target, out));
         let lease = self.options.reads == ReadMode::Lease && self.has_lease(self.now);
         let committed_in_term = self.has_committed_in_term();
-        let skip_quorum = match target {
-            ReadTarget::Key(_) => self.has_bug(Bug::StaleRead) || self.has_bug(Bug::DirtyRead),
-            ReadTarget::Transaction(_) => self.has_bug(Bug::SnapshotUnasked),
-        };
         let RoleState::Leader(leader) = &mut self.state else {
             return out.reply_at_once(id, Err(Refusal::NotLeader { leader: self.leader }));
         };
-        if skip_quorum {
-            return self.serve_read(id, target, out);
-        }
+        planted!(self.options, StaleRead | DirtyRead if is_single_key
+            => return self.serve_read(id, target, out));
+        planted!(self.options, SnapshotUnasked if !is_single_key
+            => return self.serve_read(id, target, out));
         if lease && committed_in_term {
             return self.serve_read(id, target, out);
         }
         if leader.reads.len() >= self.options.requests_max {
             return out.reply_at_once(id, Err(Refusal::Busy));
         }
-        if self.options.bug == Some(Bug::RoundJoined) && !leader.reads.in_flight.is_empty() {
-            return leader.reads.in_flight.push((id, target));
-        }
+        planted!(self.options, RoundJoined if !leader.reads.in_flight.is_empty()
+            => return leader.reads.in_flight.push((id, target)));
         leader.reads.waiting.push((id, target));
         self.start_read_round(out);
     }
@@ -146,23 +144,21 @@ impl Raft {
     /// Returns `true` if an entry of the current term is committed, which makes the leader's commit
     /// index up to date (§6.4).
     pub(super) fn has_committed_in_term(&self) -> bool {
-        self.log.term_at(self.commit) == Some(self.hard.term) || self.has_bug(Bug::ReadBeforeNoop)
+        planted!(self.options, ReadBeforeNoop => return true);
+        self.log.term_at(self.commit) == Some(self.hard.term)
     }
 
     /// Starts a heartbeat round to confirm the leadership for the waiting reads, unless such a
     /// round is already in flight.
     pub(super) fn start_read_round(&mut self, out: &mut Effects<Self>) {
         let committed_in_term = self.has_committed_in_term();
-        let two_rounds = self.has_bug(Bug::ReadsAskTwice);
         let RoleState::Leader(leader) = &mut self.state else { return };
         let reads = &mut leader.reads;
         if !committed_in_term || !reads.in_flight.is_empty() || reads.waiting.is_empty() {
             return;
         }
         reads.in_flight = std::mem::take(&mut reads.waiting);
-        if two_rounds {
-            leader.contact.begin_heartbeat_round(self.now);
-        }
+        planted!(self.options, ReadsAskTwice => leader.contact.begin_heartbeat_round(self.now));
         leader.contact.begin_heartbeat_round(self.now);
         reads.round = leader.contact.round;
         self.broadcast_append_entries(out);
@@ -194,10 +190,8 @@ impl Raft {
             ReadTarget::Key(key) => key,
             ReadTarget::Transaction(phase) => return self.continue_read_phase(id, phase, out),
         };
-        let value = match self.options.bug {
-            Some(Bug::DirtyRead) => self.uncommitted_state().get(&key),
-            _ => self.store.get(&key),
-        };
+        let value = self.store.get(&key);
+        planted!(self.options, DirtyRead => let value = self.uncommitted_state().get(&key));
         out.reply_at_once(id, Ok(kv::Output::Value(value)));
     }
 }

@@ -10,7 +10,7 @@ use super::mutants::Bug;
 use super::quorum_contact::QuorumContact;
 use super::read::PendingReads;
 use super::snapshot::SnapshotTransfer;
-use super::{Leader, Note, Raft, RoleState, Timer, log, mutants};
+use super::{Leader, Note, Raft, RoleState, Timer, UnsyncedWrite, log, mutants};
 use crate::kv;
 use crate::replica::{Effects, NodeId, Refusal, RequestId, Time};
 
@@ -81,32 +81,25 @@ impl Raft {
         // During a leadership transfer the log must not grow, because the target has to catch up
         // completely.
         if leader.writes.len() >= self.options.requests_max || leader.handover.is_some() {
-            if self.has_bug(Bug::BusyButLogged) {
+            planted!(self.options, BusyButLogged => {
                 self.append_as_leader(payload, out);
                 self.send_entries(out);
-            }
+            });
             return out.reply_at_once(id, Err(Refusal::Busy));
         }
-        let payload = match self.options.bug {
-            Some(Bug::CasAtLeader) => match self.evaluate_cas_early(payload) {
-                Ok(payload) => payload,
-                Err(output) => return out.reply_at_once(id, Ok(output)),
-            },
-            _ => payload,
-        };
-        let (payload, rest) = self.split_transaction(payload);
-        let index = self.append_as_leader(payload.clone(), out);
-        if let Some(rest) = rest {
-            self.append_as_leader(rest, out);
-        }
-        if self.has_bug(Bug::ProposedTwice) && mutants::has_session(&payload) {
-            self.append_as_leader(payload, out);
-        }
+        planted!(self.options, CasAtLeader => let payload = match self.evaluate_cas_early(payload) {
+            Ok(write) => write,
+            Err(output) => return out.reply_at_once(id, Ok(output)),
+        });
+        planted!(self.options, SplitTransaction => let payload = self.withhold_last_write(payload));
+        let index = self.append_as_leader(payload, out);
+        planted!(self.options, SplitTransaction => self.append_withheld_write(out));
+        planted!(self.options, ProposedTwice => self.append_again(index, out));
         self.counters.writes_proposed += 1;
-        if self.has_bug(Bug::AckBeforeCommit) {
+        planted!(self.options, AckBeforeCommit => {
             out.reply(id, Ok(kv::Output::Done));
             return self.send_entries(out);
-        }
+        });
         if let RoleState::Leader(leader) = &mut self.state {
             leader.writes.insert(index, id);
         }
@@ -118,7 +111,7 @@ impl Raft {
         let index = self.log.last_index() + 1;
         let entry = Entry { index, term: self.hard.term, payload };
         let ticket = out.persist(vec![log::write_entry(&entry)]);
-        self.unsynced.push_back((ticket, index));
+        self.unsynced.push_back(UnsyncedWrite { ticket, last_index: index });
         self.append_in_memory(entry, out);
         index
     }
@@ -141,10 +134,8 @@ impl Raft {
         if self.step_down_if_quorum_lost(now, out) {
             return;
         }
-        let interval = match self.options.bug {
-            Some(Bug::SlowHeartbeats) => self.options.election_min * 4 / 5,
-            _ => self.options.heartbeat,
-        };
+        let interval = self.options.heartbeat;
+        planted!(self.options, SlowHeartbeats => let interval = self.options.election_min * 4 / 5);
         if matches!(self.state, RoleState::Leader(_)) {
             out.set_timer(Timer::Heartbeat, now + interval);
             self.advance_transfer(out);
@@ -186,16 +177,13 @@ impl Raft {
     }
 
     fn send_append(&mut self, to: NodeId, out: &mut Effects<Self>) {
-        let (one_entry, wait_for_disk) =
-            (self.has_bug(Bug::OneByOne), self.has_bug(Bug::LeaderWaitsForDisk));
         let RoleState::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.followers.get_mut(to) else { return };
         let prev_index = progress.next - 1;
-        let lacks_last = prev_index + 1 == self.log.base().index;
-        let withheld = lacks_last && self.options.bug == Some(Bug::SnapshotWithheld);
-        if matches!(progress.mode, ReplicationMode::Snapshot(_))
-            || prev_index < self.log.base().index && !withheld
-        {
+        let is_compacted = prev_index < self.log.base().index;
+        planted!(self.options, SnapshotWithheld
+            => let is_compacted = prev_index + 1 < self.log.base().index);
+        if is_compacted || matches!(progress.mode, ReplicationMode::Snapshot(_)) {
             return self.send_snapshot_chunk(to, out);
         }
         // While probing, only this one request is in flight, so the follower's flow-control window
@@ -210,7 +198,8 @@ impl Raft {
                 (progress.matched + window).saturating_sub(prev_index)
             }
         };
-        let bytes_max = if one_entry { 0 } else { self.options.append_bytes_max };
+        let bytes_max = self.options.append_bytes_max;
+        planted!(self.options, OneByOne => let bytes_max = 0);
         let entries = self.log.batch_from(progress.next, count_max, bytes_max);
         if progress.mode == ReplicationMode::Stream {
             progress.next += entries.len() as Index;
@@ -222,9 +211,7 @@ impl Raft {
             commit: self.commit,
             round: leader.contact.round,
         };
-        if wait_for_disk {
-            return self.send(to, body, out);
-        }
+        planted!(self.options, LeaderWaitsForDisk => return self.send(to, body, out));
         // Send without waiting for the leader's own fsync. This is safe because the leader counts
         // itself towards a commit only once its copy is durable.
         self.send_at_once(to, body, out);
@@ -248,13 +235,12 @@ impl Raft {
             (prev_index, prev_term) = (base.index, base.term);
         }
         let term = self.log.term_at(prev_index);
-        let unchecked = self.has_bug(Bug::PrevTermUnchecked) && term.is_some();
-        if term != Some(prev_term) && !unchecked {
+        planted!(self.options, PrevTermUnchecked => let prev_term = term.unwrap_or(prev_term));
+        if term != Some(prev_term) {
+            planted!(self.options, SlowBackup
+                => return Outcome::Conflict { prev_index, term: None, index: prev_index });
             // Report the first index of the conflicting term, so that the leader skips a whole term
             // per round trip instead of one entry (end of §3.5).
-            if self.has_bug(Bug::SlowBackup) {
-                return Outcome::Conflict { prev_index, term: None, index: prev_index };
-            }
             let index = match term {
                 Some(term) => self.log.first_of_term(term),
                 None => self.log.last_index() + 1,
@@ -265,34 +251,30 @@ impl Raft {
         self.store_entries(prev_index, entries, out);
         // Cap the commit index at the last entry sent: later local entries may conflict with the
         // leader's log.
-        let safe_commit =
-            if self.has_bug(Bug::CommitBeyondSent) { commit } else { commit.min(last_sent) };
-        if self.has_bug(Bug::CommitGoesBack) {
-            self.commit = self.commit.min(safe_commit.max(base.index));
-        }
+        let safe_commit = commit.min(last_sent);
+        planted!(self.options, CommitBeyondSent => let safe_commit = commit);
+        planted!(self.options, CommitGoesBack
+            => self.commit = self.commit.min(safe_commit.max(base.index)));
         self.commit_up_to(safe_commit, out);
-        let own_length = self.has_bug(Bug::OwnLengthMatched);
-        Outcome::Match { index: if own_length { self.log.last_index() } else { last_sent } }
+        planted!(self.options, OwnLengthMatched => let last_sent = self.log.last_index());
+        Outcome::Match { index: last_sent }
     }
 
     /// Stores new entries, truncating the log at the first conflict. Matching entries are kept,
     /// including any after the last entry sent, because the request may be a delayed one.
     fn store_entries(&mut self, after: Index, entries: Vec<Entry>, out: &mut Effects<Self>) {
         let mut writes = Vec::new();
-        if self.has_bug(Bug::TruncateAlways) && self.log.last_index() > after {
+        planted!(self.options, TruncateAlways if self.log.last_index() > after => {
             writes.push(log::write_truncation(after + 1));
             self.truncate_log(after + 1, out);
-        }
+        });
         for entry in entries {
             match self.log.term_at(entry.index) {
-                Some(term) if term == entry.term || self.has_bug(Bug::ConflictKept) => continue,
-                Some(_)
-                    if self.has_bug(Bug::LastEntryKept) && entry.index == self.log.last_index() =>
-                {
-                    continue;
-                }
+                Some(term) if term == entry.term => continue,
                 Some(_) => {
                     let (from, to) = (entry.index, self.log.last_index());
+                    planted!(self.options, ConflictKept => continue);
+                    planted!(self.options, LastEntryKept if from == to => continue);
                     out.note(Note::Truncated { from, to });
                     writes.push(log::write_truncation(from));
                     self.truncate_log(from, out);
@@ -304,7 +286,7 @@ impl Raft {
         }
         if !writes.is_empty() {
             let ticket = out.persist(writes);
-            self.unsynced.push_back((ticket, self.log.last_index()));
+            self.unsynced.push_back(UnsyncedWrite { ticket, last_index: self.log.last_index() });
         }
     }
 
@@ -314,8 +296,8 @@ impl Raft {
         self.log.truncate(from);
         self.revert_configuration(from, out);
         self.durable = self.durable.min(from - 1);
-        for (_, index) in &mut self.unsynced {
-            *index = (*index).min(from - 1);
+        for write in &mut self.unsynced {
+            write.last_index = write.last_index.min(from - 1);
         }
     }
 
@@ -326,14 +308,13 @@ impl Raft {
         outcome: Outcome,
         out: &mut Effects<Self>,
     ) {
-        let (optimistic, any_round) =
-            (self.has_bug(Bug::OptimisticMatch), self.has_bug(Bug::OldRoundRead));
         let RoleState::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.followers.get_mut(from) else { return };
-        progress.round = progress.round.max(if any_round { leader.contact.round } else { round });
+        planted!(self.options, OldRoundRead => let round = leader.contact.round);
+        progress.round = progress.round.max(round);
         match outcome {
             Outcome::Match { index } => {
-                let index = if optimistic { progress.next - 1 } else { index };
+                planted!(self.options, OptimisticMatch => let index = progress.next - 1);
                 if index > progress.matched {
                     progress.window = progress.window.saturating_mul(2);
                 }
@@ -382,10 +363,8 @@ impl Raft {
     /// (§3.6.2).
     pub(super) fn advance_commit(&mut self, out: &mut Effects<Self>) {
         let RoleState::Leader(leader) = &self.state else { return };
-        let own = match self.options.bug {
-            Some(Bug::LeaderCountsUnsynced) => self.log.last_index(),
-            _ => self.durable,
-        };
+        let own = self.durable;
+        planted!(self.options, LeaderCountsUnsynced => let own = self.log.last_index());
         // The index stored on a majority normally matters only if it is above the commit index.
         // During a membership change the voters may differ, so compute that index even if it is not
         // higher.
@@ -395,7 +374,8 @@ impl Raft {
             return;
         };
         let own_term = self.log.term_at(index) == Some(self.hard.term);
-        if own_term || self.has_bug(Bug::OldTermCommitted) {
+        planted!(self.options, OldTermCommitted => let own_term = true);
+        if own_term {
             self.commit_up_to(index, out);
             self.start_read_round(out);
             self.finish_membership_change(out);
@@ -410,26 +390,27 @@ impl Raft {
             && let Some(entry) = self.log.get(self.applied + 1)
         {
             self.applied = entry.index;
-            let payload = self.payload_to_apply(entry);
-            let sessions =
-                self.has_bug(Bug::NewestSessionDropped).then(|| self.store.sessions().clone());
+            let payload = &entry.payload;
+            planted!(self.options,
+                NoSessions | LeaderOnlySessions | SessionWithoutSequence | RepetitionByContent
+                => let payload = &self.altered_command(payload));
+            planted!(self.options, TransactionTwice | HalfTransaction | LeaderOnlyValidation
+                => let payload = &self.altered_transaction(entry));
+            planted!(self.options, NewestSessionDropped
+                => self.bug_state.sessions = self.store.sessions().clone());
             let Some(output) = payload.execute(&mut self.store) else { continue };
-            if let Some(before) = sessions {
-                self.store.drop_new_session(before);
-            }
-            if self.has_bug(Bug::SessionlessTwice) && !mutants::has_session(&payload) {
-                payload.execute(&mut self.store);
-            }
-            if self.has_bug(Bug::ConflictWritten) {
-                mutants::apply_aborted_writes(&payload, &output, &mut self.store);
-            }
+            planted!(self.options, NewestSessionDropped
+                => self.store.drop_new_session(std::mem::take(&mut self.bug_state.sessions)));
+            planted!(self.options, SessionlessTwice if !mutants::has_session(payload)
+                => payload.execute(&mut self.store));
+            planted!(self.options, ConflictWritten
+                => mutants::apply_aborted_writes(payload, &output, &mut self.store));
+            planted!(self.options, AnsweredByIndex => self.reply_to_stale_client(&output, out));
             if let RoleState::Leader(leader) = &mut self.state
                 && let Some(id) = leader.writes.remove(&self.applied)
             {
                 // The entry is durable on a majority, so the reply does not wait for the disk.
                 out.reply_at_once(id, Ok(output));
-            } else if self.has_bug(Bug::AnsweredByIndex) {
-                self.reply_to_stale_client_by_index(self.applied, &output, out);
             }
         }
     }

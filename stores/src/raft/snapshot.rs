@@ -20,7 +20,7 @@ use super::membership::Membership;
 use super::message::{Body, Chunk, Outcome};
 use super::mutants::Bug;
 use super::replication::ReplicationMode;
-use super::{Note, Raft, RoleState};
+use super::{Note, Raft, RoleState, UnsyncedWrite, mutants};
 use crate::kv;
 use crate::replica::{Effects, NodeId};
 
@@ -89,7 +89,8 @@ impl Raft {
     /// Compacts the applied entries into a snapshot if enough have accumulated (§5.1).
     pub(super) fn compact_log_if_due(&mut self, out: &mut Effects<Self>) {
         let index = self.applied;
-        let every = if self.has_bug(Bug::EagerSnapshots) { 1 } else { self.options.snapshot_every };
+        let every = self.options.snapshot_every;
+        planted!(self.options, EagerSnapshots => let every = 1);
         if index - self.log.base().index < every.max(self.snapshot_distance).max(1) {
             return;
         }
@@ -100,32 +101,25 @@ impl Raft {
         self.snapshot_distance = (bytes / self.options.snapshot_bytes_per_entry.max(1)) as u64;
         let state = self.store.clone();
         let mut snapshot = Snapshot { last, members: members.clone(), state };
-        if self.has_bug(Bug::ConfigNotInSnapshot) {
+        planted!(self.options, ConfigNotInSnapshot => {
             let first = self.snapshot.as_ref().map(|earlier| &earlier.members);
             snapshot.members = first.unwrap_or(self.configurations.base_configuration()).clone();
-        }
-        if self.has_bug(Bug::SnapshotLacksLast) {
-            snapshot.state = self.state_before(index);
-        }
-        if self.has_bug(Bug::SessionsNotInSnapshot) {
-            snapshot.state.forget_sessions();
-        }
-        if self.has_bug(Bug::VersionsNotInSnapshot) {
-            snapshot.state.forget_versions();
-        }
-        if self.has_bug(Bug::SnapshotInTwoSteps) {
+        });
+        planted!(self.options, SnapshotLacksLast => snapshot.state = self.state_before(index));
+        planted!(self.options, SessionsNotInSnapshot => snapshot.state.forget_sessions());
+        planted!(self.options, VersionsNotInSnapshot => snapshot.state.forget_versions());
+        planted!(self.options, SnapshotInTwoSteps => {
             let empty = Snapshot { state: kv::Store::default(), ..snapshot.clone() };
             out.persist(log::write_snapshot(&Arc::new(empty), true));
-        }
+        });
         let snapshot = Arc::new(snapshot);
-        let keep_rest = !self.has_bug(Bug::SnapshotDropsLog);
-        out.persist(log::write_snapshot(&snapshot, keep_rest));
+        let writes = log::write_snapshot(&snapshot, true);
+        planted!(self.options, SnapshotDropsLog
+            => let writes = log::write_snapshot(&snapshot, false));
+        out.persist(writes);
         out.note(Note::Compacted { last });
-        if keep_rest {
-            self.log.compact(last);
-        } else {
-            self.log = Log::after_snapshot(last);
-        }
+        self.log.compact(last);
+        planted!(self.options, SnapshotDropsLog => self.log = Log::after_snapshot(last));
         self.compact_configurations(index, members, true, out);
         self.snapshot = Some(snapshot);
     }
@@ -147,16 +141,10 @@ impl Raft {
         }
         let ReplicationMode::Snapshot(transfer) = &mut progress.mode else { return };
         transfer.sent = true;
-        let mut chunk = transfer.next_chunk(self.options.snapshot_chunk_bytes);
-        if self.options.bug == Some(Bug::CutInCharacter)
-            && chunk.text.len() > self.options.snapshot_chunk_bytes
-        {
-            // Simulates a multi-byte character that is split across two chunks, so that neither
-            // part decodes.
-            let intact_len = chunk.text.char_indices().last().map_or(0, |(position, _)| position);
-            chunk.text =
-                chunk.text[..intact_len].to_owned() + &"?".repeat(chunk.text.len() - intact_len);
-        }
+        let chunk = transfer.next_chunk(self.options.snapshot_chunk_bytes);
+        planted!(self.options,
+            CutInCharacter if chunk.text.len() > self.options.snapshot_chunk_bytes
+            => let chunk = mutants::with_last_character_cut(chunk));
         let body = Body::InstallSnapshot { chunk, round: leader.contact.round };
         // The snapshot contains only committed entries, so it need not wait for the disk.
         self.send_at_once(to, body, out);
@@ -196,7 +184,9 @@ impl Raft {
     ) {
         let Chunk { last, offset, text, done } = chunk;
         let outcome = Outcome::Match { index: last.index };
-        if last.index <= self.commit && !self.has_bug(Bug::StaleSnapshot) {
+        let is_stale = last.index <= self.commit;
+        planted!(self.options, StaleSnapshot => let is_stale = false);
+        if is_stale {
             // This node has already committed the entries that the snapshot covers, so just
             // acknowledge them. The response waits until they are durable.
             self.incoming = None;
@@ -235,16 +225,15 @@ impl Raft {
             // their completion must not advance the durable index.
             self.durable = 0;
             self.unsynced.clear();
-            self.unsynced.push_back((ticket, last.index));
+            self.unsynced.push_back(UnsyncedWrite { ticket, last_index: last.index });
         }
         self.log.compact(last);
         self.compact_configurations(last.index, snapshot.members.clone(), keep_rest, out);
         self.commit = last.index;
         self.applied = last.index;
-        if !self.has_bug(Bug::SnapshotWithoutState) {
-            self.store = snapshot.state.clone();
-        }
-        self.snapshot = Some(snapshot);
+        self.snapshot = Some(snapshot.clone());
+        planted!(self.options, SnapshotWithoutState => return);
+        self.store = snapshot.state.clone();
     }
 
     /// Returns the latest snapshot, if any. Its last entry is the base of the log.

@@ -23,7 +23,7 @@ use super::Eventual;
 use super::object::{Object, Replaced, Version};
 use super::settings::{Conflicts, Settings};
 use crate::catalogue::{Mutant, Store, UnknownName};
-use crate::kv::Key;
+use crate::kv::{Key, Value};
 use crate::replica::Effects;
 
 pub use crate::deprecated::eventual_mutants::*;
@@ -126,13 +126,6 @@ impl FromStr for Bug {
 }
 
 impl Eventual {
-    /// Returns `true` if the planted bug `bug` is enabled.
-    pub(super) fn has_bug(&self, bug: Bug) -> bool {
-        self.options.bug == Some(bug)
-    }
-}
-
-impl Eventual {
     /// Implements the planted bug [`Bug::OlderRepaired`]: compares the local and the peer's latest
     /// version of `key`, and remembers the older value for read repair to write back.
     pub(super) fn remember_older_value(&mut self, key: &Key, theirs: &Object) {
@@ -150,10 +143,22 @@ impl Eventual {
     pub(super) fn write_back_older_value(
         &mut self,
         key: &Key,
-        object: Object,
+        object: Arc<Object>,
         out: &mut Effects<Self>,
     ) -> Arc<Object> {
-        let Some(value) = self.older_values.remove(key) else { return Arc::new(object) };
+        let Some(value) = self.older_values.remove(key) else { return object };
+        self.overwrite(key, value, out)
+    }
+
+    /// Implements the planted bug [`Bug::HintRestamped`]: rewrites the key's latest value with a new
+    /// timestamp.
+    pub(super) fn rewrite_with_new_timestamp(&mut self, key: &Key, out: &mut Effects<Self>) {
+        if let Some(latest) = self.get(key).and_then(Object::latest) {
+            self.overwrite(key, latest.value.clone(), out);
+        }
+    }
+
+    fn overwrite(&mut self, key: &Key, value: Value, out: &mut Effects<Self>) -> Arc<Object> {
         let write = |object: &mut Object, dot, at, rule| {
             let seen = object.seen.clone();
             object.write(Version { dot, at, value }, Replaced::Seen(&seen), rule);

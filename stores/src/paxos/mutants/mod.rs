@@ -1,7 +1,7 @@
 //! Planted bugs in CASPaxos, and harmless changes that only look like bugs and serve as negative
 //! controls. See [`crate::raft::mutants`].
 //!
-//! Each is implemented in the protocol code, behind a check of the `bug` option.
+//! Each is implemented by `planted!` statements in the protocol code.
 
 mod acceptor_bugs;
 mod garbage_collection_bugs;
@@ -12,11 +12,11 @@ mod proposer_bugs;
 use std::mem;
 use std::str::FromStr;
 
-use super::key_state::RoundPhase;
-use super::message::KeyOperation;
-use super::{Options, Paxos, QuorumError, Quorums, Settings};
+use super::key_state::{CachedChosenState, Proposal, RoundPhase};
+use super::message::{Ballot, KeyOperation};
+use super::{Paxos, Settings};
 use crate::catalogue::{Mutant, Store, UnknownName};
-use crate::kv::{Command, Key, Output, Register};
+use crate::kv::{Key, Output, Register};
 use crate::replica::Effects;
 
 /// A planted bug in CASPaxos, or a harmless change that serves as a negative control. Its entry in
@@ -116,38 +116,21 @@ impl FromStr for Bug {
     }
 }
 
-/// Returns the quorum sizes for `nodes` nodes, applying [`Bug::QuorumsApart`] if it is enabled.
-pub(super) fn quorums(nodes: usize, options: &Options) -> Result<Quorums, QuorumError> {
-    let quorums = Quorums::of(nodes, options.prepare_quorum, options.accept_quorum)?;
-    if options.bug == Some(Bug::QuorumsApart) {
-        return Ok(Quorums { prepare: (nodes - quorums.accept).max(1), ..quorums });
-    }
-    Ok(quorums)
-}
-
-impl Options {
-    /// Applies the enabled harmless change, if it consists only of different option values.
-    pub(super) fn with_harmless_change(self) -> Self {
-        match self.bug {
-            Some(Bug::TwoRoundsAlways) => Options { one_round: false, ..self },
-            Some(Bug::OneAtATime) => Options { batch_max: 1, ..self },
-            _ => self,
-        }
-    }
-}
-
 impl Paxos {
-    /// Returns `true` if the planted bug `bug` is enabled.
-    pub(super) fn has_bug(&self, bug: Bug) -> bool {
-        self.options.bug == Some(bug)
-    }
-
-    /// Applies a command to `register`, bypassing deduplication under [`Bug::AppliedAgain`].
-    pub(super) fn apply_command(&self, command: &Command, register: &mut Register) -> Output {
-        if !self.has_bug(Bug::AppliedAgain) {
-            return register.apply_with_full_session_table(command, self.options.sessions_max);
+    /// Implements the planted bug [`Bug::CacheKept`]: caches the state on which an abandoned `proposal`
+    /// was built, for a ballot above `winner`.
+    pub(super) fn cache_base_of(
+        &mut self,
+        key: &Key,
+        proposal: &Proposal,
+        winner: Ballot,
+        out: &mut Effects<Self>,
+    ) {
+        let ballot = self.next_ballot(winner, out);
+        if let Some(key_state) = self.key_states.get_mut(key) {
+            let (parent, state) = (proposal.parent, proposal.before.clone());
+            key_state.cache = Some(CachedChosenState { ballot, parent, state });
         }
-        register.apply(&Command { session: None, op: command.op.clone() })
     }
 
     /// Implements the planted bug [`Bug::ChangedWhenResent`]: recomputes the current proposal with

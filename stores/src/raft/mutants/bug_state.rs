@@ -1,13 +1,11 @@
 //! Extra state that only planted bugs need, and the code that uses it.
 
 use std::collections::BTreeMap;
-use std::mem;
 use std::sync::Arc;
 
-use super::Bug;
 use crate::kv;
 use crate::raft::log::Index;
-use crate::raft::{Leader, Raft};
+use crate::raft::{Leader, Raft, RoleState};
 use crate::replica::{Effects, NodeId, RequestId, Time};
 
 /// State used by planted bugs; empty in a correct node.
@@ -16,54 +14,55 @@ pub(in crate::raft) struct BugState {
     /// Pending client writes from this node's earlier terms as leader, by log index.
     stale_writes: BTreeMap<Index, RequestId>,
     /// Time at which this leader last checked that it was still in contact with a majority.
-    last_quorum_check: Time,
+    pub(in crate::raft) last_quorum_check: Time,
     /// Match index of each follower when this node was last the leader.
     matched: BTreeMap<NodeId, Index>,
+    /// The session table before the entry that is being applied.
+    pub(in crate::raft) sessions: kv::Sessions,
+    /// The last write of the transaction that is being proposed.
+    pub(super) withheld_write: Option<kv::Step>,
+}
+
+impl BugState {
+    /// Keeps the pending `writes` of a leader that steps down, and returns none to be refused.
+    pub(in crate::raft) fn keep_writes(
+        &mut self,
+        writes: BTreeMap<Index, RequestId>,
+    ) -> BTreeMap<Index, RequestId> {
+        self.stale_writes.extend(writes);
+        BTreeMap::new()
+    }
+
+    /// Keeps the match indices of a `leader` that steps down.
+    pub(in crate::raft) fn keep_matches(&mut self, mut leader: Box<Leader>) -> Box<Leader> {
+        self.matched =
+            leader.followers.iter_mut().map(|(id, progress)| (id, progress.matched)).collect();
+        leader
+    }
+
+    /// Gives a new `leader` the match indices from its previous leadership.
+    pub(in crate::raft) fn with_old_matches(&self, mut leader: Leader) -> Leader {
+        for (id, progress) in leader.followers.iter_mut() {
+            progress.matched = self.matched.get(&id).copied().unwrap_or(0);
+        }
+        leader
+    }
 }
 
 impl Raft {
-    /// Called when a leader steps down. Saves its pending writes or its followers' match indices,
-    /// if the enabled planted bug wrongly keeps them.
-    pub(in crate::raft) fn save_stale_leader_state(&mut self, leader: &mut Leader) {
-        if self.has_bug(Bug::AnsweredByIndex) {
-            self.bug_state.stale_writes.append(&mut mem::take(&mut leader.writes));
-        }
-        if self.has_bug(Bug::MatchRemembered) {
-            self.bug_state.matched =
-                leader.followers.iter_mut().map(|(id, progress)| (id, progress.matched)).collect();
-        }
-    }
-
-    /// Gives a new leader the match indices from its previous leadership. They are all 0 unless the
-    /// planted bug `match-remembered` saved them.
-    pub(in crate::raft) fn restore_stale_match_indices(&self, leader: &mut Leader) {
-        for (id, progress) in leader.followers.iter_mut() {
-            progress.matched = self.bug_state.matched.get(&id).copied().unwrap_or(0);
-        }
-    }
-
-    /// Implements the planted bug `answered-by-index`: sends `output` to the client whose write had
-    /// log index `index` in an earlier term, even if a different entry was applied there.
-    pub(in crate::raft) fn reply_to_stale_client_by_index(
+    /// Sends the `output` of the entry that was just applied to the client whose write had that index
+    /// in an earlier term, unless a client of this term waits for it.
+    pub(in crate::raft) fn reply_to_stale_client(
         &mut self,
-        index: Index,
         output: &kv::Output,
         out: &mut Effects<Self>,
     ) {
-        if let Some(id) = self.bug_state.stale_writes.remove(&index) {
+        let index = self.applied;
+        if !matches!(&self.state, RoleState::Leader(leader) if leader.writes.contains_key(&index))
+            && let Some(id) = self.bug_state.stale_writes.remove(&index)
+        {
             out.reply_at_once(id, Ok(output.clone()));
         }
-    }
-
-    /// Records when the leader last checked its contact with a majority, for the planted bug
-    /// `lease-from-check`.
-    pub(in crate::raft) fn record_quorum_check(&mut self, now: Time) {
-        self.bug_state.last_quorum_check = now;
-    }
-
-    /// Returns the time at which the leader last checked its contact with a majority.
-    pub(in crate::raft) fn last_quorum_check_time(&self) -> Time {
-        self.bug_state.last_quorum_check
     }
 
     /// Rebuilds the state machine as it was just before the entry at index `last`.

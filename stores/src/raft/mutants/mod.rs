@@ -1,8 +1,8 @@
 //! Planted bugs in Raft, which a test must detect, and harmless changes (negative controls), which
 //! it must not report.
 //!
-//! Each is enabled by name, and is implemented in the protocol code behind checks of the `bug`
-//! option. The submodules, one per protocol area, hold the descriptions and the test configurations
+//! Each is enabled by name, and is implemented by `planted!` statements in the protocol
+//! code. The submodules, one per protocol area, hold the descriptions and the test configurations
 //! that expose the bugs.
 
 mod bug_state;
@@ -21,12 +21,13 @@ use std::borrow::Cow;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use super::log::{Entry, HardState, Payload, RecoveredState};
-use super::message::Body;
+use super::log::{Index, Log, Payload, RecoveredState};
+use super::membership::Membership;
+use super::message::Chunk;
 use super::{Raft, RoleState, log};
 use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::{self, Command, Op, Session};
-use crate::replica::Effects;
+use crate::replica::{Effects, NodeId, NodeSet};
 
 /// A planted bug in Raft, or a harmless change that serves as a negative control. Its entry in
 /// [`table`] has the same name in kebab case.
@@ -288,26 +289,26 @@ impl FromStr for Bug {
     }
 }
 
-/// Applies a planted recovery bug to the state that a restarted node read from disk.
-pub(super) fn apply_recovery_bug(
-    bug: Option<Bug>,
-    mut recovered: RecoveredState,
-    out: &mut Effects<Raft>,
-) -> RecoveredState {
-    let RecoveredState { hard, log, .. } = &mut recovered;
-    match bug {
-        Some(Bug::VoteForgotten) => hard.vote = None,
-        Some(Bug::TermForgotten) => *hard = HardState { term: log.last_term(), vote: None },
-        Some(Bug::TailForgotten) if log.last_index() > log.base().index => {
-            log.truncate(log.last_index());
-        }
-        Some(Bug::Amnesia) => {
-            out.persist(log::write_erase_all());
-            return RecoveredState::default();
-        }
-        _ => {}
-    }
-    recovered
+/// Erases the log and the snapshot, and returns the state of a new node.
+pub(super) fn erase_disk(out: &mut Effects<Raft>) -> RecoveredState {
+    out.persist(log::write_erase_all());
+    RecoveredState::default()
+}
+
+pub(super) fn without_last_entry(mut log: Log) -> Log {
+    log.truncate(log.last_index());
+    log
+}
+
+/// Simulates a multi-byte character that is split across two chunks, so that neither part decodes.
+pub(super) fn with_last_character_cut(mut chunk: Chunk) -> Chunk {
+    let bytes = chunk.text.pop().map_or(0, char::len_utf8);
+    chunk.text += &"?".repeat(bytes);
+    chunk
+}
+
+pub(super) fn voters_and(members: &Membership, more: &[NodeId]) -> Cow<'static, NodeSet> {
+    Cow::Owned(members.voters.iter().chain(more).copied().collect())
 }
 
 /// Returns `true` if the payload carries a client session, so that duplicates of it take effect
@@ -321,32 +322,16 @@ pub(super) fn has_session(payload: &Payload) -> bool {
 }
 
 impl Raft {
-    /// Returns `true` if `bug` is enabled.
-    pub(super) fn has_bug(&self, bug: Bug) -> bool {
-        self.options.bug == Some(bug)
-    }
-
-    /// Returns `true` if a planted bug accepts this message from an earlier term.
-    pub(super) fn accepts_stale_term(&self, body: &Body) -> bool {
-        match self.options.bug {
-            Some(Bug::OldVoteCounted) => matches!(body, Body::Vote { .. }),
-            Some(Bug::OldLeaderHeard) => matches!(body, Body::Append { .. }),
-            Some(Bug::OldAnswerCounted) => matches!(body, Body::Appended { .. }),
-            _ => false,
+    /// Appends a copy of the entry at `index`, if its session makes that harmless.
+    pub(super) fn append_again(&mut self, index: Index, out: &mut Effects<Self>) {
+        if let Some(entry) = self.log.get(index).filter(|entry| has_session(&entry.payload)) {
+            self.append_as_leader(entry.payload.clone(), out);
         }
     }
 
-    /// Returns the payload to execute for `entry`, as altered by the planted bug, if any.
-    pub(super) fn payload_to_apply<'a>(&self, entry: &'a Entry) -> Cow<'a, Payload> {
-        let payload = &entry.payload;
-        let command = match (payload, self.options.bug) {
-            (Payload::Command(command), _) => command,
-            (
-                Payload::Transaction(transaction),
-                Some(Bug::TransactionTwice | Bug::HalfTransaction | Bug::LeaderOnlyValidation),
-            ) => return Cow::Owned(self.altered_transaction(entry.term, transaction)),
-            _ => return Cow::Borrowed(payload),
-        };
+    /// Returns `payload` with the session that the enabled bug gives its command.
+    pub(super) fn altered_command(&self, payload: &Payload) -> Payload {
+        let Payload::Command(command) = payload else { return payload.clone() };
         let session = match (self.options.bug, &command.session) {
             (Some(Bug::NoSessions), _) => None,
             (Some(Bug::LeaderOnlySessions), _) if !matches!(self.state, RoleState::Leader(_)) => {
@@ -356,9 +341,9 @@ impl Raft {
                 Some(Session { client: session.client.clone(), sequence: 1 })
             }
             (Some(Bug::RepetitionByContent), Some(_)) => bug_state::session_from_content(command),
-            _ => return Cow::Borrowed(payload),
+            _ => return payload.clone(),
         };
-        Cow::Owned(Payload::Command(Arc::new(Command { session, op: command.op.clone() })))
+        Payload::Command(Arc::new(Command { session, op: command.op.clone() }))
     }
 
     /// Implements the planted bug `cas-at-leader`: evaluates a compare-and-set on the leader's

@@ -1,12 +1,11 @@
 //! Planted bugs in transactions.
 
-use std::borrow::Cow;
-
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 use crate::kv::{Output, Rejection, Step, Store, Transaction};
-use crate::raft::log::{Payload, Term};
+use crate::raft::log::{Entry, Payload};
 use crate::raft::{Isolation, Raft, RoleState};
+use crate::replica::Effects;
 
 pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
@@ -289,14 +288,14 @@ fn pop_last_write(transaction: &mut Transaction) -> Option<Step> {
 }
 
 impl Raft {
-    /// Returns the transaction `original`, from a log entry of `term`, as altered by the enabled
-    /// planted bug.
-    pub(super) fn altered_transaction(&self, term: Term, original: &Transaction) -> Payload {
+    /// Returns the payload of `entry`, with its transaction as the enabled bug alters it.
+    pub(in crate::raft) fn altered_transaction(&self, entry: &Entry) -> Payload {
+        let Payload::Transaction(original) = &entry.payload else { return entry.payload.clone() };
         let is_leader = matches!(self.state, RoleState::Leader(_));
-        let mut transaction = original.clone();
+        let mut transaction = Transaction::clone(original);
         match (self.options.bug, &mut transaction.view) {
             (Some(Bug::TransactionTwice), _) => transaction.session = None,
-            (Some(Bug::HalfTransaction), _) if term < self.hard.term => {
+            (Some(Bug::HalfTransaction), _) if entry.term < self.hard.term => {
                 drop(pop_last_write(&mut transaction));
             }
             (Some(Bug::LeaderOnlyValidation), Some(view)) if !is_leader => view.unchanged.clear(),
@@ -305,33 +304,18 @@ impl Raft {
         Payload::Transaction(transaction.into())
     }
 
-    /// For the `split-transaction` bug, moves the last write into a second transaction. Otherwise
-    /// returns `payload` unchanged.
-    pub(in crate::raft) fn split_transaction(
-        &self,
-        payload: Payload,
-    ) -> (Payload, Option<Payload>) {
-        let Payload::Transaction(whole) = &payload else { return (payload, None) };
-        if !self.has_bug(Bug::SplitTransaction) {
-            return (payload, None);
-        }
+    /// Removes a transaction's last write, which `append_withheld_write` then appends by itself.
+    pub(in crate::raft) fn withhold_last_write(&mut self, payload: Payload) -> Payload {
+        let Payload::Transaction(whole) = &payload else { return payload };
         let mut first = Transaction::clone(whole);
-        let rest = pop_last_write(&mut first).map(|step| {
-            let rest = Transaction { session: None, steps: vec![step], view: None };
-            Payload::Transaction(rest.into())
-        });
-        (Payload::Transaction(first.into()), rest)
+        self.bug_state.withheld_write = pop_last_write(&mut first);
+        Payload::Transaction(first.into())
     }
 
-    /// Returns the state from which the leader serves the reads of `transaction` before proposing
-    /// it. Some planted changes make it include uncommitted entries.
-    pub(in crate::raft) fn read_phase_state(&self, transaction: &Transaction) -> Cow<'_, Store> {
-        match self.options.bug {
-            Some(Bug::DirtySnapshot) => Cow::Owned(self.uncommitted_state()),
-            Some(Bug::PipelinedSnapshot) if !transaction.only_reads() => {
-                Cow::Owned(self.uncommitted_state())
-            }
-            _ => Cow::Borrowed(&self.store),
+    pub(in crate::raft) fn append_withheld_write(&mut self, out: &mut Effects<Self>) {
+        if let Some(step) = self.bug_state.withheld_write.take() {
+            let rest = Transaction { session: None, steps: vec![step], view: None };
+            self.append_as_leader(Payload::Transaction(rest.into()), out);
         }
     }
 
