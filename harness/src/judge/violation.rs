@@ -33,6 +33,9 @@ pub(crate) mod symptoms {
 
 /// The words in the description of a crash which say that a graceful stop was in progress.
 pub const DURING_STOP: &str = " while it was being stopped";
+/// Precedes the exit code in the finding of a node that exited by itself. Stored runs have only this
+/// text, so it is part of their format.
+pub const WITH_STATUS: &str = "with status ";
 /// The name of the finding that a leader's term is lower than an earlier one.
 pub const TERM_WENT_BACK: &str = "term-went-back";
 
@@ -252,7 +255,7 @@ impl Violation {
         };
         // A signal may strike long after the last error that was logged.
         let is_own_exit = severity <= Severity::Crash
-            && ["with status ", "exit status"].iter().any(|words| finding.message.contains(words));
+            && [WITH_STATUS, "exit status"].iter().any(|words| finding.message.contains(words));
         let log = if is_own_exit && fatal.is_empty() { &finding.details[..] } else { &[] };
         Violation {
             signature: Signature::of_finding(finding),

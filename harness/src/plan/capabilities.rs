@@ -17,8 +17,8 @@ use crate::system::{Profile, System, Unsuitable};
 use crate::workload::WorkloadName;
 
 /// The reason why a store lacks some link faults, to follow its name.
-const NEEDS_LINK_TOOLS: &str =
-    "needs `tc` and `ss` for link faults; install all of iproute2 (on Fedora: iproute-tc)";
+const NEEDS_LINK_TOOLS: &str = "needs `tc` and `ss` for link faults";
+const INSTALL_LINK_TOOLS: &str = "install all of iproute2 (on Fedora: iproute-tc)";
 
 /// Where a store's nodes run and keep their data, which decides the faults that can act on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,7 +151,7 @@ impl Capabilities {
     pub(super) fn tools_needed_for(&self, kinds: &FaultKinds) -> String {
         let lacks_tools = self.hosting == Hosting::Sandbox && self.machine.lacks_link_tools;
         match lacks_tools && kinds.0.contains(&FaultKind::Link) {
-            true => format!("; it {NEEDS_LINK_TOOLS}"),
+            true => format!("; it {NEEDS_LINK_TOOLS}; {INSTALL_LINK_TOOLS}"),
             false => String::new(),
         }
     }
@@ -174,7 +174,19 @@ impl Capabilities {
 
     /// Returns the reason why `fault` cannot act on the nodes, or `None` if it can.
     pub fn why_unsupported(&self, fault: &Fault) -> Option<String> {
+        Some(match self.reason_and_remedy(fault)? {
+            (reason, Some(remedy)) => format!("{reason}; {remedy}"),
+            (reason, None) => reason,
+        })
+    }
+
+    /// Like [`why_unsupported`](Self::why_unsupported), with the remedy apart, if there is one.
+    pub(crate) fn reason_and_remedy(
+        &self,
+        fault: &Fault,
+    ) -> Option<(String, Option<&'static str>)> {
         let Capabilities { profile, machine, .. } = self;
+        let mut remedy = None;
         let is_listed = FaultKind::of(fault).is_some_and(|kind| profile.faults.0.contains(&kind));
         let why = match (fault, self.hosting) {
             _ if !fault.is_injection() => return None,
@@ -192,8 +204,8 @@ impl Capabilities {
                 "does not support this fault, which only the built-in stores have"
             }
             (Fault::Node(NodeFault::Fill, _), Hosting::Sandbox) if !machine.has_volumes => {
-                "supports this fault only as root, with e2fsprogs and loop devices; try a crash \
-                 point with `then fail ENOSPC`"
+                remedy = Some("try a crash point with `then fail ENOSPC`");
+                "supports this fault only as root, with e2fsprogs and loop devices"
             }
             (Fault::Shutdown(Shutdown::Unplug, _), Hosting::Sandbox)
                 if !machine.has_volumes && !machine.can_trace =>
@@ -208,17 +220,21 @@ impl Capabilities {
             (Fault::Link(LinkFault::Limit(_) | LinkFault::Strand, _), Hosting::Sandbox)
                 if machine.lacks_link_tools =>
             {
+                remedy = Some(INSTALL_LINK_TOOLS);
                 NEEDS_LINK_TOOLS
             }
             (_, Hosting::Sandbox) => return None,
             _ if is_listed && !matches!(fault, Fault::Node(NodeFault::Squeeze, _)) => return None,
             (_, Hosting::Embedded) => "does not support this fault",
             (_, Hosting::External) => {
-                "has no command for this fault; nodes that are already running can have only \
-                 custom faults, and `kill`, `stop`, `pause` and `cut` in `[faults]`"
+                remedy = Some(
+                    "nodes that are already running can have only custom faults, and `kill`, \
+                     `stop`, `pause` and `cut` in `[faults]`",
+                );
+                "has no command for this fault"
             }
         };
-        Some(format!("{} {why}", self.name))
+        Some((format!("{} {why}", self.name), remedy))
     }
 
     /// Checks that every fault of `schedule` can act on the nodes.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rashomon_harness::figures::{count, many};
-use rashomon_harness::hunt::{ActivityCounts, Covered, Omission};
+use rashomon_harness::hunt::{ActivityCounts, Choices, Covered, Omission, PointCounts};
 use rashomon_harness::plan::as_given;
 use rashomon_nemesis::verbs;
 
@@ -11,44 +11,12 @@ use crate::document::{Block, Column, Row, Table, Text};
 
 /// Returns the rows of the section on coverage.
 pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {
-    // The row `not tested` has the faults, with their reasons.
-    let mut untested = covered.untested.clone();
-    untested.faults.retain(|_| covered.untested_faults.is_empty());
-    let lists = covered.tested.lists().into_iter().zip(untested.lists());
-    let mut rows: Vec<Row> = lists
-        .filter_map(|((title, tested), (_, untested))| choices_row(title, tested, untested))
-        .collect();
-    if let Some(row) = choices_row("varied", &covered.tested.varied, &covered.untested.varied) {
-        rows.insert(rows.len().min(1), row);
-    }
-    let effective: usize = covered.effective_faults.values().sum();
-    if effective > 0 {
-        let each = covered
-            .effective_faults
-            .iter()
-            .map(|(kind, times)| format!("{kind} {}", count(*times)));
-        let line = format!("{}: {}", count(effective), Vec::from_iter(each).join(", "));
-        rows.push(Row::text("took effect", line));
-    }
+    let mut rows = choices_rows(covered, &covered.tested, covered.untested.clone());
+    rows.extend(effective_row(covered));
     rows.extend(drills_row(&covered.activities));
-    if !covered.untested_faults.is_empty() {
-        let lines = covered.untested_faults.iter().map(|group| {
-            let Omission { reason, remedy, .. } = &group.omission;
-            format!("{}: {reason}; {remedy}", group.kinds.join(", "))
-        });
-        rows.push(Row::new("not tested", [Block::list(lines)]));
-    }
-    for (title, points) in [("disk calls", covered.disk_calls), ("functions", covered.functions)] {
-        if points.seen > 0 {
-            let [seen, start, tried, hit] =
-                [points.seen, points.first_start_only, points.tried, points.hit].map(count);
-            let line = format!(
-                "{seen} crash points seen ({start} of them only during initial start-up); \
-                 faults were scheduled at {tried} and injected at {hit}"
-            );
-            rows.push(Row::text(title, line));
-        }
-    }
+    rows.extend(untested_row(covered));
+    rows.extend(points_row("disk calls", covered.disk_calls));
+    rows.extend(points_row("functions", covered.functions));
     let injected = match covered.crashes_tried {
         0 => "no fault was scheduled at a crash point".to_owned(),
         tried => format!(
@@ -71,18 +39,55 @@ pub(super) fn brief_rows(covered: &Covered) -> Vec<Row> {
         count(drilled.clone().map(|activity| activity.interrupted).sum::<usize>()),
         many(drilled.map(|activity| activity.cycles).sum(), "cycle")
     );
-    let brief = |row: Row| match &*row.label {
-        "drills" => Some(Row::text("drills", drills.clone())),
-        "fault patterns" | "functions" | "crash points" => None,
-        "faults" if !covered.untested_faults.is_empty() => None,
-        _ => Some(row),
-    };
-    let mut rows = Vec::from_iter(coverage_rows(covered).into_iter().filter_map(brief));
-    // The end may be cut.
-    rows.sort_by_key(|row| {
-        !matches!(&*row.label, "took effect" | "drills" | "disk calls" | "not tested")
-    });
+    // The most important rows come first, because the end may be cut.
+    let mut rows = Vec::from_iter(effective_row(covered));
+    rows.extend((!covered.activities.is_empty()).then(|| Row::text("drills", drills)));
+    rows.extend(untested_row(covered));
+    rows.extend(points_row("disk calls", covered.disk_calls));
+    let (mut tested, mut untested) = (covered.tested.clone(), covered.untested.clone());
+    tested.patterns.clear();
+    untested.patterns.clear();
+    tested.faults.retain(|_| covered.untested_faults.is_empty());
+    rows.extend(choices_rows(covered, &tested, untested));
     rows
+}
+
+fn choices_rows(covered: &Covered, tested: &Choices, mut untested: Choices) -> Vec<Row> {
+    // The row `not tested` has the faults, with their reasons.
+    untested.faults.retain(|_| covered.untested_faults.is_empty());
+    let lists = tested.lists().into_iter().zip(untested.lists());
+    let mut rows: Vec<Row> = lists
+        .filter_map(|((title, tested), (_, untested))| choices_row(title, tested, untested))
+        .collect();
+    if let Some(row) = choices_row("varied", &tested.varied, &untested.varied) {
+        rows.insert(rows.len().min(1), row);
+    }
+    rows
+}
+
+fn effective_row(Covered { effective_faults, .. }: &Covered) -> Option<Row> {
+    let total: usize = effective_faults.values().sum();
+    let each: Vec<String> =
+        effective_faults.iter().map(|(kind, times)| format!("{kind} {}", count(*times))).collect();
+    (total > 0).then(|| Row::text("took effect", format!("{}: {}", count(total), each.join(", "))))
+}
+
+fn untested_row(covered: &Covered) -> Option<Row> {
+    let lines = covered.untested_faults.iter().map(|group| {
+        let Omission { reason, remedy, .. } = &group.omission;
+        format!("{}: {reason}; {remedy}", group.kinds.join(", "))
+    });
+    (!covered.untested_faults.is_empty()).then(|| Row::new("not tested", [Block::list(lines)]))
+}
+
+fn points_row(title: &str, points: PointCounts) -> Option<Row> {
+    let [seen, start, tried, hit] =
+        [points.seen, points.first_start_only, points.tried, points.hit].map(count);
+    let line = format!(
+        "{seen} crash points seen ({start} of them only during initial start-up); \
+         faults were scheduled at {tried} and injected at {hit}"
+    );
+    (points.seen > 0).then(|| Row::text(title, line))
 }
 
 /// Returns a table of the activities that have had drills, and a list of the others.

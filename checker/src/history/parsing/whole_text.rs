@@ -76,9 +76,12 @@ pub(crate) fn parse_text(
                 between.contains(&b'\n') || between.contains(&b'}') && is_one_line(bytes);
             // Both parsers hit the same syntax error, and the fast parser locates it better.
             let is_same = error.kind == ParseErrorKind::Syntax && later.kind == ParseErrorKind::End;
-            // Only the general parser can suggest a mapping.
-            let has_advice = later.kind == ParseErrorKind::Event && later.message.contains("--map");
-            if is_further && !is_same || has_advice { later } else { error }
+            // Only the general parser can suggest a mapping for a record that is no event.
+            if is_further && !is_same || later.kind == ParseErrorKind::Event {
+                later
+            } else {
+                error
+            }
         })
     })
 }

@@ -4,6 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_harness::judge::WITH_STATUS;
 use rashomon_harness::logs::fatal::Fatal;
 use rustix::process::Signal;
 
@@ -36,7 +37,7 @@ pub(crate) fn finding_with_log(kind: FindingKind, message: &str, log: &[u8]) -> 
 /// Describes an exit, as in `exited with status 2`.
 pub(super) fn describe_exit(status: ExitStatus) -> String {
     match status.code() {
-        Some(code) => format!("exited with status {code}"),
+        Some(code) => format!("exited {WITH_STATUS}{code}"),
         None => format!("crashed with {status}").replace("signal: ", "signal "),
     }
 }

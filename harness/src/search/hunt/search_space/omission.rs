@@ -49,9 +49,8 @@ impl Omission {
         if matches!(fault, Fault::Link(..)) && capabilities.nodes == 1 {
             return Some(too_few());
         }
-        if let Some(why) = capabilities.why_unsupported(fault) {
-            let (reason, remedy) = why.split_once("; ").unwrap_or((&why, "see docs/faults.md"));
-            return Some(Omission::new(reason, remedy));
+        if let Some((reason, remedy)) = capabilities.reason_and_remedy(fault) {
+            return Some(Omission::new(&reason, remedy.unwrap_or("see docs/faults.md")));
         }
         match fault {
             Fault::Shutdown(Shutdown::Unplug, _) => {
