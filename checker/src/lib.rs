@@ -106,6 +106,9 @@
 //! | [`text`] | escapes text for terminals and quotes it for shells |
 //! | `program` | runs external models and workloads over JSON lines; needs the `program` feature |
 //!
+//! A model says what is legal, the private `engines` search for an order, and [`explain`] uses both.
+//! [`linearizability`] runs the three, and the private `verifier` replays each order that is found.
+//!
 //! # Dependencies
 //!
 //! No async runtime is required. The crate uses `serde`, `serde_json` and `csv` for history files,
@@ -118,6 +121,7 @@ pub mod collections;
 mod common;
 pub mod consistency;
 mod deprecated;
+mod engines;
 pub mod explain;
 pub mod history;
 pub mod linearizability;

@@ -1,4 +1,4 @@
-//! Checks that the stages through which a violation passes import only earlier stages.
+//! Checks that the stages of a check, and those through which a violation passes, import only earlier stages.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,6 +7,7 @@ use regex::Regex;
 
 /// The directory of each stage, from the lowest to the highest.
 const STAGES: [&str; 4] = ["judge", "search/triage", "search/campaign", "search/hunt"];
+const CHECKER_STAGES: [&str; 5] = ["history", "model", "engines", "explain", "linearizability"];
 
 fn source_files(directory: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
@@ -14,7 +15,9 @@ fn source_files(directory: &Path) -> Vec<PathBuf> {
         let path = entry.unwrap().path();
         if path.is_dir() {
             files.extend(source_files(&path));
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+        } else if path.extension().is_some_and(|extension| extension == "rs")
+            && !path.ends_with("tests.rs")
+        {
             files.push(path);
         }
     }
@@ -28,19 +31,32 @@ fn path_pattern(stage: &str) -> Regex {
 }
 
 /// Returns the numbers of the lines of `source` that match `pattern`. Comments may link to any
-/// module, so they are skipped.
+/// module, and tests may use any, so they are skipped.
 fn matching_lines(source: &str, pattern: &Regex) -> Vec<usize> {
     let is_match = |line: &str| !line.trim_start().starts_with("//") && pattern.is_match(line);
-    (1..).zip(source.lines()).filter(|(_, line)| is_match(line)).map(|(number, _)| number).collect()
+    (1..)
+        .zip(source.lines().take_while(|line| *line != "mod tests {"))
+        .filter(|(_, line)| is_match(line))
+        .map(|(number, _)| number)
+        .collect()
 }
 
 #[test]
 fn no_stage_imports_a_higher_one() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    assert_layered("src", &STAGES);
+}
+
+#[test]
+fn no_stage_of_the_checker_imports_a_higher_one() {
+    assert_layered("../checker/src", &CHECKER_STAGES);
+}
+
+fn assert_layered(directory: &str, stages: &[&str]) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
     let mut upward = Vec::new();
-    for (level, higher) in STAGES.iter().enumerate() {
+    for (level, higher) in stages.iter().enumerate() {
         let pattern = path_pattern(higher);
-        for file in STAGES[..level].iter().flat_map(|lower| source_files(&root.join(lower))) {
+        for file in stages[..level].iter().flat_map(|lower| source_files(&root.join(lower))) {
             for line in matching_lines(&fs::read_to_string(&file).unwrap(), &pattern) {
                 upward.push(format!("{}:{line} uses {higher}", file.display()));
             }

@@ -29,8 +29,8 @@ use rustc_hash::FxBuildHasher;
 
 use crate::common::vocabulary;
 use crate::consistency::{Guarantee, GuaranteeResult, Violation};
+use crate::engines::Budget;
 use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
-use crate::linearizability::Budget;
 use crate::model::FunctionUsage;
 
 /// A workload-specific checker, such as Jepsen's `bank` or `set-full`, with its options.
@@ -356,7 +356,7 @@ impl PropertyTally {
         if self.first.is_none() {
             let (sentence, proof) = explain();
             let key =
-                key.map_or(String::new(), |key| format!("key {}: ", crate::explain::key_name(key)));
+                key.map_or(String::new(), |key| format!("key {}: ", crate::history::key_name(key)));
             self.first = Some((key + &sentence, proof));
         }
     }

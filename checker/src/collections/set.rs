@@ -65,7 +65,7 @@ pub(super) fn check(
         let added = operations.iter().find(|it| is_add(it) && succeeded(it));
         if let Some((key, add)) = key.zip(added).filter(|_| reads.is_empty()) {
             let add = describe_operation(*add, &format!("added {}", add.input()));
-            let key = crate::explain::key_name(key);
+            let key = crate::history::key_name(key);
             lost.unknown.get_or_insert(format!("key {key}: {add}, but the set was never read"));
         }
         for (id, element) in track_elements(&operations, &reads) {

@@ -9,7 +9,8 @@
 use super::objects::{DataType, Object, ObjectsByKey, Read};
 use super::sibling_causality::{CertainReplacements, unique_write_of};
 use super::{GuaranteeResult, ResultAccumulator, Violation};
-use crate::linearizability::{Budget, Resource};
+use crate::engines::Budget;
+use crate::linearizability::Resource;
 
 pub(super) fn check(objects: &ObjectsByKey<'_>, budget: &Budget) -> GuaranteeResult {
     let mut tally = ResultAccumulator::default();

@@ -28,8 +28,9 @@ use super::objects::{DataType, Object, ObjectsByKey, Read, Write};
 use super::sibling_causality::{CertainReplacements, PossibleReplacements, unique_write_of};
 use super::version_graph::VersionGraph;
 use super::{GuaranteeResult, Options, ResultAccumulator, Violation};
+use crate::engines::Budget;
 use crate::history::{OpId, ValueId};
-use crate::linearizability::{Budget, Resource};
+use crate::linearizability::Resource;
 
 /// The kind of write to check for loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -44,8 +44,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::engines::Budget;
 use crate::history::{History, OpId, Value, ValueId};
-use crate::linearizability::{Budget, Resource};
+use crate::linearizability::Resource;
 use crate::model::{Model, NilRead};
 use hierarchy::{ConsistencyModel, HierarchyChecker, regular};
 use objects::ObjectsByKey;

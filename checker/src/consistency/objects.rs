@@ -191,7 +191,7 @@ impl<'h> ObjectsByKey<'h> {
         object
             .key
             .as_ref()
-            .map_or(String::new(), |key| format!("key {}: ", crate::explain::key_name(key)))
+            .map_or(String::new(), |key| format!("key {}: ", crate::history::key_name(key)))
     }
 
     /// Formats a register value for a message. `NIL` is printed as `nothing`.

@@ -24,8 +24,8 @@ use super::orders::{self, GuessedSources};
 use super::sessions::SessionGuarantee;
 use super::version_graph::{CycleStep, OrderReason, VersionGraph, VersionNode};
 use super::{Clocks, Options, ResultAccumulator, Violation};
+use crate::engines::Budget;
 use crate::history::{OpId, ValueId};
-use crate::linearizability::Budget;
 
 /// The write that a read returned, as far as the read's value identifies it.
 #[derive(Clone, Debug)]

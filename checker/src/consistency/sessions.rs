@@ -11,8 +11,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::objects::{DataType, Object, ObjectsByKey, Read};
 use super::sibling_causality::PossibleReplacements;
 use super::{GuaranteeResult, Options, ResultAccumulator, Violation, register_sessions};
+use crate::engines::Budget;
 use crate::history::{OpId, ValueId};
-use crate::linearizability::{Budget, Resource};
+use crate::linearizability::Resource;
 
 /// The four session guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,8 +16,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::objects::{FailedCas, Object, Read};
 use super::shared_clock::{ClockMemory, SharedClock};
+use crate::engines::Budget;
 use crate::history::{OpId, ValueId};
-use crate::linearizability::{Budget, Resource};
+use crate::linearizability::Resource;
 
 /// An operation that advances a session's vector clock.
 enum SessionEvent<'a> {

@@ -1,9 +1,9 @@
 //! Diagnoses violations in a key-value store with appends. The result of a get is compared with
 //! earlier appends and with the results of other gets, provided that no put could have intervened.
 
-use super::cause::{Case, Cause, ProvenCause, Role};
 use super::register;
 use crate::history::{NEVER, OpId, ValueId};
+use crate::model::cause::{Case, Cause, ProvenCause, Role};
 use crate::model::{Call, Content, KvOperation, RegisterOperation};
 
 use KvOperation::{Append, Get, Put};

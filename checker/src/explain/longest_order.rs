@@ -183,7 +183,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
-    use crate::linearizability::brute;
+    use crate::engines::brute;
     use crate::model::{Model, Part, Visitor};
     use crate::support::{WORKLOADS, history};
     use crate::thorough::cases;

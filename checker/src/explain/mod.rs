@@ -5,8 +5,8 @@
 //! *minimal counterexample*, a sub-history that is still a violation. Both have their own limit, so
 //! running out of time here never affects the verdict.
 
-mod cause;
 mod deprecated;
+mod diagnosis;
 #[doc(hidden)]
 pub mod diagram;
 mod graph;
@@ -14,7 +14,6 @@ mod kv;
 mod longest_order;
 mod minimise;
 mod mutex;
-mod record;
 mod register;
 mod sentence;
 mod set;
@@ -26,34 +25,20 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{sort, text};
-use crate::history::{History, NEVER, OpId, Place, Value};
-use crate::linearizability::{Budget, Limit};
+use crate::engines::{Budget, Limit};
+use crate::history::{History, NEVER, OpId, Place, Value, key_name};
 use crate::model::{Call, Part, Specification};
 
-pub use cause::{Case, Cause, Evidence, ProvenCause, Role};
+pub use crate::model::cause::{Case, Cause, Evidence, ProvenCause, Role};
+pub use crate::model::record::OperationRecord;
 #[doc(hidden)]
 pub use deprecated::*;
 pub use graph::{ConflictGraph, Node, Relation, precedence};
 pub use longest_order::{Alternative, Step};
-pub use record::OperationRecord;
 
+use crate::model::record::abbreviate_value;
 use minimise::MinimisedHistory;
-use record::abbreviate_value;
 use sentence::Caveats;
-
-pub(crate) use kv::diagnose as diagnose_kv;
-pub(crate) use mutex::diagnose as diagnose_mutex;
-pub(crate) use register::diagnose as diagnose_register;
-pub(crate) use set::diagnose as diagnose_set;
-
-/// Formats a key for a message. It is quoted and escaped if it contains characters that could
-/// garble the output, such as newlines or bidirectional controls.
-pub(crate) fn key_name(key: &Value) -> String {
-    match key.as_text() {
-        Some(text) if !text.contains(crate::common::text::is_unsafe) => text.to_owned(),
-        _ => key.to_string(),
-    }
-}
 
 /// Maximum number of states that an explanation lists.
 const MAX_LISTED_STATES: usize = 32;

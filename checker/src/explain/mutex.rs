@@ -1,7 +1,7 @@
 //! Diagnoses violations of a mutex.
 
-use super::cause::{Case, Cause, ProvenCause, Role};
 use crate::history::NEVER;
+use crate::model::cause::{Case, Cause, ProvenCause, Role};
 use crate::model::{Call, MutexOperation};
 
 /// Maximum number of operations that may be listed as the proof of a violation's cause.

@@ -3,8 +3,8 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::cause::{Case, Cause, ProvenCause, Role};
 use crate::history::{NEVER, OpId, ValueId};
+use crate::model::cause::{Case, Cause, ProvenCause, Role};
 use crate::model::{Call, RegisterOperation};
 
 use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};

@@ -1,9 +1,9 @@
 //! Describes a violation in prose.
 
-use super::record::abbreviate_value;
 use super::{Cause, Evidence, Explanation, OperationRecord, Role};
 use crate::common::text::{SHOWN_MAX, difference_of_elements};
 use crate::history::{OpId, Outcome};
+use crate::model::record::abbreviate_value;
 
 /// The limitations of an explanation that its sentence must mention.
 #[derive(Clone, Copy, Debug)]

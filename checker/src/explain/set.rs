@@ -2,8 +2,8 @@
 
 use rustc_hash::FxHashSet;
 
-use super::cause::{Case, Cause, ProvenCause, Role};
 use crate::history::ValueId;
+use crate::model::cause::{Case, Cause, ProvenCause, Role};
 use crate::model::{Call, GrowOnlySetOperation};
 
 use GrowOnlySetOperation::{Add, Read};

@@ -6,8 +6,8 @@ use std::ops::Range;
 use rustc_hash::FxHashSet;
 
 use super::history_prefix;
+use crate::engines::{Budget, Limit, Options, Outcome, Problem, Witness, decide_object};
 use crate::history::{History, NEVER, OpId};
-use crate::linearizability::{Budget, Limit, Options, Outcome, Problem, Witness, decide_object};
 use crate::model::{Call, Model, Part, Specification, Visitor};
 
 /// Maximum size of all states that are copied or formatted, in bytes. Later steps have no state.

@@ -49,3 +49,12 @@ pub(crate) use ties::Tie;
 pub use value::Value;
 pub use value::intern::ValueId;
 pub use write::Writer;
+
+/// Formats a key for a message. It is quoted and escaped if it contains characters that could
+/// garble the output, such as newlines or bidirectional controls.
+pub(crate) fn key_name(key: &Value) -> String {
+    match key.as_text() {
+        Some(text) if !text.contains(crate::common::text::is_unsafe) => text.to_owned(),
+        _ => key.to_string(),
+    }
+}

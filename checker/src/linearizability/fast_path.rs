@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use super::zones::{ColumnarOperations, linearize_from_columns};
 use super::{Budget, Engine, Examined, Options, Verdict, Witness};
 use crate::common::stopwatch::Stopwatch;
+use crate::engines::zones::{ColumnarOperations, linearize_from_columns};
 use crate::history::{History, OpId};
 use crate::model::{CasRegister, Model, RegisterDecoder, Specification};
 use crate::verifier::{CertificateError, verify_history};

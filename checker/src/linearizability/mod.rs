@@ -5,55 +5,27 @@
 //! disabled). It checks each object's history with one of several algorithms, called engines, and
 //! combines the outcomes into a [`Verdict`]. A violation on any object makes the whole history a
 //! violation.
-//!
-//! The engines measure time by *history position*: the index of an invocation or completion among
-//! all events of the history.
 
-#[doc(hidden)]
-pub mod brute;
-mod budget;
-mod combined_objects;
-mod elements;
-mod engine;
 mod fast_path;
-mod general;
-mod lazy;
-mod rationing;
-mod scheduling;
 mod verdict;
-mod windows;
-mod witness;
-mod zones;
 
 use std::collections::BTreeMap;
 
 use crate::common::stopwatch::Stopwatch;
 use crate::common::threads;
+use crate::engines::{
+    Budget, Decision, Outcome, combined_objects, decide_object, scheduling, witness,
+};
 use crate::explain::{ViolatedObject, explain};
 use crate::history::{History, Value};
 use crate::model::{Model, ModelError, Part, Specification, Visitor};
 
-pub use budget::{Limit, Resource};
-pub use engine::{Engine, UnknownEngine};
-pub use verdict::{Bound, Examined, Options, Verdict};
-pub use witness::{Witness, certify};
-
+pub use crate::engines::witness::certify;
+pub use crate::engines::{Options, Witness, brute};
+pub use crate::model::budget::{Limit, Resource};
+pub use crate::model::problem::{Engine, UnknownEngine};
 pub use crate::verifier::CertificateError;
-
-pub(crate) use budget::{Budget, BudgetMeter};
-pub(crate) use elements::{
-    Items, RemovalOrder, Selection, decide_container, decide_counter, decide_fencing_token,
-    decide_grow_only_set, decide_mutex, decide_owner_lock, decide_set, narrow_container,
-    narrow_counter, narrow_grow_only_set, order_priority_queue, order_queue, order_stack,
-    select_groups,
-};
-pub(crate) use engine::{
-    Decision, Outcome, Problem, decide, decide_object, decide_without_pruning,
-};
-pub(crate) use general::{Cuts, Reachable, configurations};
-pub(crate) use lazy::decide as decide_lazily;
-pub(crate) use windows::{Prefix, decide as decide_in_windows};
-pub(crate) use zones::{decide_kv, decide_register};
+pub use verdict::{Bound, Examined, Verdict};
 
 /// Checks whether a history is linearizable. The verdict does not depend on the number of threads,
 /// except that a limit may be hit at a different point. Before a history is called valid, a verifier
@@ -205,7 +177,7 @@ impl LinearizabilityCheck<'_> {
         budget: &Budget,
     ) -> Result<Examined, CertificateError> {
         let joined = combined_objects::combine_objects(parts);
-        let Decision { engine, outcome } = engine::decide_object(
+        let Decision { engine, outcome } = decide_object(
             &joined.specification,
             &joined.calls,
             self.options.engine,

@@ -9,14 +9,16 @@
 //! and only if the sub-history of each object is. Operations are therefore split by key into
 //! [`Part`]s, which are checked independently.
 
+pub(crate) mod budget;
 mod built_in;
+pub(crate) mod cause;
 mod deprecated;
 pub(crate) mod etcd;
 mod inference;
 mod interned;
 pub(crate) mod objects;
-#[cfg(feature = "program")]
-mod program;
+pub(crate) mod problem;
+pub(crate) mod record;
 mod sequential;
 mod user_model_adapter;
 
@@ -28,10 +30,14 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::common::vocabulary::{COLLECTIONS, collection_operations};
-use crate::explain::{Case, OperationRecord, ProvenCause};
 use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
-use crate::linearizability::{self, Budget, Engine, Problem};
+use budget::Budget;
+use cause::{Case, ProvenCause};
+use problem::{Algorithms, Engine, Problem};
+use record::OperationRecord;
 
+#[cfg(feature = "program")]
+pub use crate::program::model::ModelProgram;
 pub use built_in::{Model, NilRead, ParseModelError};
 #[doc(hidden)]
 pub use deprecated::*;
@@ -51,10 +57,6 @@ pub use objects::priority_queue::Priority;
 pub use objects::queue::Fifo;
 pub use objects::set::{Set, SetOperation};
 pub use objects::stack::Lifo;
-#[cfg(feature = "program")]
-pub use program::ModelProgram;
-#[cfg(feature = "program")]
-pub(crate) use program::ProgramCheck;
 pub use sequential::SequentialModel;
 pub(crate) use user_model_adapter::{Machine, OpWithResult};
 
@@ -203,17 +205,21 @@ pub trait Specification: Debug + Send + Sync + Sized {
         None
     }
 
+    /// The algorithms that this crate has for a built-in model.
+    #[doc(hidden)]
+    const ALGORITHMS: Algorithms<Self> = Algorithms::NONE;
+
     /// Returns a smaller violation than `calls`, whose last completion is the violation. It must be
     /// linearizable whenever `calls` is, but its operations may be simplified, such as a read of a set
     /// without the irrelevant elements. `proof` lists operations that it should preferably consist of.
     #[doc(hidden)]
     fn narrow(
         &self,
-        _calls: &[Call<Self::Operation>],
-        _proof: &[OpId],
-        _budget: &Budget,
+        calls: &[Call<Self::Operation>],
+        proof: &[OpId],
+        budget: &Budget,
     ) -> Option<Vec<Call<Self::Operation>>> {
-        None
+        (Self::ALGORITHMS.narrow)(self, calls, proof, budget)
     }
 
     /// Whether [`narrow`](Self::narrow) instead returns operations whose results are impossible even
@@ -225,25 +231,25 @@ pub trait Specification: Debug + Send + Sync + Sized {
     /// replayed, and may be wrong. A violation must be certain, but need not be the earliest.
     #[doc(hidden)]
     fn decide_hard_history(
-        _problem: &Problem<'_, Self>,
-        _budget: &Budget,
-    ) -> Option<linearizability::Outcome<Self::State>> {
-        None
+        problem: &Problem<'_, Self>,
+        budget: &Budget,
+    ) -> Option<problem::Outcome<Self::State>> {
+        (Self::ALGORITHMS.decide_hard_history)(problem, budget)
     }
 
     /// Specialised checking algorithms for this specification, fastest first. The general search is
     /// always the fallback and need not be listed.
-    const ENGINES: &'static [Engine] = &[];
+    const ENGINES: &'static [Engine] = Self::ALGORITHMS.engines;
 
     /// Checks `problem` for linearizability with one of the algorithms in [`Self::ENGINES`].
     /// Returns `None` if that algorithm does not apply to these operations. The algorithm must
     /// verify its preconditions rather than assume them.
     fn decide_with(
-        _engine: Engine,
-        _problem: &Problem<'_, Self>,
-        _budget: &Budget,
-    ) -> Option<linearizability::Outcome<Self::State>> {
-        None
+        engine: Engine,
+        problem: &Problem<'_, Self>,
+        budget: &Budget,
+    ) -> Option<problem::Outcome<Self::State>> {
+        (Self::ALGORITHMS.decide_with)(engine, problem, budget)
     }
 
     /// Classifies a violation, if the operations prove a specific anomaly.
@@ -432,7 +438,7 @@ impl Model {
 }
 
 /// Groups operation ids by key, with keys in order of first occurrence.
-fn group_by_key(history: &History) -> Vec<(Option<Value>, Vec<OpId>)> {
+pub(crate) fn group_by_key(history: &History) -> Vec<(Option<Value>, Vec<OpId>)> {
     let mut keys: IndexMap<Option<ValueId>, Vec<OpId>, FxBuildHasher> = IndexMap::default();
     for operation in history.operations() {
         keys.entry(operation.key_id()).or_default().push(operation.id());

@@ -16,8 +16,8 @@ use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::{SequentialModel, Specification};
-use crate::explain::OperationRecord;
 use crate::history::History;
+use crate::model::record::OperationRecord;
 use crate::recorder::debug_text::WrittenStrings;
 
 /// Id of the empty set of states.

@@ -4,6 +4,7 @@
 //! end of its standard error.
 
 mod deprecated;
+pub(crate) mod model;
 mod standard_error;
 
 use std::io::{self, ErrorKind, Read, Write};

@@ -21,7 +21,8 @@ use super::{
     Anomaly, Answer, History, Inference, Isolation, Level, Limit, Options, Order, Report,
     Violation, Witness,
 };
-use crate::linearizability::{Budget, Resource};
+use crate::engines::Budget;
+use crate::linearizability::Resource;
 
 /// Checks `history` against every level, and explains the violations.
 pub fn check(history: &History, options: &Options) -> Report {

@@ -9,7 +9,7 @@ use std::fmt;
 use super::forbidden_anomalies::{self, ForbiddenAnomalies};
 use super::versions::predicate_reads::Source;
 use super::{Decided, History, Isolation, Level, Order, Violation};
-use crate::linearizability::Budget;
+use crate::engines::Budget;
 
 /// A consistency model of Elle that is not a [`Level`], such as cursor stability.
 ///

@@ -15,7 +15,8 @@ use super::graph::graph_algorithms::{
 use super::graph::jagged_array::JaggedArray;
 use super::versions::indexed_history::{IndexedHistory, NONE, ReadMode};
 use super::{Anomaly, Dependency, History, Isolation, Level, Order, Violation};
-use crate::linearizability::{Budget, Resource};
+use crate::engines::Budget;
+use crate::linearizability::Resource;
 
 /// The anomalies that a model forbids. Each variant also forbids the anomalies of the earlier
 /// variants.

@@ -15,8 +15,8 @@ use super::order::weak_isolation;
 use super::versions::indexed_history::{IndexedHistory, NONE, NonCycleAnomaly};
 use super::versions::predicate_reads::Source;
 use super::{Isolation, Level, Order};
+use crate::engines::Budget;
 use crate::history::Value;
-use crate::linearizability::Budget;
 
 /// A counterexample to an isolation level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

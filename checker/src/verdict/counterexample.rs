@@ -105,7 +105,7 @@ impl OperationLine {
             id,
             process: operation.process(),
             client: operation.client_name().map(str::to_owned),
-            key: operation.key().as_ref().map(crate::explain::key_name),
+            key: operation.key().as_ref().map(crate::history::key_name),
             f: operation.f().to_owned(),
             label,
             node: operation.answered_by().map(str::to_owned),
@@ -142,7 +142,7 @@ fn transaction_label(history: &History, operation: Operation<'_>) -> String {
         let Some(f) = values.atom(f).and_then(Value::as_text) else { continue };
         label.extend([if label.is_empty() { "" } else { ", " }, f, " "]);
         match values.atom(key) {
-            Some(key) => label += &crate::explain::key_name(key),
+            Some(key) => label += &crate::history::key_name(key),
             None => push_value(&mut label, history, key),
         }
         let is_result = f == "r" && succeeded;

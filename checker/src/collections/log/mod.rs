@@ -44,8 +44,8 @@ mod losses;
 use rustc_hash::FxHashMap;
 
 use super::{CollectionError, Property, PropertyTally, describe_operation, succeeded};
+use crate::engines::Budget;
 use crate::history::{History, OpId, Operation, Value};
-use crate::linearizability::Budget;
 use cycles::Dependencies;
 use grouping::{Log, LogsByName, ReadRecord, ReadSequence, SentMessage, StartPosition};
 use indeterminate::IndeterminatePolls;
@@ -311,7 +311,7 @@ impl PropertyTallies {
     fn record_unread(&mut self, indexed: &LogIndex<'_, '_>, sent: &SentMessage<'_>, why: &str) {
         self.unread += 1;
         self.lost.unknown.get_or_insert_with(|| {
-            let key = indexed.key.map(|key| format!("key {}: ", crate::explain::key_name(key)));
+            let key = indexed.key.map(|key| format!("key {}: ", crate::history::key_name(key)));
             let sent = describe_operation(sent.by, &sent.describe_send());
             format!("{}{sent}, but {why}", key.unwrap_or_default())
         });

@@ -13,9 +13,10 @@ use crate::collections::{CollectionError, Property, describe_operation, succeede
 use crate::common::bisect::{Probe, first_failure};
 use crate::common::text::one_line;
 use crate::consistency::{GuaranteeResult, Violation};
+use crate::engines::Budget;
+use crate::engines::etcd::{EtcdRun, Observations, ObservedChange, Replay, Revision};
 use crate::history::{History, Outcome};
-use crate::linearizability::Budget;
-use crate::model::etcd::{EtcdRun, Observations, ObservedChange, Replay, Revision, VersionedValue};
+use crate::model::etcd::VersionedValue;
 
 /// The properties that depend on the model, in the order in which they are added.
 #[derive(Clone, Copy, PartialEq, Eq)]

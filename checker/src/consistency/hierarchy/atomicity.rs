@@ -24,8 +24,9 @@ use super::super::objects::ObjectsByKey;
 use super::super::staleness::FenwickTree;
 use super::linearizable::{NEVER_COMPLETES, TimedOperation, is_linearizable, operations_by_key};
 use super::reads_from::{Access, AmbiguousReads, OperationNode, ReadSource, ReadsFromHistory};
+use crate::engines::Budget;
 use crate::history::{History, NEVER};
-use crate::linearizability::{Budget, Limit};
+use crate::linearizability::Limit;
 
 /// The distance of a history from atomicity (linearizability).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -15,7 +15,8 @@ use super::clocks::{self, VectorClocks};
 use super::constraint_graph::{ConstraintGraph, InferredEdge};
 use super::reads_from::ReadsFromHistory;
 use super::{Anomaly, CheckResult, Counterexample, stale_reads};
-use crate::linearizability::{Budget, Resource};
+use crate::engines::Budget;
+use crate::linearizability::Resource;
 
 /// The causal order of a history's reads and writes, and the result of checking causal consistency.
 #[derive(Debug)]

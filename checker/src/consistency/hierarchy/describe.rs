@@ -36,7 +36,7 @@ impl<'a, 'h> ViolationFormatter<'a, 'h> {
         let operation = self.operation(id);
         let (input, output) = (operation.input(), operation.output());
         let key = |word: &str| match operation.key().filter(|_| self.has_keys) {
-            Some(key) => format!(" {word} {}", crate::explain::key_name(&key)),
+            Some(key) => format!(" {word} {}", crate::history::key_name(&key)),
             None => String::new(),
         };
         let action = match operation.f() {
@@ -51,7 +51,7 @@ impl<'a, 'h> ViolationFormatter<'a, 'h> {
                     "deleted {}",
                     operation
                         .key()
-                        .map_or("the value".to_owned(), |it| crate::explain::key_name(&it))
+                        .map_or("the value".to_owned(), |it| crate::history::key_name(&it))
                 )
             }
             _ => format!("wrote {input}{}", key("to")),
@@ -79,7 +79,7 @@ impl<'a, 'h> ViolationFormatter<'a, 'h> {
             _ => (format!("the write of {}", self.written_value(id)), "to"),
         };
         match operation.key().filter(|_| self.has_keys) {
-            Some(key) => format!("{name} {preposition} {}", crate::explain::key_name(&key)),
+            Some(key) => format!("{name} {preposition} {}", crate::history::key_name(&key)),
             None => name,
         }
     }

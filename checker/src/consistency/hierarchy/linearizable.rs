@@ -6,8 +6,9 @@
 //! it.
 
 use super::reads_from::{Access, ReadSource, ReadsFromHistory};
+use crate::engines::zones::decide_register;
+use crate::engines::{Budget, Outcome, Problem};
 use crate::history::{NEVER, ValueId};
-use crate::linearizability::{Budget, Outcome, Problem, decide_register};
 use crate::model::{Call, CasRegister, RegisterOperation};
 
 /// An operation on one key, with its invocation and completion times.

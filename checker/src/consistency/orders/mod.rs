@@ -19,8 +19,8 @@ mod step;
 use rustc_hash::FxHashMap;
 
 use super::objects::{Object, OperationSpan};
+use crate::engines::{Budget, Problem};
 use crate::history::{NEVER, OpId, ValueId};
-use crate::linearizability::{self, Budget, Problem};
 use crate::model::{Call, CasRegister, RegisterOperation};
 use crate::verifier::{self, ClientStep};
 
@@ -133,7 +133,7 @@ fn linearization(steps: &[Step], budget: &Budget) -> Option<Vec<u32>> {
     let problem = Problem { specification: &CasRegister::plain(), start: &start, calls: &calls };
     let (base, each) = LINEARIZATION_STEPS;
     let budget = budget.capped(base + each * calls.len() as u64);
-    let order = linearizability::decide(&problem, &budget).into_order();
+    let order = crate::engines::decide(&problem, &budget).into_order();
     let order = order.filter(|order| problem.is_solved_by(order))?;
     let order: Vec<u32> = order.into_iter().map(|call| calls[call as usize].id.0).collect();
     is_valid_order(steps, &order).then_some(order)

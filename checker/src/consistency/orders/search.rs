@@ -24,7 +24,8 @@
 use super::prefix::{Precedence, Prefix};
 use super::sources::Sources;
 use super::step::{RealTime, Step};
-use crate::linearizability::{Budget, Resource};
+use crate::engines::Budget;
+use crate::linearizability::Resource;
 
 /// The outcome of the search for a sequentially consistent order.
 #[derive(Clone, Debug, PartialEq, Eq)]

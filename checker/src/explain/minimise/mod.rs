@@ -26,8 +26,8 @@ mod tests;
 
 use std::cell::OnceCell;
 
+use crate::engines::{Budget, Limit};
 use crate::history::{NEVER, OpId};
-use crate::linearizability::{Budget, Limit};
 use crate::model::{Call, Specification};
 use subject::{ReplaceablePrefix, StartingPoint, Subject, TypedSubject, kept_calls};
 

@@ -5,9 +5,9 @@
 //! time, so in a long history it starts from an [excerpt](Prefix::violating_excerpt).
 
 use super::{MAX_READABLE_LEN, MinimisedHistory, ShrinkBudgets, minimise};
+use crate::engines::{Budget, Limit, Prefix, Problem, decide};
 use crate::explain::{Cause, LONG_HISTORY, ProvenCause};
 use crate::history::OpId;
-use crate::linearizability::{Budget, Limit, Prefix, Problem, decide};
 use crate::model::{Call, Specification};
 
 /// The shrinker keeps every result as it was recorded, so its counterexample is preferred unless it is

@@ -5,10 +5,8 @@
 use std::cell::Cell;
 
 use super::ShrinkBudgets;
+use crate::engines::{Budget, Cuts, Outcome, Problem, Reachable, brute, configurations, decide};
 use crate::history::OpId;
-use crate::linearizability::{
-    Budget, Cuts, Outcome, Problem, Reachable, brute, configurations, decide,
-};
 use crate::model::{Call, Specification};
 
 /// Maximum number of states, apart from the initial state, that are tried as the counterexample's

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::linearizability::brute;
+use crate::engines::brute;
 use crate::machines;
 use crate::model::{Model, Part, Visitor};
 use crate::structures::{STRUCTURES, structure};

@@ -9,8 +9,8 @@ mod visible;
 use rustc_hash::FxHashSet;
 
 use super::LONG_HISTORY;
+use crate::engines::{Budget, Outcome, Prefix, Problem, decide, decide_without_pruning};
 use crate::history::NEVER;
-use crate::linearizability::{Budget, Outcome, Prefix, Problem, decide, decide_without_pruning};
 use crate::model::{Call, Specification};
 use visible::visible_states;
 

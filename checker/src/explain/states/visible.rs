@@ -5,8 +5,8 @@
 //! is appended to the history. The search then reports a violation at that last operation, with all
 //! states that it reached. Each of those includes the state recorded at the read.
 
+use crate::engines::{Budget, Outcome, Problem, decide_without_pruning};
 use crate::history::{History, OpId};
-use crate::linearizability::{Budget, Outcome, Problem, decide_without_pruning};
 use crate::model::{Call, InternedObject, InternedSpecification, Specification};
 
 #[derive(Debug)]

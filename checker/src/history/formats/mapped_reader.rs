@@ -190,7 +190,7 @@ mod tests {
             let key = event
                 .key
                 .as_ref()
-                .map_or(String::new(), |key| format!(" {}", crate::explain::key_name(key)));
+                .map_or(String::new(), |key| format!(" {}", crate::history::key_name(key)));
             let time = event.time.map_or(String::new(), |time| format!(" at {time}"));
             format!(
                 "{} {} {}{key} {}{time}",

@@ -10,16 +10,14 @@
 //! ```
 //!
 //! Every change increments the revision and every response includes it, which nearly fixes the
-//! order. The engine in [`revisions`] therefore searches only among the indeterminate requests.
+//! order. The engine in `engines/etcd` therefore searches only among the indeterminate requests.
 //!
 //! States do not keep old revisions. Instead, each read of an old revision is evaluated when the
 //! server reaches that revision, and the state keeps the right result only if the read differs.
 
 mod decode;
 mod display;
-mod revisions;
-mod run;
-mod server;
+pub(crate) mod server;
 mod shared_map;
 #[cfg(test)]
 mod tests;
@@ -30,42 +28,39 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use self::decode::decode_operation;
 use self::server::{Change, ServerState};
-use super::{Call, ModelError, Part, Specification, decode_part};
-use crate::explain::OperationRecord;
+use super::{ModelError, Part, Specification, decode_part};
 use crate::history::{History, OpId, Operation, Value};
-use crate::linearizability::{Budget, Engine, Outcome, Problem};
-
-pub(crate) use self::revisions::{Observations, ObservedChange, Revision};
-pub(crate) use self::run::{EtcdRun, EtcdWrite, Replay};
+use crate::model::problem::{Algorithms, Specialised};
+use crate::model::record::OperationRecord;
 
 /// Specification of an etcd server, covering all keys.
 #[derive(Clone, Debug, Default)]
-pub(super) struct EtcdSpecification {
+pub(crate) struct EtcdSpecification {
     /// Revisions created by acknowledged writes. An indeterminate request cannot have created any
     /// of them, which prunes the search.
-    acknowledged_revisions: FxHashSet<i64>,
+    pub(crate) acknowledged_revisions: FxHashSet<i64>,
     /// The range and the recorded result of each read that named a revision, by that revision.
-    reads_at: FxHashMap<i64, Vec<(KeyRange, TxnOperationResult)>>,
+    pub(crate) reads_at: FxHashMap<i64, Vec<(KeyRange, TxnOperationResult)>>,
 }
 
 /// A request and its response, if known.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct EtcdOperation {
-    request: Request,
-    response: Option<Response>,
-    rejection: Option<Rejection>,
+pub(crate) struct EtcdOperation {
+    pub(crate) request: Request,
+    pub(crate) response: Option<Response>,
+    pub(crate) rejection: Option<Rejection>,
 }
 
 /// The reason why a server rejects the revision in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Rejection {
+pub(crate) enum Rejection {
     Compacted,
     Future,
 }
 
 impl Rejection {
     /// Returns the words by which etcd's error message is recognised.
-    fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Rejection::Compacted => "revision has been compacted",
             Rejection::Future => "revision is a future revision",
@@ -74,7 +69,7 @@ impl Rejection {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Request {
+pub(crate) enum Request {
     /// A range read at the given revision, or at the current one if that is 0.
     Range(KeyRange, i64),
     Txn {
@@ -89,52 +84,52 @@ enum Request {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-struct KeyRange {
-    start: Arc<str>,
+pub(crate) struct KeyRange {
+    pub(crate) start: Arc<str>,
     /// Exclusive end of the key range. Empty if only the key `start` is read, and a zero byte if
     /// the range has no end.
-    end: Arc<str>,
-    limit: i64,
-    keys_only: bool,
+    pub(crate) end: Arc<str>,
+    pub(crate) limit: i64,
+    pub(crate) keys_only: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct TxnCondition {
-    key: Arc<str>,
-    revision: i64,
-    version: i64,
+pub(crate) struct TxnCondition {
+    pub(crate) key: Arc<str>,
+    pub(crate) revision: i64,
+    pub(crate) version: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum TxnOperation {
+pub(crate) enum TxnOperation {
     Range(KeyRange),
     Put { key: Arc<str>, value: Value, lease: i64 },
     Delete(Arc<str>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Response {
-    revision: i64,
+pub(crate) struct Response {
+    pub(crate) revision: i64,
     /// The response body, or `None` if only the revision is known.
-    body: Option<ResponseBody>,
+    pub(crate) body: Option<ResponseBody>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct ResponseBody {
+pub(crate) struct ResponseBody {
     /// Whether the transaction's conditions were false.
-    has_failed: bool,
-    results: Vec<TxnOperationResult>,
+    pub(crate) has_failed: bool,
+    pub(crate) results: Vec<TxnOperationResult>,
 }
 
 /// Result of one get, put or delete within a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct TxnOperationResult {
-    keys: Vec<KeyValue>,
-    count: i64,
-    deleted: i64,
+pub(crate) struct TxnOperationResult {
+    pub(crate) keys: Vec<KeyValue>,
+    pub(crate) count: i64,
+    pub(crate) deleted: i64,
 }
 
-type KeyValue = (Arc<str>, VersionedValue);
+pub(crate) type KeyValue = (Arc<str>, VersionedValue);
 
 /// A value with its modification revision and version. The version is 0 if it was not recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -163,7 +158,7 @@ pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<EtcdSpecificati
     Ok(vec![decode_requests(history)?])
 }
 
-fn decode_requests(history: &History) -> Result<Part<EtcdSpecification>, ModelError> {
+pub(crate) fn decode_requests(history: &History) -> Result<Part<EtcdSpecification>, ModelError> {
     let ids: Vec<OpId> = history.operations().map(|operation| operation.id()).collect();
     let mut part =
         decode_part(history, None, &ids, EtcdSpecification::default(), |_, operation| {
@@ -184,7 +179,7 @@ fn decode_requests(history: &History) -> Result<Part<EtcdSpecification>, ModelEr
 
 impl EtcdOperation {
     /// Returns the revision that this operation definitely created, if any.
-    fn created_revision(&self) -> Option<i64> {
+    pub(crate) fn created_revision(&self) -> Option<i64> {
         let (Request::Txn { then, otherwise, .. }, Some(response)) =
             (&self.request, &self.response)
         else {
@@ -197,12 +192,12 @@ impl EtcdOperation {
         (has_put || has_deleted).then_some(response.revision)
     }
 
-    fn body(&self) -> Option<&ResponseBody> {
+    pub(crate) fn body(&self) -> Option<&ResponseBody> {
         self.response.as_ref()?.body.as_ref()
     }
 
     /// Returns the steps of each branch that a transaction may have taken, given its response.
-    fn branches(&self) -> impl Iterator<Item = &[TxnOperation]> {
+    pub(crate) fn branches(&self) -> impl Iterator<Item = &[TxnOperation]> {
         let branches = match (&self.request, self.body()) {
             (Request::Txn { otherwise, .. }, Some(body)) if body.has_failed => {
                 [Some(otherwise), None]
@@ -217,7 +212,7 @@ impl EtcdOperation {
     }
 
     /// Returns the leases that the operation grants, revokes or may attach keys to.
-    fn leases(&self) -> impl Iterator<Item = i64> {
+    pub(crate) fn leases(&self) -> impl Iterator<Item = i64> {
         let own = match self.request {
             Request::Grant(lease) | Request::Revoke(lease) => Some(lease),
             _ => None,
@@ -228,7 +223,7 @@ impl EtcdOperation {
 
 impl TxnOperation {
     /// Returns the key of a put or a deletion.
-    fn written_key(&self) -> Option<&Arc<str>> {
+    pub(crate) fn written_key(&self) -> Option<&Arc<str>> {
         match self {
             TxnOperation::Put { key, .. } | TxnOperation::Delete(key) => Some(key),
             TxnOperation::Range(_) => None,
@@ -236,7 +231,7 @@ impl TxnOperation {
     }
 
     /// Returns the lease of a put, if it has one.
-    fn lease(&self) -> Option<i64> {
+    pub(crate) fn lease(&self) -> Option<i64> {
         match self {
             TxnOperation::Put { lease, .. } if *lease != 0 => Some(*lease),
             _ => None,
@@ -246,7 +241,7 @@ impl TxnOperation {
 
 impl KeyRange {
     /// Returns whether the range reaches up to `key`, which must not be less than its start.
-    fn reaches(&self, key: &str) -> bool {
+    pub(crate) fn reaches(&self, key: &str) -> bool {
         match &*self.end {
             "" => *key == *self.start,
             "\0" => true,
@@ -256,7 +251,7 @@ impl KeyRange {
 }
 
 impl Request {
-    fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         match self {
             Request::Range(..) => true,
             Request::Txn { then, otherwise, .. } => {
@@ -277,7 +272,7 @@ impl VersionedValue {
 
 impl TxnOperationResult {
     /// Returns whether this recorded result matches the model's.
-    fn matches(&self, model: &TxnOperationResult) -> bool {
+    pub(crate) fn matches(&self, model: &TxnOperationResult) -> bool {
         let mut pairs = self.keys.iter().zip(&model.keys);
         (self.count, self.deleted, self.keys.len())
             == (model.count, model.deleted, model.keys.len())
@@ -287,7 +282,7 @@ impl TxnOperationResult {
 
 impl EtcdSpecification {
     /// Evaluates the reads that ask for the revision that `server` has just reached.
-    fn add_corrections(&self, server: &mut ServerState) {
+    pub(crate) fn add_corrections(&self, server: &mut ServerState) {
         for (range, recorded) in self.reads_at.get(&server.revision).into_iter().flatten() {
             let right = server.read_range(range);
             if !recorded.matches(&right) {
@@ -297,7 +292,11 @@ impl EtcdSpecification {
     }
 
     /// Returns `true` if revisions alone rule out `operation`, which is cheaper than applying it.
-    fn has_wrong_revision(&self, server: &ServerState, operation: &EtcdOperation) -> bool {
+    pub(crate) fn has_wrong_revision(
+        &self,
+        server: &ServerState,
+        operation: &EtcdOperation,
+    ) -> bool {
         let next = server.revision + 1;
         if let Some(response) = &operation.response {
             let may_write = !operation.request.is_read();
@@ -314,7 +313,7 @@ impl EtcdSpecification {
 
     /// Applies `operation` to `server`, and appends its changes to `changes`. Returns `false`, and
     /// leaves both in an unspecified state, if the operation's result is impossible.
-    fn apply(
+    pub(crate) fn apply(
         &self,
         server: &mut ServerState,
         EtcdOperation { request, response, rejection }: &EtcdOperation,
@@ -343,7 +342,7 @@ impl EtcdSpecification {
 impl Response {
     /// Returns whether this recorded response matches the model's response in all fields that both
     /// have.
-    fn matches(&self, model: &Response) -> bool {
+    pub(crate) fn matches(&self, model: &Response) -> bool {
         let (Some(one), Some(other)) = (&self.body, &model.body) else {
             return self.revision == model.revision;
         };
@@ -356,6 +355,8 @@ impl Response {
 impl Specification for EtcdSpecification {
     type Operation = EtcdOperation;
     type State = ServerState;
+
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
 
     fn init(&self) -> ServerState {
         let mut server = ServerState::new();
@@ -381,26 +382,7 @@ impl Specification for EtcdSpecification {
         operation.response.as_ref().is_some_and(|response| response.revision < server.revision)
     }
 
-    fn narrow(
-        &self,
-        calls: &[Call<EtcdOperation>],
-        _proof: &[OpId],
-        budget: &Budget,
-    ) -> Option<Vec<Call<EtcdOperation>>> {
-        revisions::narrow(calls, budget)
-    }
-
     const NARROWS_TO_RESULTS: bool = true;
-
-    const ENGINES: &'static [Engine] = &[Engine::Elements];
-
-    fn decide_with(
-        _engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<Outcome<ServerState>> {
-        revisions::decide(problem, budget)
-    }
 
     fn size(&self, server: &ServerState) -> usize {
         server.unshared_bytes()

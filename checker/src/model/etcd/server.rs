@@ -13,8 +13,8 @@ use crate::history::Value;
 
 /// Server state: the revision, the keys with their leases, and the granted leases.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::model) struct ServerState {
-    pub(super) revision: i64,
+pub(crate) struct ServerState {
+    pub(crate) revision: i64,
     keys: SharedMap<Arc<str>, StoredKey>,
     leases: SharedMap<i64, ()>,
     /// The keys that have a lease, by that lease.
@@ -42,7 +42,7 @@ pub(crate) struct Change {
 }
 
 impl ServerState {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         ServerState {
             revision: 1,
             keys: SharedMap::new(),
@@ -53,26 +53,26 @@ impl ServerState {
         }
     }
 
-    pub(super) fn get(&self, key: &Arc<str>) -> Option<&VersionedValue> {
+    pub(crate) fn get(&self, key: &Arc<str>) -> Option<&VersionedValue> {
         self.keys.get(key).map(|stored| &stored.current)
     }
 
-    pub(super) fn has_lease(&self, lease: i64) -> bool {
+    pub(crate) fn has_lease(&self, lease: i64) -> bool {
         self.leases.get(&lease).is_some()
     }
 
     /// Records the `right` result for reads of `range` at the current revision.
-    pub(super) fn add_correction(&mut self, range: &KeyRange, right: TxnOperationResult) {
+    pub(crate) fn add_correction(&mut self, range: &KeyRange, right: TxnOperationResult) {
         Arc::make_mut(&mut self.corrections).insert((self.revision, range.clone()), right);
     }
 
     /// Estimates the memory that this state does not share with the one before it, in bytes.
-    pub(super) fn unshared_bytes(&self) -> usize {
+    pub(crate) fn unshared_bytes(&self) -> usize {
         size_of::<Self>() + self.keys.path_bytes()
     }
 
     /// Returns the reason why the server would reject `request`, if it would.
-    pub(super) fn rejection(&self, request: &Request) -> Option<Rejection> {
+    pub(crate) fn rejection(&self, request: &Request) -> Option<Rejection> {
         match *request {
             Request::Range(_, at) | Request::Compact(at) if at > self.revision => {
                 Some(Rejection::Future)
@@ -84,7 +84,7 @@ impl ServerState {
     }
 
     /// Executes `request`, and appends its changes to `changes`.
-    pub(super) fn execute_request(
+    pub(crate) fn execute_request(
         &mut self,
         request: &Request,
         changes: &mut Vec<Change>,
@@ -179,7 +179,7 @@ impl ServerState {
         former.current
     }
 
-    pub(super) fn read_range(&self, range: &KeyRange) -> TxnOperationResult {
+    pub(crate) fn read_range(&self, range: &KeyRange) -> TxnOperationResult {
         let entries = self.keys.iter_from(Arc::clone(&range.start));
         let mut result = TxnOperationResult::default();
         for (key, stored) in entries.take_while(|(key, _)| range.reaches(key)) {

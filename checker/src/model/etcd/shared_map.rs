@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rustc_hash::FxBuildHasher;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct SharedMap<K: Eq, V: Eq> {
+pub(crate) struct SharedMap<K: Eq, V: Eq> {
     /// The sum of the hashes of all entries.
     checksum: u64,
     len: usize,
@@ -47,11 +47,11 @@ impl<K: Eq, V: Eq> Hash for SharedMap<K, V> {
 }
 
 impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> SharedMap<K, V> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         SharedMap { checksum: 0, len: 0, root: None }
     }
 
-    pub(super) fn get(&self, key: &K) -> Option<&V> {
+    pub(crate) fn get(&self, key: &K) -> Option<&V> {
         let mut node = self.root.as_ref()?;
         loop {
             node = match key.cmp(&node.key) {
@@ -63,7 +63,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> SharedMap<K, V> {
     }
 
     /// Returns the entries in ascending order, starting at `start`.
-    pub(super) fn iter_from(&self, start: K) -> impl Iterator<Item = (&K, &V)> {
+    pub(crate) fn iter_from(&self, start: K) -> impl Iterator<Item = (&K, &V)> {
         let (mut ancestors, mut link) = (Vec::new(), &self.root);
         std::iter::from_fn(move || {
             while let Some(node) = link {
@@ -81,7 +81,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> SharedMap<K, V> {
     }
 
     /// Sets the value of `key`, and returns its previous value.
-    pub(super) fn insert(&mut self, key: &K, value: V) -> Option<V> {
+    pub(crate) fn insert(&mut self, key: &K, value: V) -> Option<V> {
         self.checksum = self.checksum.wrapping_add(FxBuildHasher.hash_one((key, &value)));
         self.len += 1;
         // The depth of the tree depends on the quality of this hash.
@@ -91,7 +91,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> SharedMap<K, V> {
     }
 
     /// Removes `key`, and returns its value.
-    pub(super) fn remove(&mut self, key: &K) -> Option<V> {
+    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
         let value = self.get(key)?.clone();
         remove_node(&mut self.root, key);
         self.discount(key, &value);
@@ -99,7 +99,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> SharedMap<K, V> {
     }
 
     /// Estimates the memory that one change to a copy of this map allocates, in bytes.
-    pub(super) fn path_bytes(&self) -> usize {
+    pub(crate) fn path_bytes(&self) -> usize {
         2 * (self.len + 1).ilog2() as usize * size_of::<Node<K, V>>()
     }
 

@@ -4,9 +4,9 @@ use std::hint::select_unpredictable;
 
 use rustc_hash::FxHashSet;
 
-use crate::explain::{self, Case, ProvenCause};
 use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
-use crate::linearizability::{self, Budget, Engine, Problem};
+use crate::model::cause::{Case, Diagnosed, ProvenCause};
+use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, Model, ModelError, NilRead, Part, Specification, malformed_argument_error,
     malformed_result_error, split_by_key, unknown_function_error,
@@ -195,6 +195,8 @@ impl Specification for CasRegister {
     type Operation = RegisterOperation;
     type State = ValueId;
 
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
+
     fn init(&self) -> ValueId {
         self.initial
     }
@@ -271,25 +273,8 @@ impl Specification for CasRegister {
         calls.iter().map(unneeded).collect()
     }
 
-    const ENGINES: &'static [Engine] = &[Engine::Zones, Engine::Lazy];
-
-    fn decide_with(
-        engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<linearizability::Outcome<ValueId>> {
-        match engine {
-            Engine::Zones => linearizability::decide_register(problem, budget),
-            Engine::Lazy => {
-                let as_register = |&operation: &RegisterOperation| Some(operation);
-                linearizability::decide_lazily(*problem.start, problem.calls, as_register, budget)
-            }
-            Engine::Elements | Engine::General => None,
-        }
-    }
-
     fn diagnose(&self, case: &Case<'_, RegisterOperation>) -> Option<ProvenCause> {
-        explain::diagnose_register(self.initial, case)
+        self.proven_cause(case)
     }
 
     fn alternatives(

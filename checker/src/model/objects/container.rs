@@ -9,10 +9,9 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashSet;
 
-use crate::history::{History, NEVER, OpId, Operation, Outcome, ValueId};
-use crate::linearizability::{
-    self, Budget, Engine, Items, Problem, RemovalOrder, decide_container, narrow_container,
-};
+use super::container_items::{Items, RemovalOrder};
+use crate::history::{History, NEVER, Operation, Outcome, ValueId};
+use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, ModelError, Part, Specification, malformed_argument_error, malformed_result_error,
     split_by_key, unknown_function_error,
@@ -154,6 +153,8 @@ impl<D: Discipline> Specification for Container<D> {
     /// The stored items in removal order.
     type State = VecDeque<D::Item>;
 
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
+
     fn init(&self) -> Self::State {
         VecDeque::new()
     }
@@ -216,25 +217,6 @@ impl<D: Discipline> Specification for Container<D> {
             _ => false,
         };
         calls.iter().map(unneeded).collect()
-    }
-
-    fn narrow(
-        &self,
-        calls: &[Call<Self::Operation>],
-        _proof: &[OpId],
-        budget: &Budget,
-    ) -> Option<Vec<Call<Self::Operation>>> {
-        Some(narrow_container(&self.0, calls, budget))
-    }
-
-    const ENGINES: &'static [Engine] = &[Engine::Elements];
-
-    fn decide_with(
-        _engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<linearizability::Outcome<Self::State>> {
-        decide_container(problem, budget)
     }
 
     fn alternatives(

@@ -17,8 +17,8 @@
 
 use rustc_hash::FxHashSet;
 
-use crate::history::{History, NEVER, OpId, Operation, Outcome, Value};
-use crate::linearizability::{self, Budget, Engine, Problem, decide_counter, narrow_counter};
+use crate::history::{History, NEVER, Operation, Outcome, Value};
+use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, IsPast, ModelError, Part, Specification, decode_part, group_by_key,
     malformed_argument_error, malformed_result_error, unknown_function_error,
@@ -143,6 +143,8 @@ impl Specification for Counter {
     type Operation = CounterOperation;
     type State = Sum;
 
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
+
     fn init(&self) -> Sum {
         Sum::default()
     }
@@ -208,25 +210,6 @@ impl Specification for Counter {
             let bounds = low + possible.0..=high + possible.1;
             matches!(call.operation, Read(sum) if !bounds.contains(&sum)).then_some(index)
         })
-    }
-
-    fn narrow(
-        &self,
-        calls: &[Call<Self::Operation>],
-        _proof: &[OpId],
-        budget: &Budget,
-    ) -> Option<Vec<Call<Self::Operation>>> {
-        narrow_counter(calls, budget)
-    }
-
-    const ENGINES: &'static [Engine] = &[Engine::Elements];
-
-    fn decide_with(
-        _engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<linearizability::Outcome<Sum>> {
-        decide_counter(problem, budget)
     }
 
     fn alternatives(

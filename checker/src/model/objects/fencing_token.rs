@@ -9,7 +9,7 @@
 //! Use the `owner-lock` model to check mutual exclusion.
 
 use crate::history::{History, Operation, Outcome, Value};
-use crate::linearizability::{self, Budget, Engine, Problem, decide_fencing_token};
+use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     ModelError, Part, Specification, decode_part, group_by_key, malformed_result_error,
     unknown_function_error,
@@ -53,6 +53,8 @@ impl Specification for FencingToken {
     /// The most recently issued token, if any.
     type State = Option<i64>;
 
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
+
     fn init(&self) -> Option<i64> {
         None
     }
@@ -73,16 +75,6 @@ impl Specification for FencingToken {
 
     fn unneeded(&self, calls: &[crate::model::Call<Acquired>]) -> Vec<bool> {
         calls.iter().map(|call| call.ret == crate::history::NEVER).collect()
-    }
-
-    const ENGINES: &'static [Engine] = &[Engine::Elements];
-
-    fn decide_with(
-        _engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<linearizability::Outcome<Option<i64>>> {
-        decide_fencing_token(problem, budget)
     }
 
     fn describe(&self, _history: &History, last: &Option<i64>) -> String {

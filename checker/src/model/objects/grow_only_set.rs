@@ -15,11 +15,9 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 
-use crate::explain::{self, Case, ProvenCause};
-use crate::history::{History, NEVER, OpId, Operation, Outcome, ValueId};
-use crate::linearizability::{
-    self, Budget, Engine, Problem, decide_grow_only_set, narrow_grow_only_set,
-};
+use crate::history::{History, NEVER, Operation, Outcome, ValueId};
+use crate::model::cause::{Case, Diagnosed, ProvenCause};
+use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, ModelError, Part, Specification, decode_part, group_by_key, malformed_result_error,
     unknown_function_error,
@@ -80,6 +78,8 @@ impl Specification for GrowOnlySet {
     /// The elements, sorted.
     type State = Arc<[ValueId]>;
 
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
+
     fn init(&self) -> Self::State {
         Arc::from([])
     }
@@ -137,27 +137,8 @@ impl Specification for GrowOnlySet {
         calls.iter().map(unneeded).collect()
     }
 
-    fn narrow(
-        &self,
-        calls: &[Call<Self::Operation>],
-        proof: &[OpId],
-        budget: &Budget,
-    ) -> Option<Vec<Call<Self::Operation>>> {
-        Some(narrow_grow_only_set(calls, proof, budget))
-    }
-
-    const ENGINES: &'static [Engine] = &[Engine::Elements];
-
-    fn decide_with(
-        _engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<linearizability::Outcome<Self::State>> {
-        decide_grow_only_set(problem, budget)
-    }
-
     fn diagnose(&self, case: &Case<'_, Self::Operation>) -> Option<ProvenCause> {
-        explain::diagnose_set(case)
+        self.proven_cause(case)
     }
 
     fn size(&self, elements: &Self::State) -> usize {

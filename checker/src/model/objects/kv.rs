@@ -11,9 +11,9 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
-use crate::explain::{self, Case, ProvenCause};
 use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
-use crate::linearizability::{self, Budget, Engine, Problem};
+use crate::model::cause::{Case, Diagnosed, ProvenCause};
+use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, ModelError, Part, RegisterOperation, Specification, split_by_key, unknown_function_error,
 };
@@ -207,7 +207,7 @@ impl Kv {
 
 impl KvOperation {
     /// Converts a get or put of an opaque value to the equivalent register operation.
-    fn as_register(&self) -> Option<RegisterOperation> {
+    pub(crate) fn as_register(&self) -> Option<RegisterOperation> {
         match *self {
             Get(Content::Whole(value)) => Some(RegisterOperation::Read(value)),
             Put(Content::Whole(value)) => Some(RegisterOperation::Write(value)),
@@ -253,6 +253,8 @@ impl Content {
 impl Specification for Kv {
     type Operation = KvOperation;
     type State = Content;
+
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
 
     fn init(&self) -> Content {
         match self.content_type {
@@ -346,30 +348,8 @@ impl Specification for Kv {
         calls.iter().map(|call| call.ret == NEVER && !seen(&call.operation)).collect()
     }
 
-    const ENGINES: &'static [Engine] = &[Engine::Zones, Engine::Lazy];
-
-    fn decide_with(
-        engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<linearizability::Outcome<Content>> {
-        match engine {
-            Engine::Zones => linearizability::decide_kv(problem, budget),
-            Engine::Lazy => {
-                let &Content::Whole(start) = problem.start else {
-                    return linearizability::decide_in_windows(problem, budget);
-                };
-                let as_register = KvOperation::as_register;
-                let decided =
-                    linearizability::decide_lazily(start, problem.calls, as_register, budget)?;
-                Some(decided.map_states(Content::Whole))
-            }
-            Engine::Elements | Engine::General => None,
-        }
-    }
-
     fn diagnose(&self, case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
-        explain::diagnose_kv(case)
+        self.proven_cause(case)
     }
 
     fn size(&self, state: &Content) -> usize {

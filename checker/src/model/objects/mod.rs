@@ -2,11 +2,11 @@
 
 pub(crate) mod cas_register;
 pub(crate) mod container;
+pub(crate) mod container_items;
 pub(crate) mod counter;
 pub(crate) mod fencing_token;
 pub(crate) mod grow_only_set;
 pub(crate) mod kv;
-mod lock_narrowing;
 pub(crate) mod multi_register;
 pub(crate) mod mutex;
 pub(crate) mod owner_lock;

@@ -1,11 +1,11 @@
 //! Mutex model with `acquire` and `release`. As in Knossos, the holder is not tracked: any process
 //! may release a held mutex.
 
-use crate::explain::{self, Case, ProvenCause};
-use crate::history::{History, OpId};
-use crate::linearizability::{self, Budget, Engine, Problem, decide_mutex};
+use crate::history::History;
+use crate::model::cause::{Case, Diagnosed, ProvenCause};
+use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
-    Call, ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
+    ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
 };
 
 /// Specification of a mutex without an owner.
@@ -41,6 +41,8 @@ impl Specification for Mutex {
     /// Whether the mutex is held.
     type State = bool;
 
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
+
     fn init(&self) -> bool {
         false
     }
@@ -61,27 +63,8 @@ impl Specification for Mutex {
         observer != mutator
     }
 
-    fn narrow(
-        &self,
-        calls: &[Call<MutexOperation>],
-        _proof: &[OpId],
-        budget: &Budget,
-    ) -> Option<Vec<Call<MutexOperation>>> {
-        super::lock_narrowing::narrow(self, calls, budget)
-    }
-
-    const ENGINES: &'static [Engine] = &[Engine::Elements];
-
-    fn decide_with(
-        _engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<linearizability::Outcome<bool>> {
-        decide_mutex(problem, budget)
-    }
-
     fn diagnose(&self, case: &Case<'_, MutexOperation>) -> Option<ProvenCause> {
-        explain::diagnose_mutex(case)
+        self.proven_cause(case)
     }
 
     fn describe(&self, _history: &History, held: &bool) -> String {

@@ -15,10 +15,10 @@
 //! become free at any later time, or never. To check leases with this model, record each expiry
 //! as an indeterminate (`info`) `release`.
 
-use crate::history::{History, OpId, Operation, Outcome};
-use crate::linearizability::{self, Budget, Engine, Problem, decide_owner_lock};
+use crate::history::{History, Operation, Outcome};
+use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
-    Call, ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
+    ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
 };
 
 /// Specification of a lock that tracks its holder.
@@ -73,6 +73,8 @@ impl Specification for OwnerLock {
     /// The process that holds the lock, if any.
     type State = Option<u64>;
 
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
+
     fn init(&self) -> Option<u64> {
         None
     }
@@ -99,25 +101,6 @@ impl Specification for OwnerLock {
             (Release(_), Acquire(_)) => true,
             _ => false,
         }
-    }
-
-    fn narrow(
-        &self,
-        calls: &[Call<OwnerLockOperation>],
-        _proof: &[OpId],
-        budget: &Budget,
-    ) -> Option<Vec<Call<OwnerLockOperation>>> {
-        super::lock_narrowing::narrow(self, calls, budget)
-    }
-
-    const ENGINES: &'static [Engine] = &[Engine::Elements];
-
-    fn decide_with(
-        _engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<linearizability::Outcome<Option<u64>>> {
-        decide_owner_lock(problem, budget)
     }
 
     fn describe(&self, history: &History, holder: &Option<u64>) -> String {

@@ -14,8 +14,8 @@
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 
+use super::container_items::{Items, Ordered, RemovalOrder};
 use crate::history::{History, ValueId};
-use crate::linearizability::{Items, RemovalOrder, order_priority_queue};
 use crate::model::Discipline;
 
 /// The removal order of a priority queue.
@@ -67,6 +67,6 @@ impl Discipline for Priority {
     }
 
     fn order(&self, items: &Items<i64>, emit: impl FnMut(u32)) -> bool {
-        order_priority_queue(*self, items, emit)
+        self.find_order(items, emit)
     }
 }

@@ -11,8 +11,8 @@
 
 use std::collections::VecDeque;
 
+use super::container_items::{Items, Ordered, RemovalOrder};
 use crate::history::{History, ValueId};
-use crate::linearizability::{Items, RemovalOrder, order_queue};
 use crate::model::Discipline;
 
 /// First-in, first-out [`Discipline`] of a queue.
@@ -46,6 +46,6 @@ impl Discipline for Fifo {
     }
 
     fn order(&self, items: &Items<ValueId>, emit: impl FnMut(u32)) -> bool {
-        order_queue(items, emit)
+        self.find_order(items, emit)
     }
 }

@@ -16,7 +16,7 @@ use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
 use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
-use crate::linearizability::{self, Budget, Engine, Problem, decide_set};
+use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, ModelError, Part, Specification, decode_part, malformed_result_error,
     unknown_function_error,
@@ -117,6 +117,8 @@ impl Specification for Set {
     /// Whether the element is in the set.
     type State = bool;
 
+    const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
+
     fn init(&self) -> bool {
         false
     }
@@ -149,16 +151,6 @@ impl Specification for Set {
             None => false,
         };
         calls.iter().map(unneeded).collect()
-    }
-
-    const ENGINES: &'static [Engine] = &[Engine::Elements];
-
-    fn decide_with(
-        _engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<linearizability::Outcome<bool>> {
-        decide_set(problem, budget)
     }
 
     fn describe(&self, _history: &History, is_present: &bool) -> String {

@@ -11,8 +11,8 @@
 
 use std::collections::VecDeque;
 
+use super::container_items::{Items, Ordered, RemovalOrder};
 use crate::history::{History, ValueId};
-use crate::linearizability::{Items, RemovalOrder, order_stack};
 use crate::model::Discipline;
 
 /// Last-in, first-out [`Discipline`] of a stack.
@@ -44,6 +44,6 @@ impl Discipline for Lifo {
     }
 
     fn order(&self, items: &Items<ValueId>, emit: impl FnMut(u32)) -> bool {
-        order_stack(items, emit)
+        self.find_order(items, emit)
     }
 }

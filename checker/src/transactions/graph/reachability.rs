@@ -10,7 +10,8 @@ use std::collections::BinaryHeap;
 
 use super::dependency_graph::EventLayout;
 use super::jagged_array::JaggedArray;
-use crate::linearizability::{Budget, Resource};
+use crate::engines::Budget;
+use crate::linearizability::Resource;
 use crate::transactions::Order;
 use crate::transactions::input::history::NEVER;
 use crate::transactions::order::time_estimates::{self, SortedGraph, TimeInterval};

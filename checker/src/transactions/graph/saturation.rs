@@ -12,7 +12,7 @@ use super::dependency_graph::{DependencyGraph, EdgeReason, EventLayout, VersionO
 use super::graph_algorithms::topological_sort;
 use super::jagged_array::JaggedArray;
 use super::reachability::TransactionChains;
-use crate::linearizability::Budget;
+use crate::engines::Budget;
 use crate::transactions::order::order_search::StopReason;
 use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};
 use crate::transactions::versions::version_groups::{VersionGroups, chain_bit};

@@ -10,7 +10,7 @@ use std::collections::BinaryHeap;
 
 use super::order_search::{SearchOutcome, StopReason};
 use super::time_estimates::SortedGraph;
-use crate::linearizability::Budget;
+use crate::engines::Budget;
 use crate::transactions::graph::dependency_graph::{
     DependencyGraph, EdgeReason, VersionOrderEvidence,
 };

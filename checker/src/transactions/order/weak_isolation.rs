@@ -16,7 +16,7 @@ use rustc_hash::FxHashMap;
 use super::causal_repair::{CausalOrderOutcome, repair_order};
 use super::order_search::StopReason;
 use super::time_estimates::SortedGraph;
-use crate::linearizability::Budget;
+use crate::engines::Budget;
 use crate::transactions::graph::dependency_graph::{
     DependencyGraph, EdgeReason, VersionOrderEvidence,
 };

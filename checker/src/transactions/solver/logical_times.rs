@@ -6,7 +6,7 @@
 //! causal past of the second. From causal consistency up, it is then visible to the second in every
 //! valid execution, exactly as under real-time order.
 
-use crate::linearizability::Budget;
+use crate::engines::Budget;
 use crate::transactions::graph::dependency_graph::DependencyGraph;
 use crate::transactions::graph::graph_algorithms::topological_sort;
 use crate::transactions::graph::jagged_array::JaggedArray;

@@ -35,7 +35,7 @@ use super::order::time_estimates::{self, SortedGraph, TimeInterval};
 use super::versions::ambiguous_reads::Refutation;
 use super::versions::indexed_history::{IndexedHistory, NONE};
 use super::{Isolation, Limit, Options, Order};
-use crate::linearizability::Budget;
+use crate::engines::Budget;
 
 /// How much earlier than recorded a transaction may start, in average transaction durations. Drafts
 /// with estimated times try each value in turn.

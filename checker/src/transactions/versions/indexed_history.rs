@@ -285,7 +285,7 @@ impl<'a> IndexedHistory<'a> {
     }
 
     /// Returns the total number of transactions, reads and writes. Work limits
-    /// ([`Budget`](crate::linearizability::Budget)) scale with this number.
+    /// ([`Budget`](crate::engines::Budget)) scale with this number.
     pub(crate) fn total_size(&self) -> usize {
         self.txn_count() + self.reads.len() + self.writes.len()
     }

@@ -3,9 +3,10 @@
 
 use rustc_hash::FxHashSet;
 
+use crate::engines::Budget;
 use crate::explain::Cause;
 use crate::history::{History, Operation, Outcome, Value, ValueId};
-use crate::linearizability::{Budget, Limit, Options};
+use crate::linearizability::{Limit, Options};
 use crate::model::{Model, NilRead};
 use crate::transactions::Anomaly;
 use crate::verdict::guarantees::{first_violated, undecided};

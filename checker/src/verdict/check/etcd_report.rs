@@ -7,9 +7,9 @@ use std::sync::Arc;
 use crate::collections::Collection;
 use crate::collections::watch::etcd_model;
 use crate::consistency::GuaranteeResult;
+use crate::engines::Budget;
+use crate::engines::etcd::{EtcdRun, EtcdWrite};
 use crate::history::{Event, EventType, History, LoadError, Process, Value};
-use crate::linearizability::Budget;
-use crate::model::etcd::{EtcdRun, EtcdWrite};
 use crate::verdict::guarantees::{Guarantees, Row, Status, collection_rows_within};
 use crate::verdict::{CheckError, EvaluationError, Report};
 

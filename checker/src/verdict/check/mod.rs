@@ -28,8 +28,9 @@ use super::{
 };
 use crate::common::stopwatch::Stopwatch;
 use crate::consistency::Guarantee;
+use crate::engines::Budget;
 use crate::history::{Event, EventType, Format, History, Loaded, Process};
-use crate::linearizability::{self, Budget, Examined, Resource, Verdict};
+use crate::linearizability::{self, Examined, Resource, Verdict};
 use crate::model::Model;
 use crate::transactions::{self, Level, Scanned};
 

@@ -6,7 +6,8 @@ use super::client_order::rows::confirm;
 use crate::explain::valid_order::{FindOrders, ObjectOrder};
 use crate::history::History;
 use crate::linearizability::{Examined, Verdict};
-use crate::model::{ModelError, ModelProgram, ProgramCheck};
+use crate::model::{ModelError, ModelProgram};
+use crate::program::model::ProgramCheck;
 use crate::verdict::guarantees::{LINEARIZABLE, Row, Status, linearizability_row};
 use crate::verdict::{Counterexample, EvaluationError, Findings, Outcomes, Report, Spec};
 

@@ -16,8 +16,9 @@ use crate::collections::{Collection, CollectionError, Property};
 use crate::consistency::{
     self, Anomaly, Clocks, Edge, Guarantee, GuaranteeResult, Options, Reason,
 };
+use crate::engines::Budget;
 use crate::history::{History, OpId};
-use crate::linearizability::{Budget, Verdict};
+use crate::linearizability::Verdict;
 use crate::transactions::{self, Isolation, Level, Order, UnknownLevel};
 
 use super::OperationLine;

@@ -34,8 +34,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use self::repair::{Instant, MAX_DEAD_ENDS, ObservedTie, ObservedTies, Repair, Repaired};
 use crate::common::sort;
+use crate::engines::Budget;
 use crate::history::{History, Tie};
-use crate::linearizability::{self, Budget, Limit, Options, Verdict, Witness};
+use crate::linearizability::{self, Limit, Options, Verdict, Witness};
 use crate::model::Model;
 use crate::verdict::Report;
 use crate::verdict::guarantees::LINEARIZABLE;

@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashSet;
 
+use crate::engines::Budget;
 use crate::history::{History, NEVER, OpId, Tie};
-use crate::linearizability::{Budget, Witness};
+use crate::linearizability::Witness;
 use crate::model::{Call, Part, Specification, Visitor};
 use crate::transactions::graph::graph_algorithms::topological_sort_preferring;
 

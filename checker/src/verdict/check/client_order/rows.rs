@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use crate::consistency::{Clocks, Guarantee};
+use crate::engines::Budget;
 use crate::history::{History, Operation, Tie};
-use crate::linearizability::Budget;
 use crate::model::Model;
 use crate::verdict::guarantees::{Row, Status, first_violated};
 

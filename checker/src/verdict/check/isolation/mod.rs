@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+use crate::engines::Budget;
 use crate::history::{self, Outcome};
-use crate::linearizability::{Budget, Limit};
+use crate::linearizability::Limit;
 use crate::transactions::{
     self, Answer, Contradiction, Decided, ElleAnswer, ElleLevel, History, InvalidHistory,
     Isolation, Level, MicroOp, Options, Order, Report, Violation, Witness,

@@ -1,0 +1,138 @@
+//! Witnesses: valid orders of a history.
+
+use serde::{Deserialize, Serialize};
+
+use crate::history::{History, NEVER, OpId};
+use crate::model::{Model, Part, Specification, Visitor};
+use crate::verifier::{self, CertificateError, ClientStep};
+
+/// A valid order of the operations of a history.
+///
+/// It contains every ok operation, the indeterminate operations that it needs, and no failed ones.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Witness {
+    /// The operations, first to last.
+    pub order: Vec<OpId>,
+}
+
+impl Witness {
+    /// Returns each operation with a linearization point for it, given as a position among the
+    /// history's events. The point is the operation's invocation, or the previous operation's point
+    /// if that is later. It always precedes the operation's completion.
+    pub fn points(&self, history: &History) -> Vec<(OpId, u32)> {
+        let mut now = 0;
+        let point = |&id: &OpId| {
+            now = now.max(history.operation(id).call());
+            (id, now)
+        };
+        self.order.iter().map(point).collect()
+    }
+
+    /// Returns the position in the order of each operation of `history`, by its ID.
+    pub(crate) fn positions(&self, history: &History) -> Vec<Option<u32>> {
+        let mut positions = vec![None; history.len()];
+        for (position, id) in (0u32..).zip(&self.order) {
+            positions[id.0 as usize] = Some(position);
+        }
+        positions
+    }
+
+    /// Returns whether the operations of each client are in order, across all objects.
+    pub(crate) fn keeps_client_order(&self, history: &History) -> bool {
+        verifier::keeps_client_order(self.order.iter().map(|&id| {
+            let operation = history.operation(id);
+            ClientStep {
+                process: operation.process(),
+                number: id.0,
+                may_be_late: operation.ret() == NEVER,
+            }
+        }))
+    }
+
+    /// Merges the linearizations of independent objects into one linearization of the whole
+    /// history, by sorting the operations by their [linearization points](Self::points).
+    pub(crate) fn merge(history: &History, mut parts: Vec<Vec<OpId>>) -> Witness {
+        if parts.len() <= 1 {
+            return Witness { order: parts.pop().unwrap_or_default() };
+        }
+        let each = |visit: &mut dyn FnMut(u32, OpId)| {
+            for order in &parts {
+                let mut now = 0;
+                for &id in order {
+                    now = now.max(history.operation(id).call());
+                    visit(now, id);
+                }
+            }
+        };
+        // Counting sort is stable, so one object's operations keep their order if they have the
+        // same linearization point.
+        let mut offsets = vec![0; history.ranks() as usize + 1];
+        each(&mut |point, _| offsets[point as usize + 1] += 1);
+        let mut total = 0;
+        for offset in &mut offsets {
+            total += *offset;
+            *offset = total;
+        }
+        let mut order = vec![OpId(0); total as usize];
+        each(&mut |point, id| {
+            order[offsets[point as usize] as usize] = id;
+            offsets[point as usize] += 1;
+        });
+        Witness { order }
+    }
+}
+
+/// Verifies a witness without trusting the search that found it. The order must respect real time,
+/// contain every ok operation, and replay on the model step by step.
+///
+/// # Errors
+///
+/// [`CertificateError`] describing what is wrong with the order.
+pub fn certify(
+    history: &History,
+    model: &Model,
+    witness: &Witness,
+) -> Result<(), CertificateError> {
+    model.decode(history, WitnessVerifier { history, order: &witness.order })?
+}
+
+struct WitnessVerifier<'a> {
+    history: &'a History,
+    order: &'a [OpId],
+}
+
+impl Visitor for WitnessVerifier<'_> {
+    type Output = Result<(), CertificateError>;
+
+    fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Self::Output {
+        let WitnessVerifier { history, order } = self;
+        // Each operation that the model needs, with the number of its object and its index there.
+        let mut calls = vec![None; history.len()];
+        for (object, part) in parts.iter().enumerate() {
+            for (index, call) in (0u32..).zip(&part.calls) {
+                calls[call.id.0 as usize] = Some(call.with_operation((object, index)));
+            }
+        }
+        let mut orders = vec![Vec::new(); parts.len()];
+        verifier::verify(
+            order.iter().map(|id| id.0),
+            calls.len(),
+            |id| calls[id],
+            |(object, index)| {
+                orders[object].push(index);
+                Ok(())
+            },
+        )?;
+        parts.iter().zip(orders).try_for_each(|(part, order)| verify_part(history, part, &order))
+    }
+}
+
+/// Verifies that `order`, which holds indexes into its calls, is a linearization of `part`.
+pub(crate) fn verify_part<S: Specification>(
+    history: &History,
+    Part { specification, calls, .. }: &Part<S>,
+    order: &[u32],
+) -> Result<(), CertificateError> {
+    let describe = |state: &S::State| specification.describe(history, state);
+    verifier::verify_object(specification, &specification.init(), calls, order, &describe)
+}
