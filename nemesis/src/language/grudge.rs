@@ -146,7 +146,7 @@ impl Grudge {
         }
         let mut one_way: Vec<_> = senders.into_iter().map(|(to, from)| (from, to)).collect();
         // Put the smaller set first: `n1 | n2, n3` is easier to read than the reverse.
-        one_way.sort_by(|a, b| (a.0.len(), a).cmp(&(b.0.len(), b)));
+        one_way.sort_by_key(|(from, _)| (from.len(), from.first().copied()));
         let mut blocks: Vec<Block> = Vec::new();
         for (from, to) in one_way {
             match blocks.iter_mut().find(|block| block.from == to && block.to == from) {

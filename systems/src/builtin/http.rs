@@ -316,7 +316,7 @@ async fn parse_response(response: Response, operation: &Operation) -> (Attempt, 
 
 fn parse_error_body(status: StatusCode, body: &Json) -> Attempt {
     match StoreError::deserialize(body) {
-        Ok(error) if error.definite && status.as_u16() == 421 => {
+        Ok(error) if error.definite && status == StatusCode::MISDIRECTED_REQUEST => {
             Attempt::Elsewhere { leader: error.leader.map(Node), why: error.error }
         }
         Ok(error) if error.definite && status.is_server_error() => {

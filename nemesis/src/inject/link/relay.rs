@@ -30,6 +30,9 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// chunk.
 const PACING_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The range of the random factor by which a slow link varies its delay.
+const DELAY_FACTORS: std::ops::Range<f64> = 0.5..1.5;
+
 /// Initial retransmission timeout, doubled after each loss. This is the minimum in Linux
 /// (`TCP_RTO_MIN`; RFC 6298, section 5.5).
 const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
@@ -234,7 +237,7 @@ impl Forwarder<'_> {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
         if !impairments.slow.is_zero() {
-            tokio::time::sleep(impairments.slow.mul_f64(rand::random_range(0.5..1.5))).await;
+            tokio::time::sleep(impairments.slow.mul_f64(rand::random_range(DELAY_FACTORS))).await;
         }
         if let Some(chance) = impairments.lose {
             simulate_loss(chance).await?;
@@ -294,7 +297,7 @@ impl Forwarder<'_> {
 /// Simulates packet loss by waiting for as long as TCP would take to retransmit the chunk.
 async fn simulate_loss(chance: Percent) -> io::Result<()> {
     for attempt in 0..MAX_RETRANSMISSIONS {
-        if rand::random_range(0..100) >= chance.get() {
+        if rand::random_range(0..Percent::WHOLE.get()) >= chance.get() {
             return Ok(());
         }
         tokio::time::sleep(RETRANSMISSION_TIMEOUT * 2_u32.pow(attempt)).await;
