@@ -1,5 +1,8 @@
 //! Decides what an execution that ended by itself has shown: which of its failures are violations,
 //! which are declared outages or doubtful, and whether skipped tests leave it without evidence.
+//!
+//! An outage excuses an execution only if it accounts for every failure: the runner must name as
+//! many failed tests as it counts, and no failed assertion may accompany the outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;

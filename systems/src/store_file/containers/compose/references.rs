@@ -1,5 +1,5 @@
 //! Finds the variables that a project's files refer to, so that a setting without any effect is
-//! refused. A reference counts even if it is not evaluated, as in an unused default or an inactive
+//! reported. A reference counts even if it is not evaluated, as in an unused default or an inactive
 //! profile.
 
 use std::collections::BTreeSet;
