@@ -1,6 +1,9 @@
 //! Implements the fault schedule step `at start when …`, which crashes a node during the cluster's
 //! initial startup.
 //!
+//! If a store file's node then runs but never becomes ready, the exit code is 4, because a wrong
+//! `port` or `ready` looks the same.
+//!
 //! The fault schedule is not running yet at that time, so the cluster executes the step itself.
 //! When the schedule later gets to the step, the cluster reports the recorded result.
 

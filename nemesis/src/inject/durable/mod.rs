@@ -8,6 +8,9 @@
 //!
 //! - A sync makes the data of one file durable. It also commits the journal, which makes all
 //!   earlier creations, renames, links, removals, truncations and preallocations durable.
+//! - The syncs are `fsync`, `fdatasync`, `sync`, `syncfs`, `msync` with `MS_SYNC`, and a write or
+//!   copy with `O_SYNC`, `O_DSYNC` or their `RWF_` forms. Each covers only the writes made before
+//!   it began.
 //! - If a file replaces another under the same name, or is truncated to nothing and rewritten, its
 //!   data is durable with the same commit, as with ext4's `auto_da_alloc`.
 //! - If a sync fails with an I/O error, later syncs skip its pages until they are written again, as

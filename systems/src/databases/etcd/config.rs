@@ -32,6 +32,7 @@ pub(super) const TUNING: Table = Table {
             Setting::range("backend-batch-interval", 1, 10_000, "ms").since(3, 4),
             Setting::range("backend-batch-limit", 1, 10_000, "").since(3, 4),
             Setting::choice("backend-bbolt-freelist-type", &["array"]).since(3, 5),
+            // At least 1 s, because 3.4.23 can panic if it compacts while starting.
             Setting::range("auto-compaction-retention", 1_000, 10_000, "ms")
                 .since(3, 3)
                 .related(&["auto-compaction-mode"]),
