@@ -19,6 +19,8 @@
 //! requests must therefore not acknowledge a renewal until `alive` would return `true`. The
 //! shortest TTL that the store returned in place of a longer one also limits indeterminate grants
 //! and renewals.
+//!
+//! If renewals overlap or are indeterminate, the earliest possible deadline applies.
 
 use super::{
     CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,

@@ -8,6 +8,9 @@
 //! Each submodule documents the operations of its workload. A check returns one result per
 //! property. Some properties are only informational: for example, duplicate delivery is reported,
 //! but is not a violation for an at-least-once queue.
+//!
+//! In every checker, an indeterminate operation takes effect at most once, and operation B is
+//! *after* operation A if B was invoked after A was acknowledged.
 
 mod bank;
 mod deprecated;

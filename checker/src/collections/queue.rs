@@ -17,6 +17,13 @@
 //!
 //! A `dequeue` is empty if it returned `nil`, or failed with no error or with an error such as
 //! `empty` or `exhausted`.
+//!
+//! An empty `dequeue` proves nothing if some `dequeue` failed for another reason. An indeterminate
+//! `drain` may have removed any number of messages.
+//!
+//! An `enqueue` *matches* a delivery of the same value if it did not fail, and was invoked before
+//! the delivery completed. Each acknowledged `enqueue` must match a separate delivery, and each
+//! delivery some `enqueue`. For `no-duplicates`, each delivery must match a separate `enqueue`.
 
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;

@@ -5,6 +5,9 @@
 //! at any time after its invocation, or never. A process is never reused after an *info*. Events of
 //! named processes, such as the nemesis, describe what was done to the cluster and are not
 //! operations.
+//!
+//! A live `kill`, `stop` or `power-loss` is recorded when it begins. Its `bite` event follows when
+//! its last node has exited.
 
 use std::fmt;
 use std::sync::Arc;

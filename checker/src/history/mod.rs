@@ -1,4 +1,7 @@
 //! Histories: recorded events, the operations paired from them, and their file formats.
+//!
+//! A process may invoke a `txn` while its previous one is pending, which makes that one
+//! indeterminate. Transactions whose times are all 0 are ordered by their lines.
 
 mod error;
 mod event;

@@ -1,4 +1,7 @@
 //! Entry points for reading a history in any supported format, as events or directly as operations.
+//!
+//! The readers accept UTF-8 and UTF-16, field names in any letter case, indented JSON, and a prefix
+//! before each event, as `journalctl` adds. In CSV, `TRUE` and `FALSE` are booleans.
 
 use std::io::{self, Read};
 use std::ops::ControlFlow;

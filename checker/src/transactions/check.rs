@@ -1,5 +1,8 @@
 //! Checks a history against every isolation level, from the strongest down. Once a level holds with
 //! real-time order, all weaker levels are implied and need no check.
+//!
+//! A level that cannot affect the verdict gets a quarter of the time limit. If the limits allow a
+//! proof but no cycle, the counterexample only lists the reads that no order explains.
 
 use std::cell::{OnceCell, RefCell};
 use std::ops::Range;

@@ -1,4 +1,8 @@
 //! Counterexamples as self-contained data, which can be shown without the history.
+//!
+//! A lock's counterexample omits the indeterminate releases that earlier acquires used up. If the
+//! explanation says what a store *could* have returned, other results may be valid too. Once one
+//! key has a violation, keys that need a long search are left undecided.
 
 use std::fmt::Write;
 

@@ -3,6 +3,14 @@
 //! The verifier trusts the reader of the history and the model. It imports nothing from the
 //! searches. This file verifies orders of single operations, for linearizability and sequential
 //! consistency, in linear time. [`transactions`] verifies the isolation levels.
+//!
+//! Each result is checked, as are real time and session order where the guarantee requires them.
+//! A rejected order is an internal error, except that the search for a sequential order discards
+//! it.
+//!
+//! Violations have no verifier. Replaying a counterexample proves little, because a read without
+//! its write always fails. A verifier would have to justify every omitted operation, which takes
+//! rules for each model and would repeat the code that it checks.
 
 pub(crate) mod transactions;
 

@@ -1,4 +1,12 @@
 //! Decides for each message whether it was delivered, lost, or not reached by any consumer.
+//!
+//! A message is lost if a `read` of the whole log lacks it, although it was acknowledged or read
+//! earlier. It is also lost if it was acknowledged and never read, but a later message was read.
+//! That case is undecided if an indeterminate poll by a consumer assigned to the log could have
+//! consumed it, unless the later message's consumer had moved to the beginning.
+//!
+//! The records that a failed or indeterminate transaction polled must agree with the log, but those
+//! of a failed one do not count as read. Two transactions may poll the same record.
 
 use rustc_hash::FxHashSet;
 

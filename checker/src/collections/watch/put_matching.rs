@@ -1,4 +1,6 @@
 //! Matches the events that watches received with the puts that caused them.
+//!
+//! Each change needs a separate `put`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,6 +4,8 @@
 //! as concurrent, each in its own process, so that no real-time order is assumed. The recorded
 //! processes are returned separately: a process runs one transaction at a time, so its completions
 //! show its session order.
+//!
+//! Session order is by `time` if every event has one, and otherwise by line.
 
 use crate::history::event::EventType;
 use crate::history::loading::batch::{EventRow, InternTables, InternedProcess};

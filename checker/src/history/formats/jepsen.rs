@@ -2,6 +2,10 @@
 //!
 //! Jepsen prints a stream with one map per line, and Knossos's examples are one vector or list.
 //! Large files are parsed in parallel blocks when that gives the same result as a sequential read.
+//!
+//! If the history has times, the nemesis operations become the report's faults. Each is paired with
+//! its end by name, such as `kill` with `start`. One with an unknown name is drawn only while it
+//! runs.
 
 use crate::history::error::count_newlines;
 use crate::history::loading::batch::EventBatch;

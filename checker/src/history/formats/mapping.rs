@@ -3,6 +3,15 @@
 //! A [`Mapping`] describes where each event field is found in a record. For example,
 //! `process=client,value=Input.value` takes the process from `client` and the value from `value`
 //! inside `Input`. Fields that are not mapped are looked up under their standard name.
+//!
+//! A field that the mapping makes part of the result is not an outcome. A model program gets all of
+//! an `Output` that has no `Value`. `fail=false` leaves a record in doubt if its error is a
+//! timeout, unless that error is translated too.
+//!
+//! Translations also apply to a result, and to the strings in a result that is a map, but a value
+//! that some operation wrote stays a value. If types or outcome fields hold numbers, an entry such
+//! as `fail=2` or `nil=5` applies only to those; `nil=0` and negative numbers still apply to
+//! results.
 
 use std::fmt;
 use std::str::FromStr;

@@ -6,6 +6,8 @@
 //! leaves them out. The outcomes are therefore decided after the last record.
 //!
 //! A new style of recording is a job for `--map`, not for another rule here.
+//!
+//! Files that are merged into one history are interpreted together.
 
 use std::sync::Arc;
 

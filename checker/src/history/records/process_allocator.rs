@@ -7,6 +7,8 @@
 //! If no event has a process, a completion is paired with the only pending operation of the same
 //! function; several candidates are an error. Each such operation gets its own process, so no
 //! session order is implied.
+//!
+//! A client that is split still owns its locks.
 
 use std::sync::Arc;
 

@@ -11,6 +11,9 @@
 //!
 //! Operations that are not ordered get separate processes, and so does a client after an
 //! indeterminate operation.
+//!
+//! A `final-reads` event is placed by its time if that lies among the call times, and otherwise by
+//! its line.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};

@@ -1,6 +1,9 @@
 //! Builds a [`History`] from invocations and completions, independently of the input format.
 //!
 //! The events must already be well paired, which [`history`](crate::history) checks.
+//!
+//! An `init` that failed or is indeterminate counts as an ordinary transaction. In a JSON object,
+//! `"1"` stands for the key `1`, unless some step uses the key `"1"`.
 
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};

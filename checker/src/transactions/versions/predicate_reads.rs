@@ -6,6 +6,9 @@
 //! is absent from the result had one of the versions that fail the predicate. If all of its
 //! versions do, the read reveals nothing about the key and is left out. If several do, the read is
 //! [ambiguous](super::ambiguous_reads).
+//!
+//! Under read committed and repeatable read, the selected versions may be stale. Under the other
+//! levels from read atomic up, they must be those that a plain read would see.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 

@@ -4,6 +4,9 @@
 //! starts with the matching that the recorded times suggest. A level holds if it does for some
 //! matching. It is violated if it is for all of them, or for the history without the repeated
 //! elements: removing elements from all appends and reads only removes dependencies.
+//!
+//! Read uncommitted is undecided if a future read depends on the matching, or if a violation
+//! depends on the repeated elements of a list in which an aborted append repeats one.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 

@@ -3,6 +3,9 @@
 //!
 //! An isolation level without real-time order does not catch a lost write, because it may serialize
 //! every read before that write.
+//!
+//! An element must be in a final read as often as committed transactions appended it. A register's
+//! repeated value counts as the latest write of it that can have taken effect.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 

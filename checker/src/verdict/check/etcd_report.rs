@@ -1,5 +1,9 @@
 //! Checks a report of etcd's robustness tests as one run: the operations of all clients against the
 //! `etcd` model, and their watches against each other and the changes that the model computes.
+//!
+//! Those changes include the ones of revoked leases and of writes that timed out. If the operations
+//! have no valid order, the properties that depend on one are undecided. An event may lack its
+//! previous value, because a compaction can discard it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

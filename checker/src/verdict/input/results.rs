@@ -2,6 +2,9 @@
 //! value that only the completion has, and a malformed result.
 //!
 //! A user's own model gets the operations as they were recorded.
+//!
+//! If the completions give the written values, an indeterminate write without a value is an error.
+//! An ignored result causes no warning if it is `nil`, `true`, `"OK"` or a copy of the argument.
 
 use std::borrow::Cow;
 use std::error::Error as _;

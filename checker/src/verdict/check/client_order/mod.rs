@@ -24,6 +24,9 @@
 //! Linearizability is not local if ties connect different objects. So if the objects' orders cannot be
 //! merged, the search is repeated with all ties as those of one object. If that decides nothing, each
 //! object is still linearizable, and the report has a warning.
+//!
+//! The search across objects is skipped for a model program. A shard lacks the other objects, so it
+//! warns without trying. A history that is being followed keeps all ties only in its final check.
 
 pub(super) mod repair;
 pub(super) mod rows;
