@@ -9,6 +9,7 @@
 //! | 4 | infrastructure failure: a node did not start, or a fault could not be injected |
 //! | 70 | a bug in Rashomon itself |
 //! | 130, 143 | stopped by Ctrl-C (130) or SIGTERM (143) |
+#![doc(hidden)]
 
 use rashomon_harness::campaign::Ending;
 use rashomon_harness::results::VerdictKind;

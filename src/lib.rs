@@ -57,39 +57,31 @@
 //! The components are separate crates: `rashomon-checker` checks histories, `rashomon-harness` runs
 //! any system, `rashomon-nemesis` defines faults, and `rashomon-simulator` runs a protocol in virtual
 //! time.
+//!
+//! The modules other than [`prelude`] are internal, and hidden from this documentation.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `cli`, `output`, `exit` | subcommands and flags, printing, and exit codes |
+//! | `campaign_runner`, `compare` | execute the runs of campaigns, hunts and comparisons |
+//! | `doctor`, `home`, `zoo`, `schema` | probes of the machine, `rashomon serve`, planted bugs, and JSON schemas |
+//! | `deprecated` | the names of earlier releases |
 
 mod campaign_runner;
-#[doc(hidden)]
 pub mod cli;
-#[doc(hidden)]
 pub mod compare;
 mod deprecated;
-#[doc(hidden)]
 pub mod doctor;
-#[doc(hidden)]
 pub mod exit;
-#[doc(hidden)]
 pub mod home;
 mod output;
 pub mod prelude;
 #[cfg(feature = "schema")]
-#[doc(hidden)]
 pub mod schema;
-#[doc(hidden)]
 pub mod zoo;
 
 #[doc(hidden)]
 #[allow(deprecated)]
-pub use deprecated::{campaign, client, contract, report, sim, snapshot, target, trace, workload};
-
-/// Re-exports [`rashomon_checker::verdict::stream`] under its former path.
-#[doc(hidden)]
-pub mod growing {
-    pub use rashomon_checker::verdict::stream::{Growing, GrowingError, INTERVAL, Repeated, Tail};
-}
-
-/// Re-exports [`rashomon_harness::run::monitor`] under its former path.
-#[doc(hidden)]
-pub mod monitor {
-    pub use rashomon_harness::run::monitor::Monitor;
-}
+pub use deprecated::{
+    campaign, client, contract, growing, monitor, report, sim, snapshot, target, trace, workload,
+};

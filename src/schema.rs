@@ -1,6 +1,7 @@
 //! JSON Schemas of the files that Rashomon reads and writes. `docs/schemas/` holds the output.
 //!
 //! The descriptions are the doc comments of the types that parse or write each file.
+#![doc(hidden)]
 
 use clap::{Arg, ArgAction};
 use rashomon_checker::history::Event;

@@ -126,10 +126,8 @@ pub mod explain;
 pub mod history;
 pub mod linearizability;
 pub mod model;
-#[doc(hidden)]
 pub mod online;
 #[cfg(feature = "program")]
-#[doc(hidden)]
 pub mod program;
 pub mod recorder;
 pub mod transactions;
@@ -140,7 +138,7 @@ mod verifier;
 pub use common::{sort, text};
 
 #[doc(hidden)]
-pub use deprecated::*;
+pub use deprecated::root::*;
 pub use explain::{Cause, Explanation};
 pub use history::History;
 pub use linearizability::{Bound, Options, Verdict, Witness, certify, check};

@@ -29,14 +29,21 @@
 //! | [`plan`] | the configuration of a run |
 //! | [`run`] | runs a plan on real processes |
 //! | [`judge`], [`results`] | the checked history, and the results |
+//!
+//! The other modules are internal, and hidden from this documentation.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `live_run`, `run_files` | the driver of a run on real processes, and the files that it stores |
+//! | `search` | many runs: campaigns, hunts, comparisons, and the grouping of their violations |
+//! | `logs`, `text` | the nodes' log lines, and formatting |
+//! | `deprecated` | the names of earlier releases |
 
-#[doc(hidden)]
 pub mod deprecated;
 pub mod judge;
 #[cfg(test)]
 mod layers;
 mod live_run;
-#[doc(hidden)]
 pub mod logs;
 pub mod operation;
 pub mod plan;
@@ -49,35 +56,6 @@ pub mod system;
 mod text;
 pub mod workload;
 
-#[doc(hidden)]
-pub use judge::cause;
-#[doc(hidden)]
-pub use logs::fatal;
-#[doc(hidden)]
-pub use plan::streams;
-#[doc(hidden)]
-pub use run_files::format1;
-#[doc(hidden)]
-pub use run_files::version;
-#[doc(hidden)]
-pub use search::campaign;
-#[doc(hidden)]
-pub use search::comparison;
-#[doc(hidden)]
-pub use search::hunt;
-#[doc(hidden)]
-pub use search::triage;
-#[doc(hidden)]
-pub use text::figures;
-#[doc(hidden)]
-pub use text::shell;
-#[doc(hidden)]
-pub use text::text_file;
-#[doc(hidden)]
-pub use workload::commands;
-#[doc(hidden)]
-pub use workload::script;
-
 #[doc(no_inline)]
 pub use rashomon_checker::verdict::guarantees;
 #[doc(hidden)]
@@ -85,3 +63,11 @@ pub use rashomon_checker::verdict::{isolation, subject};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::root::*;
+
+// For the other crates of this workspace.
+#[doc(hidden)]
+pub use self::{
+    judge::cause, logs::fatal, plan::streams, run_files::format1, run_files::version,
+    search::campaign, search::comparison, search::hunt, search::triage, text::figures, text::shell,
+    text::text_file, workload::commands, workload::script,
+};

@@ -18,6 +18,16 @@
 //! `minority`) rather than specific nodes. When a fault is due, it is resolved against the current
 //! cluster, which gives an [`Action`] on concrete links and nodes. Real processes and the simulator
 //! execute the same actions.
+//!
+//! The source has these private modules.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `language` | faults, node selectors, schedules and their syntax |
+//! | `random` | generates schedules |
+//! | `inject` | executes actions on real networks, clocks, disks and processes |
+//! | `os` | child processes, and the journal from which [`heal`] cleans up |
+//! | `deprecated` | the names of earlier releases |
 
 mod deprecated;
 mod inject;
@@ -28,8 +38,6 @@ mod random;
 #[cfg(target_os = "linux")]
 #[doc(hidden)]
 pub use inject::hosts;
-#[doc(hidden)]
-pub use language::verbs;
 
 #[allow(deprecated, reason = "the deprecated type must stay exported")]
 pub use deprecated::mutate::Breeder;
@@ -39,8 +47,6 @@ pub use deprecated::*;
 pub use inject::clock::{ClockError, ProcessClock};
 #[cfg(target_os = "linux")]
 pub use inject::disk::{DiskError, FsyncFault, FsyncInjector, Volume};
-#[doc(hidden)]
-pub use inject::injector::StopInterrupter;
 pub use inject::injector::{InjectError, Injector, Outcome};
 pub use inject::link::{Counters, LinkError, LinkImpact, Links};
 pub use inject::network::Network;
@@ -58,32 +64,30 @@ pub use language::fault::{Fault, Partition, Split, UnknownNode};
 pub use language::grudge::{Block, Direction, Grudge};
 pub use language::nodes::{Cluster, Node, NodeSet, Pick};
 pub use language::role::Role;
-#[doc(hidden)]
-pub use language::role::Roles;
-#[doc(hidden)]
-pub use language::schedule::ScheduleLine;
 pub use language::schedule::{Schedule, Scope, Step, Trigger};
 pub use language::syntax::{ParseError, TextDuration};
 pub use language::wait::{Event, Wait};
-#[doc(hidden)]
-pub use os::exchange::{ChangeNotifier, Exchange, Outbox, QuietRequest, Tail};
-#[doc(hidden)]
-pub use os::guest::{Guest, GuestCommand};
 pub use os::journal::{
     CleanupJournal, HealError, Identity, JournalEntry, JournalError, MARK, Resource, heal,
 };
 pub use os::memory::{memory_of, own_memory};
-#[doc(hidden)]
-pub use os::namespace::is_real_root;
 pub use os::process::{Launch, NodeProcess, ProcessError};
-#[doc(hidden)]
-pub use os::process_group::ProcessGroup;
-#[doc(hidden)]
-pub use os::runner;
-#[doc(hidden)]
-pub use os::tool::{Tool, can_mount_volumes, lacks_link_tools};
-#[doc(hidden)]
-pub use random::disk_faults::DiskFaults;
 pub use random::generate::{FaultKind, FaultKinds};
 pub use random::plan::{FaultPlan, Steps};
 pub use random::swarm::Mixture;
+
+// For the other crates of this workspace.
+#[doc(hidden)]
+pub use self::{
+    inject::injector::StopInterrupter,
+    language::role::Roles,
+    language::schedule::ScheduleLine,
+    language::verbs,
+    os::exchange::{ChangeNotifier, Exchange, Outbox, QuietRequest, Tail},
+    os::guest::{Guest, GuestCommand},
+    os::namespace::is_real_root,
+    os::process_group::ProcessGroup,
+    os::runner,
+    os::tool::{Tool, can_mount_volumes, lacks_link_tools},
+    random::disk_faults::DiskFaults,
+};

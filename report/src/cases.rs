@@ -1,8 +1,8 @@
 //! Formats verdicts for continuous integration, as JUnit XML or Markdown.
+#![doc(hidden)]
 
 use std::fmt::Write;
 
-#[doc(hidden)]
 pub use crate::deprecated::cases::*;
 use crate::document::escape::escape_xml;
 use crate::document::{Block, Column, Table, to_markdown};

@@ -1,20 +1,18 @@
 //! Deprecated aliases for renamed items. Each submodule is re-exported from the module of the same
 //! name.
+#![doc(hidden)]
 
 use crate::home::Entry;
 
 pub(crate) mod cases {
-    #[doc(hidden)]
     #[deprecated(note = "use `CaseOutcome`")]
     pub use crate::cases::CaseOutcome as Ending;
 }
 
 pub(crate) mod home {
-    #[doc(hidden)]
     #[deprecated(note = "use `ViolationKind`")]
     pub type Found = crate::home::ViolationKind;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `SeedRow`")]
     pub type Seeds = crate::home::SeedRow;
 }
@@ -27,7 +25,6 @@ pub(crate) mod hunt {
     use crate::hunt::{coverage, view};
 
     /// Summarises the hunt's result in one line.
-    #[doc(hidden)]
     #[deprecated(note = "use `view`")]
     pub fn sentence(summary: &Summary) -> String {
         let missing = Shard::finding(&summary.missing).map(|gap| format!("; {}", gap.message));
@@ -35,7 +32,6 @@ pub(crate) mod hunt {
     }
 
     /// Returns the label and the lines of each row of the coverage table.
-    #[doc(hidden)]
     #[deprecated(note = "use `view`")]
     pub fn coverage_rows(covered: &Covered) -> Vec<(String, Vec<String>)> {
         let split = |row: Row| {
@@ -47,7 +43,6 @@ pub(crate) mod hunt {
 }
 
 /// The page of a hunt, without the figures of its runs.
-#[doc(hidden)]
 pub mod hunt_page {
     use rashomon_harness::hunt::Summary;
 
@@ -59,7 +54,6 @@ pub mod hunt_page {
 }
 
 /// The table of a hunt's properties.
-#[doc(hidden)]
 pub mod properties {
     use std::marker::PhantomData;
 
@@ -108,7 +102,6 @@ pub(crate) mod known {
     use crate::summary::{facts_in_full, leftovers};
 
     /// Formats `left`. `report` returns the path of a run's report.
-    #[doc(hidden)]
     #[deprecated(note = "use `campaign::view`")]
     pub fn leftovers_text(left: &Leftovers, report: &dyn Fn(&str) -> String) -> String {
         let Leftovers { waived, fatal_lines, unmatched_known_issues } = left;
@@ -120,7 +113,6 @@ pub(crate) mod known {
     }
 
     /// Returns `lines` in a column, with `label` before the first.
-    #[doc(hidden)]
     #[deprecated(note = "use the rows of `document`")]
     pub fn field(label: &str, lines: impl IntoIterator<Item = impl AsRef<str>>) -> String {
         const LABEL_WIDTH: usize = 11;
@@ -128,7 +120,6 @@ pub(crate) mod known {
     }
 
     /// Like `field`, with a label column of `width` characters.
-    #[doc(hidden)]
     #[deprecated(note = "use the rows of `document`")]
     pub fn field_with_width(
         width: usize,
@@ -155,19 +146,16 @@ pub(crate) mod terminal {
 
     use crate::terminal::{Look, counterexample, diagnosis, linearizability_counterexample};
 
-    #[doc(hidden)]
     #[deprecated(note = "use `diagnosis`")]
     pub fn told(cause: &Cause, look: &Look) -> String {
         diagnosis(cause, look)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `counterexample`")]
     pub fn shown(results: &Results) -> String {
         counterexample(results)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `linearizability_counterexample`")]
     pub fn proof(finding: &Finding) -> String {
         linearizability_counterexample(finding)
@@ -175,7 +163,6 @@ pub(crate) mod terminal {
 }
 
 impl Entry {
-    #[doc(hidden)]
     #[deprecated(note = "use `Entry::matches`")]
     pub fn has(&self, words: &[String]) -> bool {
         self.matches(words)

@@ -1,5 +1,6 @@
 //! The index of all runs and campaigns in a directory, as a text table and as data for the index
 //! page.
+#![doc(hidden)]
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,6 @@ use crate::campaign::{sentence, short};
 use crate::document::{Block, Column, Table, Text, to_plain_text};
 use crate::wording::unclaimed;
 
-#[doc(hidden)]
 pub use crate::deprecated::home::*;
 
 /// Status of a test run in the index of runs: still running, aborted, or finished with a verdict.

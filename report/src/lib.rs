@@ -14,28 +14,29 @@
 //!
 //! [`Results`](rashomon_harness::results::Results) holds the data, and programs read it as JSON. To
 //! add an output format, add a module, and call it from [`save`] if every run should produce it.
+//!
+//! Modules without a link are internal, and hidden from this documentation.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`terminal`], `html` | the summary and the page of one run |
+//! | `document` | one document model, written for the terminal, as Markdown or as HTML |
+//! | `summary`, `campaign`, `hunt`, `comparison` | the results of many runs |
+//! | `finding`, `cases`, `home` | bug reports, results for CI, and the list of runs |
+//! | `topics`, `wording` | the glossary, and the sentences that all formats share |
+//! | `deprecated` | the names of earlier releases |
 
-#[doc(hidden)]
 pub mod campaign;
-#[doc(hidden)]
 pub mod cases;
-#[doc(hidden)]
 pub mod comparison;
 mod deprecated;
-#[doc(hidden)]
 pub mod document;
-#[doc(hidden)]
 pub mod finding;
-#[doc(hidden)]
 pub mod home;
-#[doc(hidden)]
 pub mod html;
-#[doc(hidden)]
 pub mod hunt;
-#[doc(hidden)]
 pub mod summary;
 pub mod terminal;
-#[doc(hidden)]
 pub mod topics;
 mod wording;
 

@@ -1,5 +1,6 @@
 //! Former names of renamed items, and the set of simulated fault kinds from release 0.1.0 (commit
 //! 92e839f), which the crate `rashomon` exports under its old path. See `docs/upgrading.md`.
+#![doc(hidden)]
 #![allow(deprecated)]
 
 use std::collections::BTreeSet;
@@ -75,11 +76,9 @@ impl fmt::Display for Kinds {
 
 /// Items that the crate root re-exports.
 pub(crate) mod root {
-    #[doc(hidden)]
     #[deprecated(note = "use `FaultStats`")]
     pub type Hardship = crate::FaultStats;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `TimeRange`")]
     pub type Stretch = crate::TimeRange;
 }
@@ -92,11 +91,9 @@ pub(crate) mod explore {
     use crate::verdict::SeedError;
     use crate::{Settings, Simulated};
 
-    #[doc(hidden)]
     #[deprecated(note = "use `ExploreOptions`")]
     pub type Manner<'a> = crate::search::explore::ExploreOptions<'a>;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `explore_system`")]
     pub fn explore_of(
         system: &dyn Simulated,
@@ -110,21 +107,18 @@ pub(crate) mod explore {
 
 /// Items that [`crate::scenario`] re-exports.
 pub(crate) mod scenario {
-    #[doc(hidden)]
     #[deprecated(note = "use `InvalidScenario`")]
     pub use crate::scenario::InvalidScenario as Nonsense;
 }
 
 /// Items that [`crate::random_faults`] re-exports.
 pub(crate) mod random_faults {
-    #[doc(hidden)]
     #[deprecated(note = "use `ParseRandomFaultError`")]
     pub use crate::faults::random_faults::ParseRandomFaultError as MishapError;
 }
 
 /// Items that [`crate::system`] re-exports.
 pub(crate) mod system {
-    #[doc(hidden)]
     #[deprecated(note = "use `StoresWithoutInvariants`")]
     pub use crate::system::StoresWithoutInvariants as Unwatched;
 }
@@ -134,11 +128,9 @@ pub(crate) mod verdict {
     use crate::verdict::{CheckedRun, SeedError};
     use crate::{RecordOptions, Settings, Simulated};
 
-    #[doc(hidden)]
     #[deprecated(note = "use `CheckedRun`")]
     pub type Seed = crate::verdict::CheckedRun;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `run_system_seed`")]
     pub fn run_seed_of(
         system: &dyn Simulated,
@@ -155,15 +147,14 @@ pub(crate) mod environment {
     use rashomon_harness::system::Profile;
     use rashomon_nemesis::FaultKinds;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `supported_kinds`")]
     pub fn suiting(requested: FaultKinds, profile: &Profile) -> Result<FaultKinds, String> {
         crate::scenario::environment::supported_kinds(requested, profile)
     }
 }
 
+#[doc(hidden)]
 impl Scenario {
-    #[doc(hidden)]
     #[deprecated(note = "use `Scenario::from_plan`")]
     pub fn of(plan: &Plan) -> Self {
         Self::from_plan(plan)
@@ -171,13 +162,11 @@ impl Scenario {
 }
 
 impl RandomFaults {
-    #[doc(hidden)]
     #[deprecated(note = "use `RandomFaults::interval`")]
     pub fn every(&self, fault: RandomFault) -> Option<u64> {
         self.interval(fault)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `RandomFaults::generate`")]
     pub fn draw(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
         Self::generate(kinds, leases, rng)
@@ -185,19 +174,17 @@ impl RandomFaults {
 }
 
 impl Environment {
-    #[doc(hidden)]
     #[deprecated(note = "use `Environment::FAULT_FREE`")]
     pub const FAIR: Self = Self::FAULT_FREE;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Environment::generate`")]
     pub fn draw(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
         Self::generate(kinds, leases, rng)
     }
 }
 
+#[doc(hidden)]
 impl RecordOptions {
-    #[doc(hidden)]
     #[deprecated(note = "use `RecordOptions::EVENT_LOG`")]
     pub const STORY: Self = Self::EVENT_LOG;
 }

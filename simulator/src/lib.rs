@@ -28,12 +28,22 @@
 //!
 //! A run never depends on the system clock, thread scheduling, the order of addresses or hashes, or
 //! floating-point functions that differ between machines.
+//!
+//! Modules without a link are internal, and hidden from this documentation.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`scenario`], `faults` | everything that a seed determines |
+//! | [`system`] | what a core needs in order to be simulated |
+//! | `world`, `run` | the simulated network, disks and clocks, and the driver of one run |
+//! | `output`, [`verdict`] | what a run records, and its check |
+//! | `search` | runs many seeds, and minimises and replays scenarios |
+//! | `labs` | the Raft tests of MIT's distributed systems course |
+//! | `deprecated` | the names of earlier releases |
 
-#[doc(hidden)]
 pub mod deprecated;
 mod faults;
 #[cfg(any(test, feature = "labs"))]
-#[doc(hidden)]
 pub mod labs;
 mod output;
 mod run;
@@ -45,28 +55,8 @@ mod tests;
 pub mod verdict;
 mod world;
 
-#[doc(hidden)]
-pub use faults::random_faults;
-#[doc(hidden)]
-pub use faults::walk::WALK;
-#[doc(hidden)]
-pub use output::labels;
-#[doc(hidden)]
-pub use scenario::choices;
-#[doc(hidden)]
-pub use scenario::environment;
-#[doc(hidden)]
-pub use search::checkpoints;
 pub use search::explore;
-#[doc(hidden)]
-pub use search::hunt;
-#[doc(hidden)]
-pub use search::pool;
-#[doc(hidden)]
-pub use search::replay;
 pub use search::shrink;
-#[doc(hidden)]
-pub use search::{campaign, shorten};
 
 use std::time::Duration;
 
@@ -88,6 +78,21 @@ pub use world::network::Traffic;
 pub use world::{FaultStats, TimeRange};
 
 pub use crate::deprecated::root::*;
+
+// For the other crates of this workspace.
+#[doc(hidden)]
+pub use self::{
+    faults::random_faults,
+    faults::walk::WALK,
+    output::labels,
+    scenario::choices,
+    scenario::environment,
+    search::checkpoints,
+    search::hunt,
+    search::pool,
+    search::replay,
+    search::{campaign, shorten},
+};
 
 /// Simulation settings shared by all seeds. [`Scenario::generate`] combines them with a seed.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,5 +1,6 @@
 //! The command-line interface. Results go to standard output; progress, warnings and errors go to
 //! standard error.
+#![doc(hidden)]
 
 /// Writes a line to standard error, with control characters escaped. Write errors, such as a closed
 /// pipe after `2>&1 | head`, are ignored.

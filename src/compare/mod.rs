@@ -1,4 +1,5 @@
 //! Runs a simulated comparison on all cores, and rebuilds a stored comparison.
+#![doc(hidden)]
 
 pub(crate) mod stored;
 
@@ -15,7 +16,6 @@ use rashomon_simulator::system::Stores;
 use rashomon_simulator::verdict::{CheckedRun, run_tuned_plan};
 use rashomon_simulator::{Tuning, pool};
 
-#[doc(hidden)]
 pub use crate::deprecated::compare::*;
 
 /// The files in a comparison's directory.

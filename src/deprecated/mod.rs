@@ -55,3 +55,13 @@ pub mod workload {
     pub use rashomon_harness::operation::Outcome;
     pub use rashomon_harness::script;
 }
+
+/// Re-exports [`rashomon_checker::verdict::stream`] under its former path.
+pub mod growing {
+    pub use rashomon_checker::verdict::stream::{Growing, GrowingError, INTERVAL, Repeated, Tail};
+}
+
+/// Re-exports [`rashomon_harness::run::monitor`] under its former path.
+pub mod monitor {
+    pub use rashomon_harness::run::monitor::Monitor;
+}

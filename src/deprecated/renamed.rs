@@ -3,7 +3,6 @@
 use crate::home::index::Index;
 
 pub(crate) mod index {
-    #[doc(hidden)]
     #[deprecated(note = "use `Changes`")]
     pub type News = crate::home::index::Changes;
 }
@@ -11,15 +10,12 @@ pub(crate) mod index {
 pub(crate) mod zoo {
     use rashomon_simulator::verdict::Seed;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Outcome`")]
     pub use crate::zoo::Outcome as Fate;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `SearchLimits`")]
     pub type Effort = crate::zoo::SearchLimits;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `is_visible_to_clients`")]
     pub fn is_seen(run: &Seed, guarantee: Option<&str>) -> bool {
         crate::zoo::is_visible_to_clients(run, guarantee)
@@ -31,10 +27,8 @@ pub(crate) mod doctor {
 
     use crate::doctor::Area;
 
-    #[doc(hidden)]
     pub use crate::doctor::ProbeReport as Finding;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `is_relevant`")]
     pub fn concerns(system: &dyn System, area: Area) -> bool {
         crate::doctor::is_relevant(system, area)
@@ -42,7 +36,6 @@ pub(crate) mod doctor {
 }
 
 impl Index {
-    #[doc(hidden)]
     #[deprecated(note = "use `Index::may_have_changed`")]
     pub fn is_stirred(&self) -> bool {
         self.may_have_changed()

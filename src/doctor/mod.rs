@@ -4,6 +4,7 @@
 //! The probes only affect processes, namespaces and files created for them. These are removed at
 //! the end, even after a signal. If the process is killed, `rashomon heal` removes them using the
 //! journal in the scratch directory.
+#![doc(hidden)]
 
 #[cfg(target_os = "linux")]
 mod clock_probes;
@@ -27,7 +28,6 @@ use serde::{Deserialize, Serialize};
 pub(crate) use scratch_dir::heal_abandoned;
 pub(crate) use user_namespaces::{apparmor_profile, sandbox_requirement};
 
-#[doc(hidden)]
 pub use crate::deprecated::renamed::doctor::*;
 
 /// The reason that a fault does not work.

@@ -32,7 +32,6 @@ use super::summaries;
 use crate::compare::DATA_FILE;
 use crate::output::OutputKind;
 
-#[doc(hidden)]
 pub use crate::deprecated::renamed::index::*;
 
 /// File name of the index.

@@ -5,6 +5,7 @@
 //! client history, so its runs have invariant checking turned off. A second search, with invariants
 //! on and no history check, measures how soon the invariants would have found it. A control runs
 //! with both checks, and neither may report anything.
+#![doc(hidden)]
 
 mod bug_mechanisms;
 mod seed_search;
@@ -30,7 +31,6 @@ use serde::Serialize;
 
 use seed_search::{SeedSearchLimits, SeedSearchResult, find_lowest_failing_seed};
 
-#[doc(hidden)]
 pub use crate::deprecated::renamed::zoo::*;
 
 /// Limits on the search for one planted bug.

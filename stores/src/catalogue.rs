@@ -1,5 +1,6 @@
 //! Catalogue of the built-in stores and their planted bugs, as named on command lines and in
 //! configuration files.
+#![doc(hidden)]
 
 use std::fmt;
 use std::str::FromStr;

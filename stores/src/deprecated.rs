@@ -1,4 +1,5 @@
 //! Former names of renamed items. See `docs/upgrading.md`.
+#![doc(hidden)]
 
 use std::fmt::Debug;
 
@@ -23,20 +24,16 @@ pub(crate) mod node {
     // break `use Ailment::*`.
     pub use crate::node::NodeFault as Ailment;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `NodeFaults`")]
     pub type Ailments = NodeFaults;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `ParseNodeFaultError`")]
     pub use crate::node::ParseNodeFaultError as NoAilment;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `InFlightMessage`")]
     pub type Told = crate::node::InFlightMessage;
 
     /// Starts a node, passes its address to `ready`, and runs it until `until` resolves.
-    #[doc(hidden)]
     #[deprecated(note = "use `Node::start` and `Node::run`")]
     pub async fn run(
         config: Config,
@@ -49,8 +46,8 @@ pub(crate) mod node {
     }
 }
 
+#[doc(hidden)]
 impl Node {
-    #[doc(hidden)]
     #[deprecated(note = "use `Node::faults`")]
     pub fn ailments(&self) -> &NodeFaults {
         self.faults()
@@ -58,51 +55,44 @@ impl Node {
 }
 
 impl NodeFaults {
-    #[doc(hidden)]
     #[deprecated(note = "use `NodeFaults::inject`")]
     pub fn befall(&self, fault: NodeFault) {
         self.inject(fault);
     }
 }
 
+#[doc(hidden)]
 impl Store {
-    #[doc(hidden)]
     #[deprecated(note = "use `matches!(store, Store::Raft(_))`")]
     pub fn chooses_reads(self) -> bool {
         matches!(self, Store::Raft(_))
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Store::is_single_node`")]
     pub fn is_alone(self) -> bool {
         self.is_single_node()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Store::transfers_leadership`")]
     pub fn hands_over(self) -> bool {
         self.transfers_leadership()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Store::supports_transactions`")]
     pub fn transacts(self) -> bool {
         self.supports_transactions()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Store::with_settings_for`")]
     pub fn hunted_with(self, mutant: &Mutant) -> Store {
         self.with_settings_for(mutant)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Store::schedule_for`")]
     pub fn hunted_under(self, mutant: &Mutant) -> Option<&'static str> {
         self.schedule_for(mutant)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Store::survives_minority_disk_loss`")]
     pub fn outlives_disks(self, nodes: u16) -> bool {
         self.survives_minority_disk_loss(nodes)
@@ -112,7 +102,6 @@ impl Store {
 impl Election {
     /// Returns node timeouts for this election timeout range. The heartbeat interval is at most a
     /// fifth of the minimum election timeout.
-    #[doc(hidden)]
     #[deprecated(note = "use the store setting `raft:election=MIN..MAX`, or build a `Timing`")]
     pub fn timing(self) -> Timing {
         let default = Timing::default();
@@ -127,134 +116,113 @@ impl Election {
 
 /// Deprecated aliases that [`crate::witness`] re-exports.
 pub(crate) mod witness {
-    #[doc(hidden)]
     #[deprecated(note = "use `InvariantViolation`")]
     pub type Breach = crate::witness::InvariantViolation;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `InvariantChecker`")]
     pub use crate::witness::InvariantChecker as Witness;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `NoInvariants`")]
     pub use crate::witness::NoInvariants as NoWitness;
 }
 
 /// Deprecated aliases that [`crate::catalogue`] re-exports.
 pub(crate) mod catalogue {
-    #[doc(hidden)]
     #[deprecated(note = "use `ClusterSizeError`")]
     pub use crate::catalogue::ClusterSizeError as UnfitNodes;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `BugSymptom`")]
     pub use crate::catalogue::BugSymptom as Shows;
 }
 
 /// Deprecated aliases that [`crate::kv`] re-exports.
 pub(crate) mod kv {
-    #[doc(hidden)]
     #[deprecated(note = "use `ParseContextError`")]
     pub use crate::kv::ParseContextError as NoContext;
 }
 
 /// Deprecated aliases that [`crate::node::server`] re-exports.
 pub(crate) mod node_server {
-    #[doc(hidden)]
     #[deprecated(note = "use `NodeInfo`")]
     pub type About = crate::node::server::NodeInfo;
 }
 
 /// Deprecated aliases that [`crate::raft::log`] re-exports.
 pub(crate) mod raft_log {
-    #[doc(hidden)]
     #[deprecated(note = "use `EntryId`")]
     pub type Place = crate::raft::log::EntryId;
 }
 
 /// Deprecated aliases that [`crate::paxos::message`] re-exports.
 pub(crate) mod paxos_message {
-    #[doc(hidden)]
     #[deprecated(note = "use `KeyOperation`")]
     pub use crate::paxos::message::KeyOperation as Want;
 }
 
 /// Deprecated aliases that [`crate::eventual::settings`] re-exports.
 pub(crate) mod eventual_settings {
-    #[doc(hidden)]
     #[deprecated(note = "use `QuorumTooLarge`")]
     pub type TooMany = crate::eventual::settings::QuorumTooLarge;
 }
 
 /// Deprecated aliases that [`crate::invariants`] re-exports.
 pub(crate) mod invariants {
-    #[doc(hidden)]
     #[deprecated(note = "use `RaftInvariants`")]
     pub type RaftWitness = crate::invariants::RaftInvariants;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `PaxosInvariants`")]
     pub type PaxosWitness = crate::invariants::PaxosInvariants;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `EventualInvariants`")]
     pub type EventualWitness = crate::invariants::EventualInvariants;
 }
 
 /// Deprecated aliases that [`crate::observe::cut`] re-exports.
 pub(crate) mod observe_cut {
-    #[doc(hidden)]
     #[deprecated(note = "use `CutError`")]
     pub use crate::observe::cut::CutError as Void;
 }
 
 /// Deprecated aliases that [`crate::observe::snapshot`] re-exports.
 pub(crate) mod observe_snapshot {
-    #[doc(hidden)]
     #[deprecated(note = "use `SnapshotOptions`")]
     pub type Manner = crate::observe::snapshot::SnapshotOptions;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `ReceivedMarker`")]
     pub type Marked = crate::observe::snapshot::ReceivedMarker;
 }
 
 /// Deprecated aliases that [`crate::observe::trace`] re-exports.
 pub(crate) mod observe_trace {
-    #[doc(hidden)]
     #[deprecated(note = "use `ParseTraceError`")]
     pub type NoEvent = crate::observe::trace::ParseTraceError;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `ParsedTrace`")]
     pub type Read = crate::observe::trace::ParsedTrace;
 }
 
 /// Deprecated aliases that [`crate::clock::hybrid`] re-exports.
 pub(crate) mod clock_hybrid {
-    #[doc(hidden)]
     #[deprecated(note = "use `ParseStampError`")]
     pub use crate::clock::hybrid::ParseStampError as NoStamp;
 }
 
 /// Deprecated aliases that [`crate::clock::vector`] re-exports.
 pub(crate) mod clock_vector {
-    #[doc(hidden)]
     #[deprecated(note = "use `ParseVectorError`")]
     pub use crate::clock::vector::ParseVectorError as NoVector;
 }
 
 /// Deprecated aliases that [`crate::eventual::mutants`] re-exports.
 pub(crate) mod eventual_mutants {
-    #[doc(hidden)]
     #[deprecated(note = "use `settings_for`")]
     pub fn hunted_in(name: &str) -> crate::eventual::Settings {
         crate::eventual::mutants::settings_for(name)
     }
 }
 
+#[doc(hidden)]
 impl crate::kv::Store {
-    #[doc(hidden)]
     #[deprecated(note = "use `Store::with_full_session_table`")]
     pub fn crowded(self, sessions_max: Option<usize>) -> Self {
         self.with_full_session_table(sessions_max)
@@ -262,7 +230,6 @@ impl crate::kv::Store {
 }
 
 impl Lookup {
-    #[doc(hidden)]
     #[deprecated(note = "use `Lookup::cached_output`")]
     pub fn answer(self) -> Option<Output> {
         self.cached_output()
@@ -270,7 +237,6 @@ impl Lookup {
 }
 
 impl crate::kv::View {
-    #[doc(hidden)]
     #[deprecated(note = "use `View::truncate_to_read_limit`")]
     pub fn cut(&mut self) {
         self.truncate_to_read_limit();
@@ -278,7 +244,6 @@ impl crate::kv::View {
 }
 
 impl crate::raft::message::Body {
-    #[doc(hidden)]
     #[deprecated(note = "use `Body::is_request`")]
     pub fn wants_an_answer(&self) -> bool {
         self.is_request()
@@ -286,13 +251,11 @@ impl crate::raft::message::Body {
 }
 
 impl Configuration {
-    #[doc(hidden)]
     #[deprecated(note = "use `Configuration::is_prepare_quorum`")]
     pub fn promised<'a>(&self, by: impl Iterator<Item = &'a NodeId>) -> bool {
         self.is_prepare_quorum(by)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Configuration::is_accept_quorum`")]
     pub fn accepted(&self, by: &NodeSet) -> bool {
         self.is_accept_quorum(by)
@@ -300,13 +263,11 @@ impl Configuration {
 }
 
 impl Object {
-    #[doc(hidden)]
     #[deprecated(note = "use `Object::is_set_or_counter`")]
     pub fn is_grown(&self) -> bool {
         self.is_set_or_counter()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Object::is_tombstone`")]
     pub fn is_dead(&self) -> bool {
         self.is_tombstone()
@@ -314,7 +275,6 @@ impl Object {
 }
 
 impl<S, M> Cut<S, M> {
-    #[doc(hidden)]
     #[deprecated(note = "use `Cut::in_flight`")]
     pub fn on_its_way(&self) -> impl Iterator<Item = (NodeId, NodeId, &M)> {
         self.in_flight()
@@ -322,13 +282,11 @@ impl<S, M> Cut<S, M> {
 }
 
 impl<R: Replica> Observer<R> {
-    #[doc(hidden)]
     #[deprecated(note = "use `Observer::add_peer`")]
     pub fn meet(&mut self, peer: NodeId) {
         self.add_peer(peer);
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Observer::marker_received`")]
     pub fn marked(
         &mut self,
@@ -340,27 +298,24 @@ impl<R: Replica> Observer<R> {
         self.marker_received(now, from, marker, view);
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Observer::request_received`")]
     pub fn asked(&mut self, now: Time, id: RequestId, request: &impl Debug) {
         self.request_received(now, id, request);
     }
 }
 
+#[doc(hidden)]
 impl<S, M: Clone> Recorder<S, M> {
-    #[doc(hidden)]
     #[deprecated(note = "use `Recorder::add_peer`")]
     pub fn meet(&mut self, peer: NodeId) {
         self.add_peer(peer);
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Recorder::marker_received`")]
     pub fn marked(&mut self, now: Time, from: NodeId, marker: Marker) {
         self.marker_received(now, from, marker);
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Recorder::is_newer`")]
     pub fn is_news(&self, snapshot: u64) -> bool {
         self.is_newer(snapshot)

@@ -15,31 +15,33 @@
 //!
 //! The stores contain no test-specific logic except for *mutants*: planted bugs that are enabled by
 //! name and serve to test Rashomon itself. Each store lists them in its `mutants` module.
+//!
+//! Modules without a link are internal, and hidden from this documentation.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`replica`], [`kv`] | the interface of a core, and the state that it replicates |
+//! | `raft`, `paxos`, `eventual`, `single` | the cores |
+//! | `node` | runs a core as a process, with an axum server, peer connections and a disk |
+//! | [`witness`], `invariants` | what the simulator checks inside the nodes |
+//! | `clock`, `observe` | logical clocks, traces and consistent snapshots |
+//! | `catalogue`, `tuning`, `planted` | the stores by name, their random settings, and the marker of planted bugs |
+//! | `deprecated` | the names of earlier releases |
 
 #[macro_use]
 mod planted;
 
-#[doc(hidden)]
 pub mod catalogue;
-#[doc(hidden)]
 pub mod clock;
 mod deprecated;
-#[doc(hidden)]
 pub mod eventual;
-#[doc(hidden)]
 pub mod invariants;
 pub mod kv;
-#[doc(hidden)]
 pub mod node;
-#[doc(hidden)]
 pub mod observe;
-#[doc(hidden)]
 pub mod paxos;
-#[doc(hidden)]
 pub mod raft;
 pub mod replica;
-#[doc(hidden)]
 pub mod single;
-#[doc(hidden)]
 pub mod tuning;
 pub mod witness;

@@ -7,6 +7,7 @@
 //! A command is executed before it is durable, so that later commands need not wait for it. A crash
 //! may still undo it, so every response, even to a read, waits until all previously executed
 //! commands are durable.
+#![doc(hidden)]
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,6 @@
 //! Random node settings for simulated runs, generated from the seed. Varying timeouts and limits
 //! makes code paths that a live node rarely takes frequent in some runs.
+#![doc(hidden)]
 
 use std::time::Duration;
 
@@ -150,7 +151,6 @@ impl Config {
 
 /// Generates the election timeouts of a Raft store, which are its first random settings. A narrow
 /// range makes concurrent candidates likely.
-#[doc(hidden)]
 pub fn random_election_timeouts(rng: &mut ChaCha8Rng) -> Election {
     let min_ms = [60, 150, 300, 600][rng.random_range(0..4)];
     Election { min_ms, max_ms: min_ms + [20, 100, 300, 300][rng.random_range(0..4)] }

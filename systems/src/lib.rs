@@ -10,6 +10,17 @@
 //!
 //! Each database has a Cargo feature of its name, and all are enabled by default. The built-in
 //! stores, store files, Maelstrom's nodes and [`embedded`] stores need none.
+//!
+//! Modules without a link are internal, and hidden from this documentation.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`builtin`] | the built-in stores as processes, and their reqwest client |
+//! | `databases` | one adapter for each database |
+//! | `store_file` | stores that a TOML or Compose file describes |
+//! | [`embedded`], `maelstrom` | stores that are Rust libraries, and Maelstrom's nodes |
+//! | `client`, `cluster`, `programs` | what these share: connections, starting and watching nodes, and the user's programs |
+//! | `deprecated` | the names of earlier releases |
 
 // Some of the shared code is unused unless all databases are enabled.
 #![cfg_attr(not(feature = "databases"), allow(dead_code, unused_imports))]
@@ -20,7 +31,6 @@ mod cluster;
 mod databases;
 mod deprecated;
 pub mod embedded;
-#[doc(hidden)]
 pub mod maelstrom;
 mod programs;
 mod store_file;
@@ -30,14 +40,16 @@ use std::sync::Arc;
 use rashomon_harness::system::System;
 
 pub use crate::deprecated::root::*;
-#[doc(hidden)]
-pub use store_file::containers::compose::starter::store_file_for_compose;
-#[doc(hidden)]
-pub use store_file::containers::compose::supported_compose_keys;
 #[cfg(feature = "schema")]
 pub use store_file::format::schema::store_file_schema;
+
+// For the other crates of this workspace.
 #[doc(hidden)]
-pub use store_file::{NO_NODES, is_file as is_store_file};
+pub use self::{
+    store_file::containers::compose::starter::store_file_for_compose,
+    store_file::containers::compose::supported_compose_keys,
+    store_file::{NO_NODES, is_file as is_store_file},
+};
 
 /// An entry in the registry of systems under test.
 #[derive(Clone, Copy, Debug)]

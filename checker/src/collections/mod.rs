@@ -13,7 +13,6 @@
 //! *after* operation A if B was invoked after A was acknowledged.
 
 mod bank;
-mod deprecated;
 mod echo;
 mod integer;
 mod lease;

@@ -22,7 +22,6 @@
 //! orders writes by clocks, and the maximum skew of those clocks ([`Options::clocks`]).
 
 mod convergence;
-mod deprecated;
 mod false_concurrency;
 mod hierarchy;
 mod lost_writes;
@@ -52,7 +51,7 @@ use hierarchy::{ConsistencyModel, HierarchyChecker, regular};
 use objects::ObjectsByKey;
 
 #[doc(hidden)]
-pub use deprecated::*;
+pub use crate::deprecated::consistency::*;
 #[doc(hidden)]
 pub use hierarchy::atomicity::{self, Atomicity, Bounds};
 pub use hierarchy::{Anomaly, Reason};

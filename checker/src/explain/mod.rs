@@ -5,7 +5,6 @@
 //! *minimal counterexample*, a sub-history that is still a violation. Both have their own limit, so
 //! running out of time here never affects the verdict.
 
-mod deprecated;
 mod diagnosis;
 #[doc(hidden)]
 pub mod diagram;
@@ -29,10 +28,10 @@ use crate::engines::{Budget, Limit};
 use crate::history::{History, NEVER, OpId, Place, Value, key_name};
 use crate::model::{Call, Part, Specification};
 
+#[doc(hidden)]
+pub use crate::deprecated::explain::*;
 pub use crate::model::cause::{Case, Cause, Evidence, ProvenCause, Role};
 pub use crate::model::record::OperationRecord;
-#[doc(hidden)]
-pub use deprecated::*;
 pub use graph::{ConflictGraph, Node, Relation, precedence};
 pub use longest_order::{Alternative, Step};
 

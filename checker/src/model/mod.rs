@@ -12,7 +12,6 @@
 pub(crate) mod budget;
 mod built_in;
 pub(crate) mod cause;
-mod deprecated;
 pub(crate) mod etcd;
 mod inference;
 mod interned;
@@ -36,11 +35,11 @@ use cause::{Case, ProvenCause};
 use problem::{Algorithms, Engine, Problem};
 use record::OperationRecord;
 
+#[doc(hidden)]
+pub use crate::deprecated::model::*;
 #[cfg(feature = "program")]
 pub use crate::program::model::ModelProgram;
 pub use built_in::{Model, NilRead, ParseModelError};
-#[doc(hidden)]
-pub use deprecated::*;
 pub(crate) use inference::FunctionUsage;
 pub(crate) use interned::{InternedObject, InternedSpecification};
 pub(crate) use objects::cas_register::RegisterDecoder;

@@ -10,9 +10,9 @@
 //! events, so memory grows with the number of keys, not the number of operations. A key gets no
 //! checkpoint if it is never idle, or if its values are not unique while an indeterminate operation
 //! is pending.
+#![doc(hidden)]
 
 mod checkpoint;
-mod deprecated;
 #[cfg(test)]
 mod tests;
 

@@ -2,8 +2,8 @@
 //!
 //! If a program exits, hangs or prints invalid output, the resulting [`ProgramError`] includes the
 //! end of its standard error.
+#![doc(hidden)]
 
-mod deprecated;
 pub(crate) mod model;
 mod standard_error;
 
@@ -16,7 +16,6 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-#[doc(hidden)]
 pub use standard_error::StandardError;
 
 /// Timeout for each response.

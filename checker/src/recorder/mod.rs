@@ -8,7 +8,6 @@
 //! Here an operation that is never completed is *indeterminate*, as is one whose future is dropped.
 
 pub(crate) mod debug_text;
-mod deprecated;
 mod finished_keys;
 mod guarantees;
 mod json;
@@ -28,7 +27,7 @@ use crate::model::SequentialModel;
 use finished_keys::FinishedKeys;
 
 #[doc(hidden)]
-pub use deprecated::*;
+pub use crate::deprecated::recorder::*;
 pub use guarantees::UntypedOp;
 pub use json::TypedError;
 pub use replay::Tested;

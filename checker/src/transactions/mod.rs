@@ -25,7 +25,6 @@
 mod anomaly;
 mod check;
 mod completion;
-mod deprecated;
 mod elle_models;
 mod forbidden_anomalies;
 pub(crate) mod graph;
@@ -37,12 +36,12 @@ mod solver;
 pub(crate) mod versions;
 mod violation;
 
+#[doc(hidden)]
+pub use crate::deprecated::transactions::*;
 pub use crate::verifier::transactions::{Contradiction, verify};
 pub use anomaly::Anomaly;
 pub use check::check;
 pub(crate) use check::{Decided, check_within};
-#[doc(hidden)]
-pub use deprecated::*;
 pub(crate) use elle_models::ElleAnswer;
 pub use elle_models::ElleLevel;
 pub use input::error::{InvalidHistory, TransactionsError};

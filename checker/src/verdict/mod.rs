@@ -23,7 +23,6 @@
 pub(crate) mod advice;
 mod check;
 mod counterexample;
-mod deprecated;
 mod error;
 mod finding;
 mod finding_rows;
@@ -41,12 +40,12 @@ pub use check::isolation;
 pub use input::subject;
 
 #[doc(hidden)]
+pub use crate::deprecated::verdict::*;
+#[doc(hidden)]
 pub use check::etcd_report::etcd_report_files;
 #[doc(hidden)]
 pub use check::self_checked::SELF_CHECKED;
 pub use counterexample::{Counterexample, OperationLine};
-#[doc(hidden)]
-pub use deprecated::*;
 pub use error::{CheckError, EvaluationError};
 pub use finding::{Finding, FindingKind, Findings, VerdictKind};
 pub use input::detect::{ModelChoice, ignores_nil_reads};

@@ -1,5 +1,6 @@
 //! Methods and types from release 0.1.0 (commit 92e839f). The crate `rashomon` exports the types under their old
 //! paths. See `docs/upgrading.md`.
+#![doc(hidden)]
 #![allow(deprecated)]
 
 pub(crate) mod renamed;
@@ -11,8 +12,8 @@ use std::sync::atomic::Ordering;
 use crate::results::Results;
 use crate::run::live::Tally;
 
+#[doc(hidden)]
 impl Results {
-    #[doc(hidden)]
     #[deprecated(note = "use `Results::guarantees_linearizable`")]
     pub fn promises_linearizable(&self) -> bool {
         self.guarantees_linearizable()
@@ -20,7 +21,6 @@ impl Results {
 }
 
 impl Tally {
-    #[doc(hidden)]
     #[deprecated(note = "add up `ok`, `fail` and `info`")]
     pub fn ended(&self) -> u64 {
         [&self.ok, &self.fail, &self.info].iter().map(|count| count.load(Ordering::Relaxed)).sum()

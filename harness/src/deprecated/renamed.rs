@@ -17,31 +17,25 @@ use crate::workload::WorkloadName;
 use crate::workload::script::Script;
 
 pub(crate) mod root {
-    #[doc(hidden)]
     #[deprecated(note = "use `retry`")]
     pub mod pursuit {
         pub use crate::retry::*;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `RetryState`")]
         pub type Pursuit = crate::retry::RetryState;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `RETRY_DELAY`")]
         pub const PAUSE: std::time::Duration = crate::retry::RETRY_DELAY;
     }
 }
 
 pub(crate) mod run {
-    #[doc(hidden)]
     #[deprecated(note = "use `Verbosity`")]
     pub use crate::run::Verbosity as Loudness;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `PROGRESS_TIMEOUT`")]
     pub const PATIENCE: std::time::Duration = crate::run::PROGRESS_TIMEOUT;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `fault_log`")]
     pub mod chronicle {
         pub use crate::run::fault_log::*;
@@ -52,25 +46,21 @@ pub(crate) mod run {
 
         use crate::run::recorder::Entry;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `fault_log::injected`")]
         pub fn struck(id: u64, resolved: &Resolved) -> Entry {
             crate::run::fault_log::injected(id, resolved)
         }
 
-        #[doc(hidden)]
         #[deprecated(note = "use `fault_log::random_fault`")]
         pub fn mishap(id: u64, kind: &'static str, node: impl Display, sentence: &str) -> Entry {
             crate::run::fault_log::random_fault(id, kind, node, sentence)
         }
 
-        #[doc(hidden)]
         #[deprecated(note = "use `fault_log::new_leader`")]
         pub fn leads(node: &str, term: u64) -> Entry {
             crate::run::fault_log::new_leader(node, term)
         }
 
-        #[doc(hidden)]
         #[deprecated(note = "use `fault_log::memory_sample`")]
         pub fn has_memory(bytes: impl IntoIterator<Item = (String, u64)>) -> Entry {
             crate::run::fault_log::memory_sample(bytes)
@@ -83,7 +73,6 @@ pub(crate) mod run_dir {
 
     use crate::run::run_dir::RunDir;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `runs_needing_cleanup`")]
     pub fn left_below(parent: &Path) -> Vec<RunDir> {
         crate::run::run_dir::runs_needing_cleanup(parent)
@@ -93,7 +82,6 @@ pub(crate) mod run_dir {
 pub(crate) mod operation {
     use rashomon_checker::history::Value;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `observes_state`")]
     pub fn tells(f: &str, value: impl FnOnce() -> Value) -> bool {
         crate::operation::observes_state(f, value)
@@ -104,7 +92,6 @@ pub(crate) mod cause_nodes {
     use crate::judge::cause::nodes::Condition;
     use crate::run::fault_log::FaultSpan;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `affected_nodes`")]
     pub fn concerned<'n>(
         fault: &FaultSpan,
@@ -119,14 +106,11 @@ pub(crate) mod judge {
 
     use crate::plan::Plan;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `EvaluationError`")]
     pub use crate::judge::EvaluationError as JudgeError;
-    #[doc(hidden)]
     #[deprecated(note = "use `StreamResult`")]
     pub use crate::judge::StreamResult as Found;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `has_certain_violation`")]
     pub fn is_broken_already(plan: &Plan, history: &Path) -> Result<bool, JudgeError> {
         crate::judge::has_certain_violation(plan, history)
@@ -134,101 +118,81 @@ pub(crate) mod judge {
 }
 
 pub(crate) mod results {
-    #[doc(hidden)]
     #[deprecated(note = "use `DeliveryStatus`")]
     pub use crate::results::DeliveryStatus as MessageFate;
-    #[doc(hidden)]
     #[deprecated(note = "use `VerdictKind`")]
     pub use crate::results::VerdictKind as VerdictWord;
 }
 
 pub(crate) mod campaign {
-    #[doc(hidden)]
     #[deprecated(note = "use `InconclusiveRuns`")]
     pub type Doubt = crate::search::campaign::InconclusiveRuns;
 }
 
 pub(crate) mod hunt {
-    #[doc(hidden)]
     pub use crate::search::hunt::SuspectedBug as Finding;
 }
 
 pub(crate) mod workload {
-    #[doc(hidden)]
     #[deprecated(note = "use `MAELSTROM_ONLY`")]
     pub use crate::workload::MAELSTROM_ONLY as OF_MAELSTROM;
 }
 
 pub(crate) mod comparison {
-    #[doc(hidden)]
     #[deprecated(note = "use `hierarchy`")]
     pub mod ladder {
         pub use crate::search::comparison::hierarchy::*;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `Hierarchy`")]
         pub use crate::search::comparison::hierarchy::Hierarchy as Ladder;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `GuaranteeSummary`")]
         pub type Rung = crate::search::comparison::hierarchy::GuaranteeSummary;
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `tradeoff`")]
     pub mod reading {
         pub use crate::search::comparison::tradeoff::*;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `Tradeoff`")]
         pub type Reading = crate::search::comparison::tradeoff::Tradeoff;
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `summary`")]
     pub mod standing {
         pub use crate::search::comparison::summary::*;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `MeasuredRun`")]
         pub type Round = crate::search::comparison::summary::MeasuredRun;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `StoreSummary`")]
         pub type Standing = crate::search::comparison::summary::StoreSummary;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `RequestStats`")]
         pub type Share = crate::search::comparison::summary::RequestStats;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `Staleness`")]
         pub type Age = crate::search::comparison::summary::Staleness;
 
-        #[doc(hidden)]
         #[deprecated(note = "use `Timeline`")]
         pub type Pace = crate::search::comparison::summary::Timeline;
     }
 }
 
 pub(crate) mod comparison_plan {
-    #[doc(hidden)]
     #[deprecated(note = "use `Mode`")]
     pub use crate::search::comparison::plan::Mode as Manner;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `SharedPlan`")]
     pub type Common = crate::search::comparison::plan::SharedPlan;
 }
 
 impl RetryState {
-    #[doc(hidden)]
     #[deprecated(note = "use `RetryState::with_max_node`")]
     pub fn reaching(self, reachable: u16) -> Self {
         self.with_max_node(reachable)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `RetryState::retry_indeterminate_writes`")]
     pub fn repeating(self, repeats: bool) -> Self {
         self.retry_indeterminate_writes(repeats)
@@ -236,65 +200,57 @@ impl RetryState {
 }
 
 impl Run {
-    #[doc(hidden)]
     #[deprecated(note = "use `Run::executed_steps`")]
     pub fn struck(&self) -> &[Step] {
         self.executed_steps()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Run::record_random_fault`")]
     pub fn mishap(&mut self, now: u64, kind: &'static str, node: Node, sentence: &str) -> u64 {
         self.record_random_fault(now, kind, node, sentence)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Run::invoked`")]
     pub fn begun(&self) -> &[usize] {
         self.invoked()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Run::is_resource_shortage`")]
     pub fn starves(&self, fault: u64) -> bool {
         self.is_resource_shortage(fault)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Run::unobserved_link_faults`")]
     pub fn unproven(&self) -> impl Iterator<Item = u64> {
         self.unobserved_link_faults()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Run::set_progress_timeout`")]
     pub fn set_patience(&mut self, timeout: Duration) {
         self.set_progress_timeout(timeout);
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Run::set_verbosity`")]
     pub fn set_loudness(&mut self, verbosity: Verbosity) {
         self.set_verbosity(verbosity);
     }
 }
 
+#[doc(hidden)]
 impl Results {
-    #[doc(hidden)]
     #[deprecated(note = "use `Results::first_violated`")]
     pub fn broken(&self) -> Option<&Row> {
         self.first_violated()
     }
 }
 
+#[doc(hidden)]
 impl Cause {
-    #[doc(hidden)]
     #[deprecated(note = "use `Cause::explanation`")]
     pub fn told(&self) -> String {
         self.explanation()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Cause::add_invariant_violation`")]
     pub fn add_inside(&mut self, what: &str, suspects: &[&str]) {
         self.add_invariant_violation(what, suspects);
@@ -302,7 +258,6 @@ impl Cause {
 }
 
 impl Script {
-    #[doc(hidden)]
     #[deprecated(note = "use `Script::generate`")]
     pub fn draw(
         workload: WorkloadName,
@@ -315,7 +270,6 @@ impl Script {
 }
 
 impl Hierarchy {
-    #[doc(hidden)]
     #[deprecated(note = "use `Hierarchy::get`")]
     pub fn rung(&self, name: &str) -> Option<&GuaranteeSummary> {
         self.get(name)
@@ -323,7 +277,6 @@ impl Hierarchy {
 }
 
 impl GuaranteeSummary {
-    #[doc(hidden)]
     #[deprecated(note = "use `GuaranteeSummary::status`")]
     pub fn kept(&self) -> Status {
         self.status()
@@ -331,7 +284,6 @@ impl GuaranteeSummary {
 }
 
 impl SharedPlan {
-    #[doc(hidden)]
     #[deprecated(note = "use `SharedPlan::generate`")]
     pub fn drawn(&self, seed: u64) -> (Script, Schedule) {
         self.generate(seed)
@@ -339,7 +291,6 @@ impl SharedPlan {
 }
 
 impl Tradeoff {
-    #[doc(hidden)]
     #[deprecated(note = "use `Tradeoff::pacelc`")]
     pub fn letters(self) -> String {
         self.pacelc()

@@ -136,7 +136,6 @@ impl FromStr for Request {
 
 impl Script {
     /// Returns a read of every key in the script, sorted by key.
-    #[doc(hidden)]
     #[deprecated(note = "use `WorkloadName::final_reads`")]
     pub fn reads(&self) -> Vec<Request> {
         let mut readers = BTreeMap::new();

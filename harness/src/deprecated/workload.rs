@@ -17,26 +17,21 @@ pub trait Workload: Send {
 }
 
 #[allow(non_upper_case_globals, reason = "these constants stand in for variants")]
+#[doc(hidden)]
 impl WorkloadName {
-    #[doc(hidden)]
     #[deprecated(note = "use `WorkloadName::default()`")]
     pub const Register: Self = Self::of(&ALL[0]);
-    #[doc(hidden)]
     #[deprecated(note = "use `\"delete\".parse()`")]
     pub const Delete: Self = Self::of(&ALL[1]);
-    #[doc(hidden)]
     #[deprecated(note = "use `\"append\".parse()`")]
     pub const Append: Self = Self::of(&ALL[2]);
-    #[doc(hidden)]
     #[deprecated(note = "use `\"set\".parse()`")]
     pub const Set: Self = Self::of(&ALL[3]);
-    #[doc(hidden)]
     #[deprecated(note = "use `\"counter\".parse()`")]
     pub const Counter: Self = Self::of(&ALL[4]);
 
     /// # Panics
     /// If the workload is not one of the five above.
-    #[doc(hidden)]
     #[deprecated(note = "use `WorkloadName::new_generator`")]
     pub fn build(self) -> Box<dyn Workload> {
         Box::new(RequestGenerator::new(self))

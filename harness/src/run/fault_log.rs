@@ -87,14 +87,11 @@ pub enum Impact {
 /// The [observed](FaultSpan::observed) effect of a shutdown that ended without a restart.
 pub(crate) const NODES_LEFT: &str = "its nodes are no members any more";
 /// Part of the [observed](FaultSpan::observed) effect of a power loss that discarded no data.
-#[doc(hidden)]
 pub const DISCARDED_NOTHING: &str = "the power loss discarded no data";
 /// Part of the [observed](FaultSpan::observed) effect of a power loss that discarded data only
 /// because the schedule tracks the first start.
-#[doc(hidden)]
 pub const DISCARDED_EARLY_DATA: &str = "some of it had been unsynced since before the workload";
 /// The kind of the note that records the steps of a sequence that the workload had no time for.
-#[doc(hidden)]
 pub const SEQUENCE: &str = "sequence";
 /// The start of the [observed](FaultSpan::observed) effect of a sequence that did not finish.
 pub(super) const STEPS_LEFT: &str = "steps left: ";
@@ -135,20 +132,17 @@ impl FaultSpan {
 
     /// Returns the names by which operations and leaders refer to the nodes in
     /// [`action`](Self::action).
-    #[doc(hidden)]
     pub fn node_names(&self) -> NodeNames {
         NodeNames::split_legend(&self.done).1
     }
 
     /// Returns [`done`](Self::done) for display, with the current verbs and the nodes' own names.
-    #[doc(hidden)]
     pub fn done_text(&self) -> String {
         let (done, names) = NodeNames::split_legend(&self.done);
         names.rename_in_text(&verbs::to_current(done))
     }
 
     /// Returns the action that was injected, unless the fault is [`Injected::Unscheduled`].
-    #[doc(hidden)]
     pub fn action(&self) -> Option<Action> {
         if self.impact_without_action().is_some() {
             return None;
@@ -158,7 +152,6 @@ impl FaultSpan {
 
     /// Returns the fault that the schedule asked for, with selectors such as `leader` unresolved.
     /// Returns `None` if the fault is [`Injected::Unscheduled`].
-    #[doc(hidden)]
     pub fn requested_fault(&self) -> Option<Fault> {
         self.asked.parse().ok().filter(|_| self.impact_without_action().is_none())
     }
@@ -186,13 +179,11 @@ impl FaultSpan {
 
     /// Returns the number of steps at the end of the sequence that did not begin, if this is the
     /// record of those steps.
-    #[doc(hidden)]
     pub fn steps_left(&self) -> Option<usize> {
         self.observed.strip_prefix(STEPS_LEFT)?.parse().ok().filter(|_| self.kind == SEQUENCE)
     }
 
     /// Returns `false` if this is only the note of a sequence's [remaining steps](Self::steps_left).
-    #[doc(hidden)]
     pub fn is_fault(&self) -> bool {
         self.kind != SEQUENCE
     }
@@ -256,7 +247,6 @@ pub struct LeaderChange {
 
 impl LeaderChange {
     /// Returns the term between `before` and `after`, or nothing if the system reports no terms.
-    #[doc(hidden)]
     pub fn term_text(&self, before: &str, after: &str) -> String {
         match self.term {
             0 => String::new(),

@@ -128,7 +128,6 @@ impl Script {
     /// Like [`generate`](Self::generate), but with a steady rate and the workload's own mix of
     /// operations. Bursts and extra reads help to find bugs over many runs, but distort the
     /// measurements of a single run.
-    #[doc(hidden)]
     pub fn generate_steady(
         workload: WorkloadName,
         (clients, rate): (u16, f64),

@@ -1,5 +1,6 @@
 //! Deprecated aliases that keep code written for release 0.1.0 (commit 92e839f) compiling. See
 //! `docs/upgrading.md`.
+#![doc(hidden)]
 
 #[deprecated(
     note = "unused by Rashomon; use `Schedule::generate` or `Mixture` for random schedules"
@@ -26,37 +27,31 @@ pub use crate::{
     LinkFault as Trouble, Network as Wires, NodeFault as Ailment, Shutdown as Ending,
 };
 
-#[doc(hidden)]
 #[deprecated(note = "use `Injector`")]
 pub type Hands<W = Links> = Injector<W>;
 
-#[doc(hidden)]
 #[deprecated(note = "use `CleanupJournal`")]
 pub type Leases = CleanupJournal;
 
-#[doc(hidden)]
 #[deprecated(note = "use `JournalEntry`")]
 pub type Lease = JournalEntry;
 
-#[doc(hidden)]
 #[deprecated(note = "use `JournalError`")]
 pub type LeaseError = JournalError;
 
 #[allow(non_snake_case, reason = "these functions stand in for renamed variants")]
+#[doc(hidden)]
 impl Fault {
-    #[doc(hidden)]
     #[deprecated(note = "use `Fault::Shutdown`")]
     pub const fn End(shutdown: Shutdown, nodes: NodeSet) -> Self {
         Fault::Shutdown(shutdown, nodes)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Fault::Node`")]
     pub const fn Ail(fault: NodeFault, nodes: NodeSet) -> Self {
         Fault::Node(fault, nodes)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Fault::File`")]
     pub const fn Damage(fault: FileFault, nodes: NodeSet) -> Self {
         Fault::File(fault, nodes)
@@ -64,20 +59,18 @@ impl Fault {
 }
 
 #[allow(non_snake_case, reason = "these functions stand in for renamed variants")]
+#[doc(hidden)]
 impl Action {
-    #[doc(hidden)]
     #[deprecated(note = "use `Action::Shutdown`")]
     pub const fn End(shutdown: Shutdown, nodes: BTreeSet<Node>) -> Self {
         Action::Shutdown(shutdown, nodes)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Action::Node`")]
     pub const fn Ail(fault: NodeFault, nodes: BTreeSet<Node>) -> Self {
         Action::Node(fault, nodes)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Action::File`")]
     pub const fn Damage(fault: FileFault, nodes: BTreeSet<Node>) -> Self {
         Action::File(fault, nodes)
@@ -85,14 +78,13 @@ impl Action {
 }
 
 #[allow(non_upper_case_globals, reason = "this constant stands in for a renamed variant")]
+#[doc(hidden)]
 impl FaultKind {
-    #[doc(hidden)]
     #[deprecated(note = "use `FaultKind::Link`")]
     pub const Network: Self = FaultKind::Link;
 }
 
 impl Mixture {
-    #[doc(hidden)]
     #[deprecated(note = "use `Mixture::kinds`")]
     pub fn packages(&self) -> FaultKinds {
         self.kinds()

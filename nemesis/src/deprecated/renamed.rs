@@ -13,29 +13,23 @@ use crate::{DiskError, FsyncFault, FsyncInjector, Volume};
 
 /// Deprecated aliases that are re-exported from the crate root.
 pub(crate) mod root {
-    #[doc(hidden)]
     #[deprecated(note = "use `LinkImpact`")]
     pub type Bite = crate::LinkImpact;
 
     #[cfg(target_os = "linux")]
-    #[doc(hidden)]
     #[deprecated(note = "use `ProcessClock`")]
     pub type ForeignClock = crate::ProcessClock;
 
     #[cfg(target_os = "linux")]
-    #[doc(hidden)]
     #[deprecated(note = "use `FsyncInjector`")]
     pub type Fsyncs = crate::FsyncInjector;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Direction`")]
     pub use crate::Direction as Ways;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Resource`")]
     pub use crate::Resource as Holding;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `TextDuration`")]
     pub use crate::TextDuration as Moment;
 }
@@ -48,25 +42,22 @@ pub(crate) mod hosts {
 
     use crate::inject::hosts::HostsError;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `privileged_sandbox`")]
     pub fn sandbox_of_root(program: &Path) -> Result<Command, HostsError> {
         crate::inject::hosts::privileged_sandbox(program)
     }
 }
 
+#[doc(hidden)]
 impl Cluster {
-    #[doc(hidden)]
     #[deprecated(note = "use `Cluster::MIN_MEMBERS`")]
     pub const FLOOR: usize = Cluster::MIN_MEMBERS;
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Cluster::MAX_MEMBERS`")]
     pub const CEILING: usize = Cluster::MAX_MEMBERS;
 }
 
 impl LinkImpact {
-    #[doc(hidden)]
     #[deprecated(note = "use `LinkImpact::took_effect`")]
     pub fn bit(&self) -> bool {
         self.took_effect()
@@ -74,19 +65,16 @@ impl LinkImpact {
 }
 
 impl Links {
-    #[doc(hidden)]
     #[deprecated(note = "use `Links::impacts`")]
     pub fn bites(&self) -> Vec<LinkImpact> {
         self.impacts()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Links::inject`")]
     pub fn strike(&mut self, link_fault: LinkFault, grudge: &Grudge) -> Result<(), LinkError> {
         self.inject(link_fault, grudge)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Links::close`")]
     pub async fn shut(self) {
         self.close().await;
@@ -95,13 +83,11 @@ impl Links {
 
 #[cfg(target_os = "linux")]
 impl Hosts {
-    #[doc(hidden)]
     #[deprecated(note = "use `Hosts::impacts`")]
     pub async fn bites(&self) -> Result<Vec<LinkImpact>, HostsError> {
         self.impacts().await
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Hosts::inject`")]
     pub async fn strike(
         &mut self,
@@ -111,13 +97,11 @@ impl Hosts {
         self.inject(link_fault, grudge).await
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Hosts::attach_disk`")]
     pub fn equip(&mut self, node: Node, volume: Volume) {
         self.attach_disk(node, volume);
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Hosts::open_with_journal`")]
     pub async fn open_under(
         nodes: impl IntoIterator<Item = Node>,
@@ -129,27 +113,24 @@ impl Hosts {
 
 #[cfg(target_os = "linux")]
 impl FsyncInjector {
-    #[doc(hidden)]
     #[deprecated(note = "use `FsyncInjector::attach`")]
     pub fn seize(pid: u32, fault: FsyncFault, journal: &CleanupJournal) -> Result<Self, DiskError> {
         Self::attach(pid, fault, journal)
     }
 }
 
+#[doc(hidden)]
 impl Fault {
-    #[doc(hidden)]
     #[deprecated(note = "use `Fault::is_injection`")]
     pub fn is_strike(&self) -> bool {
         self.is_injection()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Fault::is_reconfiguration`")]
     pub fn is_order(&self) -> bool {
         self.is_reconfiguration()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Fault::healing_step`")]
     pub fn mend(&self) -> Option<Fault> {
         self.healing_step()
@@ -157,33 +138,29 @@ impl Fault {
 }
 
 impl<W: Network> Injector<W> {
-    #[doc(hidden)]
     #[deprecated(note = "use `Injector::heal_all`")]
     pub async fn mend(&mut self) -> (Outcome, Vec<InjectError>) {
         self.heal_all().await
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Injector::is_corrupted`")]
     pub fn is_spoilt(&self, node: Node) -> bool {
         self.is_corrupted(node)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `Injector::set_removed`")]
     pub fn is_to_leave(&mut self, node: Node, leaves: bool) {
         self.set_removed(node, leaves);
     }
 }
 
+#[doc(hidden)]
 impl FaultKind {
-    #[doc(hidden)]
     #[deprecated(note = "use `FaultKind::healing_step`")]
     pub fn mend(self) -> Fault {
         self.healing_step()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `FaultKind::leader_fault`")]
     pub fn leader_strike(self) -> Fault {
         self.leader_fault()
@@ -191,7 +168,6 @@ impl FaultKind {
 }
 
 impl FileFault {
-    #[doc(hidden)]
     #[deprecated(note = "use `FileFault::corrupts`")]
     pub fn spoils(self) -> bool {
         self.corrupts()
@@ -199,15 +175,14 @@ impl FileFault {
 }
 
 impl Grudge {
-    #[doc(hidden)]
     #[deprecated(note = "use `Grudge::contains`")]
     pub fn silences(&self, from: Node, to: Node) -> bool {
         self.contains(from, to)
     }
 }
 
+#[doc(hidden)]
 impl Outcome {
-    #[doc(hidden)]
     #[deprecated(note = "use `Outcome::affected_links`")]
     pub fn bitten(&self) -> usize {
         self.affected_links()
@@ -215,7 +190,6 @@ impl Outcome {
 }
 
 impl CleanupJournal {
-    #[doc(hidden)]
     #[deprecated(note = "use `CleanupJournal::record`")]
     pub fn take(&self, holding: Resource) -> Result<JournalEntry, JournalError> {
         self.record(holding)
@@ -223,15 +197,14 @@ impl CleanupJournal {
 }
 
 impl Identity {
-    #[doc(hidden)]
     #[deprecated(note = "use `Identity::is_running`")]
     pub fn lives(self) -> bool {
         self.is_running()
     }
 }
 
+#[doc(hidden)]
 impl LinkFault {
-    #[doc(hidden)]
     #[deprecated(note = "use `LinkFault::blocks_all_messages`")]
     pub fn closes(self) -> bool {
         self.blocks_all_messages()
@@ -239,15 +212,14 @@ impl LinkFault {
 }
 
 impl Part {
-    #[doc(hidden)]
     #[deprecated(note = "use `Part::heal_verb`")]
     pub fn cure(self) -> &'static str {
         self.heal_verb()
     }
 }
 
+#[doc(hidden)]
 impl NodeFault {
-    #[doc(hidden)]
     #[deprecated(note = "use `NodeFault::exhausts_resource`")]
     pub fn starves(self) -> bool {
         self.exhausts_resource()
@@ -255,25 +227,21 @@ impl NodeFault {
 }
 
 impl NodeProcess {
-    #[doc(hidden)]
     #[deprecated(note = "use `NodeProcess::send_line`")]
     pub async fn tell(&mut self, line: &str) -> Result<bool, ProcessError> {
         self.send_line(line).await
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `NodeProcess::limit_memory`")]
     pub fn squeeze(&mut self) -> Result<bool, ProcessError> {
         self.limit_memory()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `NodeProcess::lift_limits`")]
     pub async fn free(&mut self) -> Result<bool, ProcessError> {
         self.lift_limits().await
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "use `NodeProcess::start_with_journal`")]
     pub fn start_under(
         node: Node,
@@ -284,8 +252,8 @@ impl NodeProcess {
     }
 }
 
+#[doc(hidden)]
 impl Schedule {
-    #[doc(hidden)]
     #[deprecated(note = "use `Schedule::without_unknown_nodes`")]
     pub fn sound(self, size: u16) -> Self {
         self.without_unknown_nodes(size)
@@ -293,7 +261,6 @@ impl Schedule {
 }
 
 impl Mixture {
-    #[doc(hidden)]
     #[deprecated(note = "use `Mixture::generate`")]
     pub fn draw(kinds: &FaultKinds, seed: u64) -> Self {
         Self::generate(kinds, seed)

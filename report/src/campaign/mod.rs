@@ -1,6 +1,7 @@
 //! Formats a campaign's summary as text, as Markdown for a CI job, and as JUnit XML.
 //!
 //! Violations come last, once per kind, each with the command that reproduces it.
+#![doc(hidden)]
 
 mod view;
 
@@ -30,7 +31,6 @@ pub fn text(summary: &Summary, place: &str) -> String {
 }
 
 /// Like [`text`], with the evidence of each violation and the known issues.
-#[doc(hidden)]
 pub fn triaged_text(triaged: &Triaged, place: &str) -> String {
     view(triaged, Some(place)).text(&Look::default())
 }
@@ -88,7 +88,6 @@ pub fn page_of(kind: &Kind) -> String {
 }
 
 /// Returns the name of the subdirectory in which a campaign may save a simulated run.
-#[doc(hidden)]
 pub fn report_directory(system: &str, workload: &str, faults: &str, seed: u64) -> String {
     RunDir::file_name(&format!("{system}-{workload}-{faults}-{seed}"))
 }
@@ -129,7 +128,6 @@ pub fn markdown(summary: &Summary) -> String {
 }
 
 /// Like [`markdown`], with the evidence of each violation and the known issues.
-#[doc(hidden)]
 pub fn triaged_markdown(triaged: &Triaged) -> String {
     view(triaged, None).markdown(Detail::Normal)
 }
@@ -142,7 +140,6 @@ pub fn junit(runs: &[&Record]) -> String {
 
 /// Like [`junit`]. A run whose only violations are known issues is skipped. Each of the user's
 /// tests, commands and assertions that failed has a case of its own.
-#[doc(hidden)]
 pub fn junit_of_lines(runs: &[&Line]) -> String {
     let mut suites: BTreeMap<String, Vec<Case>> = BTreeMap::new();
     let valid = runs.iter().map(|line| &line.record).filter(|run| run.ending == Ending::Valid);

@@ -1,4 +1,5 @@
 //! Formats a comparison for the terminal: a one-screen summary, and details for `--verbose`.
+#![doc(hidden)]
 
 mod details;
 pub(crate) mod figure;

@@ -10,6 +10,7 @@
 //! | `terminal`, `markdown`, `html` | the writers |
 //! | `look` | colours and wrapping in a terminal |
 //! | `escape` | escaping for HTML, XML and Markdown |
+#![doc(hidden)]
 
 pub(crate) mod escape;
 pub(crate) mod html;

@@ -9,6 +9,7 @@
 //! | `steps` | the faults, in words |
 //! | `requests` | the statements or requests that were sent |
 //! | `page` | escaping, short paths and hidden passwords |
+#![doc(hidden)]
 
 mod environment;
 mod logs;

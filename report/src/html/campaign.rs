@@ -8,7 +8,6 @@ pub fn render(summary: &Summary) -> String {
 }
 
 /// Like [`render`], with the evidence of each violation and the known issues.
-#[doc(hidden)]
 pub fn render_triaged(triaged: &Triaged) -> String {
     crate::campaign::view(triaged, None).page()
 }

@@ -6,6 +6,7 @@
 //! Text from a history is never interpreted as markup. `document` escapes it, the scripts insert the
 //! output of `script_data` and `encode` only as text nodes, and the Content Security Policy in
 //! `assets` forbids any other script.
+#![doc(hidden)]
 
 mod assets;
 pub mod campaign;

@@ -1,4 +1,5 @@
 //! The terminal summary and the page of a hunt.
+#![doc(hidden)]
 
 pub(crate) mod coverage;
 mod discoveries;

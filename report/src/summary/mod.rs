@@ -12,6 +12,7 @@
 //! | `leftovers` | the notes about known issues and waived violations |
 //! | `figures` | the grid of seeds, the faults and the plots on a page |
 //! | `terminal`, `markdown`, `page` | the order of the parts in each output |
+#![doc(hidden)]
 
 mod brief;
 mod entry;

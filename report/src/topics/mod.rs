@@ -1,5 +1,6 @@
 //! The glossary: definitions of the terms in Rashomon's output, for `rashomon explain` and for the
 //! report's tooltips.
+#![doc(hidden)]
 
 mod collections;
 mod consistency;

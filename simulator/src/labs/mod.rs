@@ -21,6 +21,7 @@
 //! bytes, and still arrives if its sender crashes. Servers compact their logs every ten entries
 //! rather than by size. Leaders send heartbeats every 100 ms. Clients pause for up to 20 ms between
 //! operations, and wait 500 ms for a response. An undecided linearizability check fails the test.
+#![doc(hidden)]
 
 mod apply_checker;
 mod compaction;

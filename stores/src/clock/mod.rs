@@ -9,6 +9,7 @@
 //!
 //! *Happens-before* is Lamport's relation: the transitive closure of the order of events on each
 //! node and of the order between sending a message and receiving it.
+#![doc(hidden)]
 
 pub mod dotted;
 pub mod hybrid;

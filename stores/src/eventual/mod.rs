@@ -33,6 +33,7 @@
 //! whole, so each addition to a set costs as much as the whole set. Writes have no total order, so
 //! there is no session table: a retried write may count twice, and clients retry only after a
 //! definite failure.
+#![doc(hidden)]
 
 mod anti_entropy;
 mod commands;

@@ -5,6 +5,7 @@
 //! The simulator checks invariants on the nodes' internal state during a run, in addition to
 //! checking the client history. A violation shows up long before its client-visible consequences,
 //! and may have none in a given run.
+#![doc(hidden)]
 
 mod commit_monotonic;
 mod commit_quorum;

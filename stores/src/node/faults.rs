@@ -299,7 +299,6 @@ impl NodeFaults {
     }
 
     /// Sets the wall clock back by `ns` nanoseconds.
-    #[doc(hidden)]
     pub fn rewind_wall_clock(&self, ns: u64) {
         self.wall_clock_lag_ns.fetch_add(ns, Ordering::Relaxed);
     }

@@ -21,6 +21,7 @@
 //! # Ok(())
 //! # }
 //! ```
+#![doc(hidden)]
 
 mod admin;
 mod config;
@@ -54,7 +55,6 @@ pub use snapshot::{InFlightMessage, PartBody, SnapshotBody};
 pub use storage::StorageError;
 pub use trace_file::TraceError;
 
-#[doc(hidden)]
 pub use crate::deprecated::node::*;
 
 use crate::catalogue::Store;

@@ -12,6 +12,7 @@
 //! The live node or the simulator reports each event to the node's [`Observer`], and attaches the
 //! returned [`Envelope`] to each outgoing message. The protocols are not involved. An observer does
 //! no I/O, so the same code observes live and simulated nodes.
+#![doc(hidden)]
 
 pub mod cut;
 pub mod mutants;

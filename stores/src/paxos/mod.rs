@@ -32,6 +32,7 @@
 //! **Limits.** Every accept carries the key's whole state, including the sessions of up to 256
 //! clients, and a membership change re-proposes the keys one by one. The store suits small values
 //! and thousands of keys, not millions.
+#![doc(hidden)]
 
 pub mod acceptor;
 mod events;

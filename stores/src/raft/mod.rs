@@ -23,6 +23,7 @@
 //! AppendEntries requests do not: it sends them while writing the same entries to its own disk
 //! (§10.2.1), and counts itself towards a commit only once they are durable. The term in such a
 //! request is already durable, because the leader persisted it before requesting votes.
+#![doc(hidden)]
 
 mod election;
 mod events;

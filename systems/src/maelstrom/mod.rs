@@ -19,6 +19,7 @@
 //! it has written its first message, for at most five seconds. A request forwarded with a client's
 //! name in `src` counts as a client message: it has no latency and crosses partitions. A single
 //! node has no network faults and is not checked for convergence.
+#![doc(hidden)]
 
 mod client;
 mod network;

@@ -4,8 +4,6 @@
 //! reported for information only. For example, an eventually consistent store does not claim
 //! linearizability, so its report includes a counterexample without failing the test.
 
-mod deprecated;
-
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
@@ -24,7 +22,7 @@ use crate::transactions::{self, Isolation, Level, Order, UnknownLevel};
 use super::OperationLine;
 
 #[doc(hidden)]
-pub use deprecated::*;
+pub use crate::deprecated::guarantees::*;
 
 /// The name of the linearizability guarantee.
 #[doc(hidden)]

@@ -15,7 +15,6 @@
 //! ```
 
 mod by_key;
-mod deprecated;
 mod growing;
 mod key_file;
 mod reorder;
@@ -28,9 +27,9 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-pub use by_key::ByKey;
 #[doc(hidden)]
-pub use deprecated::*;
+pub use crate::deprecated::stream::*;
+pub use by_key::ByKey;
 pub use growing::{Growing, GrowingError, StreamResult};
 pub use repeated::Repeated;
 pub use tail::Tail;

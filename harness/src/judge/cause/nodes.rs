@@ -9,7 +9,6 @@ use super::formatting::join_with_and;
 use crate::run::NodeNames;
 use crate::run::fault_log::{FaultSpan, Impact, Injected};
 
-#[doc(hidden)]
 pub use crate::deprecated::renamed::cause_nodes::*;
 
 /// The externally visible state of a node under a fault.

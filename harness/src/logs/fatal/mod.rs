@@ -16,7 +16,6 @@ use std::collections::BTreeSet;
 use rashomon_checker::text::prefix_within;
 
 use super::severity;
-#[doc(hidden)]
 pub use reason::{exit_report, stated_reason};
 use shapes::Shape;
 pub(super) use shapes::is_assertion;

@@ -14,7 +14,6 @@ const MAX_SHUTDOWN_LINES: usize = 200;
 ///
 /// A panic or an exception carries its own reason, so an error that was logged before it is left
 /// out: the program may have handled that error, and then hit a bug.
-#[doc(hidden)]
 pub fn stated_reason(log: &str) -> Vec<String> {
     let lines = readable_lines(log);
     frames::without_code(&reason_lines(&lines, Report::last(&lines).as_ref()))
@@ -22,7 +21,6 @@ pub fn stated_reason(log: &str) -> Vec<String> {
 
 /// Returns the lines that report the exit with which `log` ends: those of its reason, the log entry
 /// to which its exception belongs, and the last entries after these. They are not in order.
-#[doc(hidden)]
 pub fn exit_report(log: &str) -> Vec<&str> {
     let lines = readable_lines(log);
     let report = Report::last(&lines);

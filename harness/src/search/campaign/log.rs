@@ -95,7 +95,6 @@ impl Log {
     /// # Errors
     /// Fails on an I/O error, if another process is writing the log, or if the directory holds a hunt
     /// instead of a campaign, or the reverse.
-    #[doc(hidden)]
     pub fn open_with(
         directory: &Path,
         plan: &Plan,

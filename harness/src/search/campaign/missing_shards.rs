@@ -6,13 +6,11 @@ use super::plan::Shard;
 
 impl Shard {
     /// Returns those of `count` shards that are not complete.
-    #[doc(hidden)]
     pub fn missing(count: u32, is_complete: impl Fn(Shard) -> bool) -> Vec<Shard> {
         (1..=count).map(|index| Shard { index, count }).filter(|it| !is_complete(*it)).collect()
     }
 
     /// Returns the finding that keeps merged results from being valid, if any shard is `missing`.
-    #[doc(hidden)]
     pub fn finding(missing: &[Shard]) -> Option<Finding> {
         let names: Vec<String> = missing.iter().map(Shard::to_string).collect();
         let message = match missing {

@@ -34,26 +34,18 @@ mod tally;
 mod trend;
 mod triaged;
 
-#[doc(hidden)]
 pub use basis::Basis;
-#[doc(hidden)]
 pub use earlier_runs::EarlierRuns;
-#[doc(hidden)]
 pub use entries_file::{ENTRIES_FILE, update_entries_file};
 pub use log::{Loaded, Log, LogError};
-#[doc(hidden)]
 pub use minimised::Minimised;
 pub use plan::{Part, Plan, Shard, ShardError, Slot};
 pub use summary::{Counts, Example, InconclusiveRuns, Kind, Row, Summary, runs_of, runs_of_shard};
-#[doc(hidden)]
 pub use survey::{Survey, SurveyedKind};
-#[doc(hidden)]
 pub use tally::{Tally, Warning};
 pub use trend::{Past, Trend};
-#[doc(hidden)]
 pub use triaged::{Identified, Triaged, lines_of_shard};
 
-#[doc(hidden)]
 pub use crate::deprecated::renamed::campaign::*;
 pub use crate::judge::signature::Signature;
 pub use crate::search::triage::record::{Cell, Ending, Record};

@@ -54,7 +54,6 @@ const SESSION_GUARANTEES: [Guarantee; 10] = [
 
 impl SharedPlan {
     /// Returns the plan of a contention run of `candidate`, whose workload must be `register`.
-    #[doc(hidden)]
     pub fn contention_plan_of(
         &self,
         candidate: &Candidate,

@@ -15,7 +15,6 @@
 //! | `hierarchy` | how often each guarantee held |
 //! | `tradeoff` | the CAP and PACELC classification, and summary sentences |
 
-#[doc(hidden)]
 pub mod anomalies;
 mod contention;
 pub mod hierarchy;
@@ -29,7 +28,6 @@ mod test_store;
 mod tests;
 mod totals;
 pub mod tradeoff;
-#[doc(hidden)]
 pub mod warnings;
 
 use rashomon_checker::verdict::VerdictKind;
@@ -37,7 +35,6 @@ use serde::Serialize;
 
 use summary::StoreSummary;
 
-#[doc(hidden)]
 pub use crate::deprecated::renamed::comparison::*;
 
 /// The result of a comparison, as stored in `comparison.json`.
@@ -77,14 +74,12 @@ impl Comparison {
     }
 
     /// Returns the worst verdict of any store.
-    #[doc(hidden)]
     pub fn verdict(&self) -> VerdictKind {
         worst_verdict(&self.standings)
     }
 }
 
 /// Returns the worst verdict of any store.
-#[doc(hidden)]
 pub fn worst_verdict(summaries: &[StoreSummary]) -> VerdictKind {
     summaries.iter().map(|store| store.verdict).fold(VerdictKind::Valid, VerdictKind::worst)
 }

@@ -133,7 +133,6 @@ pub struct Cost {
 
 impl Cost {
     /// Returns the counts of the requests during faults that belong to neither side of a partition.
-    #[doc(hidden)]
     pub fn on_neither_side(&self) -> RequestStats {
         let rest = |count: fn(&RequestStats) -> u64| {
             count(&self.during).saturating_sub(count(&self.majority) + count(&self.minority))
@@ -148,7 +147,6 @@ impl Cost {
 }
 
 /// The availability of one kind of request during faults.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
@@ -193,9 +191,9 @@ pub struct Staleness {
     pub delta_ns: Option<u64>,
 }
 
+#[doc(hidden)]
 impl Staleness {
     /// Returns whether the staleness of most reads is known, as it is for registers without siblings.
-    #[doc(hidden)]
     pub fn is_measured(&self) -> bool {
         self.reads > self.unjudged
     }
@@ -232,11 +230,9 @@ pub struct StoreSummary {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<AnomalyCount>,
     /// The anomalies that could not be counted in some of those runs.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub uncounted: Vec<Uncounted>,
     /// The reasons to distrust some of the figures.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
     /// The verdict of each contention run.
@@ -255,7 +251,6 @@ pub struct StoreSummary {
     /// The verdict of each run.
     pub runs: Vec<RunLine>,
     /// The figures of each of these runs.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub by_run: Vec<Totals>,
     /// For every stale read, the time since its value was overwritten, in nanoseconds.
@@ -287,7 +282,6 @@ impl StoreSummary {
     }
 
     /// Like [`Self::new`], for a store that need not exist on this machine.
-    #[doc(hidden)]
     pub fn named(name: &str, nodes: u16, guarantees: Guarantees, workload: WorkloadName) -> Self {
         StoreSummary {
             name: name.to_owned(),
@@ -322,7 +316,6 @@ impl StoreSummary {
     }
 
     /// Like [`Self::add`], with the violations of the same seed's `contention` run.
-    #[doc(hidden)]
     pub fn add_with_contention(&mut self, run: MeasuredRun, contention: Option<&Judged>) {
         let MeasuredRun { judged, mut measures } = run;
         let Judged { results, history } = &judged;
@@ -404,7 +397,6 @@ impl StoreSummary {
     }
 
     /// Returns the figures of all runs together.
-    #[doc(hidden)]
     pub fn totals(&self) -> Totals {
         let StoreSummary { cost, reads, writes, age, .. } = self;
         Totals {

@@ -19,7 +19,6 @@ pub(super) struct RunMeasures {
 /// The figures of one or more runs.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct Totals {
     /// Availability, latency and recovery times.

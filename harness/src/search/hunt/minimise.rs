@@ -36,13 +36,11 @@ pub trait Attempts {
 
     /// Runs `timeline` up to `runs` times with a simpler setup, and keeps that setup if every run
     /// reproduces the violation. Returns whether it did, or `None` if the time is used up.
-    #[doc(hidden)]
     fn simplify(&mut self, _: Simplification, _timeline: &Timeline, _runs: u32) -> Option<bool> {
         Some(false)
     }
 
     /// Notes that no simpler faults are left to try. Only the run's setup and length may still shrink.
-    #[doc(hidden)]
     fn on_faults_minimised(&mut self) {}
 }
 

@@ -23,7 +23,6 @@ mod drill;
 mod generate;
 mod minimise;
 mod outcome;
-#[doc(hidden)]
 pub mod scheduler;
 mod search_space;
 mod shrinker;
@@ -36,27 +35,20 @@ mod trial;
 mod violation_group;
 mod walk;
 
-#[doc(hidden)]
 pub use coverage::drills::ActivityCounts;
-#[doc(hidden)]
 pub use coverage::properties::PropertyRuns;
-#[doc(hidden)]
 pub use coverage::untested::UntestedFaults;
 pub use minimise::{Attempts, Minimised, Phase, minimise};
-#[doc(hidden)]
 pub use minimise::{Simplification, measure};
 pub use outcome::{Outcome, Weakness};
 pub use search_space::{Choices, Space};
-#[doc(hidden)]
 pub use search_space::{Finder, Omission};
 pub use state::{Entry, Hunt, Note, Reproduction};
 pub use summary::{Covered, PointCounts, Summary, SuspectedBug, WeaknessSeen};
 pub use timeline::Timeline;
 pub use trial::{Setup, Trial};
-#[doc(hidden)]
 pub use walk::SimulatedRun;
 
-#[doc(hidden)]
 pub use crate::deprecated::renamed::hunt::*;
 use crate::search::campaign::{Cell, Part, Plan, Shard};
 use crate::search::comparison::plan::Mode;
@@ -88,7 +80,6 @@ pub fn plan(store: &str, bug: Option<&str>, seed: u32, shard: Shard) -> Plan {
 }
 
 /// Returns the seed of the hunt `plan`.
-#[doc(hidden)]
 pub fn seed_of(plan: &Plan) -> Option<u32> {
     u32::try_from(plan.first / SEEDS_PER_HUNT).ok().filter(|_| is_hunt(plan))
 }

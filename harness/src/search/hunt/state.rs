@@ -185,20 +185,17 @@ impl Entry {
     }
 
     /// Returns the harm done by the run's worst violation that counts.
-    #[doc(hidden)]
     pub fn severity(&self) -> Option<Severity> {
         Some(self.note.outcome.evidence.as_ref()?.counted().next()?.severity)
     }
 
     /// Returns whether the run shows a violation, or what a healthy cluster logs.
-    #[doc(hidden)]
     pub fn is_informative(&self) -> bool {
         let evidence = self.note.outcome.evidence.as_ref();
         self.record.kind.is_some() || evidence.is_some_and(|it| it.is_baseline(&self.record))
     }
 
     /// Returns the entry as a line of a campaign's log.
-    #[doc(hidden)]
     pub fn to_line(&self) -> Line {
         Line { record: self.record.clone(), evidence: self.note.outcome.evidence.clone() }
     }
@@ -259,7 +256,6 @@ pub struct Hunt {
 
 impl Hunt {
     /// Creates a hunt that waives the issues in `known`. Its runs are in `directories`.
-    #[doc(hidden)]
     pub fn with_known_issues(known: KnownIssues, directories: &[PathBuf]) -> Self {
         Hunt { known, directories: directories.to_vec(), ..Hunt::default() }
     }
@@ -342,7 +338,6 @@ impl Hunt {
 
     /// Attaches `reproduction` to the logged run `entry`, and returns the line to append to the
     /// log. That line has no waivers for known issues, which may change before the log is read.
-    #[doc(hidden)]
     pub fn attach(&mut self, entry: &Entry, reproduction: Reproduction) -> Entry {
         let mut entry = entry.clone().with_reproduction(reproduction);
         entry.note.outcome.evidence(&entry.record).revoke_known_issues(&mut entry.record);
@@ -378,7 +373,6 @@ impl Hunt {
     }
 
     /// Returns whether the logged run `rerun` belongs to the same finding as `entry`.
-    #[doc(hidden)]
     pub fn reproduces(&self, rerun: &Entry, entry: &Entry) -> bool {
         self.group_of(entry).is_some_and(|it| it.entries.iter().any(|it| it.key() == rerun.key()))
     }
@@ -453,13 +447,11 @@ impl Hunt {
     }
 
     /// Returns every run and rerun, as findings are computed from them.
-    #[doc(hidden)]
     pub fn runs(&self) -> Vec<Run<'_>> {
         self.entries.values().map(Entry::as_run).collect()
     }
 
     /// Returns one rerun for each finding that only reruns showed.
-    #[doc(hidden)]
     pub fn reruns_with_own_finding(&self) -> Vec<Line> {
         let groups = self.violation_groups().into_iter();
         groups

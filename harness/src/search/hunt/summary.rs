@@ -53,11 +53,9 @@ pub struct Summary {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Shard>,
     /// Why the verdict cannot be VALID, if no fault took effect in any run.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_evidence: Option<String>,
     /// The untested runs, and the runs' warnings.
-    #[doc(hidden)]
     #[serde(flatten)]
     pub tally: Tally,
 }
@@ -108,11 +106,9 @@ pub struct SuspectedBug {
     /// Other violations seen while minimising, each with the directory of its run.
     pub others: Vec<(Signature, String)>,
     /// The activity of the drill from which `schedule` comes, unless minimising has removed a fault.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill: Option<String>,
     /// The faults, workloads and settings with which the violation is more frequent.
-    #[doc(hidden)]
     #[serde(default)]
     pub associations: Vec<Association>,
 }
@@ -153,11 +149,9 @@ pub struct Covered {
     #[serde(default)]
     pub effective_faults: BTreeMap<String, usize>,
     /// All other kinds of fault, grouped by the reason for which they were not tested.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untested_faults: Vec<UntestedFaults>,
     /// The activities of the store that drills provoke, with what they have tested.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub activities: Vec<ActivityCounts>,
     /// Number of faults that were set to trigger at a crash point.
@@ -286,7 +280,6 @@ impl Hunt {
 
     /// Returns the hunt's verdict, given the worst verdict `of_runs`. A valid run may have no faults,
     /// but a valid hunt must have some.
-    #[doc(hidden)]
     pub fn verdict(&self, of_runs: Ending) -> Ending {
         if self.findings() > 0 {
             return Ending::Violation;

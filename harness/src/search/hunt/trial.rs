@@ -109,7 +109,6 @@ pub struct Trial {
 
 impl Trial {
     /// Describes the run of `plan` as a trial.
-    #[doc(hidden)]
     pub fn of(plan: &Plan) -> Self {
         let setup = Setup {
             store: plan.store.clone(),

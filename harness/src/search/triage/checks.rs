@@ -11,7 +11,6 @@ use crate::results::Results;
 
 /// One of the user's tests, commands or assertions that failed in a run.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct CheckReport<'a> {
     /// The name that identifies the failure in every run.
     pub name: &'a str,
@@ -23,16 +22,15 @@ pub struct CheckReport<'a> {
     pub excuse: Option<String>,
 }
 
+#[doc(hidden)]
 impl Evidence {
     /// Returns the user's tests, commands and assertions that failed.
-    #[doc(hidden)]
     pub fn failed_checks(&self) -> Vec<CheckReport<'_>> {
         let checks = self.violations.iter().filter(|violation| violation.is_about_property());
         checks.map(report).collect()
     }
 
     /// Describes the worst violation that counts and that none of the user's checks reported.
-    #[doc(hidden)]
     pub fn other_violation(&self) -> Option<&str> {
         let mut others = self.counted().filter(|violation| !violation.is_about_property());
         others.next().map(|violation| &*violation.why)

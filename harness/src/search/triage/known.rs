@@ -308,7 +308,6 @@ impl KnownIssues {
     }
 
     /// Returns the text of the file, which is empty if there was none.
-    #[doc(hidden)]
     pub fn text(&self) -> &str {
         &self.text
     }

@@ -37,7 +37,6 @@ mod waived;
 
 pub use associations::{Association, Factor, Share};
 pub(crate) use associations::{ComparedKind, associate};
-#[doc(hidden)]
 pub use checks::CheckReport;
 pub use evidence::{Evidence, Line};
 pub use groups::{Group, Run, group};

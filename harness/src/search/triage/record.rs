@@ -23,7 +23,6 @@ pub struct Cell {
 
 impl Cell {
     /// Returns the store, workload and faults of a single run.
-    #[doc(hidden)]
     pub fn of(plan: &crate::plan::Plan) -> Self {
         let (workload, faults) = (plan.workload.to_string(), plan.faults.kinds().to_string());
         Cell { store: plan.store.clone(), bug: plan.bug.clone(), workload, faults }
@@ -32,7 +31,6 @@ impl Cell {
     /// Value of [`Cell::faults`] that marks a campaign as a hunt.
     pub(crate) const HUNT: &'static str = "hunt";
 
-    #[doc(hidden)]
     pub fn is_hunt(&self) -> bool {
         self.faults == Cell::HUNT
     }

@@ -33,17 +33,13 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 pub(crate) use assertion::{Assertion, Message};
-#[doc(hidden)]
 pub use executions::{Execution, ExecutionOutcome, ExecutionViolation, Executions};
-#[doc(hidden)]
 pub use outages::Outages;
 pub use properties::{Failure, Properties, Property, PropertyKind, PropertyStatus};
 pub use rashomon_checker::verdict::SELF_CHECKED;
 pub use template::{CommandKind, TestCommand, find_template, has_commands, read_template};
-#[doc(hidden)]
 pub use template::{EntryKind, TemplateEntries};
 pub(crate) use template::{misspelt_checker, skipped_files_warning};
-#[doc(hidden)]
 pub use test_results::{FailedTest, TestResults};
 
 use crate::run::inputs::{Inputs, MAX_FILES, files_below};
@@ -147,7 +143,6 @@ impl Commands {
     }
 
     /// Returns the existing paths in the working directory that a shell command mentions.
-    #[doc(hidden)]
     pub fn mentioned_paths(&self) -> BTreeSet<PathBuf> {
         let Commands::Repeated(text) = self else { return BTreeSet::new() };
         let unquoted = shlex::split(text).unwrap_or_default();

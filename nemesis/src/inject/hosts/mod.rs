@@ -55,10 +55,8 @@ use external_tool::IP;
 use network::Network;
 use packet_filter::{FAULTS, LINKS, Link};
 
-#[doc(hidden)]
 pub use command_host::{CommandHost, DataCounters, PublishedPort};
 pub use confinement::Confinement;
-#[doc(hidden)]
 pub use confinement::{
     CommandDirectories, Container, ContainerFiles, DataUse, Mount, MountAttributes, MountContents,
     MountedCopy, ProcessSettings, Project, USER_SWITCH_LOOP, User, has_user_ids,
@@ -66,12 +64,10 @@ pub use confinement::{
 };
 pub(crate) use confinement::{ConfinedHost, Watcher, container_files};
 pub use host_names::publish_names;
-#[doc(hidden)]
 pub use sandbox::sandbox_with_user_ids;
 pub use sandbox::{privileged_sandbox, sandbox};
 pub use written_files::WrittenFiles;
 
-#[doc(hidden)]
 pub use crate::deprecated::renamed::hosts::*;
 
 /// The pseudo-node that stands for the clients and the test harness, which run outside the nodes'
@@ -294,7 +290,6 @@ impl Hosts {
     ///
     /// # Errors
     /// Fails if a node is unknown, an address is unusable or given twice, or a tool fails.
-    #[doc(hidden)]
     pub async fn add_fixed_addresses(
         &mut self,
         addresses: &[(Node, Ipv4Addr)],
@@ -445,13 +440,11 @@ impl Hosts {
 
     /// Makes the processes that [`Hosts::start`] starts for `node` send their assertions to
     /// `exchange`, which they must be able to write to.
-    #[doc(hidden)]
     pub fn attach_exchange(&mut self, node: Node, exchange: Exchange) {
         self.exchanges.insert(node, exchange);
     }
 
     /// Returns the directory through which each node sends its assertions.
-    #[doc(hidden)]
     pub fn exchanges(&self) -> &BTreeMap<Node, Exchange> {
         &self.exchanges
     }

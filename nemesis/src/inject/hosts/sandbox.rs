@@ -44,7 +44,6 @@ pub fn sandbox(program: &Path) -> Result<Command, HostsError> {
 ///
 /// # Errors
 /// Fails if a required tool is not installed.
-#[doc(hidden)]
 pub fn sandbox_with_user_ids(program: &Path) -> Result<Command, HostsError> {
     let options = ["--user", "--map-root-user", "--map-auto"];
     let probe = Command::new(UNSHARE.find()?).args(options).arg("true").output();

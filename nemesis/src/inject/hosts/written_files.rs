@@ -32,7 +32,6 @@ const MAX_HASHED_BYTES: u64 = 16 << 10;
 const MAX_MARKER_BYTES: u64 = 64;
 
 /// The files that one node has written since the workload began.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct WrittenFiles {
     node: Node,

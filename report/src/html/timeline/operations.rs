@@ -61,7 +61,6 @@ impl Operations {
     }
 
     /// Like [`Self::of`], for a run. Includes a valid order if the run was checked for linearizability.
-    #[doc(hidden)]
     pub fn of_run(history: &History, results: &Results) -> Self {
         let finding = results.finding.as_ref();
         let is_decided = |row: &Row| {
@@ -78,7 +77,6 @@ impl Operations {
 
     /// Adds the valid orders that `find` returns. If they are too large, they cover only the operations
     /// around the counterexample, or else the first ones.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_orders(
         self,
@@ -212,7 +210,6 @@ impl OperationTimes {
     }
 }
 
-#[doc(hidden)]
 impl From<&[OperationLine]> for Operations {
     fn from(lines: &[OperationLine]) -> Self {
         let times = |line: &OperationLine| OperationTimes {

@@ -74,7 +74,6 @@ pub fn supported_kinds(requested: FaultKinds, profile: &Profile) -> Result<Fault
 }
 
 /// Returns every kind of fault that a seed can choose for `profile`.
-#[doc(hidden)]
 pub fn simulated_kinds_of(profile: &Profile) -> FaultKinds {
     let supported = supported_kinds(FaultKinds(FaultKind::ALL.into()), profile).unwrap_or_default();
     FaultKinds(simulated_kinds(&supported).into_iter().collect())

@@ -20,7 +20,6 @@ use rashomon_nemesis::{FaultKind, FaultKinds};
 use crate::faults::random_faults::RandomFaults;
 
 pub use distributions::{Chance, EnvironmentError, Latency};
-#[doc(hidden)]
 pub use kinds::simulated_kinds_of;
 pub use kinds::supported_kinds;
 pub(crate) use kinds::{random_kinds, scheduled_kinds};

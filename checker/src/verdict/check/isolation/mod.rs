@@ -1,7 +1,5 @@
 //! Checks transactions against isolation levels, and reports the results as guarantee rows.
 
-mod deprecated;
-
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
@@ -19,8 +17,7 @@ use crate::verdict::OperationLine;
 use crate::verdict::guarantees::{Row, Status};
 use crate::verifier::transactions::verify_within;
 
-#[doc(hidden)]
-pub use deprecated::*;
+pub use crate::deprecated::isolation::*;
 
 /// The result of checking a history of transactions.
 #[derive(Debug)]

@@ -142,7 +142,6 @@ impl Space {
 
     /// Lets runs add [random settings](System::variations) to the store's name, for which `finder`
     /// returns the system.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn with_variations(self, finder: Finder) -> Self {
         Space { finder: Some(finder), ..self }
@@ -152,7 +151,6 @@ impl Space {
     ///
     /// # Errors
     /// Fails if no workload has commands, or the time is out of range.
-    #[doc(hidden)]
     pub fn with_command_timeout(self, timeout: std::time::Duration) -> Result<Self, Unsuitable> {
         if self.workloads.iter().all(|it| it.commands().is_none()) {
             let why = "--operation-timeout needs `-- COMMAND` or --commands; a hunt varies the timeout of clients";
@@ -194,7 +192,6 @@ impl Space {
     ///
     /// # Errors
     /// Fails if no cluster size can have one of the kinds, unless they are all kinds.
-    #[doc(hidden)]
     pub fn with_fault_kinds(mut self, kinds: &FaultKinds) -> Result<Self, Unsuitable> {
         let possible = FaultKinds(self.targets.iter().flat_map(StoreConfig::fault_kinds).collect());
         let lacking = FaultKinds(&kinds.0 - &possible.0);

@@ -20,7 +20,6 @@ const MAX_COPIED_BYTES: u64 = 1 << 30;
 const MAX_LINKS: usize = 40;
 
 /// The settings of a node that runs like a container. See [`Confinement::container`].
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Container {
     /// The working directory inside the image. If it is set, the node sees neither a directory nor
@@ -44,7 +43,6 @@ pub struct Container {
 }
 
 /// A file or directory that is mounted into a node.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Mount {
     /// The path at which the node sees it.
@@ -58,7 +56,6 @@ pub struct Mount {
 }
 
 /// The properties of a [`Mount`] that replace those of its contents.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MountAttributes {
     pub mode: Option<u32>,
@@ -79,7 +76,6 @@ impl MountAttributes {
 }
 
 /// The initial contents of a [`Mount`].
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub enum MountContents {
     /// A copy of the image's directory at the target, as in a Docker volume.
@@ -93,13 +89,11 @@ pub enum MountContents {
 
 /// Resolves `path` as a process whose root directory is `root` would, and returns the result as that
 /// process would name it. Symbolic links cannot lead outside `root`.
-#[doc(hidden)]
 pub fn resolve_in_root(root: &Path, path: &Path) -> PathBuf {
     resolve_links(path, &|resolved| fs::read_link(below(root, resolved)).ok())
 }
 
 /// Resolves `path` in a file system whose symbolic links `read_link` reads.
-#[doc(hidden)]
 pub fn resolve_links(path: &Path, read_link: &dyn Fn(&Path) -> Option<PathBuf>) -> PathBuf {
     let (mut resolved, mut rest, mut links) = (PathBuf::from("/"), path.to_owned(), 0);
     loop {
@@ -182,14 +176,12 @@ fn mount_at(source: &Path, target: &Path) -> io::Result<()> {
 
 impl Confinement {
     /// Returns the path at which a mount for `target` is stored so that disk faults affect it.
-    #[doc(hidden)]
     pub fn storage_in_data(data: &Path, target: &Path) -> PathBuf {
         data.join(PRIVATE_SUBDIRECTORY).join(backing_directory_name(target))
     }
 
     /// Applies the settings of a container. Call this after [`Self::root_file_system`], without
     /// which only the mounts apply.
-    #[doc(hidden)]
     pub fn container(&mut self, mut container: Container) {
         for mount in &mut container.mounts {
             mount.target =
@@ -210,7 +202,6 @@ impl Confinement {
     ///
     /// # Errors
     /// Fails if the initial contents cannot be copied.
-    #[doc(hidden)]
     pub fn create_storage(&self) -> io::Result<()> {
         self.create_project_storage()?;
         let Container { mounts, owners, owner, is_left_out, .. } = &self.container;

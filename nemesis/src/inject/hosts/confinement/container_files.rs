@@ -120,7 +120,6 @@ fn has_time_of_day(text: &[u8]) -> bool {
 
 /// The place of a container's own files, or of a project's copy, in a node's data directory. Other
 /// nodes have nothing there.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct ContainerFiles {
     data: PathBuf,

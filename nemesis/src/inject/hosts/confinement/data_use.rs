@@ -23,7 +23,6 @@ const TAIL_BYTES: u64 = 512;
 const COUNT_LIFETIME: Duration = Duration::from_millis(2);
 
 /// The use of one node's data directory.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct DataUse {
     data: PathBuf,

@@ -175,7 +175,6 @@ impl Confinement {
     }
 
     /// Sets the signal that asks the node to shut down, instead of SIGTERM.
-    #[doc(hidden)]
     pub fn stop_signal(&mut self, signal: Signal) {
         self.stop_signal = signal;
     }

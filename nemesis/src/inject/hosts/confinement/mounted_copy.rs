@@ -26,7 +26,6 @@ struct Record {
 }
 
 /// A file or directory in a node's data that began as a copy for a mount.
-#[doc(hidden)]
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct MountedCopy {

@@ -26,7 +26,6 @@ const PROGRAM_PID: i32 = 2;
 
 /// Returns the reason why containers cannot have PID namespaces here, if there is one. For example,
 /// the kernel refuses a new `/proc` if an outer container hides parts of the existing one.
-#[doc(hidden)]
 pub fn process_namespace_error() -> Option<&'static io::Error> {
     static ERROR: LazyLock<Option<io::Error>> = LazyLock::new(|| {
         let probed = std::thread::spawn(probe).join();

@@ -57,7 +57,6 @@ const OWNER_AND_GROUP_SYSCALLS: &[libc::c_long] = &[
 ];
 
 /// The environment, user and limits of a node's process.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct ProcessSettings {
     pub variables: Vec<(String, String)>,
@@ -88,7 +87,6 @@ impl ProcessSettings {
 }
 
 /// The identity of a node's process.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum User {
     #[default]
@@ -101,7 +99,6 @@ pub enum User {
 }
 
 /// Whether this process's user namespace has the users and groups from 0 to `id`, and more than one.
-#[doc(hidden)]
 pub fn has_user_ids(id: u32) -> bool {
     ["/proc/self/uid_map", "/proc/self/gid_map"].into_iter().all(|map| {
         let ranges = fs::read_to_string(map).unwrap_or_default();
@@ -211,7 +208,6 @@ impl Confinement {
     ///
     /// # Errors
     /// Fails if the process has exited, or `spawn` fails.
-    #[doc(hidden)]
     pub fn spawn_beside<T: Send>(
         &self,
         pid: u32,

@@ -14,7 +14,6 @@ use super::mounts::{self, error_context};
 use super::{Confinement, ContainerFiles, create_directory, resolve_path};
 
 /// The directory of which a node sees a private copy. See [`Confinement::private_project`].
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Project {
     pub directory: PathBuf,
@@ -27,7 +26,6 @@ pub struct Project {
 }
 
 /// The directories of an embedded database's commands, as they see them.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct CommandDirectories {
     pub data: PathBuf,
@@ -36,7 +34,6 @@ pub struct CommandDirectories {
 
 impl Confinement {
     /// Makes a private copy of `project` the node's working directory. Needs Linux 5.11.
-    #[doc(hidden)]
     pub fn private_project(&mut self, project: Project) {
         let directory = resolve_path(&project.directory);
         self.private.remove(&directory);
@@ -49,7 +46,6 @@ impl Confinement {
     }
 
     /// Returns the directories of the node's commands, if there is a project.
-    #[doc(hidden)]
     pub fn directories_of_commands(&self) -> Option<CommandDirectories> {
         let project = self.project.as_ref()?;
         Some(if project.is_data_directory {

@@ -12,7 +12,6 @@ use std::os::unix::fs::FileExt;
 use procfs::process::Process;
 
 /// The start of the line that is added to the log of a container when it is killed for this loop.
-#[doc(hidden)]
 pub const USER_SWITCH_LOOP: &str = "rashomon: the entry point restarts itself for ever";
 
 /// Length of a chain that counts as a loop. It is short, because each round may be slow.

@@ -94,7 +94,6 @@ fn install_with_listener(filter: &[sock_filter]) -> io::Result<OwnedFd> {
 
 /// Returns the reason why the system calls of containers cannot be watched here, if there is one. For
 /// example, a process can have only one listener, which an outer container may have taken.
-#[doc(hidden)]
 pub fn seccomp_listener_error() -> Option<&'static io::Error> {
     static ERROR: LazyLock<Option<io::Error>> = LazyLock::new(|| {
         // A filter cannot be removed, so it gets a thread of its own.

@@ -46,7 +46,6 @@ impl Space {
     /// Returns this space without the runs that cannot work, according to the `capabilities` of the
     /// stores and the log of `hunt`. If no run can work, nothing is dropped, so that the hunt ends
     /// with the errors of its runs.
-    #[doc(hidden)]
     pub fn narrowed(&self, capabilities: &[Capabilities], hunt: &Hunt) -> Narrowed {
         let whole = || Narrowed {
             space: self.clone(),
