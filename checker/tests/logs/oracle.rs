@@ -1,4 +1,6 @@
 //! The definitions of `docs/collections.md` by brute force: tries every log, and replays the clients against it.
+//!
+//! The module comments in `src/collections/log/` complete those definitions.
 
 use std::collections::BTreeMap;
 

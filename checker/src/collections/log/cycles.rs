@@ -2,6 +2,8 @@
 //!
 //! A message becomes visible when its transaction commits, so no such transaction can commit first.
 //! The order of sends is no dependency: Kafka interleaves the messages of concurrent transactions.
+//!
+//! Unlike in Jepsen, the order of a process and real time are not dependencies either.
 
 use indexmap::IndexSet;
 use petgraph::Graph;

@@ -1,5 +1,5 @@
-//! Simulated systems, and oracles written from the definitions in `docs/collections.md`. The mutation
-//! tests use them too.
+//! Simulated systems, and oracles written from the definitions in `docs/collections.md`, the
+//! glossary and the checkers' module comments. The mutation tests use them too.
 
 pub(crate) mod bank;
 pub(crate) mod echo;

@@ -3,6 +3,9 @@
 //!
 //! An outage excuses an execution only if it accounts for every failure: the runner must name as
 //! many failed tests as it counts, and no failed assertion may accompany the outage.
+//!
+//! pytest does not report the errors of retried attempts, and nextest does so only in XML. Such
+//! retries can hide a wrong answer, so they get a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;

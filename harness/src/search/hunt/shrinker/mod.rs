@@ -2,6 +2,9 @@
 //!
 //! Live runs are slow and nondeterministic, so only a few candidates are tried, those that tell an
 //! engineer most first. Steps are removed in *moves*: a fault with the waits that follow it.
+//!
+//! Real processes time each step differently, so a long walk reproduces less often than its
+//! minimised form.
 
 mod cycles;
 mod timed;
