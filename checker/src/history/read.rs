@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::formats::unused_fields::UnusedFields;
 use super::error::{LocatedProblem, Position, Problem, ReadError, Warning};
 use super::event::{Event, EventType};
 use super::formats::completion_only::CompletionOnlyDetector;
@@ -286,6 +287,7 @@ pub(crate) struct Part {
     /// Positions of the flagged events in `events`, in ascending order.
     pub(crate) flagged: Vec<usize>,
     pub(crate) reading: Reading,
+    pub(crate) unused: UnusedFields,
 }
 
 /// Reads the events of a file, with the client names and time origin that are needed to merge it
@@ -314,11 +316,12 @@ pub(crate) fn read_part(
         origin,
         flagged,
         reading,
+        unused,
         ..
     } = assembled;
     let warnings = warnings.iter().map(|warning| warning.message_with_excerpt(&first_skipped));
     let warnings = warnings.chain(damage).chain(notes).collect();
-    Ok(Part { events: output, format, warnings, clients, origin, flagged, reading })
+    Ok(Part { events: output, format, warnings, clients, origin, flagged, reading, unused })
 }
 
 /// Reads the events in `bytes`, with the timestamp in nanoseconds that their times count from.

@@ -95,12 +95,20 @@ fn a_violation_does_not_rest_on_reads_whose_results_were_not_read() {
         ("5", "output=none", 1),
         (r#"{"body":5}"#, "node=none", 3),
         (r#"{"body":5}"#, "output=seen.body", 0),
+        ("[5]", "node=none", 3),
+        (r#"{"items":[5]}"#, "node=none", 3),
+        (r#"{"about":"a header that is longer than the part that is kept","v":5}"#, "node=none", 3),
         ("7", "node=none", 1),
     ] {
         let write = r#"{"process":0,"f":"write","value":5,"call":1,"return":2}"#;
         let read = format!(r#"{{"process":1,"f":"read","seen":{field},"call":3,"return":4}}"#);
         dir.write("h.jsonl", format!("{write}\n{read}\n"));
-        let checked = dir.rashomon(&["check", "h.jsonl", "--map", map]);
-        assert_eq!(checked.code(), Some(code), "{}", checked.full_output());
+        dir.write("a.jsonl", &format!("{write}\n"));
+        let later = r#"{"process":1,"f":"write","value":6,"seen":"done","call":5,"return":6}"#;
+        dir.write("b.jsonl", &format!("{read}\n{later}\n"));
+        for files in [&["h.jsonl"][..], &["--merge", "a.jsonl", "b.jsonl"]] {
+            let checked = dir.rashomon(&[&["check", "--map", map], files].concat());
+            assert_eq!(checked.code(), Some(code), "{files:?}: {}", checked.full_output());
+        }
     }
 }

@@ -89,6 +89,8 @@ pub(crate) struct UnusedFields {
     completions: usize,
     /// Whether each record holds a whole operation.
     pub(crate) has_whole_operations: bool,
+    /// Whether the lines are those of several files, and so do not identify a record.
+    pub(crate) is_of_several_files: bool,
     /// For each of the value, key and time fields, whether some event has it or `--map` mentions
     /// it.
     pub(crate) present: [bool; 3],
@@ -146,6 +148,14 @@ impl UnusedFields {
         }
         self.has_whole_operations |= later.has_whole_operations;
         self.mark_present(later.present);
+    }
+
+    /// Adds the fields of another whole file.
+    pub(crate) fn add_file(&mut self, file: UnusedFields) {
+        self.invocations += file.invocations;
+        self.completions += file.completions;
+        self.is_of_several_files = true;
+        self.merge(file);
     }
 
     /// Returns the fields that have several values, or that only some operations have.

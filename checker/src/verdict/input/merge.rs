@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use crate::history::formats::unused_fields::UnusedFields;
 use crate::history::records::outcomes::{Conventions, OutcomeCounts};
 use crate::history::records::reading::Reading;
 use crate::history::{
@@ -97,7 +98,9 @@ pub(crate) fn load(
     let origin = parts.iter().map(|part| part.origin).min().unwrap_or(0);
     let format = parts.last().map_or(Format::Jsonl, |part| part.format);
     let (mut events, mut warnings, mut client_names) = (Vec::new(), Vec::new(), Vec::new());
+    let mut unused = UnusedFields::default();
     for (number, (part, file)) in parts.into_iter().zip(&names).enumerate() {
+        unused.add_file(part.unused);
         for (position, mut event) in part.events.into_iter().enumerate() {
             let time = u64::try_from(part.origin - origin + i128::from(event.time.unwrap_or(0)));
             let out_of_range = |_| {
@@ -142,6 +145,7 @@ pub(crate) fn load(
     history
         .name_clients(client_names.into_iter().map(|(it, name)| (renumbered(it), name)).collect());
     (history.file_warnings, history.flagged, history.reading) = (warnings, flagged, reading);
+    history.unused = unused;
     Ok((name, Loaded { history, format, warnings: Vec::new() }, watches))
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use super::results::is_acknowledgement;
+use crate::history::formats::unused_fields::MAX_VALUE_BYTES;
 use crate::common::text::one_line;
 use crate::history::formats::mapping::RecordField;
 use crate::history::records::flat_record::Datum;
@@ -153,8 +154,7 @@ impl Results<'_> {
         Some(rule)
     }
 
-    /// Returns all reads if none has a value, while written values are in an unread field that is a map,
-    /// or that at most as many records have.
+    /// Returns all reads if none has a value, while an unread field of one may hold a written value.
     fn unread_results(&self) -> Option<(Rule, Vec<OpId>)> {
         let history = self.history;
         let is_read = |it: &Operation<'_>| {
@@ -174,12 +174,15 @@ impl Results<'_> {
             let mut forms = word.parse().map(Value::Int).into_iter().chain([Value::text(word)]);
             forms.any(|form| history.values().find(&form).is_some_and(|id| self.is_written(id)))
         };
+        let may_be_result = |text: &str| match text.strip_prefix(['{', '[']) {
+            // The value may be in the part that was not kept.
+            Some(_) if text.len() >= MAX_VALUE_BYTES => true,
+            Some(members) => members.split([' ', ',', ':', '"', '{', '}', '[', ']']).any(is_written),
+            None => is_written(text),
+        };
+        let lines: std::collections::BTreeSet<u32> = reads().filter_map(|read| Some(read.return_place()?.line)).collect();
         let field = history.unused.varying().find(|field| {
-            let may_be_of_reads = field.values().count() <= ids.len();
-            field.values().any(|(_, text)| match text.strip_prefix('{') {
-                Some(members) => members.split([' ', ',', '"', '}']).any(is_written),
-                None => may_be_of_reads && is_written(text),
-            })
+            field.values().any(|(line, text)| lines.contains(&line) && may_be_result(text))
         })?;
         let mut rule = Rule::new(
             reads().next()?.f(),
