@@ -76,12 +76,12 @@ pub(crate) fn parse_text(
                 between.contains(&b'\n') || between.contains(&b'}') && is_one_line(bytes);
             // Both parsers hit the same syntax error, and the fast parser locates it better.
             let is_same = error.kind == ParseErrorKind::Syntax && later.kind == ParseErrorKind::End;
-            // Only the general parser can suggest a mapping for a record that is no event.
-            if is_further && !is_same || later.kind == ParseErrorKind::Event {
-                later
-            } else {
-                error
+            if later.kind == ParseErrorKind::Event {
+                // Only the general parser can suggest a mapping, but it points at the record's start.
+                let is_same_record = bytes.get(later.at..error.at).is_some_and(|start| !start.contains(&b'}'));
+                return if is_same_record { ParseError { at: error.at, ..later } } else { later };
             }
+            if is_further && !is_same { later } else { error }
         })
     })
 }
