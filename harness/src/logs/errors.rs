@@ -93,8 +93,22 @@ pub(crate) fn last_error(log: &[String]) -> Option<&str> {
     // Some programs have no level for errors.
     let reports_failure = |line: &&str| {
         FAILURE_PHRASES.iter().any(|phrase| line.to_lowercase().contains(phrase))
-            && !severity::has_lower_level(line, line.len())
+            && severity::Level::of(line).is_none_or(|level| level == severity::Level::Error)
     };
     let very_last = last_lines.clone().next().filter(reports_failure);
     last_lines.find(is_error).or(very_last).filter(|line| core(line).is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::last_error;
+
+    #[test]
+    fn a_last_line_below_the_level_of_an_error_names_no_exit() {
+        let is_named = |prefix: &str| last_error(&[format!("{prefix}failed to renew the gossip lease")]).is_some();
+        assert!(is_named("") && is_named("ERROR "));
+        for prefix in ["WARNING: ", "INFO:root:", "[warn] ", "2020-01-01 10:00:00 W | "] {
+            assert!(!is_named(prefix), "{prefix}");
+        }
+    }
 }

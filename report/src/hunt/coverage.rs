@@ -85,7 +85,7 @@ fn points_row(title: &str, points: PointCounts) -> Option<Row> {
         [points.seen, points.first_start_only, points.tried, points.hit].map(count);
     let line = format!(
         "{seen} crash points seen ({start} of them only during initial start-up); \
-         faults were scheduled at {tried} and injected at {hit}"
+         {tried} were targeted by name, and {hit} of those were hit"
     );
     (points.seen > 0).then(|| Row::text(title, line))
 }

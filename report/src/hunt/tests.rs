@@ -256,7 +256,7 @@ fn coverage_has_a_row_for_each_list_that_is_not_empty() {
             "                not tested: bank, log",
             "fault patterns  staggered node failures",
             "disk calls      12 crash points seen (1 of them only during initial start-up); \
-             faults were scheduled at 3 and injected at 2",
+             3 were targeted by name, and 2 of those were hit",
             "crash points    4 faults scheduled at crash points; 2 injected",
         ]
     );

@@ -242,10 +242,8 @@ impl<'a> Cursor<'a> {
     fn of(anchor: &'a Anchor, results: &Results, method: Method, rng: &mut ChaCha8Rng) -> Self {
         let visits =
             results.visits.get(&(method, anchor.point.clone())).cloned().unwrap_or_default();
-        // Only a disk call can fail, and nothing has changed when a command starts.
-        let needs_call =
-            method == Method::DiskErrors || matches!(anchor.point, CrashPoint::Command(_));
-        let first = u32::from(needs_call && !anchor.point.is_disk_call());
+        // Nothing has changed yet when a command starts.
+        let first = u32::from(matches!(anchor.point, CrashPoint::Command(_)));
         let reach = results.reaches.get(&anchor.point).cloned().unwrap_or_default();
         let turn = (f64::from(visits.values().sum::<u32>()) + rng.random::<f64>()) / anchor.weight;
         Cursor { anchor, visits, first, last: reach.limit(anchor).max(first), turn }

@@ -91,7 +91,7 @@ impl Method {
             (Method::Uninterrupted, Activity::CatchUp(Some(_))) => 10.0,
             // Installing a snapshot takes several steps.
             (Method::Crashes, Activity::CatchUp(None)) => 10.0,
-            // Peers act at a node's outage whichever step it was at, and their steps vary between cycles.
+            // Peers race with the clients by themselves, and their steps vary between cycles.
             (
                 Method::Uninterrupted | Method::RandomCrashes | Method::Outages | Method::Crashes,
                 _,
