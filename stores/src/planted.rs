@@ -1,7 +1,7 @@
-//! The one way in which a protocol's code may depend on a planted bug.
+//! The one way in which the code of Raft, Paxos or the eventual store may depend on a planted bug.
 
 /// Marks a statement that runs only if one of the named bugs is enabled. **Skip these statements to
-/// read the correct protocol**: it still compiles and passes its tests with all of them deleted.
+/// read the correct protocol**, which is what remains if all of them are deleted.
 ///
 /// The first argument has the field `bug`. A `let` replaces the value of an existing variable.
 ///

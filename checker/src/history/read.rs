@@ -8,13 +8,13 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::formats::unused_fields::UnusedFields;
 use super::error::{LocatedProblem, Position, Problem, ReadError, Warning};
 use super::event::{Event, EventType};
 use super::formats::completion_only::CompletionOnlyDetector;
 use super::formats::detect::{Format, HEAD_BYTES};
 use super::formats::independent_keys::KeyAndErrorExtractor;
 use super::formats::mapping::{Mapping, RecordField};
+use super::formats::unused_fields::UnusedFields;
 use super::formats::{jsonl, rash};
 use super::key_shard::Share;
 use super::loading::batch_assembler::{

@@ -105,7 +105,9 @@ mod tests {
 
     #[test]
     fn a_last_line_below_the_level_of_an_error_names_no_exit() {
-        let is_named = |prefix: &str| last_error(&[format!("{prefix}failed to renew the gossip lease")]).is_some();
+        let is_named = |prefix: &str| {
+            last_error(&[format!("{prefix}failed to renew the gossip lease")]).is_some()
+        };
         assert!(is_named("") && is_named("ERROR "));
         for prefix in ["WARNING: ", "INFO:root:", "[warn] ", "2020-01-01 10:00:00 W | "] {
             assert!(!is_named(prefix), "{prefix}");

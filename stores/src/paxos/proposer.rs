@@ -225,6 +225,7 @@ impl Paxos {
         }
         let promised = promises.iter().map(|(node, ..)| *node).collect();
         let promises = std::mem::take(promises);
+        // Unlike `max_by_key`, this keeps the first of equal ballots.
         let highest = promises.iter().min_by_key(|(_, accepted, _)| Reverse(accepted));
         planted!(self.options, FirstValueChosen => let highest = promises.first());
         let Some((_, parent, state)) = highest.cloned() else { return };

@@ -1,14 +1,14 @@
 //! Leader election: timeouts, voting, and the start of a leader's term (§3.4).
 //!
 //! A node collects pre-votes before it starts an election (§9.6), so a node that rejoins after a
-//! partition, or that was removed from the cluster, does not raise the other nodes' terms.
+//! partition, or that was removed from the cluster, has not raised its term meanwhile.
 
 use rand::RngExt;
 
 use super::log::{EntryId, HardState, Payload};
 use super::message::Body;
 use super::mutants::Bug;
-use super::{Candidate, Leader, Note, Raft, RoleState, Timer, log};
+use super::{Candidate, Leader, Note, Raft, RoleState, Timer, log, mutants};
 use crate::replica::{Effects, NodeId, Time};
 
 impl Raft {
@@ -171,7 +171,7 @@ impl Raft {
         candidate.unanswered.retain(|node| *node != from);
         if granted && counts {
             planted!(self.options, VoteCountedTwice
-                => let from = NodeId(u16::MAX - candidate.votes.len() as u16));
+                => let from = mutants::new_voter(&candidate.votes));
             candidate.votes.insert(from);
         }
         if candidate.votes.len() >= quorum {

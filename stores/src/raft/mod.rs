@@ -471,7 +471,7 @@ impl Raft {
                 }
             }
             Body::ChunkReceived { last, at, wanted, round } => {
-                self.on_snapshot_chunk_response(from, (last, at, wanted), round, out);
+                self.on_snapshot_chunk_response(from, last, at, wanted, round, out);
             }
             Body::TimeoutNow => self.on_timeout_now(from, out),
             Body::Stale => {}

@@ -53,6 +53,53 @@ impl Progress {
         let mode = ReplicationMode::Probe { sent: false };
         Progress { matched: 0, next: last_index + 1, window: u64::MAX, mode, round: 0 }
     }
+
+    /// Returns `true` if flow control allows another request with entries.
+    fn can_send(&self, window_max: u64) -> bool {
+        match &self.mode {
+            ReplicationMode::Probe { sent } => !sent,
+            ReplicationMode::Stream => self.next <= self.matched + window_max.min(self.window),
+            ReplicationMode::Snapshot(transfer) => !transfer.sent,
+        }
+    }
+
+    /// Records that the follower's log matches the leader's up to `index`.
+    fn record_match(&mut self, index: Index) {
+        if index > self.matched {
+            self.window = self.window.saturating_mul(2);
+        }
+        self.matched = self.matched.max(index);
+        self.next = self.next.max(self.matched + 1);
+        // Switch to pipelining, unless a snapshot transfer is still needed: a delayed
+        // response to an earlier request must not abort it.
+        if !matches!(
+            &self.mode,
+            ReplicationMode::Snapshot(transfer) if !transfer.is_obsolete_at(index)
+        ) {
+            self.mode = ReplicationMode::Stream;
+        }
+    }
+
+    /// Records that the follower lacks the entry at `prev_index`, and probes again from about `hint`.
+    fn record_conflict(&mut self, prev_index: Index, hint: Index) {
+        // Responses may be delayed or duplicated. Ignore a rejection at or below the match
+        // index, or one that does not belong to the current probe.
+        let stale = match self.mode {
+            ReplicationMode::Probe { .. } => prev_index != self.next - 1,
+            ReplicationMode::Stream => false,
+            ReplicationMode::Snapshot(_) => true,
+        };
+        if !stale && prev_index > self.matched {
+            let hint = match self.mode {
+                // A pipelined request was lost or reordered: resume after the match index.
+                ReplicationMode::Stream => self.matched + 1,
+                _ => hint,
+            };
+            self.next = hint.min(prev_index).max(self.matched + 1);
+            self.mode = ReplicationMode::Probe { sent: false };
+            self.window = 1;
+        }
+    }
 }
 
 impl Leader {
@@ -164,13 +211,7 @@ impl Raft {
         while let RoleState::Leader(leader) = &self.state
             && let Some(progress) = leader.followers.get(to)
             && progress.next <= last_index
-            && match &progress.mode {
-                ReplicationMode::Probe { sent } => !sent,
-                ReplicationMode::Stream => {
-                    progress.next <= progress.matched + window_max.min(progress.window)
-                }
-                ReplicationMode::Snapshot(transfer) => !transfer.sent,
-            }
+            && progress.can_send(window_max)
         {
             self.send_append(to, out);
         }
@@ -186,8 +227,8 @@ impl Raft {
         if is_compacted || matches!(progress.mode, ReplicationMode::Snapshot(_)) {
             return self.send_snapshot_chunk(to, out);
         }
-        // While probing, only this one request is in flight, so the follower's flow-control window
-        // does not apply.
+        // While probing, every request starts at the same index, so the follower's flow-control
+        // window does not apply.
         let count_max = match &mut progress.mode {
             ReplicationMode::Probe { sent } => {
                 *sent = true;
@@ -315,40 +356,12 @@ impl Raft {
         match outcome {
             Outcome::Match { index } => {
                 planted!(self.options, OptimisticMatch => let index = progress.next - 1);
-                if index > progress.matched {
-                    progress.window = progress.window.saturating_mul(2);
-                }
-                progress.matched = progress.matched.max(index);
-                progress.next = progress.next.max(progress.matched + 1);
-                // Switch to pipelining, unless a snapshot transfer is still needed: a delayed
-                // response to an earlier request must not abort it.
-                if !matches!(
-                    &progress.mode,
-                    ReplicationMode::Snapshot(transfer) if !transfer.is_obsolete_at(index)
-                ) {
-                    progress.mode = ReplicationMode::Stream;
-                }
+                progress.record_match(index);
                 self.advance_commit(out);
             }
             Outcome::Conflict { prev_index, term, index } => {
-                // Responses may be delayed or duplicated. Ignore a rejection at or below the match
-                // index, or one that does not belong to the current probe.
-                let stale = match progress.mode {
-                    ReplicationMode::Probe { .. } => prev_index != progress.next - 1,
-                    ReplicationMode::Stream => false,
-                    ReplicationMode::Snapshot(_) => true,
-                };
-                if !stale && prev_index > progress.matched {
-                    let last_in_term = term.and_then(|term| self.log.last_of_term(term));
-                    let hint = match progress.mode {
-                        // A pipelined request was lost or reordered: resume after the match index.
-                        ReplicationMode::Stream => progress.matched + 1,
-                        _ => last_in_term.map_or(index, |last| last + 1),
-                    };
-                    progress.next = hint.min(prev_index).max(progress.matched + 1);
-                    progress.mode = ReplicationMode::Probe { sent: false };
-                    progress.window = 1;
-                }
+                let last_in_term = term.and_then(|term| self.log.last_of_term(term));
+                progress.record_conflict(prev_index, last_in_term.map_or(index, |last| last + 1));
             }
         }
         self.send_entries_to(from, out);

@@ -154,7 +154,9 @@ impl Raft {
     pub(super) fn on_snapshot_chunk_response(
         &mut self,
         from: NodeId,
-        (last, at, wanted): (EntryId, usize, usize),
+        last: EntryId,
+        at: usize,
+        wanted: usize,
         round: u64,
         out: &mut Effects<Self>,
     ) {

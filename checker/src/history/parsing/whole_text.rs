@@ -78,7 +78,8 @@ pub(crate) fn parse_text(
             let is_same = error.kind == ParseErrorKind::Syntax && later.kind == ParseErrorKind::End;
             if later.kind == ParseErrorKind::Event {
                 // Only the general parser can suggest a mapping, but it points at the record's start.
-                let is_same_record = bytes.get(later.at..error.at).is_some_and(|start| !start.contains(&b'}'));
+                let is_same_record =
+                    bytes.get(later.at..error.at).is_some_and(|start| !start.contains(&b'}'));
                 return if is_same_record { ParseError { at: error.at, ..later } } else { later };
             }
             if is_further && !is_same { later } else { error }

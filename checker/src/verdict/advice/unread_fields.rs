@@ -23,7 +23,8 @@ const MAX_STATUSES: usize = 8;
 /// Shows the unread fields of the operations that prove a violation, each with a `--map` that would
 /// read it.
 pub(crate) fn hint(report: &Report, history: &History) -> Option<String> {
-    let violated = first_violated(&report.guarantees).filter(|_| !history.unused.is_of_several_files)?;
+    let violated =
+        first_violated(&report.guarantees).filter(|_| !history.unused.is_of_several_files)?;
     let shown = report.counterexample.iter().flat_map(|found| found.shown());
     let operations = shown.chain(&violated.operations);
     let lines = BTreeSet::from_iter(operations.flat_map(|shown| [shown.line, shown.end_line]));

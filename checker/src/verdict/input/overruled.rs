@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use super::results::is_acknowledgement;
-use crate::history::formats::unused_fields::MAX_VALUE_BYTES;
 use crate::common::text::one_line;
 use crate::history::formats::mapping::RecordField;
+use crate::history::formats::unused_fields::MAX_VALUE_BYTES;
 use crate::history::records::flat_record::Datum;
 use crate::history::records::outcome_words::Status as Word;
 use crate::history::records::reading::{INDETERMINATE, Rule};
@@ -177,10 +177,13 @@ impl Results<'_> {
         let may_be_result = |text: &str| match text.strip_prefix(['{', '[']) {
             // The value may be in the part that was not kept.
             Some(_) if text.len() >= MAX_VALUE_BYTES => true,
-            Some(members) => members.split([' ', ',', ':', '"', '{', '}', '[', ']']).any(is_written),
+            Some(members) => {
+                members.split([' ', ',', ':', '"', '{', '}', '[', ']']).any(is_written)
+            }
             None => is_written(text),
         };
-        let lines: std::collections::BTreeSet<u32> = reads().filter_map(|read| Some(read.return_place()?.line)).collect();
+        let lines: std::collections::BTreeSet<u32> =
+            reads().filter_map(|read| Some(read.return_place()?.line)).collect();
         let field = history.unused.varying().find(|field| {
             field.values().any(|(line, text)| lines.contains(&line) && may_be_result(text))
         })?;

@@ -18,6 +18,7 @@ mod snapshots;
 mod transactions;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -305,6 +306,11 @@ pub(super) fn with_last_character_cut(mut chunk: Chunk) -> Chunk {
     let bytes = chunk.text.pop().map_or(0, char::len_utf8);
     chunk.text += &"?".repeat(bytes);
     chunk
+}
+
+/// Returns an ID that is not among `votes`, so that a duplicate vote counts again.
+pub(super) fn new_voter(votes: &BTreeSet<NodeId>) -> NodeId {
+    NodeId(u16::MAX - votes.len() as u16)
 }
 
 pub(super) fn voters_and(members: &Membership, more: &[NodeId]) -> Cow<'static, NodeSet> {

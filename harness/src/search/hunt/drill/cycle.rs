@@ -287,7 +287,8 @@ impl CycleWriter<'_> {
     fn catch_up(&mut self, action: Option<&str>, phases: &mut Phases) -> Option<()> {
         let target = self.target;
         // A former leader also has entries that it must give up. But a crash point watches a fixed node.
-        let is_leader = target.profile.has_leader && !self.drill.method.is_aimed() && self.rng.random_bool(0.3);
+        let is_leader =
+            target.profile.has_leader && !self.drill.method.is_aimed() && self.rng.random_bool(0.3);
         let isolated = if is_leader { Pick::Leader } else { phases.subject };
         if !matches!(isolated, Pick::Node(_)) {
             phases.subject = Role::Stalest.into();
