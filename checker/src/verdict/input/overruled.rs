@@ -182,7 +182,7 @@ impl Results<'_> {
             }
             None => is_written(text),
         };
-        let lines: std::collections::BTreeSet<u32> =
+        let lines: FxHashSet<u32> =
             reads().filter_map(|read| Some(read.return_place()?.line)).collect();
         let field = history.unused.varying().find(|field| {
             field.values().any(|(line, text)| lines.contains(&line) && may_be_result(text))

@@ -135,20 +135,6 @@ fn runs_under_faults(name: &str) -> bool {
     !["first_", "eventually_", "finally_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Returns how much a crash at `point` matters, compared with others.
-///
-/// Renames and syncs matter most, because they complete the steps of an atomic update, and data is
-/// unsynced until then. So does the first write to a file, because a crash there leaves it empty.
-fn importance(point: &CrashPoint) -> f64 {
-    let CrashPoint::Call { call, within, .. } = point else { return 1.0 };
-    let of_call = match &**call {
-        "rename" | "fsync" | "fdatasync" | "msync" | "truncate" | CrashPoint::FIRST_WRITE => 1.5,
-        "mkdir" => 0.5,
-        _ => 1.0,
-    };
-    if within.is_some() { 0.7 * of_call } else { of_call }
-}
-
 impl CrashPointCoverage {
     /// Removes from `seen` the crash points that would not change the coverage statistics.
     pub(crate) fn retain_points_that_change_coverage(
@@ -243,7 +229,7 @@ impl CrashPointCoverage {
             self.points_of(activity).filter(|(_, stats)| nodes > 1 || stats.is_reached_alone);
         let mut anchors = Vec::from_iter(reachable.map(|(point, _)| Anchor {
             point: point.clone(),
-            weight: importance(point),
+            weight: 1.0,
             calls_max,
         }));
         match activity {
