@@ -77,6 +77,7 @@ pub use system::{Simulated, Stores, Subject};
 pub use world::network::Traffic;
 pub use world::{FaultStats, TimeRange};
 
+#[doc(hidden)]
 pub use crate::deprecated::root::*;
 
 // For the other crates of this workspace.

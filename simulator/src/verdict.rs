@@ -24,6 +24,7 @@ use super::{RecordOptions, Recorded, Scenario, Settings, TimeRange, Tuning};
 use crate::output::labels;
 use crate::output::likely_causes::likely_causes;
 
+#[doc(hidden)]
 pub use crate::deprecated::verdict::*;
 
 /// The reason why a run has no verdict.

@@ -9,6 +9,7 @@ use crate::replica::{NodeId, Replica, RequestId, Slot};
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 
+#[doc(hidden)]
 pub use crate::deprecated::witness::*;
 
 /// An invariant violation.

@@ -39,6 +39,7 @@ use std::sync::Arc;
 
 use rashomon_harness::system::System;
 
+#[doc(hidden)]
 pub use crate::deprecated::root::*;
 #[cfg(feature = "schema")]
 pub use store_file::format::schema::store_file_schema;

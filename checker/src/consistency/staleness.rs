@@ -49,6 +49,7 @@ pub fn staleness(history: &History, options: &Options) -> Staleness {
 type Filter = dyn Fn(&Operation<'_>) -> bool;
 
 /// Like [`staleness`], but only for the reads that `is_counted` accepts.
+#[doc(hidden)]
 pub fn staleness_of(history: &History, options: &Options, is_counted: &Filter) -> Staleness {
     let mut objects = ObjectsByKey::new(history, options);
     let mut all = Staleness { reads: 0, stale: Vec::new(), unjudged: 0 };

@@ -109,6 +109,7 @@ pub(crate) mod judge {
     #[deprecated(note = "use `EvaluationError`")]
     pub use crate::judge::EvaluationError as JudgeError;
     #[deprecated(note = "use `StreamResult`")]
+    #[doc(hidden)]
     pub use crate::judge::StreamResult as Found;
 
     #[deprecated(note = "use `has_certain_violation`")]
@@ -121,6 +122,7 @@ pub(crate) mod results {
     #[deprecated(note = "use `DeliveryStatus`")]
     pub use crate::results::DeliveryStatus as MessageFate;
     #[deprecated(note = "use `VerdictKind`")]
+    #[doc(hidden)]
     pub use crate::results::VerdictKind as VerdictWord;
 }
 

@@ -24,6 +24,7 @@ use crate::random::generate::FaultKind;
 
 /// Mutates schedules, within limits on the faults that may be added and on their times.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct Breeder {
     /// The fault kinds that may be added.
     pub kinds: Vec<FaultKind>,

@@ -14,14 +14,17 @@ use crate::{DiskError, FsyncFault, FsyncInjector, Volume};
 /// Deprecated aliases that are re-exported from the crate root.
 pub(crate) mod root {
     #[deprecated(note = "use `LinkImpact`")]
+    #[doc(hidden)]
     pub type Bite = crate::LinkImpact;
 
     #[cfg(target_os = "linux")]
     #[deprecated(note = "use `ProcessClock`")]
+    #[doc(hidden)]
     pub type ForeignClock = crate::ProcessClock;
 
     #[cfg(target_os = "linux")]
     #[deprecated(note = "use `FsyncInjector`")]
+    #[doc(hidden)]
     pub type Fsyncs = crate::FsyncInjector;
 
     #[deprecated(note = "use `Direction`")]

@@ -4,6 +4,7 @@ use rashomon_checker::text::printable;
 
 /// Options for terminal output: colours, wrapping and the level of detail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Look {
     /// Whether to use colours.
     pub colour: bool,
@@ -15,6 +16,7 @@ pub struct Look {
 
 /// The level of detail of terminal output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[doc(hidden)]
 pub enum Detail {
     /// Only the verdict line.
     Quiet,
@@ -27,6 +29,7 @@ pub enum Detail {
 
 /// A terminal text colour, named by its purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum Ink {
     /// Green, for success.
     Good,

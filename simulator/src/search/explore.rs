@@ -22,6 +22,7 @@ use rashomon_harness::guarantees::{self, Row};
 use rashomon_harness::results::VerdictKind;
 use rashomon_harness::triage::Line;
 
+#[doc(hidden)]
 pub use crate::deprecated::explore::*;
 
 /// Test coverage, summed over seeds.

@@ -208,7 +208,7 @@ impl Raft {
         }
         match serde_json::from_str::<Snapshot>(&incoming.text) {
             Ok(snapshot) if snapshot.last == last => {
-                self.install_snapshot(Arc::new(snapshot), out);
+                self.install_snapshot(&Arc::new(snapshot), out);
                 self.send(from, Body::Appended { round, outcome }, out);
             }
             _ => out.note(Note::Nonsense { from, why: "the snapshot that it sent is malformed" }),
@@ -217,10 +217,10 @@ impl Raft {
 
     /// Installs `snapshot`, replacing the log up to its last entry, or the whole log if that entry
     /// is not in it (§5.3).
-    fn install_snapshot(&mut self, snapshot: Arc<Snapshot>, out: &mut Effects<Self>) {
+    fn install_snapshot(&mut self, snapshot: &Arc<Snapshot>, out: &mut Effects<Self>) {
         let last = snapshot.last;
         let keep_rest = self.log.term_at(last.index) == Some(last.term);
-        let ticket = out.persist(log::write_snapshot(&snapshot, keep_rest));
+        let ticket = out.persist(log::write_snapshot(snapshot, keep_rest));
         out.note(Note::SnapshotInstalled { last });
         if !keep_rest {
             // The log is discarded. Disk writes that are still pending may contain its entries, so

@@ -236,7 +236,7 @@ impl CrashPointCoverage {
             Activity::Writes => anchors.push(Anchor::of_syncs()),
             // The first calls after such an activity begins are mostly those of the clients' writes.
             Activity::Admin(_) | Activity::CatchUp(_) if anchors.is_empty() => {
-                anchors = Anchor::of_background_work()
+                anchors = Anchor::of_background_work();
             }
             _ => {}
         }
