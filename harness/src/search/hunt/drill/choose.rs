@@ -71,7 +71,7 @@ impl Generator<'_> {
         let mut anchors = self.hunt.crash_point_coverage().anchors(activity, stage.setup.nodes);
         let is_race = drill.method == Method::Uninterrupted && !activity.needs_peers();
         let is_saturated = is_race && *activity == Activity::Writes
-            || self.rng.random_bool(if is_race { 0.5 } else { 0.15 });
+            || !activity.needs_peers() && self.rng.random_bool(if is_race { 0.5 } else { 0.15 });
         let mut load = if is_saturated { Load::Saturating } else { Load::Light };
         if *activity == Activity::Writes
             && drill.method.is_aimed()

@@ -34,8 +34,6 @@ const HOLD_TIMES: (u64, u64) = (5, 250);
 const CRASH_CHANGE_SHARE: f64 = 0.7;
 /// The least time for which a cycle waits for one of the user's commands to pass.
 const COMMAND_WAIT: u64 = 600;
-/// Maximum number of writes that a node misses before it catches up.
-const MISSED_WRITES_MAX: u64 = 2_000;
 
 /// The speed of the store and its clients.
 #[derive(Clone, Copy, Debug)]
@@ -296,7 +294,7 @@ impl CycleWriter<'_> {
         let outage = aimed(self.outage()?, isolated);
         let missed = match action {
             Some(_) => self.pace.rate / 8 + 2,
-            None => (self.pace.rate / 4).clamp(2, MISSED_WRITES_MAX),
+            None => (self.pace.rate / 4).max(2),
         };
         phases.start = step::heals_of(std::slice::from_ref(&outage));
         phases.before = vec![outage, self.wait_for_writes(missed)];

@@ -149,7 +149,8 @@ impl Generator<'_> {
         let length = self.length_of(drill, stage);
         let command_time = self.hunt.tally().command_time(workload.name);
         let pace = Pace {
-            rate: write_rate(setup, command_time).into(),
+            // A saturated store falls far short of its rate, so waits for writes would take whole runs.
+            rate: LIGHT_RATES.1.min(write_rate(setup, command_time).into()),
             start_time: self.overhead(target).min(length / 2),
             has_commands: workload.commands().is_some() || workload.is_self_checked(),
             command_time,

@@ -278,3 +278,12 @@ fn the_fallback_of_a_crash_point_is_the_same_crash_of_the_same_nodes() {
     }
     assert!(checked.contains(&Activity::Recovery) && checked.len() > 4, "{checked:?}");
 }
+
+#[test]
+fn no_cycle_waits_for_more_writes_than_a_slow_store_makes_in_a_second() {
+    let lines = drills(&HUNT.1).flat_map(|(trial, _)| trial.timeline.lines());
+    let counts = lines.filter_map(|line| {
+        line.strip_prefix("then wait for ")?.split_once(" writes")?.0.parse::<u32>().ok()
+    });
+    assert!(matches!(counts.max(), Some(50..=250)));
+}
