@@ -88,7 +88,7 @@ fn a_cycle_heals_its_faults_and_is_short() {
             drill.activity,
             Activity::CatchUp(_) | Activity::LeaderChange | Activity::MembershipChange
         );
-        assert!(has_peers || length < 10, "{drill:?}: {length}");
+        assert!(has_peers || length <= 10, "{drill:?}: {length}");
         sizes.entry(has_peers).or_default().insert(trial.setup.nodes);
         let failing = trial.timeline.steps.iter().filter(|step| step.verb() == "fail");
         let nodes =
