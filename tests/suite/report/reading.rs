@@ -103,9 +103,9 @@ fn a_violation_does_not_rest_on_reads_whose_results_were_not_read() {
         let write = r#"{"process":0,"f":"write","value":5,"call":1,"return":2}"#;
         let read = format!(r#"{{"process":1,"f":"read","seen":{field},"call":3,"return":4}}"#);
         dir.write("h.jsonl", format!("{write}\n{read}\n"));
-        dir.write("a.jsonl", &format!("{write}\n"));
+        dir.write("a.jsonl", format!("{write}\n"));
         let later = r#"{"process":1,"f":"write","value":6,"seen":"done","call":5,"return":6}"#;
-        dir.write("b.jsonl", &format!("{read}\n{later}\n"));
+        dir.write("b.jsonl", format!("{read}\n{later}\n"));
         for files in [&["h.jsonl"][..], &["--merge", "a.jsonl", "b.jsonl"]] {
             let checked = dir.rashomon(&[&["check", "--map", map], files].concat());
             assert_eq!(checked.code(), Some(code), "{files:?}: {}", checked.full_output());
