@@ -147,7 +147,9 @@ fn write_reproduction(page: &mut Page, finding: &SuspectedBug, example: Option<&
                 "No rerun showed the violation, so the number of repeats is only an estimate.",
             );
         }
-        page.paragraph("The following command starts the same test from the original files.");
+        page.paragraph(
+            "The following command runs the simplest known schedule from the original files.",
+        );
     }
     let command = page.with_placeholder_paths(&finding.command);
     page.fold_if_long("Command", &command, |page| page.verbatim("sh", &command));

@@ -336,3 +336,16 @@ fn the_terminal_has_40_lines_and_12_for_each_finding_however_much_happened() {
         }
     }
 }
+
+#[test]
+fn waived_violations_have_a_usable_command_and_no_repeated_bare_heading() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("report.html"), "").unwrap();
+    let long = with(full()["waived"][0].clone(), json!({"command": "then kill n1; ".repeat(700)}));
+    let other = with(long.clone(), json!({"name": "other"}));
+    let summary = parse(with(quiet(), json!({"waived": [long, long, long, other, other]})));
+    let text = view(&summary, "galera", &|_| Some(directory.path().into())).text(&Look::default());
+    let counts = ["rashomon again ", "Waived: empty tc.log", "Waived: other", "and 2 more"]
+        .map(|words| text.matches(words).count());
+    assert_eq!(counts, [2, 2, 1, 1], "{text}");
+}

@@ -1,6 +1,7 @@
 //! The notes about what did not count as a violation: known issues, violations that a fault
 //! excuses, and fatal log lines in valid runs.
 
+use std::path::{Path, PathBuf};
 use std::slice;
 
 use rashomon_harness::figures::many;
@@ -27,12 +28,14 @@ fn waived_note(waived: &WaivedFinding, report_path: &dyn Fn(&str) -> String) -> 
         WaivedFinding { is_evidence: true, .. } => "Suspicious",
         _ => "Waived",
     };
+    let report = waived.run.as_deref().map(report_path).map(PathBuf::from);
+    let directory = report.as_deref().filter(|path| path.is_file()).and_then(Path::parent);
     let entry = Entry {
         label: label.into(),
         facts: vec![
             Fact::example(&waived.why),
             Fact::text("reason", &waived.reason),
-            Fact::command(&waived.command),
+            Fact::command_of_run(&waived.command, directory),
             Fact::report(waived.run.as_deref(), report_path),
         ],
         ..Entry::titled(&waived.name, format!("seen in {}", many(waived.seen, "run")))

@@ -1,6 +1,8 @@
 //! Arranges a summary for a terminal, where the reader sees the end first. Markdown quotes parts of
 //! this text.
 
+use std::collections::BTreeSet;
+
 use rashomon_harness::figures::count;
 
 use super::outcomes::OutcomeGrid;
@@ -48,7 +50,11 @@ impl Limit {
     ) -> (Vec<&'a Entry>, Vec<String>) {
         let limit = if look.detail == Detail::Verbose { usize::MAX } else { self.entries };
         let (shown, others) = entries.split_at(entries.len().min(limit));
-        let titled = others.iter().filter(|entry| !entry.title.is_empty());
+        // A heading that repeats an earlier one would say nothing without its facts.
+        let mut names: BTreeSet<_> =
+            shown.iter().map(|entry| (&entry.label, &entry.title)).collect();
+        let titled = (others.iter())
+            .filter(|entry| !entry.title.is_empty() && names.insert((&entry.label, &entry.title)));
         let mut lines =
             Vec::from_iter(titled.take(MAX_HEADINGS).map(|entry| brief::heading(entry, look)));
         if others.len() > lines.len() {

@@ -185,6 +185,10 @@ impl SuspectedBug {
         let minimised = reproduction.map(|it| &it.minimised);
         let point = minimised.and_then(|it| it.point.as_ref()).map(ToString::to_string);
         let why = witness.note.outcome.evidence.as_ref().and_then(|it| identity.why_in(it));
+        // A run has one counterexample for a guarantee, however many symptoms it has.
+        let has_proof = !witness.record.proof.is_empty()
+            && (witness.record.kind.as_ref())
+                .is_some_and(|kind| kind.guarantee == identity.worst().signature.guarantee);
         let seconds = reproduction.map(|it| it.seconds).filter(|it| *it > 0.0);
         let setup = reproduction.and_then(|it| it.setup.as_ref());
         // Early releases did not log the reruns.
@@ -206,7 +210,7 @@ impl SuspectedBug {
             known_issue: identity.known_issue(),
             signature: identity.worst().signature.clone(),
             point,
-            why: why.unwrap_or(&witness.record.why).to_owned(),
+            why: why.filter(|_| !has_proof).unwrap_or(&witness.record.why).to_owned(),
             seen: BTreeSet::from_iter(entries.iter().map(|it| it.record.seed)).len(),
             found_after: entries.iter().map(|it| it.note.ended_after).fold(f64::MAX, f64::min),
             setup: setup.unwrap_or(&example.note.trial.setup).clone(),

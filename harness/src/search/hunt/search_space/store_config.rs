@@ -130,6 +130,15 @@ impl StoreConfig {
         let can_trace = capabilities.can_trace() && steps.iter().any(|it| it.verb() == "kill");
         let anyone = || NodeSet::from(Pick::Leader);
         let mut omitted = omitted_faults(&capabilities);
+        if can_trace && !system.detects_corruption() {
+            let omission =
+                Omission::new("the store does not claim to detect damaged files", SCHEDULE_IT);
+            let is_damage = |step: &Step| matches!(step.step.fault, Fault::File(..));
+            steps.retain(|step| !is_damage(step));
+            let kinds =
+                all_faults().map(Step::then).filter(is_damage).filter_map(|step| step.kind());
+            omitted.extend(kinds.map(|kind| (kind, omission.clone())));
+        }
         let when = When::new(anyone(), any_disk_call(), Then::Fail(CallError::Io));
         let disk_error = Step::then_directive(Directive::When(when));
         if can_trace {
@@ -151,7 +160,7 @@ impl StoreConfig {
         steps.extend(admin.chain(custom).map(Step::then_directive));
         // A single node only has to restart.
         let longest_election = if nodes == 1 { 3_000 } else { u64::MAX };
-        let mut config = StoreConfig {
+        Ok(StoreConfig {
             store: system.name(),
             nodes,
             exposed: capabilities.exposed,
@@ -172,13 +181,7 @@ impl StoreConfig {
             pads_values: system.pads_values(),
             claims_durability: system.claims_durability(),
             has_usual_size: true,
-        };
-        if !system.detects_corruption() {
-            let omission =
-                Omission::new("the store does not claim to detect damaged files", SCHEDULE_IT);
-            config.omit(&omission, &|step| matches!(step.step.fault, Fault::File(..)));
-        }
-        Ok(config)
+        })
     }
 
     /// Returns the configuration of a simulated store, which has only faults. It is the same on

@@ -1,8 +1,8 @@
 //! The findings and the state that a hunt derives from its log.
 
 use super::*;
-use crate::search::triage::KnownIssues;
 use crate::search::triage::tests::violation;
+use crate::search::triage::{Evidence, KnownIssues};
 
 #[test]
 fn violation_without_faults_is_not_grouped_with_one_under_other_store_settings() {
@@ -58,6 +58,27 @@ fn hunt_state_is_restored_from_its_log() {
     assert_eq!(summary(&resumed), summary(&hunt));
     let space = Space::of(&[&store]).unwrap();
     assert!((60..80).all(|seed| resumed.trial(&space, seed) == hunt.trial(&space, seed)));
+}
+
+#[test]
+fn a_finding_describes_the_counterexample_that_it_shows() {
+    let (stale, lost) = (violation("stale"), violation("lost"));
+    let mut second_check = lost.clone();
+    second_check.signature.guarantee.clone_from(&stale.signature.guarantee);
+    for (worst, proof, expected) in [
+        (&second_check, "diagram", "stale"),
+        (&second_check, "", "lost"),
+        (&lost, "diagram", "lost"),
+    ] {
+        let mut entry = hunt(&store(true), 1, |_| true).1.remove(0);
+        entry.record.kind = Some(stale.signature.clone());
+        (entry.record.why, entry.record.proof) = (stale.why.clone(), proof.into());
+        let evidence = entry.note.outcome.evidence.insert(Evidence::default());
+        evidence.violations = vec![worst.clone(), stale.clone()];
+        let mut hunt = Hunt::default();
+        hunt.add(entry);
+        assert_eq!(summary(&hunt).findings[0].why, expected, "{proof}");
+    }
 }
 
 #[test]

@@ -45,6 +45,7 @@ fn an_untested_fault_has_the_reason_that_applies() {
         (space(&store(true), Some(1)), "partition", "too few nodes"),
         (space(&store(false), None), "disk-error", "cannot be traced"),
         (space(&store_without_checksums(), None), "power-loss", "durable"),
+        (space(&store_without_checksums(), Some(1)), "flip", "detect damaged files"),
         (only("kill"), "partition", "--nemesis leaves"),
     ] {
         let groups = run_fake_hunt_in(&space, 1, |_| false).0.coverage().untested_faults;
