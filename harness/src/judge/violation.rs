@@ -3,6 +3,8 @@
 //! A node that crashed does not recover, so that is not a separate violation. Lost writes make reads
 //! stale, so other anomalies in such a run are marked as possible consequences.
 
+use std::time::Duration;
+
 use std::cmp::Reverse;
 use std::sync::LazyLock;
 
@@ -38,6 +40,21 @@ pub const DURING_STOP: &str = " while it was being stopped";
 pub const WITH_STATUS: &str = "with status ";
 /// The name of the finding that a leader's term is lower than an earlier one.
 pub const TERM_WENT_BACK: &str = "term-went-back";
+/// Precedes the output of a command in the details of a finding.
+pub const OUTPUT_HEADING: &str = "output:";
+
+/// Returns the start of the description of something that happened at `time`. Stored runs may have
+/// no other record of the time, so this is part of their format.
+pub(crate) fn at_time(time: Duration) -> String {
+    format!("at {:.1} s", time.as_secs_f64())
+}
+
+/// Returns the latest time for which [`at_time`] gives the start of `description`.
+pub(crate) fn stated_time(description: &str) -> Option<Duration> {
+    const ROUNDING_SECONDS: f64 = 0.05;
+    let seconds: f64 = description.strip_prefix("at ")?.split_once(" s")?.0.parse().ok()?;
+    Duration::try_from_secs_f64(seconds + ROUNDING_SECONDS).ok()
+}
 
 /// The guarantees, other than linearizability, that any stale read violates.
 const RECENCY_GUARANTEES: [&str; 3] = ["no-stale-reads", "regular", "safe"];

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use super::client_problems::ClientProblems;
 use super::driver::{FindingLog, TaskResult};
 use super::live::{Tally, wait_until_set};
+use crate::judge::violation::at_time;
 use crate::operation::{Answer, Operation, Outcome};
 use crate::run::{Input, NodeNames, Worker};
 use crate::run_files::redaction::redact;
@@ -131,8 +132,8 @@ impl ClientTask {
         let node =
             self.client.knows_node().then(|| format!(" at {}", self.names.name_of(answer.node)));
         let message = format!(
-            "at {:.1} s, `{operation}`{} returned a damaged value: {shown} is not a possible result",
-            self.journal.recorder.began().elapsed().as_secs_f64(),
+            "{}, `{operation}`{} returned a damaged value: {shown} is not a possible result",
+            at_time(self.journal.recorder.began().elapsed()),
             node.unwrap_or_default(),
         );
         let outcome = Outcome::Info(format!("damaged value: {result}"));

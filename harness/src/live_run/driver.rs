@@ -20,6 +20,7 @@ use super::directive_tasks::DirectiveTasks;
 use super::live::{RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::memory::MemoryMonitor;
 use super::timeouts::{CallTimeouts, with_timeout};
+use crate::judge::violation::at_time;
 use crate::operation::Operation;
 use crate::plan::Plan;
 use crate::run::RecoveryBlocker;
@@ -78,9 +79,9 @@ impl FindingLog {
     /// the current time.
     pub(super) fn collect_from_cluster(&self, cluster: &dyn Cluster) {
         for mut finding in cluster.take_findings() {
-            let seconds = self.recorder.began().elapsed().as_secs_f64();
+            let time = at_time(self.recorder.began().elapsed());
             let message = self.names.rename_in_message(&redact(&finding.message));
-            finding.message = format!("at {seconds:.1} s, {message}");
+            finding.message = format!("{time}, {message}");
             finding.details.iter_mut().chain(&mut finding.name).for_each(|it| *it = redact(it));
             if finding.kind == FindingKind::RunFailed {
                 finding.details.clear();

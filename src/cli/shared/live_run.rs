@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_harness::judge::Judged;
+use rashomon_harness::judge::OUTPUT_HEADING;
 use rashomon_harness::plan::{Plan, as_given};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::live::Tally;
@@ -184,7 +185,7 @@ pub(crate) async fn run_and_save(
         let message = failure.to_string();
         // The summary quotes the output of a failed command.
         let is_quoted = plan.workload.commands().is_some() && !is_quiet();
-        match message.split_once("\noutput:").filter(|_| is_quoted) {
+        match message.split_once(&format!("\n{OUTPUT_HEADING}")).filter(|_| is_quoted) {
             Some((sentence, _)) => print_stderr!("error: {}", printable(sentence)),
             None => print_error(failure, None),
         }

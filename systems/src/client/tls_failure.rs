@@ -8,7 +8,10 @@ pub(crate) const FAILED: &str = "TLS failed";
 #[derive(Debug, thiserror::Error)]
 #[cfg_attr(not(feature = "tls"), allow(dead_code))]
 pub(crate) enum SendError {
-    /// The connection or the handshake failed, so the server cannot have received the request.
+    /// No TCP connection was made.
+    #[error("{0}")]
+    NotConnected(String),
+    /// The request was invalid or the handshake failed, so the server cannot have received the request.
     #[error("{0}")]
     NotSent(String),
     /// The server may have received the request.

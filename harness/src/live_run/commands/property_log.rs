@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 
+use crate::judge::violation::{OUTPUT_HEADING, at_time};
 use crate::run::nanoseconds;
 use crate::workload::commands::output::Output;
 use crate::workload::commands::{
@@ -90,7 +91,7 @@ impl PropertyLog {
 
     pub(super) fn describe_time(&self, time: Instant) -> String {
         match self.origin.and_then(|origin| time.checked_duration_since(origin)) {
-            Some(since) => format!("at {:.1} s", since.as_secs_f64()),
+            Some(since) => at_time(since),
             None => "before the workload".to_owned(),
         }
     }
@@ -387,7 +388,7 @@ fn name_tests(failures: &[ReportedFailure]) -> String {
 pub(super) fn quote(output: &[String]) -> impl Iterator<Item = String> {
     let last = &output[output.len().saturating_sub(QUOTED_LINES)..];
     last.first()
-        .map(|_| "output:".to_owned())
+        .map(|_| OUTPUT_HEADING.to_owned())
         .into_iter()
         .chain(last.iter().map(|it| format!("  {it}")))
 }

@@ -17,7 +17,7 @@ use super::simulation::Simulation;
 use crate::guarantees::LINEARIZABLE;
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::signature::Signature;
-use crate::judge::violation::{Violation, Waiver, symptoms, without_consequences};
+use crate::judge::violation::{Violation, Waiver, stated_time, symptoms, without_consequences};
 use crate::judge::{Caveat, Judged, Scope, judge_events};
 use crate::logs::fatal::is_fatal_line;
 use crate::logs::templates::{self, Hash};
@@ -160,7 +160,9 @@ impl Evidence {
         );
         for violation in self.violations.iter_mut().filter(|violation| violation.at_ns.is_none()) {
             let own = recorded.iter().find(|(finding, _)| finding.message == violation.why);
-            violation.at_ns = own.map(|(_, time)| *time).or_else(|| stated_time(&violation.why));
+            violation.at_ns = own
+                .map(|(_, time)| *time)
+                .or_else(|| stated_time(&violation.why).map(crate::run::nanoseconds));
         }
     }
 
@@ -314,14 +316,6 @@ impl Evidence {
     pub(super) fn fixed_settings(&self) -> Kinds {
         &self.settings() - &self.varied
     }
-}
-
-/// Returns the latest time, in nanoseconds, for which a description starts as `why` does with
-/// `at 2.5 s`.
-fn stated_time(why: &str) -> Option<u64> {
-    const ROUNDING_SECONDS: f64 = 0.05;
-    let seconds: f64 = why.strip_prefix("at ")?.split_once(" s")?.0.parse().ok()?;
-    Duration::try_from_secs_f64(seconds + ROUNDING_SECONDS).ok().map(crate::run::nanoseconds)
 }
 
 pub(super) fn store_name(store: &str) -> &str {

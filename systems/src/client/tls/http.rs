@@ -46,7 +46,12 @@ impl HttpsClient {
             }
             let causes =
                 std::iter::successors(Some(&error as &dyn std::error::Error), |it| (*it).source());
-            SendError::NotSent(why.or(causes.last().map(ToString::to_string)).unwrap_or_default())
+            let kind = causes.clone().find_map(|cause| cause.downcast_ref()).map(io::Error::kind);
+            let why = why.or(causes.last().map(ToString::to_string)).unwrap_or_default();
+            match kind {
+                Some(io::ErrorKind::NotConnected) => SendError::NotConnected(why),
+                _ => SendError::NotSent(why),
+            }
         })?;
         Ok(response.map(Body::wrap).into())
     }
@@ -76,7 +81,8 @@ where
     fn call(&mut self, uri: Uri) -> Self::Future {
         let (connecting, tls, limit) = (self.tcp.call(uri), self.tls.clone(), self.handshake);
         Box::pin(async move {
-            let stream = connecting.await.map_err(io::Error::other)?.into_inner();
+            let not_connected = |error| io::Error::new(io::ErrorKind::NotConnected, error);
+            let stream = connecting.await.map_err(not_connected)?.into_inner();
             match tokio::time::timeout(limit, tls.handshake(stream)).await {
                 Ok(Ok(stream)) => Ok(TokioIo::new(stream)),
                 Ok(Err(error)) if explain(&error).is_some() => Err(error),

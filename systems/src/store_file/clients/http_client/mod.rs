@@ -149,7 +149,7 @@ impl Http {
             && let Some(port) = url.port_or_known_default()
             && let Err(why) =
                 certificates.connector(name).check((endpoint.address.ip(), port).into()).await
-            && why.contains("certificate")
+            && why.starts_with(FAILED)
         {
             return Err(SendError::Interrupted(why).into());
         }
@@ -439,10 +439,11 @@ impl HttpConnection {
                 ExchangeError::Http(error) if error.is_connect() => {
                     Attempt::Elsewhere { leader: None, why: NO_CONNECTION.into() }
                 }
+                ExchangeError::Https(SendError::NotConnected(_)) => {
+                    Attempt::Elsewhere { leader: None, why: NO_CONNECTION.into() }
+                }
                 ExchangeError::Https(SendError::NotSent(why)) => {
-                    let detail =
-                        if why.contains("TLS") { format!(": {why}") } else { String::new() };
-                    Attempt::Elsewhere { leader: None, why: format!("{NO_CONNECTION}{detail}") }
+                    Attempt::Elsewhere { leader: None, why: format!("{NO_CONNECTION}: {why}") }
                 }
                 ExchangeError::Http(error) if error.is_timeout() => Attempt::Unsure(TIMEOUT.into()),
                 error => Attempt::Unsure(error.to_string()),
