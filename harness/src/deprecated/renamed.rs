@@ -10,6 +10,7 @@ use crate::judge::cause::Cause;
 use crate::results::Results;
 use crate::retry::RetryState;
 use crate::run::{Run, Verbosity};
+use crate::search::comparison::anomalies::AnomalyKind;
 use crate::search::comparison::hierarchy::{GuaranteeSummary, Hierarchy};
 use crate::search::comparison::plan::SharedPlan;
 use crate::search::comparison::tradeoff::Tradeoff;
@@ -297,4 +298,11 @@ impl Tradeoff {
     pub fn letters(self) -> String {
         self.pacelc()
     }
+}
+
+impl AnomalyKind {
+    /// The first four kinds.
+    #[deprecated(note = "the kinds depend on the workload; use those in `StoreSummary::anomalies`")]
+    pub const ALL: [Self; 4] =
+        [Self::StaleRead, Self::LostUpdate, Self::MissedOwnWrite, Self::BackwardRead];
 }

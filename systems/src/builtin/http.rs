@@ -27,7 +27,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The shared table of node addresses and removed nodes. A node may listen on another port after a
 /// restart.
 #[derive(Clone, Debug)]
-pub(super) struct NodeAddresses {
+pub(crate) struct NodeAddresses {
     cluster: Arc<str>,
     table: Arc<RwLock<AddressTable>>,
 }
@@ -41,14 +41,14 @@ struct AddressTable {
 
 impl NodeAddresses {
     /// Creates the table from the addresses of all nodes, in node order.
-    pub(super) fn new(cluster: &str, addresses: Vec<SocketAddr>) -> Self {
+    pub(crate) fn new(cluster: &str, addresses: Vec<SocketAddr>) -> Self {
         let table = AddressTable { addresses, removed: BTreeSet::new() };
         NodeAddresses { cluster: cluster.into(), table: Arc::new(RwLock::new(table)) }
     }
 
     /// Builds a request for `path` at `node`. A header names the intended recipient, because
     /// another process may have taken over the port.
-    pub(super) fn request(
+    pub(crate) fn request(
         &self,
         http: &reqwest::Client,
         method: Method,
@@ -60,18 +60,18 @@ impl NodeAddresses {
     }
 
     /// Returns the current address of the node with the zero-based index `node`.
-    pub(super) fn get(&self, node: usize) -> SocketAddr {
+    pub(crate) fn get(&self, node: usize) -> SocketAddr {
         self.table().addresses[node]
     }
 
     /// Updates the address of `node`.
-    pub(super) fn set(&self, node: usize, address: SocketAddr) {
+    pub(crate) fn set(&self, node: usize, address: SocketAddr) {
         self.table_mut().addresses[node] = address;
     }
 
     /// Marks `node` as removed from the cluster, or as a member again. Clients do not start
     /// operations at removed nodes.
-    pub(super) fn set_removed(&self, node: usize, is_removed: bool) {
+    pub(crate) fn set_removed(&self, node: usize, is_removed: bool) {
         let mut table = self.table_mut();
         if is_removed {
             table.removed.insert(node);
@@ -101,19 +101,19 @@ impl NodeAddresses {
     }
 
     /// Appends the address of a new node.
-    pub(super) fn add(&self, address: SocketAddr) {
+    pub(crate) fn add(&self, address: SocketAddr) {
         self.table_mut().addresses.push(address);
     }
 
     /// Returns the number of nodes, including removed ones.
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.table().addresses.len()
     }
 }
 
 /// An HTTP client of a built-in store. It corresponds to one Jepsen-style process in the history.
 #[derive(Debug)]
-pub(super) struct HttpClient {
+pub(crate) struct HttpClient {
     http: reqwest::Client,
     addresses: NodeAddresses,
     home: usize,
@@ -145,7 +145,7 @@ impl HttpClient {
     ///
     /// # Errors
     /// When the HTTP client cannot be built.
-    pub(super) fn new(
+    pub(crate) fn new(
         addresses: NodeAddresses,
         home: usize,
         session: u64,
@@ -169,12 +169,12 @@ impl HttpClient {
 
     /// Sets whether indeterminate requests are retried. Retrying is safe only if the store
     /// deduplicates requests.
-    pub(super) fn with_indeterminate_retries(self, retries_indeterminate: bool) -> Self {
+    pub(crate) fn with_indeterminate_retries(self, retries_indeterminate: bool) -> Self {
         HttpClient { retries_indeterminate, ..self }
     }
 
     /// Sets whether each operation starts at the next node, in round-robin order.
-    pub(super) fn with_node_rotation(self, rotates_nodes: bool) -> Self {
+    pub(crate) fn with_node_rotation(self, rotates_nodes: bool) -> Self {
         HttpClient { rotates_nodes, ..self }
     }
 

@@ -6,9 +6,7 @@
 pub mod agree;
 mod cluster;
 mod custom_core;
-#[doc(hidden)]
-pub mod deprecated;
-mod http;
+pub(crate) mod http;
 pub mod node;
 #[doc(hidden)]
 pub mod request;

@@ -19,7 +19,7 @@ use rashomon_harness::run::run_dir::RunDir;
 pub use crate::deprecated::builtin_snapshot::*;
 
 /// Timeout of one HTTP request.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between polls for each node's part of the snapshot.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of attempts to take a snapshot. An attempt fails if a node crashes or another
@@ -110,7 +110,7 @@ pub async fn take(
 }
 
 /// Queries each URL, and returns the responding nodes with their URLs.
-pub(super) async fn discover_nodes(
+pub(crate) async fn discover_nodes(
     client: &Client,
     urls: &[String],
 ) -> Result<BTreeMap<NodeId, String>, SnapshotError> {

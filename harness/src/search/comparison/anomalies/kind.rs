@@ -41,11 +41,6 @@ pub enum AnomalyKind {
 }
 
 impl AnomalyKind {
-    /// The first four kinds.
-    #[deprecated(note = "the kinds depend on the workload; use those in `StoreSummary::anomalies`")]
-    pub const ALL: [Self; 4] =
-        [Self::StaleRead, Self::LostUpdate, Self::MissedOwnWrite, Self::BackwardRead];
-
     /// Returns whether only the final reads can show this kind.
     pub(super) fn is_loss(self) -> bool {
         matches!(self, Self::LostWrite | Self::LostMessage)

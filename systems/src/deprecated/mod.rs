@@ -1,6 +1,8 @@
 //! Former names of renamed items. See `docs/upgrading.md`.
 #![doc(hidden)]
 
+pub mod first_release;
+
 /// Deprecated aliases that the crate root re-exports.
 pub(crate) mod root {
     #[deprecated(note = "use `SystemEntry`")]
@@ -9,6 +11,8 @@ pub(crate) mod root {
 
 /// Deprecated aliases that [`crate::builtin`] re-exports.
 pub(crate) mod builtin {
+    pub use super::first_release as deprecated;
+
     #[deprecated(note = "use `CustomCore`")]
     pub type OwnCore = crate::builtin::CustomCore;
 }
