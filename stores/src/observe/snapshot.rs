@@ -334,8 +334,9 @@ impl<S, M: Clone> Recorder<S, M> {
         let number = self.sent.entry(to).or_insert(0);
         *number += 1;
         let number = *number;
-        let late = self.has_bug(Bug::MarkerLate) && self.resends == 0 && self.part.is_some();
-        let snapshot = if late { 0 } else { self.snapshot };
+        let snapshot = self.snapshot;
+        planted!(self.options, MarkerLate if self.resends == 0 && self.part.is_some()
+            => let snapshot = 0);
         Envelope { incarnation: self.incarnation, number, snapshot, clock: None }
     }
 
@@ -361,9 +362,8 @@ impl<S, M: Clone> Recorder<S, M> {
         self.part = Some(part);
         self.resends = 0;
         self.next_tick = Some(now + self.options.resend);
-        if !self.has_bug(Bug::MarkerLate) {
-            self.request_markers();
-        }
+        planted!(self.options, MarkerLate => return);
+        self.request_markers();
     }
 
     /// Queues a snapshot marker for each peer whose own marker has not arrived, asking that peer to
@@ -379,7 +379,8 @@ impl<S, M: Clone> Recorder<S, M> {
     }
 
     fn queue_marker(&mut self, to: NodeId, wants: bool) {
-        let sent = if self.has_bug(Bug::MarkerLate) { &self.sent } else { &self.sent_by_cut };
+        let sent = &self.sent_by_cut;
+        planted!(self.options, MarkerLate => let sent = &self.sent);
         let sent = sent.get(&to).copied().unwrap_or(0);
         let (snapshot, incarnation) = (self.snapshot, self.incarnation);
         self.markers.push((to, Marker { snapshot, incarnation, sent, wants }));
@@ -402,7 +403,6 @@ impl<S, M: Clone> Recorder<S, M> {
             arrivals.record(envelope)
         });
         self.add_peer(from);
-        let skips_channels = self.has_bug(Bug::ChannelForgotten);
         let Some(part) = &mut self.part else { return };
         let channel = part.channels.entry(from).or_insert_with(|| Channel::new(0));
         let before_cut = snapshot < part.snapshot
@@ -410,7 +410,9 @@ impl<S, M: Clone> Recorder<S, M> {
         if snapshot == part.snapshot {
             channel.recorded_by.insert(incarnation);
         }
-        if is_new && before_cut && !channel.closed && !skips_channels {
+        let is_in_flight = is_new && before_cut && !channel.closed;
+        planted!(self.options, ChannelForgotten => let is_in_flight = false);
+        if is_in_flight {
             channel.messages.push(InChannel { incarnation, number, message: message.clone() });
         }
         self.close_channel_if_complete(now, from);
@@ -487,7 +489,7 @@ impl<S, M: Clone> Recorder<S, M> {
     /// node's state a second time.
     pub fn records_late(&self, now: Time) -> bool {
         let first = self.resends == 0 && self.next_tick.is_some_and(|next_tick| now >= next_tick);
-        self.has_bug(Bug::StateLate) && first
+        self.options.bug == Some(Bug::StateLate) && first
     }
 
     /// Implements the planted bug [`Bug::StateLate`]: overwrites the recorded state with the node's
@@ -496,9 +498,5 @@ impl<S, M: Clone> Recorder<S, M> {
         if let Some(part) = &mut self.part {
             (part.state, part.held) = (view.state, view.held);
         }
-    }
-
-    fn has_bug(&self, bug: Bug) -> bool {
-        self.options.bug == Some(bug)
     }
 }
