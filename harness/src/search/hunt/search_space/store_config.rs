@@ -130,7 +130,7 @@ impl StoreConfig {
         let can_trace = capabilities.can_trace() && steps.iter().any(|it| it.verb() == "kill");
         let anyone = || NodeSet::from(Pick::Leader);
         let mut omitted = omitted_faults(&capabilities);
-        if can_trace && !system.detects_corruption() {
+        if capabilities.can_trace() && !system.detects_corruption() {
             let omission =
                 Omission::new("the store does not claim to detect damaged files", SCHEDULE_IT);
             let is_damage = |step: &Step| matches!(step.step.fault, Fault::File(..));
