@@ -29,7 +29,7 @@ class Store:
         if bug == "unsynced-recovery":
             self.start_log()
         else:
-            self.snapshot()
+            self.snapshot(deletes_early=bug == "unsafe-recovery" and self.number > 0)
 
     def files(self) -> list[str]:
         return sorted(name for name in os.listdir(".") if name.endswith((".log", ".snap")))

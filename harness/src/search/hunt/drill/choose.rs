@@ -49,7 +49,7 @@ impl Generator<'_> {
                 Activity::Writes => 8.0,
                 // A cluster costs more than a single node.
                 Activity::CatchUp(_) => 9.0,
-                Activity::LeaderChange | Activity::Command(_) => 3.0,
+                Activity::Recovery | Activity::LeaderChange | Activity::Command(_) => 3.0,
                 Activity::Admin(_) => ACTION_WEIGHT.min(ALL_ACTIONS_WEIGHT / actions as f64),
                 Activity::FirstStart | Activity::Stop => 0.7,
                 _ => 1.5,
