@@ -98,6 +98,8 @@ fn a_violation_does_not_rest_on_reads_whose_results_were_not_read() {
         ("[5]", "node=none", 3),
         (r#"{"items":[5]}"#, "node=none", 3),
         (r#"{"about":"a header that is longer than the part that is kept","v":5}"#, "node=none", 3),
+        (r#"{"a":"€€€€€€€€€€€€€€€€€€€€","v":5}"#, "node=none", 3),
+        (r#"{"ab":"€€€€€€€€€€€€€€€€€€€€","v":5}"#, "node=none", 3),
         ("7", "node=none", 1),
     ] {
         let write = r#"{"process":0,"f":"write","value":5,"call":1,"return":2}"#;

@@ -175,8 +175,8 @@ impl Results<'_> {
             forms.any(|form| history.values().find(&form).is_some_and(|id| self.is_written(id)))
         };
         let may_be_result = |text: &str| match text.strip_prefix(['{', '[']) {
-            // The value may be in the part that was not kept.
-            Some(_) if text.len() >= MAX_VALUE_BYTES => true,
+            // The value may be in the part that was not kept, which starts at a whole character.
+            Some(_) if text.len() + size_of::<char>() > MAX_VALUE_BYTES => true,
             Some(members) => {
                 members.split([' ', ',', ':', '"', '{', '}', '[', ']']).any(is_written)
             }
