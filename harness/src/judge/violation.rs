@@ -3,10 +3,9 @@
 //! A node that crashed does not recover, so that is not a separate violation. Lost writes make reads
 //! stale, so other anomalies in such a run are marked as possible consequences.
 
-use std::time::Duration;
-
 use std::cmp::Reverse;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use rashomon_checker::explain::Cause;
 use rashomon_checker::history::{Event, History};
@@ -49,7 +48,7 @@ pub(crate) fn at_time(time: Duration) -> String {
     format!("at {:.1} s", time.as_secs_f64())
 }
 
-/// Returns the latest time for which [`at_time`] gives the start of `description`.
+/// Returns an upper bound of the time, if `description` starts with the result of [`at_time`].
 pub(crate) fn stated_time(description: &str) -> Option<Duration> {
     const ROUNDING_SECONDS: f64 = 0.05;
     let seconds: f64 = description.strip_prefix("at ")?.split_once(" s")?.0.parse().ok()?;

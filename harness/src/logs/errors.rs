@@ -92,8 +92,11 @@ pub(crate) fn last_error(log: &[String]) -> Option<&str> {
     };
     // Some programs have no level for errors.
     let reports_failure = |line: &&str| {
-        FAILURE_PHRASES.iter().any(|phrase| line.to_lowercase().contains(phrase))
-            && severity::Level::of(line).is_none_or(|level| level == severity::Level::Error)
+        let lowercase = line.to_ascii_lowercase();
+        let start = FAILURE_PHRASES.iter().filter_map(|phrase| lowercase.find(phrase)).min();
+        start.is_some_and(|start| {
+            severity::Level::of(&line[..start]).is_none_or(|level| level == severity::Level::Error)
+        })
     };
     let very_last = last_lines.clone().next().filter(reports_failure);
     last_lines.find(is_error).or(very_last).filter(|line| core(line).is_some())
@@ -106,7 +109,8 @@ mod tests {
     #[test]
     fn a_last_line_below_the_level_of_an_error_names_no_exit() {
         let is_named = |prefix: &str| {
-            last_error(&[format!("{prefix}failed to renew the gossip lease")]).is_some()
+            last_error(&[format!("{prefix}failed to renew the gossip lease in debug.log")])
+                .is_some()
         };
         assert!(is_named("") && is_named("ERROR "));
         for prefix in ["WARNING: ", "INFO:root:", "[warn] ", "2020-01-01 10:00:00 W | "] {

@@ -4,7 +4,7 @@
 //!
 //! | function | where the word must be | affects |
 //! |---|---|---|
-//! | [`Level::of`] | before any other such word | the lines that are quoted |
+//! | [`Level::of`] | before any other such word | the lines that are quoted, and the line that names an exit |
 //! | `mentions_problem` | anywhere | highlighted lines, and the line that identifies a finding |
 //! | `has_lower_level`, `has_error_level` | delimited like a level field | crash reports, and thus verdicts |
 

@@ -148,7 +148,8 @@ fn write_reproduction(page: &mut Page, finding: &SuspectedBug, example: Option<&
             );
         }
         page.paragraph(
-            "The following command runs the simplest known schedule from the original files.",
+            "The following command runs the simplest known schedule from the original files. Any \
+             rate above is that of this command.",
         );
     }
     let command = page.with_placeholder_paths(&finding.command);
