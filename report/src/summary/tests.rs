@@ -178,6 +178,10 @@ fn many_kinds_and_notes_are_counted_instead_of_printed() {
         entry: Entry { facts: vec![Fact::example("a")], ..Entry::titled("b", "") },
     };
     view.notes = vec![note; 100];
+    let notes = view.notes.iter_mut().map(|note| &mut note.entry);
+    for (number, entry) in view.kinds.iter_mut().chain(notes).enumerate() {
+        entry.title += &number.to_string();
+    }
     let text = view.text(&Look::default());
     assert!(text.lines().count() < 100, "{text}");
     assert!(text.contains("and 190 more (see") && text.contains("and 93 more (see"), "{text}");
