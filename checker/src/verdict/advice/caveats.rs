@@ -36,7 +36,7 @@ fn ignored_part(model: &str, f: &str) -> Ignored {
             Ignored::Argument
         }
         (_, "write" | "w" | "put" | "append" | "add" | "broadcast") => Ignored::Result,
-        ("kv", "delete") => Ignored::Result,
+        ("kv", "delete") => Ignored::ArgumentAndResult,
         (_, "enqueue" | "push" | "insert") => Ignored::Result,
         _ => Ignored::Nothing,
     }
