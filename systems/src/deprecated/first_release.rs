@@ -1,5 +1,6 @@
 //! The HTTP client and snapshot API of release 0.1.0 (commit 92e839f). The crate `rashomon` exports
 //! them under their old paths. See `docs/upgrading.md`.
+#![doc(hidden)]
 #![allow(deprecated)]
 
 #[deprecated(note = "use `rashomon_harness::system::{Client, Cluster}`")]

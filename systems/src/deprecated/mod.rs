@@ -11,6 +11,7 @@ pub(crate) mod root {
 
 /// Deprecated aliases that [`crate::builtin`] re-exports.
 pub(crate) mod builtin {
+    #[doc(hidden)]
     pub use super::first_release as deprecated;
 
     #[deprecated(note = "use `CustomCore`")]
