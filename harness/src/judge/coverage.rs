@@ -75,7 +75,7 @@ pub(super) fn unknown_leader_message(plan: &Plan, coverage: &Coverage) -> Option
     let aimed = coverage.faults.iter().filter(|_| coverage.leaders.is_empty()).filter(needs_leader);
     let aimed = Some(aimed.count()).filter(|count| *count > 0 && plan.nodes > 1)?;
     Some(format!(
-        "no leader was known, so {} aimed at the leader hit a random node; a store file finds it with `[leader]`",
+        "no leader was known, so {} aimed at the leader hit a random node; if the store has a leader, a store file finds it with `[leader]`",
         many(aimed, "fault")
     ))
 }

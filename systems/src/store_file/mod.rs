@@ -607,7 +607,9 @@ impl StoreFileDefinition {
                         format!("{} does not answer at {}", endpoint.node, endpoint.address);
                     let rejection = store.check_tls(*endpoint).await.err();
                     let why = rejection.map_or(why, NotServing::Silent);
-                    return Err(SystemError::Missing(message + &nodes::steps::tls_detail(&why)));
+                    return Err(SystemError::Missing(
+                        message + &nodes::steps::reason_for_silence(&why),
+                    ));
                 }
                 tokio::time::sleep(PROBE_TIMEOUT).await;
             }

@@ -172,7 +172,7 @@ async fn check_ready(store: &StoreFileCluster, endpoint: Endpoint) -> Result<(),
     match description.ready {
         Some(_) => Err(format!(
             "the node's `ready` request does not return a 2xx status{}",
-            tls_detail(&why)
+            reason_for_silence(&why)
         )),
         None => Err(format!(
             "the node accepts no connections at {}: check `port`{} in the store file",
@@ -182,10 +182,10 @@ async fn check_ready(store: &StoreFileCluster, endpoint: Endpoint) -> Result<(),
     }
 }
 
-/// Returns the end of a message about a node that is not ready, if the reason concerns TLS.
-pub(crate) fn tls_detail(why: &NotServing) -> String {
+/// Returns the end of a message about a node that is not ready, if it did not answer at all.
+pub(crate) fn reason_for_silence(why: &NotServing) -> String {
     match why {
-        NotServing::Silent(why) if why.contains("TLS") => format!(": {why}"),
+        NotServing::Silent(why) => format!(": {why}"),
         _ => String::new(),
     }
 }
