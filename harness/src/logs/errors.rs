@@ -95,7 +95,11 @@ pub(crate) fn last_error(log: &[String]) -> Option<&str> {
         let lowercase = line.to_ascii_lowercase();
         let start = FAILURE_PHRASES.iter().filter_map(|phrase| lowercase.find(phrase)).min();
         start.is_some_and(|start| {
-            severity::Level::of(&line[..start]).is_none_or(|level| level == severity::Level::Error)
+            // A structured log may give its level after the message.
+            let later = || severity::Level::of(lowercase.rsplit_once("level")?.1);
+            severity::Level::of(&line[..start])
+                .or_else(later)
+                .is_none_or(|level| level == severity::Level::Error)
         })
     };
     let very_last = last_lines.clone().next().filter(reports_failure);
@@ -115,6 +119,12 @@ mod tests {
         assert!(is_named("") && is_named("ERROR "));
         for prefix in ["WARNING: ", "INFO:root:", "[warn] ", "2020-01-01 10:00:00 W | "] {
             assert!(!is_named(prefix), "{prefix}");
+        }
+        for line in [
+            r#"{"message":"failed to renew the gossip lease","level":"warn"}"#,
+            r#"msg="failed to renew the gossip lease" level=info"#,
+        ] {
+            assert_eq!(last_error(&[line.to_owned()]), None);
         }
     }
 }
