@@ -24,7 +24,12 @@ const FUNCTIONS_WITHOUT_VALUE: [&str; 4] = ["acquire", "release", "lock", "unloc
 /// denote a key, a time or an outcome.
 const MAX_UNKNOWN_FIELDS: usize = 32;
 /// Number of bytes that are kept of each value.
-pub(crate) const MAX_VALUE_BYTES: usize = 48;
+const MAX_VALUE_BYTES: usize = 48;
+
+/// Returns whether `kept` may be only the start of a value. Values are cut between characters.
+pub(crate) fn may_be_truncated(kept: &str) -> bool {
+    kept.len() + size_of::<char>() > MAX_VALUE_BYTES
+}
 
 /// Returns whether `name` is a field that Jepsen or Maelstrom adds to events.
 pub(crate) fn is_jepsen_field(name: &str) -> bool {

@@ -8,7 +8,7 @@ use crate::common::text::{one_line, quote};
 use crate::history::History;
 use crate::history::formats::mapping::RecordField;
 use crate::history::formats::unused_fields::{
-    MAX_VALUE_BYTES, UnusedField, standard_field_for_synonym,
+    UnusedField, may_be_truncated, standard_field_for_synonym,
 };
 use crate::history::records::outcome_words::parse_flag;
 use crate::history::records::vocabulary::{FIELD_SYNONYMS, is_named};
@@ -77,7 +77,7 @@ fn advice(field: &UnusedField, history: &History) -> String {
             map("is-found")
         );
     }
-    let is_expressible = |value: &str| value.len() < MAX_VALUE_BYTES && !value.contains(',');
+    let is_expressible = |value: &str| !may_be_truncated(value) && !value.contains(',');
     let usual = counts.iter().max_by_key(|(value, count)| (**count, **value));
     let outcome = match usual.map(|(value, _)| value.trim()) {
         Some(usual) if counts.len() > 1 && !usual.is_empty() && is_expressible(usual) => format!(

@@ -9,7 +9,7 @@ use rustc_hash::FxHashSet;
 use super::results::is_acknowledgement;
 use crate::common::text::one_line;
 use crate::history::formats::mapping::RecordField;
-use crate::history::formats::unused_fields::MAX_VALUE_BYTES;
+use crate::history::formats::unused_fields::may_be_truncated;
 use crate::history::records::flat_record::Datum;
 use crate::history::records::outcome_words::Status as Word;
 use crate::history::records::reading::{INDETERMINATE, Rule};
@@ -175,8 +175,8 @@ impl Results<'_> {
             forms.any(|form| history.values().find(&form).is_some_and(|id| self.is_written(id)))
         };
         let may_be_result = |text: &str| match text.strip_prefix(['{', '[']) {
-            // The value may be in the part that was not kept, which starts at a whole character.
-            Some(_) if text.len() + size_of::<char>() > MAX_VALUE_BYTES => true,
+            // The value may be in the part that was not kept.
+            Some(_) if may_be_truncated(text) => true,
             Some(members) => {
                 members.split([' ', ',', ':', '"', '{', '}', '[', ']']).any(is_written)
             }
