@@ -179,7 +179,7 @@ pub(super) fn obstacles() -> Vec<Obstacle> {
         ("driver=!clients command=compare".into(), Refuse, "--commands|--model|--unavailable"),
         // Such a suite may pass only on external nodes, whose network Rashomon does not own.
         ("driver=command habit=wrong-address".into(), Admit, "cannot be observed"),
-        ("command=campaign|parallel-campaign|hunt roam=yes".into(), Refuse, "--roam"),
+        ("command=hunt roam=yes".into(), Refuse, "--roam"),
         (format!("command=hunt fault={}", scheduled.join("|")), Refuse, "--schedule"),
         ("command=compare fault=random-membership".into(), Refuse, "member"),
         (

@@ -122,6 +122,20 @@ fn python_and_javascript_clients_work_with_external_nodes() {
     assert!(again.stderr.contains("client='node client.js {address}'"), "{}", again.full_output());
 }
 
+#[test]
+fn the_error_says_why_an_external_node_does_not_answer() {
+    let dir = with_guide_files(TestDir::new());
+    // The port is taken, but nothing listens on it.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let address = socket.local_addr().unwrap();
+    let requests = read(&dir, "store.toml");
+    let requests = requests.split_once("[read]").expect("a [read] table").1;
+    dir.write("mine.toml", format!("nodes = [\"{address}\"]\n[read]{requests}"));
+    let output = dir.rashomon(&["test", "--store", "mine.toml"]).full_output();
+    assert!(output.contains(&format!("{address}: Connection refused")), "{output}");
+}
+
 /// The PID file of a process that a fault command started. The process is killed on drop.
 struct PidFileGuard(std::path::PathBuf);
 
