@@ -9,10 +9,12 @@ use rashomon_checker::{Report, Spec, VerdictKind};
 use serde_json::json;
 
 use crate::mutation::mutants::mutations;
-use crate::mutation::recording::{CRASHED, FINAL, SEEK, check, events, write};
+use crate::mutation::recording::{CRASHED, FINAL, SEEK, check, events, op, text, write};
 use crate::mutation::subjects::{self, Subject};
 use crate::scribe::Op;
 use crate::thorough::cases;
+
+const UNCHECKED_WRITE: &str = "the result of `write`";
 
 /// Returns the parts of a report that do not depend on lines or on the names of keys.
 fn summary(checked: Result<Report, CheckError>) -> String {
@@ -24,7 +26,10 @@ fn summary(checked: Result<Report, CheckError>) -> String {
         let proof = Vec::from_iter(row.operations.iter().map(|it| (it.id, &it.f)));
         (&row.guarantee, row.verdict, row.tested, proof)
     });
-    let notes = (report.hint.is_some(), report.warnings.len());
+    // The last test covers this warning, which a violation gets only from records.
+    let is_valid = report.verdict() == VerdictKind::Valid;
+    let warnings = report.warnings.iter().filter(|it| is_valid || !it.contains(UNCHECKED_WRITE));
+    let notes = (report.hint.is_some(), warnings.count());
     format!("{:?} {} {:?} {notes:?}", report.verdict(), report.model, Vec::from_iter(rows))
 }
 
@@ -168,4 +173,26 @@ fn the_same_events_give_the_same_report() {
     }
     assert!(failures.is_empty(), "{}", failures.concat());
     assert!(violations > 15 * cases(50), "only {violations} violations");
+}
+
+/// An event states its outcome, but a record may report a failure in its result.
+#[test]
+fn a_violation_warns_about_the_result_of_a_write_only_in_records() {
+    for (result, read, verdict, warnings) in [
+        (1, 2, VerdictKind::Violation, [0, 0]),
+        (7, 2, VerdictKind::Violation, [0, 1]),
+        (7, 1, VerdictKind::Valid, [1, 1]),
+    ] {
+        let ops = [
+            Op { output: Value::Int(result), call: 1, ret: 2, ..op(0, "write", "", Value::Int(1)) },
+            Op { output: Value::Int(read), call: 3, ret: 4, ..op(1, "read", "", Value::Nil) },
+        ];
+        let counts = [text(&ops), records(&ops)].map(|file| {
+            let report =
+                Spec::default().check_reader(file.as_bytes(), "history").expect("a report");
+            assert_eq!(report.verdict(), verdict, "{file}");
+            report.warnings.iter().filter(|it| it.contains(UNCHECKED_WRITE)).count()
+        });
+        assert_eq!(counts, warnings, "the write returned {result}, and the read {read}");
+    }
 }
