@@ -17,7 +17,7 @@ from bisect import bisect_left, insort
 from collections import Counter, defaultdict
 from dataclasses import dataclass
 from itertools import pairwise, permutations
-from math import inf
+from math import floor, inf
 from pathlib import Path
 
 SECOND = 10**9
@@ -277,8 +277,10 @@ def figures(samples):
     k = Bounds(max(2, 1 + max(samples["writes"])), max(samples["versions"])) if delta else Bounds(1, 1)
     never = samples["recovery"].count(inf)
     recovery = f"never ({never}\N{MULTIPLICATION SIGN})" if never else duration(max(samples["recovery"], default=None))
+    rate = sum(op.served for op in requests) / sum(samples["seconds"])
     return rows | {
-        "Responses per second": f"{sum(op.served for op in requests) / sum(samples['seconds']):,.0f}",
+        # Halves are rounded up, whereas Python would round them to an even number.
+        "Responses per second": f"{floor(rate + 0.5):,}",
         "Requests not sent (clients busy)": f"{sum(op.outcome == 'not sent' for op in requests):,}",
         "Longest recovery from a fault": recovery,
         "Longest final convergence": Bounds(number(duration(max(samples["final reads"]))), inf),
