@@ -137,6 +137,11 @@ fn recount_agrees_when_most_reads_are_final() {
 }
 
 #[test]
+fn recount_agrees_when_a_rate_ends_in_a_half() {
+    assert_recount_agrees("--sim --seed 7 --nodes 3 --rate 25 --time-limit 4s", None);
+}
+
+#[test]
 fn recount_agrees_under_a_schedule() {
     let schedule = "at 1s cut n1, n2 | rest for 2s; at 4s kill n3 for 1s";
     assert_recount_agrees("paxos eventual:r=2,w=3 --sim --seed 6 --time-limit 6s", Some(schedule));
