@@ -71,6 +71,14 @@ fn only_a_result_with_information_is_listed_as_unchecked() {
 }
 
 #[test]
+fn only_an_argument_with_information_is_listed_as_unchecked() {
+    for (argument, words) in [("nil", ""), ("\"\"", ""), ("1", "`delete`"), ("[1]", "`delete`")] {
+        let operations = format!("0 ok put 1 1; 0 ok delete {argument} nil; 0 ok get nil nil");
+        expect("kv", &operations, Valid, words);
+    }
+}
+
+#[test]
 fn a_valid_verdict_says_when_timeouts_can_explain_most_reads() {
     let rest = "0 ok write 1 1; 0 ok read nil 1; 0 ok write 2 2; 0 ok read nil 2";
     expect("", &format!("1 info write 1 1; 2 info write 2 2; {rest}"), Valid, "2 of 2 reads");

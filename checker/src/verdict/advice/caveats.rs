@@ -67,7 +67,7 @@ pub(crate) fn unchecked_fields_warning(
         let is_informative = match *part {
             Ignored::Nothing => false,
             Ignored::Argument => contradicts(history, argument, result),
-            Ignored::ArgumentAndResult if argument != ValueId::NIL => true,
+            Ignored::ArgumentAndResult if contradicts(history, argument, ValueId::NIL) => true,
             Ignored::Result | Ignored::ArgumentAndResult => has_own_result(history, operation),
             Ignored::Operation => !has_checked_releases,
         };
