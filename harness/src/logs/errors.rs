@@ -85,6 +85,7 @@ pub(crate) fn pattern(words: &str) -> String {
 
 /// Returns the error with which `log` ends, if it has a [`core()`].
 pub(crate) fn last_error(log: &[String]) -> Option<&str> {
+    const LEVEL_FIELDS: [&str; 4] = ["level=", "level\":", "severity=", "severity\":"];
     let mut last_lines = log.iter().rev().take(LAST_LINES).map(|line| line.trim());
     let is_error = |line: &&str| {
         let first_word = line.split([' ', ':']).next().unwrap_or_default();
@@ -96,9 +97,9 @@ pub(crate) fn last_error(log: &[String]) -> Option<&str> {
         let start = FAILURE_PHRASES.iter().filter_map(|phrase| lowercase.find(phrase)).min();
         start.is_some_and(|start| {
             // A structured log may give its level after the message.
-            let later = || severity::Level::of(lowercase.rsplit_once("level")?.1);
+            let level_in = |field: &&str| severity::Level::of(lowercase.split_once(field)?.1);
             severity::Level::of(&line[..start])
-                .or_else(later)
+                .or_else(|| LEVEL_FIELDS.iter().find_map(level_in))
                 .is_none_or(|level| level == severity::Level::Error)
         })
     };
@@ -116,13 +117,15 @@ mod tests {
             last_error(&[format!("{prefix}failed to renew the gossip lease in debug.log")])
                 .is_some()
         };
-        assert!(is_named("") && is_named("ERROR "));
+        assert!(is_named("") && is_named("ERROR ") && is_named("leveldb: "));
         for prefix in ["WARNING: ", "INFO:root:", "[warn] ", "2020-01-01 10:00:00 W | "] {
             assert!(!is_named(prefix), "{prefix}");
         }
         for line in [
             r#"{"message":"failed to renew the gossip lease","level":"warn"}"#,
             r#"msg="failed to renew the gossip lease" level=info"#,
+            r#"{"message":"failed to renew the gossip lease","severity":"WARNING"}"#,
+            r#"msg="failed to renew the gossip lease" level=warn db=leveldb"#,
         ] {
             assert_eq!(last_error(&[line.to_owned()]), None);
         }
