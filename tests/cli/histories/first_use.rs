@@ -167,14 +167,20 @@ fn all_labels_fit_inside_the_diagram() {
             let report = dir.rashomon(&["report", &format!("{name}.jsonl"), "--model", kind]);
             assert_eq!(report.code(), Some(1), "{}", report.full_output());
             browser.open(&dir.path().join(name).with_extension("html"));
-            let clipped = browser.evaluate(
-                "(() => { const box = document.querySelector('.picture').getBoundingClientRect(); \
-                 const words = [...document.querySelectorAll('.picture:not(.narrow) text')]; \
-                 const isCut = (word) => { const own = word.getBoundingClientRect(); \
-                 return own.left < box.left - 1 || own.right > box.right + 1 || own.bottom > box.bottom + 1; }; \
-                 return words.filter(isCut).map((word) => word.textContent); })()",
-            );
-            assert_eq!(clipped, serde_json::json!([]), "{kind}, {timed}");
+            // A phone may get a diagram of its own.
+            for width in [1280, 390] {
+                browser.set_width(width);
+                let clipped = browser.evaluate(
+                    "(() => { const picture = [...document.querySelectorAll('.picture')] \
+                     .find((it) => it.checkVisibility()); \
+                     const box = picture.getBoundingClientRect(); \
+                     const words = [...picture.querySelectorAll('text')]; \
+                     const isCut = (word) => { const own = word.getBoundingClientRect(); \
+                     return own.left < box.left - 1 || own.right > box.right + 1 || own.bottom > box.bottom + 1; }; \
+                     return words.filter(isCut).map((word) => word.textContent); })()",
+                );
+                assert_eq!(clipped, serde_json::json!([]), "{kind}, {timed}, {width} px");
+            }
         }
     }
 }
