@@ -269,12 +269,12 @@ impl Model {
             "txn" if matches!(self, Model::Etcd) => true,
             "txn" => {
                 let steps = history.values().items(operation.output_id()).unwrap_or_default();
-                let is_read = |f: &ValueId| {
-                    let f = history.values().atom(*f).and_then(Value::as_text);
-                    matches!(f, Some("read" | "r"))
-                };
                 steps.iter().any(|step| match history.values().items(*step) {
-                    Some([f, _, value]) => is_read(f) && is_observation(*value),
+                    Some(&[f, _, value]) => match history.values().atom(f).and_then(Value::as_text)
+                    {
+                        Some("read" | "r") => is_observation(value),
+                        name => name == Some("expect"),
+                    },
                     _ => false,
                 })
             }

@@ -79,6 +79,35 @@ fn only_an_argument_with_information_is_listed_as_unchecked() {
 }
 
 #[test]
+fn every_step_that_can_show_a_violation_tests_a_multi_register() {
+    for f in ["read", "r", "expect"] {
+        for (value, verdict) in [(1, Valid), (2, Violation)] {
+            let (write, step) = ("[[:write,:x,1]]", format!("[[:{f},:x,{value}]]"));
+            let operations = format!("0 ok txn {write} {write}; 0 ok txn {step} {step}");
+            expect("multi-register", &operations, verdict, "");
+        }
+    }
+}
+
+#[test]
+fn the_hint_about_reads_of_nil_keeps_the_initial_values() {
+    let register = ["0 ok read nil 0", "0 ok read nil nil"];
+    let transactions =
+        ["0 ok txn [[:r,:x,nil]] [[:r,:x,0]]", "0 ok txn [[:r,:x,nil]] [[:r,:x,nil]]"];
+    for (model, [initial, absent]) in [
+        ("register(0)", register),
+        ("cas-register(0)", register),
+        ("multi-register(x=0)", transactions),
+    ] {
+        let both = format!("{initial}; {absent}");
+        let hint = check(model, &both).expect("a report").hint.expect("a hint");
+        let suggested = hint.split('\'').nth(1).expect("a quoted model");
+        expect(suggested, initial, Valid, "");
+        expect(suggested, &both, Violation, "");
+    }
+}
+
+#[test]
 fn a_valid_verdict_says_when_timeouts_can_explain_most_reads() {
     let rest = "0 ok write 1 1; 0 ok read nil 1; 0 ok write 2 2; 0 ok read nil 2";
     expect("", &format!("1 info write 1 1; 2 info write 2 2; {rest}"), Valid, "2 of 2 reads");

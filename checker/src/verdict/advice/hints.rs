@@ -101,16 +101,21 @@ impl Checked<'_> {
         if reads == 0 {
             return None;
         }
+        let mut suggestion = strict.to_string();
+        // Without options, the meaning of `nil` would depend on the file's format.
+        if suggestion == strict.name() {
+            suggestion += "(nil=absent)";
+        }
         let depends = match self.check_as(strict, self.budget.remaining())?.verdict() {
             verdict if verdict == self.report.verdict() => return None,
             VerdictKind::Valid => return None,
             VerdictKind::Violation => "depends",
             VerdictKind::Unknown => "may depend",
         };
-        let (noun, name) = (if reads == 1 { "read" } else { "reads" }, model.name());
+        let noun = if reads == 1 { "read" } else { "reads" };
         Some(format!(
             "this verdict {depends} on ignoring {reads} {noun} of nil, as Knossos does; if nil means \
-             that there was no value, use --model '{name}(nil=absent)'"
+             that there was no value, use --model '{suggestion}'"
         ))
     }
 
