@@ -59,12 +59,7 @@ pub(super) fn repeat_until_violation(
     }
     match worst {
         Exit::Violation => print_stderr!("a violation occurred in run {runs} of at most {limit}"),
-        _ => {
-            print_stderr!(
-                "no violation in {}, of which {valid} passed",
-                many(runs as usize, "run")
-            );
-        }
+        _ => print_stderr!("{valid} of {} passed", many(runs as usize, "run")),
     }
     worst
 }
