@@ -5,7 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use rashomon_harness::campaign::{Basis, EarlierRuns, Ending, Log, Minimised, Plan, Record, Shard};
+use rashomon_harness::campaign::{
+    Basis, EarlierRuns, Ending, Log, MinimisedRun, Plan, Record, Shard,
+};
 use rashomon_harness::run::run_dir::utc;
 use rashomon_report::campaign::report_directory;
 
@@ -30,7 +32,7 @@ pub(crate) fn open_log(
     let mut files = Vec::new();
     for (name, _) in before.difference(&file_names(&earlier)) {
         files.extend(
-            ["", Minimised::SUFFIX].map(|ending| directory.join(format!("{name}{ending}"))),
+            ["", MinimisedRun::SUFFIX].map(|ending| directory.join(format!("{name}{ending}"))),
         );
         let short = |ending| directory.join(minimised::DIRECTORY).join(format!("{name}.{ending}"));
         files.extend(["json", "toml"].map(short));

@@ -12,7 +12,9 @@ use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::{Cell, Identified, Minimised, Record, Shard, Signature, Summary};
+use rashomon_harness::campaign::{
+    Cell, Identified, Minimised, MinimisedRun, Record, Shard, Signature, Summary,
+};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::shell::quote;
 use rashomon_harness::text_file;
@@ -42,7 +44,7 @@ const BUDGET_MIN: u64 = 4_000_000;
 /// The stored results of minimising.
 #[derive(Debug, Default)]
 pub(crate) struct MinimisedRuns {
-    pub(super) results: Vec<Minimised>,
+    pub(super) results: Vec<MinimisedRun>,
     /// A message for each file that cannot be read. No verdict depends on these files.
     pub(crate) warnings: Vec<String>,
 }
@@ -68,14 +70,14 @@ impl MinimisedRuns {
     }
 }
 
-fn read_result(file: &Path) -> io::Result<Minimised> {
-    let mut result: Minimised = serde_json::from_slice(&fs::read(file)?)?;
+fn read_result(file: &Path) -> io::Result<MinimisedRun> {
+    let mut short: MinimisedRun = serde_json::from_slice(&fs::read(file)?)?;
     let scenario = file.with_extension("toml");
     if !scenario.is_file() {
         return Err(io::Error::other(format!("{} is missing", scenario.display())));
     }
-    result.command = replay_command(&scenario);
-    Ok(result)
+    short.result.command = replay_command(&scenario);
+    Ok(short)
 }
 
 fn replay_command(scenario: &Path) -> String {
@@ -115,7 +117,7 @@ impl CampaignExecutor<'_> {
             let share = works.fold(0, u64::saturating_add) / 100 * BUDGET_PERCENT;
             let budget = share.max(BUDGET_MIN) / kinds.len() as u64;
             let mut results = Vec::new();
-            let keep = |result: Option<Minimised>| {
+            let keep = |result: Option<MinimisedRun>| {
                 results.extend(result);
                 ControlFlow::Continue(())
             };
@@ -140,7 +142,7 @@ impl CampaignExecutor<'_> {
     }
 
     /// Minimises one run within `budget`, and stores the result.
-    fn minimise_run(&self, task: &Task<'_>, budget: u64) -> Option<Minimised> {
+    fn minimise_run(&self, task: &Task<'_>, budget: u64) -> Option<MinimisedRun> {
         let Line { record, evidence } = task.line;
         let evidence: &Evidence = evidence.as_ref()?;
         // The logs of earlier releases lack the evidence.
@@ -158,11 +160,9 @@ impl CampaignExecutor<'_> {
         let operations = short.scenario.operations.operations().len();
         let mut run = run_scenario(&Stores, short.scenario, RecordOptions::NOTHING).ok()?;
         run.judged.results.reproduce = replay_command(&file);
-        let Record { why, proof, .. } = describe(&run, &record.cell, &violation);
+        let described = describe(&run, &record.cell, &violation);
+        let nodes = Some(run.scenario.nodes).filter(|nodes| *nodes != scenario.nodes);
         let result = Minimised {
-            why,
-            proof,
-            nodes: Some(run.scenario.nodes).filter(|nodes| *nodes != scenario.nodes),
             cell: record.cell.clone(),
             seed: record.seed,
             violation,
@@ -172,7 +172,9 @@ impl CampaignExecutor<'_> {
             is_minimal: short.is_minimal,
             command: replay_command(&file),
         };
-        let saved = save_report(&mut run, self.directory, &(task.name.clone() + Minimised::SUFFIX));
+        let result = MinimisedRun::new(result, &described, nodes);
+        let saved =
+            save_report(&mut run, self.directory, &(task.name.clone() + MinimisedRun::SUFFIX));
         if let Err(error) = saved.and_then(|()| Ok(self.save(&result, &run.scenario, &file)?)) {
             let message = format!("cannot write {}: {error}", file.display());
             self.environment.observer.save_failed(&message);
@@ -182,7 +184,7 @@ impl CampaignExecutor<'_> {
     }
 
     /// Writes `scenario` to `file`, and `result` beside it.
-    fn save(&self, result: &Minimised, scenario: &Scenario, file: &Path) -> io::Result<()> {
+    fn save(&self, result: &MinimisedRun, scenario: &Scenario, file: &Path) -> io::Result<()> {
         output::create_directory_inside(self.directory, DIRECTORY)?;
         let writer = std::process::id().to_string();
         let text = ScenarioFile::text(scenario);

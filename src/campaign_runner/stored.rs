@@ -108,7 +108,7 @@ impl Stored {
             None => self.lines_of(shard).into_iter().map(Line::as_run).collect(),
         };
         let mut triaged =
-            Triaged::with_minimised(summary, &runs, &self.known, &self.minimised.results);
+            Triaged::with_minimised_runs(summary, &runs, &self.known, &self.minimised.results);
         triaged.tally.add_uncounted(&self.uncounted);
         triaged
     }

@@ -1,5 +1,5 @@
-//! Methods and types from release 0.1.0 (commit 92e839f). The crate `rashomon` exports the types under their old
-//! paths. See `docs/upgrading.md`.
+//! Methods and types from earlier releases. The crate `rashomon` exports the types under their old paths.
+//! See `docs/upgrading.md`.
 #![doc(hidden)]
 #![allow(deprecated)]
 
@@ -11,6 +11,8 @@ use std::sync::atomic::Ordering;
 
 use crate::results::Results;
 use crate::run::live::Tally;
+use crate::search::campaign::{Minimised, MinimisedRun, Summary, Triaged};
+use crate::search::triage::{KnownIssues, Run};
 
 #[doc(hidden)]
 impl Results {
@@ -24,5 +26,23 @@ impl Tally {
     #[deprecated(note = "add up `ok`, `fail` and `info`")]
     pub fn ended(&self) -> u64 {
         [&self.ok, &self.fail, &self.info].iter().map(|count| count.load(Ordering::Relaxed)).sum()
+    }
+}
+
+impl Triaged {
+    #[deprecated(note = "use `Triaged::with_minimised_runs`")]
+    pub fn with_minimised(
+        summary: Summary,
+        runs: &[Run<'_>],
+        known: &KnownIssues,
+        minimised: &[Minimised],
+    ) -> Self {
+        let describe = |result: &Minimised| {
+            let mut records = runs.iter().map(|run| run.record);
+            let whole = records.find(|it| (it.seed, &it.cell) == (result.seed, &result.cell))?;
+            Some(MinimisedRun::new(result.clone(), whole, None))
+        };
+        let described = Vec::from_iter(minimised.iter().filter_map(describe));
+        Self::with_minimised_runs(summary, runs, known, &described)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use rashomon_harness::campaign::{Identified, Kind, Minimised, Past, Trend, Triaged};
+use rashomon_harness::campaign::{Identified, Kind, MinimisedRun, Past, Trend, Triaged};
 use rashomon_harness::figures::{count, many};
 
 use super::{headline, remarks};
@@ -43,8 +43,8 @@ fn report_path(place: &Path, run: &str) -> String {
 
 fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Entry {
     let Kind { system, signature, first, .. } = kind;
-    let minimised = identified.and_then(|found| found.minimised.as_ref());
-    let short = minimised.filter(|short| !short.why.is_empty() && short.seed == first.seed);
+    let minimised = identified.and_then(|found| found.minimised_run.as_ref());
+    let short = minimised.filter(|short| !short.why.is_empty() && short.result.seed == first.seed);
     let directory = first.run.as_ref().map(|run| place.join(run));
     let command = Fact::command_of_run(&first.command, directory.as_deref());
     let mut facts = match short {
@@ -59,7 +59,7 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     }
     let mut run = first.run.clone();
     if let Some(short) = short {
-        run = run.map(|name| name + Minimised::SUFFIX);
+        run = run.map(|name| name + MinimisedRun::SUFFIX);
         facts.extend([
             Fact::lines(
                 "cluster",
@@ -70,13 +70,14 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
                     )
                 }),
             ),
-            Fact::schedule(&short.steps, short.is_minimal),
-            Fact::command(&short.command),
+            Fact::schedule(&short.result.steps, short.result.is_minimal),
+            Fact::command(&short.result.command),
             command.labelled("whole run").as_detail(),
         ]);
     } else {
-        let describe =
-            |short: &Minimised| format!("only for {}: {}", short.violation, short.command);
+        let describe = |short: &MinimisedRun| {
+            format!("only for {}: {}", short.result.violation, short.result.command)
+        };
         facts.extend([command, Fact::lines("minimised", minimised.map(describe))]);
     }
     facts.push(Fact::report(run.as_deref(), &|run| report_path(place, run)));
@@ -90,7 +91,7 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     Entry {
         trend: kind.trend,
         run,
-        guarantee: Some(short.map_or(signature, |short| &short.violation).guarantee.clone()),
+        guarantee: Some(short.map_or(signature, |short| &short.result.violation).guarantee.clone()),
         facts,
         known_issue: identified.map_or(String::new(), |found| found.known_issue.clone()),
         ..Entry::titled(format!("{system}: {title}"), frequency)

@@ -1,4 +1,5 @@
-//! Paths of release 92e839f that release 41b64f6 lacked. Compiling this file proves that they work again.
+//! Released items that a later version broke, mostly paths of 92e839f that 41b64f6 lacked. Compiling this file proves
+//! that they work again.
 //!
 //! `sim::labs` needs a feature, and is covered by the example `raft_labs`.
 #![allow(deprecated, unused_imports, reason = "importing each path is the test")]
@@ -86,3 +87,34 @@ use rashomon_nemesis::{
 };
 use rashomon_stores::eventual::mutants::hunted_in as _;
 use rashomon_stores::node::{Ailment as _, Ailments as _, run as _};
+
+#[test]
+fn a_minimised_run_with_the_released_fields_completes_its_finding() {
+    use rashomon_harness::campaign::{Loaded, Minimised, Summary, Triaged};
+
+    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/data/compat/stored/7ba2a00/campaign-bug");
+    let summary = Summary::merged(&Loaded::read(&directory).unwrap());
+    let lines = Loaded::lines(&directory).unwrap();
+    let runs = Vec::from_iter(lines.iter().map(|line| line.as_run()));
+    let finding = |minimised: &[Minimised]| {
+        Triaged::with_minimised(summary.clone(), &runs, &Default::default(), minimised)
+            .findings
+            .remove(0)
+    };
+    let (cell, seed) = finding(&[]).to_minimise.unwrap();
+    let run = runs.iter().find(|run| (run.record.seed, &run.record.cell) == (seed, &cell)).unwrap();
+    let result = Minimised {
+        cell,
+        seed,
+        violation: run.evidence.unwrap().identifying_signature().unwrap().clone(),
+        steps: vec!["at 1s cut leader | rest".to_owned()],
+        needs: ["partition".to_owned()].into(),
+        operations: 3,
+        is_minimal: true,
+        command: "rashomon sim --scenario short.toml".to_owned(),
+    };
+    let found = finding(std::slice::from_ref(&result));
+    assert_eq!(serde_json::to_value(&found).unwrap()["minimised"]["operations"], 3);
+    assert_eq!((found.minimised, found.to_minimise), (Some(result), None));
+}

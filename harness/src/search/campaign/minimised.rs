@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::summary::{KindRuns, Summary, group_violations};
-use super::{Cell, Signature};
+use super::{Cell, Record, Signature};
 use crate::search::triage::{Evidence, Run};
 
 /// Violations in the same period of this length are equally cheap to minimise.
@@ -31,6 +31,15 @@ pub struct Minimised {
     pub is_minimal: bool,
     /// The command that replays the short scenario.
     pub command: String,
+}
+
+/// A result of minimising, with what its run showed. [`Minimised`] cannot gain fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MinimisedRun {
+    /// The short form of the run.
+    #[serde(flatten)]
+    pub result: Minimised,
     /// One sentence that describes the violation in the short run. It is empty in the results of
     /// earlier releases, which preserved an invariant's violation but not what clients saw.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -43,21 +52,26 @@ pub struct Minimised {
     pub nodes: Option<u16>,
 }
 
-impl Minimised {
+impl MinimisedRun {
     /// The ending that turns the name of a run's directory into that of its short form.
     pub const SUFFIX: &str = "-minimised";
+
+    /// Describes `result` with the sentence and the diagram of `record`.
+    pub fn new(result: Minimised, record: &Record, nodes: Option<u16>) -> Self {
+        MinimisedRun { result, why: record.why.clone(), proof: record.proof.clone(), nodes }
+    }
 
     /// Returns whether this is the short form of `run`.
     pub(super) fn is_of(&self, run: &Run<'_>) -> bool {
         let mut violations = run.evidence.into_iter().flat_map(Evidence::counted);
-        (self.seed, &self.cell) == (run.record.seed, &run.record.cell)
-            && violations.any(|violation| violation.signature == self.violation)
+        (self.result.seed, &self.result.cell) == (run.record.seed, &run.record.cell)
+            && violations.any(|violation| violation.signature == self.result.violation)
     }
 
     /// Returns whether the result has the symptom of `run`, and describes it.
     pub(super) fn describes(&self, run: &Run<'_>) -> bool {
         let symptom = run.evidence.and_then(Evidence::identifying_signature);
-        self.is_of(run) && symptom == Some(&self.violation) && !self.why.is_empty()
+        self.is_of(run) && symptom == Some(&self.result.violation) && !self.why.is_empty()
     }
 
     /// Returns the result for the run of `group` that is the best to minimise, of those that have one.
@@ -105,17 +119,17 @@ impl Unsuitability {
 pub(super) fn with_needs<'a>(
     runs: &[Run<'a>],
     summary: &Summary,
-    minimised: &'a [Minimised],
+    minimised: &'a [MinimisedRun],
 ) -> Vec<Run<'a>> {
     if minimised.is_empty() {
         return runs.to_vec();
     }
     let groups = group_violations(runs, &summary.cells);
     let mut chosen =
-        Vec::from_iter(groups.iter().filter_map(|group| Minimised::of_kind(group, minimised)));
-    chosen.retain(|result| result.is_minimal);
-    let add_needs = |run: &Run<'a>| match chosen.iter().find(|result| result.describes(run)) {
-        Some(&result) => Run { needs: Some(&result.needs), ..*run },
+        Vec::from_iter(groups.iter().filter_map(|group| MinimisedRun::of_kind(group, minimised)));
+    chosen.retain(|short| short.result.is_minimal);
+    let add_needs = |run: &Run<'a>| match chosen.iter().find(|short| short.describes(run)) {
+        Some(&short) => Run { needs: Some(&short.result.needs), ..*run },
         None => *run,
     };
     runs.iter().map(add_needs).collect()

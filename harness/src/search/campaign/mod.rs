@@ -38,7 +38,7 @@ pub use basis::Basis;
 pub use earlier_runs::EarlierRuns;
 pub use entries_file::{ENTRIES_FILE, update_entries_file};
 pub use log::{Loaded, Log, LogError};
-pub use minimised::Minimised;
+pub use minimised::{Minimised, MinimisedRun};
 pub use plan::{Part, Plan, Shard, ShardError, Slot};
 pub use summary::{Counts, Example, InconclusiveRuns, Kind, Row, Summary, runs_of, runs_of_shard};
 pub use survey::{Survey, SurveyedKind};

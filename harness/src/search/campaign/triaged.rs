@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::minimised::{Minimised, run_to_minimise, with_needs};
+use super::minimised::{Minimised, MinimisedRun, run_to_minimise, with_needs};
 use super::plan::{Plan, Shard};
 use super::summary::{KindRuns, Summary, group_violations, shard_records_by_slot};
 use super::{Cell, Ending, Example, Record, Tally};
@@ -46,7 +46,10 @@ pub struct Identified {
     /// An entry for a file of known issues that matches these violations, as TOML.
     pub known_issue: String,
     /// The short form of one of the violations, if a simulated campaign minimised it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "minimised", skip_serializing_if = "Option::is_none")]
+    pub minimised_run: Option<MinimisedRun>,
+    /// The `result` of `minimised_run`.
+    #[serde(skip)]
     pub minimised: Option<Minimised>,
     /// The faults, workloads and settings with which the violation is more frequent.
     pub associations: Vec<Association>,
@@ -77,25 +80,27 @@ pub struct Triaged {
 impl Triaged {
     /// Regroups the violations in `summary` by the evidence of its `runs`.
     pub fn of(summary: Summary, runs: &[Run<'_>], known: &KnownIssues) -> Self {
-        Self::with_minimised(summary, runs, known, &[])
+        Self::with_minimised_runs(summary, runs, known, &[])
     }
 
     /// Like [`of`](Self::of), but also uses the results of minimising some of the `runs`.
-    pub fn with_minimised(
+    pub fn with_minimised_runs(
         mut summary: Summary,
         runs: &[Run<'_>],
         known: &KnownIssues,
-        minimised: &[Minimised],
+        minimised: &[MinimisedRun],
     ) -> Self {
         let runs = &with_needs(runs, &summary, minimised)[..];
         let describe = |(group, associations): (KindRuns<'_>, _)| {
-            let (result, best) = (Minimised::of_kind(&group, minimised), run_to_minimise(&group));
+            let (result, best) =
+                (MinimisedRun::of_kind(&group, minimised), run_to_minimise(&group));
             let is_done = result.is_some_and(|result| result.describes(&best));
             let KindRuns { mut kind, mut identity, runs } = group;
             if let Some(short) = result
                 && let Some(origin) = runs.iter().find(|run| short.describes(run))
             {
-                identity.describe_run(&short.violation, short.is_minimal.then_some(&short.needs));
+                let Minimised { violation, is_minimal, needs, .. } = &short.result;
+                identity.describe_run(violation, is_minimal.then_some(needs));
                 kind.first = Example::of(origin.record);
             }
             let identified = Identified {
@@ -105,7 +110,8 @@ impl Triaged {
                 evidence: identity.lines().to_vec(),
                 faults: identity.preceding_faults(),
                 known_issue: identity.known_issue(),
-                minimised: result.cloned(),
+                minimised_run: result.cloned(),
+                minimised: result.map(|short| short.result.clone()),
                 associations,
                 to_minimise: (!is_done).then(|| (best.record.cell.clone(), best.record.seed)),
                 identity,

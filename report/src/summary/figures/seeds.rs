@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use rashomon_harness::campaign::{Ending, Minimised, Part, Record};
+use rashomon_harness::campaign::{Ending, MinimisedRun, Part, Record};
 use rashomon_harness::figures::count;
 use serde::Serialize;
 
@@ -199,7 +199,7 @@ impl Details {
         // of single shards are left out, so that the page does not depend on the sharding.
         let is_example = |name: &String| {
             let mut examples = kinds.iter().flat_map(|kind| &kind.run);
-            examples.any(|run| run.trim_end_matches(Minimised::SUFFIX) == name)
+            examples.any(|run| run.trim_end_matches(MinimisedRun::SUFFIX) == name)
         };
         let saved_later = || {
             let Record { cell, seed, .. } = record;
