@@ -85,7 +85,6 @@ pub(crate) fn pattern(words: &str) -> String {
 
 /// Returns the error with which `log` ends, if it has a [`core()`].
 pub(crate) fn last_error(log: &[String]) -> Option<&str> {
-    const LEVEL_FIELDS: [&str; 4] = ["level=", "level\":", "severity=", "severity\":"];
     let mut last_lines = log.iter().rev().take(LAST_LINES).map(|line| line.trim());
     let is_error = |line: &&str| {
         let first_word = line.split([' ', ':']).next().unwrap_or_default();
@@ -97,9 +96,8 @@ pub(crate) fn last_error(log: &[String]) -> Option<&str> {
         let start = FAILURE_PHRASES.iter().filter_map(|phrase| lowercase.find(phrase)).min();
         start.is_some_and(|start| {
             // A structured log may give its level after the message.
-            let level_in = |field: &&str| severity::Level::of(lowercase.split_once(field)?.1);
             severity::Level::of(&line[..start])
-                .or_else(|| LEVEL_FIELDS.iter().find_map(level_in))
+                .or_else(|| severity::Level::of_named_field(line))
                 .is_none_or(|level| level == severity::Level::Error)
         })
     };
@@ -126,6 +124,11 @@ mod tests {
             r#"msg="failed to renew the gossip lease" level=info"#,
             r#"{"message":"failed to renew the gossip lease","severity":"WARNING"}"#,
             r#"msg="failed to renew the gossip lease" level=warn db=leveldb"#,
+            r#"{"message":"failed to renew the gossip lease","levelname":"WARNING"}"#,
+            r#"{"message":"failed to renew the gossip lease","level":300,"level_name":"WARNING"}"#,
+            r#"{"message" : "failed to renew the gossip lease", "logLevel" : "warn"}"#,
+            "{'event': 'failed to renew the gossip lease', 'level': 'warning'}",
+            "failed to renew the gossip lease, level: warn",
         ] {
             assert_eq!(last_error(&[line.to_owned()]), None);
         }

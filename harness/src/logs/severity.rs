@@ -72,6 +72,15 @@ impl Level {
             .or_else(|| Level::of_first_word(message))
     }
 
+    /// Returns the level in a field such as `level=warn` or `"severity": "WARNING"`.
+    pub(super) fn of_named_field(line: &str) -> Option<Level> {
+        static FIELD: LazyLock<Regex> = LazyLock::new(|| {
+            Regex::new(r#"(?i)(?:level|severity)(?:_?name)?["' ]*[:=]["' ]*([a-z]+)"#)
+                .expect("the pattern is valid")
+        });
+        FIELD.captures_iter(line).find_map(|field| Level::of_word(&field[1]))
+    }
+
     fn of_first_word(text: &str) -> Option<Level> {
         // Parts of identifiers and paths, as in `log_error` or `/data/info`, are not levels.
         let is_separator =
