@@ -37,12 +37,11 @@ impl Triaged {
         known: &KnownIssues,
         minimised: &[Minimised],
     ) -> Self {
-        let describe = |result: &Minimised| {
-            let mut records = runs.iter().map(|run| run.record);
-            let whole = records.find(|it| (it.seed, &it.cell) == (result.seed, &result.cell))?;
-            Some(MinimisedRun::new(result.clone(), whole, None))
+        let wrap = |result: &Minimised| {
+            let (why, proof, nodes) = Default::default();
+            MinimisedRun { result: result.clone(), why, proof, nodes, is_final: true }
         };
-        let described = Vec::from_iter(minimised.iter().filter_map(describe));
-        Self::with_minimised_runs(summary, runs, known, &described)
+        let minimised = Vec::from_iter(minimised.iter().map(wrap));
+        Self::with_minimised_runs(summary, runs, known, &minimised)
     }
 }

@@ -115,6 +115,6 @@ fn a_minimised_run_with_the_released_fields_completes_its_finding() {
         command: "rashomon sim --scenario short.toml".to_owned(),
     };
     let found = finding(std::slice::from_ref(&result));
-    assert_eq!(serde_json::to_value(&found).unwrap()["minimised"]["operations"], 3);
+    assert_eq!(serde_json::to_value(&found).unwrap()["minimised"], serde_json::json!(result));
     assert_eq!((found.minimised, found.to_minimise), (Some(result), None));
 }

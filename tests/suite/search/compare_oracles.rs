@@ -138,7 +138,11 @@ fn recount_agrees_when_most_reads_are_final() {
 
 #[test]
 fn recount_agrees_when_a_rate_ends_in_a_half() {
-    assert_recount_agrees("--sim --seed 7 --nodes 3 --rate 25 --time-limit 4s", None);
+    let options = "--sim --seed 7 --nodes 3 --rate 25 --time-limit 4s";
+    let json = compare(&TestDir::new(), &format!("--json {options}"), None);
+    let comparison: Value = serde_json::from_str(&json).expect("a comparison");
+    assert_eq!(comparison["standings"][0]["cost"]["answers_per_s"], 20.5, "choose another seed");
+    assert_recount_agrees(options, None);
 }
 
 #[test]

@@ -50,6 +50,9 @@ pub struct MinimisedRun {
     /// The number of nodes at the start, if it differs because membership changes were left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<u16>,
+    /// Whether the result is complete without `why`, because its caller has no way to give one.
+    #[serde(skip)]
+    pub(crate) is_final: bool,
 }
 
 impl MinimisedRun {
@@ -58,7 +61,8 @@ impl MinimisedRun {
 
     /// Describes `result` with the sentence and the diagram of `record`.
     pub fn new(result: Minimised, record: &Record, nodes: Option<u16>) -> Self {
-        MinimisedRun { result, why: record.why.clone(), proof: record.proof.clone(), nodes }
+        let (why, proof) = (record.why.clone(), record.proof.clone());
+        MinimisedRun { result, why, proof, nodes, is_final: false }
     }
 
     /// Returns whether this is the short form of `run`.
@@ -71,7 +75,9 @@ impl MinimisedRun {
     /// Returns whether the result has the symptom of `run`, and describes it.
     pub(super) fn describes(&self, run: &Run<'_>) -> bool {
         let symptom = run.evidence.and_then(Evidence::identifying_signature);
-        self.is_of(run) && symptom == Some(&self.result.violation) && !self.why.is_empty()
+        self.is_of(run)
+            && symptom == Some(&self.result.violation)
+            && (self.is_final || !self.why.is_empty())
     }
 
     /// Returns the result for the run of `group` that is the best to minimise, of those that have one.

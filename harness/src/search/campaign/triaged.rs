@@ -48,7 +48,7 @@ pub struct Identified {
     /// The short form of one of the violations, if a simulated campaign minimised it.
     #[serde(rename = "minimised", skip_serializing_if = "Option::is_none")]
     pub minimised_run: Option<MinimisedRun>,
-    /// The `result` of `minimised_run`.
+    /// A copy of the `result` of `minimised_run`, which JSON and reports do not use.
     #[serde(skip)]
     pub minimised: Option<Minimised>,
     /// The faults, workloads and settings with which the violation is more frequent.
