@@ -26,10 +26,7 @@ fn summary(checked: Result<Report, CheckError>) -> String {
         let proof = Vec::from_iter(row.operations.iter().map(|it| (it.id, &it.f)));
         (&row.guarantee, row.verdict, row.tested, proof)
     });
-    // The last test covers this warning, which a violation gets only from records.
-    let is_valid = report.verdict() == VerdictKind::Valid;
-    let warnings = report.warnings.iter().filter(|it| is_valid || !it.contains(UNCHECKED_WRITE));
-    let notes = (report.hint.is_some(), warnings.count());
+    let notes = (report.hint.is_some(), report.warnings.len());
     format!("{:?} {} {:?} {notes:?}", report.verdict(), report.model, Vec::from_iter(rows))
 }
 
@@ -105,7 +102,14 @@ fn summaries(spec: &Spec, ops: &[Op], has_plain_keys: bool) -> Vec<(String, Stri
     };
     let mut all = Vec::new();
     let mut add = |name: &str, spec: &Spec, bytes: &[u8]| {
-        all.push((name.to_owned(), summary(spec.check_file(save("history", bytes)))));
+        let mut checked = spec.check_file(save("history", bytes));
+        // The last test covers this warning, which a violation gets only from records.
+        if let ("records", Ok(report)) = (name, &mut checked)
+            && report.verdict() == VerdictKind::Violation
+        {
+            report.warnings.retain(|it| !it.contains(UNCHECKED_WRITE));
+        }
+        all.push((name.to_owned(), summary(checked)));
     };
     for format in Format::WRITABLE {
         add(format.as_str(), spec, &write(&events, format));
