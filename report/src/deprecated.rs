@@ -3,10 +3,30 @@
 #![doc(hidden)]
 
 use crate::home::Entry;
+use crate::summary::SummaryView;
+use crate::terminal::{Ink, Look};
 
 pub(crate) mod cases {
     #[deprecated(note = "use `CaseOutcome`")]
     pub use crate::cases::CaseOutcome as Ending;
+}
+
+pub(crate) mod comparison {
+    use rashomon_harness::comparison::Comparison;
+
+    #[deprecated(note = "use `format_comparison`")]
+    pub fn text(comparison: &Comparison, look: &super::Look) -> String {
+        crate::comparison::format_comparison(comparison, look).into_ansi()
+    }
+}
+
+pub(crate) mod document {
+    use crate::document::{Block, to_styled};
+
+    #[deprecated(note = "use `to_styled`")]
+    pub fn to_terminal(blocks: &[Block], look: &super::Look) -> String {
+        to_styled(blocks, look).into_ansi()
+    }
 }
 
 pub(crate) mod home {
@@ -141,14 +161,30 @@ pub(crate) mod known {
 }
 
 pub(crate) mod terminal {
+    use rashomon_checker::verdict::Findings;
     use rashomon_harness::cause::Cause;
     use rashomon_harness::results::{Finding, Results};
 
-    use crate::terminal::{Look, counterexample, diagnosis, linearizability_counterexample};
+    use crate::terminal::{Look, counterexample, linearizability_counterexample};
 
-    #[deprecated(note = "use `diagnosis`")]
+    #[deprecated(note = "use `format_run`")]
+    pub fn render(results: &Results, look: &Look) -> String {
+        crate::terminal::format_run(results, look).into_ansi()
+    }
+
+    #[deprecated(note = "use `format_findings`")]
+    pub fn findings(findings: &Findings, look: &Look) -> String {
+        crate::terminal::format_findings(findings, look).into_ansi()
+    }
+
+    #[deprecated(note = "use `format_cause`")]
+    pub fn diagnosis(cause: &Cause, look: &Look) -> String {
+        crate::terminal::format_cause(cause, look).into_ansi()
+    }
+
+    #[deprecated(note = "use `format_cause`")]
     pub fn told(cause: &Cause, look: &Look) -> String {
-        diagnosis(cause, look)
+        crate::terminal::format_cause(cause, look).into_ansi()
     }
 
     #[deprecated(note = "use `counterexample`")]
@@ -166,5 +202,34 @@ impl Entry {
     #[deprecated(note = "use `Entry::matches`")]
     pub fn has(&self, words: &[String]) -> bool {
         self.matches(words)
+    }
+}
+
+impl Look {
+    #[deprecated(note = "use `Look::coloured`")]
+    pub fn paint(&self, ink: Ink, text: &str) -> String {
+        self.coloured(ink, text).into_ansi()
+    }
+
+    #[deprecated(note = "use `Look::indented`")]
+    pub fn paragraph(&self, text: &str) -> String {
+        self.indented(text).into_ansi()
+    }
+
+    #[deprecated(note = "use `Look::labelled_command`")]
+    pub fn command(&self, name: &str, command: &str) -> String {
+        self.labelled_command(name, command).into_ansi()
+    }
+
+    #[deprecated(note = "use `Look::labelled`")]
+    pub fn field(&self, ink: Ink, name: &str, text: &str) -> String {
+        self.labelled(ink, name, text).into_ansi()
+    }
+}
+
+impl SummaryView {
+    #[deprecated(note = "use `SummaryView::to_styled`")]
+    pub fn text(&self, look: &Look) -> String {
+        self.to_styled(look).into_ansi()
     }
 }

@@ -16,7 +16,7 @@ use rashomon_harness::shell::quote;
 use rashomon_harness::version::Versioned;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
-use rashomon_report::comparison::text;
+use rashomon_report::comparison::format_comparison;
 use rashomon_report::html::comparison::render;
 use rashomon_report::terminal::Detail;
 use rashomon_simulator::Tuning;
@@ -26,9 +26,7 @@ use super::setup::heal;
 use super::shared::live_run::{print_new_warnings, run_and_save};
 use super::shared::signals::Signals;
 use super::shared::system::{SelectedStore, enter_sandbox};
-use super::{
-    fail, is_quiet, look, print_error, print_results, print_text, printable, write_stderr,
-};
+use super::{fail, is_quiet, look, plain_look, print, print_error, print_results, write_stderr};
 use crate::campaign_runner::Failure;
 use crate::compare::{CONTENTION_SUFFIX, DATA_FILE, PAGE_FILE, simulate_all};
 use crate::exit::Exit;
@@ -267,23 +265,24 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<E
     let reproduce = reproduce_command(options, resolved);
     let comparison = Comparison::new(mode, shared.clone(), reproduce, summaries);
     let (data, page) = (place.join(DATA_FILE), place.join(PAGE_FILE));
-    let look = look();
-    let mut text = text(&comparison, &look);
+    // With `--json`, the text goes to standard error, which may not be a terminal.
+    let look = if arguments.json { plain_look() } else { look() };
+    let mut text = format_comparison(&comparison, &look);
     let saved = fs::write(data, format!("{:#}", with_old_names(&Versioned::new(&comparison))))
         .and_then(|()| fs::write(&page, render(&comparison, place)));
     match saved {
         Ok(()) if look.detail == Detail::Quiet => {}
-        Ok(()) => text += &look.command("report", &page.display().to_string()),
+        Ok(()) => text += look.labelled_command("report", &page.display().to_string()),
         Err(error) => {
             print_stderr!("error: cannot write the report to {}: {error}", place.display());
             exit = exit.worst(Exit::Infrastructure);
         }
     }
     if arguments.json {
-        write_stderr(&printable(&text));
+        write_stderr(text);
         print_results(&comparison);
     } else {
-        print_text(&text);
+        print(text);
     }
     Ok(exit.worst(comparison.verdict().into()))
 }

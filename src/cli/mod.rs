@@ -6,7 +6,7 @@
 /// pipe after `2>&1 | head`, are ignored.
 macro_rules! print_stderr {
     ($($text:tt)*) => {
-        $crate::cli::write_stderr(&$crate::cli::printable(&format!("{}\n", format_args!($($text)*))))
+        $crate::cli::write_stderr(format!("{}\n", format_args!($($text)*)))
     };
 }
 
@@ -49,7 +49,7 @@ use rashomon_harness::campaign::{Shard, ShardError};
 use rashomon_harness::format1;
 use rashomon_harness::system::redaction::{redact, redact_json};
 use rashomon_harness::version::{self, Versioned};
-use rashomon_report::terminal::{Detail, Look, one_line, printable};
+use rashomon_report::terminal::{Detail, Look, Styled, one_line, printable};
 use serde::Serialize;
 
 use crate::exit::Exit;
@@ -186,11 +186,16 @@ fn is_quiet() -> bool {
     verbosity() == Detail::Quiet
 }
 
+/// Returns the style of output without colours or wrapping.
+fn plain_look() -> Look {
+    Look { detail: verbosity(), ..Look::default() }
+}
+
 /// Returns the output style: coloured and wrapped on a terminal, plain otherwise. Honours
 /// <https://no-color.org>.
 fn look() -> Look {
     if !io::stdout().is_terminal() {
-        return Look { detail: verbosity(), ..Look::default() };
+        return plain_look();
     }
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let is_dumb = std::env::var_os("TERM").is_none_or(|terminal| terminal == "dumb");
@@ -228,7 +233,7 @@ fn parse_shard(text: &str) -> Result<Shard, ShardError> {
 fn print_completions(shell: Shell) -> Exit {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut definition(), "rashomon", &mut text);
-    print(&String::from_utf8_lossy(&text));
+    print(String::from_utf8_lossy(&text));
     Exit::Valid
 }
 
@@ -321,31 +326,31 @@ fn print_parse_error(error: &clap::Error) {
     }
 }
 
-/// Writes `text` to standard error without secrets, ignoring write errors.
-fn write_stderr(text: &str) {
-    let text = redact(text);
-    let _ = io::stderr().lock().write_all(text.as_bytes());
+/// Returns the characters to write for `text`. Secrets are hidden, and a string is escaped.
+fn for_display(text: impl Into<Styled>) -> String {
+    redact(&text.into().into_ansi())
+}
+
+/// Writes `text` to standard error, ignoring write errors.
+fn write_stderr(text: impl Into<Styled>) {
+    let text = for_display(text);
+    shared::progress::above_progress_bar(|| _ = io::stderr().lock().write_all(text.as_bytes()));
 }
 
 /// Whether a write to standard output has failed.
 static STDOUT_WRITE_FAILED: AtomicBool = AtomicBool::new(false);
-
-/// Writes `text` to standard output, with control characters escaped.
-fn print_text(text: &str) {
-    print(&printable(text));
-}
 
 /// Prints `text`, whose last line is the verdict. With `--quiet`, prints only that line, unless the
 /// `exit` code is that of an error, which the rest explains.
 fn print_summary(text: &str, exit: Exit) {
     let is_verdict = matches!(exit, Exit::Valid | Exit::Violation | Exit::Unknown);
     let last_line = text.trim_end().rfind('\n').map_or(0, |end| end + 1);
-    print_text(if is_quiet() && is_verdict { &text[last_line..] } else { text });
+    print(if is_quiet() && is_verdict { &text[last_line..] } else { text });
 }
 
-/// Writes `text` to standard output, without secrets.
-fn print(text: &str) {
-    write_stdout(&redact(text));
+/// Writes `text` to standard output.
+fn print(text: impl Into<Styled>) {
+    write_stdout(&for_display(text));
 }
 
 /// Writes `text` to standard output. A closed pipe, as with `head`, is ignored. Any other error,

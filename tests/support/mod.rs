@@ -4,6 +4,7 @@
 pub(crate) mod browser;
 pub(crate) mod certificates;
 mod prerequisites;
+pub(crate) mod terminal;
 
 use std::fs;
 use std::io::Read;
@@ -154,19 +155,21 @@ impl TestDir {
 
     /// Starts `command` in this directory.
     pub(crate) fn spawn(&self, command: &mut Command) -> RunningCommand {
-        if !command.get_envs().any(|(name, _)| name == "PATH") {
-            command.env("PATH", self.search_path());
-        }
-        let mut child = command
-            .env(prerequisites::COMPLAINT, self.path().join(prerequisites::COMPLAINT))
-            .current_dir(self.path())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the binary starts");
+        let mut child = self.spawn_child(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
         let stdout = child.stdout.take().expect("the stream is piped");
         let stderr = child.stderr.take().expect("the stream is piped");
         RunningCommand { child, readers: [read_all(stdout), read_all(stderr)] }
+    }
+
+    fn spawn_child(&self, command: &mut Command) -> Child {
+        if !command.get_envs().any(|(name, _)| name == "PATH") {
+            command.env("PATH", self.search_path());
+        }
+        command
+            .env(prerequisites::COMPLAINT, self.path().join(prerequisites::COMPLAINT))
+            .current_dir(self.path())
+            .spawn()
+            .expect("the binary starts")
     }
 
     /// Returns the command lines that mention this directory, which are those of its runs' nodes.

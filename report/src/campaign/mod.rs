@@ -32,7 +32,7 @@ pub fn text(summary: &Summary, place: &str) -> String {
 
 /// Like [`text`], with the evidence of each violation and the known issues.
 pub fn triaged_text(triaged: &Triaged, place: &str) -> String {
-    view(triaged, Some(place)).text(&Look::default())
+    view(triaged, Some(place)).to_styled(&Look::default()).into_ansi()
 }
 
 /// Summarises the campaign's result in one line.

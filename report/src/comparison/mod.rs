@@ -17,23 +17,25 @@ use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::VerdictKind;
 
 use crate::document::Cell;
-use crate::terminal::{Detail, Ink, Look};
+use crate::terminal::{Detail, Ink, Look, Styled};
+
+pub use crate::deprecated::comparison::*;
 
 /// Formats a comparison with all details, without colours or wrapping.
 pub fn print(comparison: &Comparison) -> String {
-    text(comparison, &Look { detail: Detail::Verbose, ..Look::default() })
+    format_comparison(comparison, &Look { detail: Detail::Verbose, ..Look::default() }).into_ansi()
 }
 
 /// Formats a comparison of stores for the terminal, at the level of detail in `look`.
-pub fn text(comparison: &Comparison, look: &Look) -> String {
+pub fn format_comparison(comparison: &Comparison, look: &Look) -> Styled {
     let stores = &comparison.standings;
-    let mut out = String::new();
+    let mut out = Styled::default();
     if look.detail >= Detail::Normal {
         out +=
             &format!("{}\n{}\n\n", comparison_title(comparison), format_settings(&comparison.plan));
         out += &summary::format_table(comparison, look);
         out += "\n";
-        out += &summary::format_notes(comparison, look);
+        out += summary::format_notes(comparison, look);
         out += "\n";
     }
     if look.detail >= Detail::Verbose {
@@ -44,11 +46,12 @@ pub fn text(comparison: &Comparison, look: &Look) -> String {
     let failures: Vec<&StoreSummary> = failures.collect();
     if failures.is_empty() {
         let message = "every store met the guarantees that it claims";
-        out += &look.field(Ink::Good, VerdictKind::Valid.as_str(), message);
+        out += look.labelled(Ink::Good, VerdictKind::Valid.as_str(), message);
     }
     for store in failures {
         let ink = if store.verdict == VerdictKind::Violation { Ink::Bad } else { Ink::Open };
-        out += &look.field(ink, store.verdict.as_str(), &format!("{}: {}", store.name, store.why));
+        out +=
+            look.labelled(ink, store.verdict.as_str(), &format!("{}: {}", store.name, store.why));
     }
     out
 }

@@ -13,8 +13,8 @@ use super::{
     group_store_names, has_partition_sides, join_names, marked, sticky_notes,
     strongest_held_guarantee, warning_lines, was_staleness_measured,
 };
-use crate::document::{Block, Column, Row, Table, Text, to_plain_text, to_terminal};
-use crate::terminal::{Ink, Look};
+use crate::document::{Block, Column, Row, Table, Text, to_plain_text, to_styled};
+use crate::terminal::{Ink, Look, Styled};
 
 /// Width of the labels in the legend, in characters.
 const LEGEND_LABEL_WIDTH: usize = 14;
@@ -110,7 +110,7 @@ fn format_table_omitting_columns(comparison: &Comparison, omitted: &[&str]) -> S
 }
 
 /// Formats the warnings, the legend, the anomalies, and the guarantees that did not hold.
-pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
+pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> Styled {
     let stores = &comparison.standings;
     let mut notes = Vec::new();
     for store in stores {
@@ -143,7 +143,7 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
     if !notes.is_empty() {
         blocks.extend([Block::Gap, Block::rows(notes)]);
     }
-    to_terminal(&blocks, look)
+    to_styled(&blocks, look)
 }
 
 fn legend(comparison: &Comparison) -> Block {

@@ -2,6 +2,8 @@
 
 use rashomon_checker::text::printable;
 
+use super::Styled;
+
 /// Options for terminal output: colours, wrapping and the level of detail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
@@ -61,17 +63,18 @@ pub(crate) const LABEL_COLUMN_WIDTH: usize = 11;
 
 impl Look {
     /// Returns `text` in the colour `ink`, or unchanged if colours are disabled.
-    pub fn paint(&self, ink: Ink, text: &str) -> String {
+    pub fn coloured(&self, ink: Ink, text: &str) -> Styled {
         match self.colour && !text.is_empty() {
-            true => format!("\u{1b}[{}m{text}\u{1b}[0m", ink.ansi_code()),
-            false => text.to_owned(),
+            true => Styled(format!("\u{1b}[{}m{}\u{1b}[0m", ink.ansi_code(), printable(text))),
+            false => text.into(),
         }
     }
 
     /// Wraps `text` and indents it by two spaces.
-    pub fn paragraph(&self, text: &str) -> String {
+    pub fn indented(&self, text: &str) -> Styled {
         let width = self.width.map_or(usize::MAX, |width| width.saturating_sub(2));
-        wrap_at_spaces(text, width).iter().map(|line| format!("  {line}\n")).collect()
+        let lines = wrap_at_spaces(&printable(text), width);
+        lines.iter().map(|line| Styled(format!("  {line}\n"))).collect()
     }
 
     /// Returns `true` if `text` fits on one line after a label.
@@ -79,13 +82,13 @@ impl Look {
         self.width.is_none_or(|width| text.chars().count() + LABEL_COLUMN_WIDTH <= width)
     }
 
-    /// Formats a labelled shell command. It is never wrapped, so that it can be pasted.
-    pub fn command(&self, name: &str, command: &str) -> String {
-        Look { width: None, ..*self }.field(Ink::Name, name, command)
+    /// Formats a labelled shell command or path. It is never wrapped, so that it can be pasted.
+    pub fn labelled_command(&self, name: &str, command: &str) -> Styled {
+        Look { width: None, ..*self }.labelled(Ink::Name, name, command)
     }
 
     /// Formats `text` after the label `name`, wrapped with a hanging indent.
-    pub fn field(&self, ink: Ink, name: &str, text: &str) -> String {
+    pub fn labelled(&self, ink: Ink, name: &str, text: &str) -> Styled {
         let name = format!("{name:LABEL_COLUMN_WIDTH$}");
         let text = wrap_at_spaces(
             &printable(text),
@@ -94,9 +97,9 @@ impl Look {
         // Indent embedded newlines too, so that untrusted text cannot forge a line with its own
         // label.
         let text = text.join("\n").replace('\n', &format!("\n{:LABEL_COLUMN_WIDTH$}", ""));
-        let text = if ink == Ink::Faint { self.paint(ink, &text) } else { text };
+        let text = if ink == Ink::Faint { self.coloured(ink, &text) } else { text.into() };
         let name_ink = if ink == Ink::Faint { Ink::Name } else { ink };
-        format!("{}{text}\n", self.paint(name_ink, &name))
+        self.coloured(name_ink, &name) + text + "\n"
     }
 }
 
@@ -131,20 +134,24 @@ mod tests {
     #[test]
     fn lines_wrap_at_spaces() {
         let look = Look { width: Some(24), ..Look::default() };
-        let text = look.field(Ink::Name, "why", "n2 answered, and it was averylongwordindeed cut");
+        let text =
+            look.labelled(Ink::Name, "why", "n2 answered, and it was averylongwordindeed cut");
         assert_eq!(
-            text,
+            text.into_ansi(),
             "why        n2 answered,\n           and it was\n           averylongwordindeed\n           cut\n"
         );
         let narrow = Look { width: Some(3), ..look };
-        assert_eq!(narrow.field(Ink::Name, "why", "a b").lines().count(), 2);
-        assert_eq!(Look::default().field(Ink::Name, "why", "a b"), "why        a b\n");
+        assert_eq!(narrow.labelled(Ink::Name, "why", "a b").lines().count(), 2);
+        assert_eq!(
+            Look::default().labelled(Ink::Name, "why", "a b").into_ansi(),
+            "why        a b\n"
+        );
     }
 
     #[test]
     fn only_colours_produce_escape_sequences() {
         let look = Look { colour: true, ..Look::default() };
-        let text = look.field(Ink::Bad, "VIOLATION", "key \u{1b}[2J");
-        assert_eq!(text, "\u{1b}[1;31mVIOLATION  \u{1b}[0mkey \\u{1b}[2J\n");
+        let text = look.labelled(Ink::Bad, "VIOLATION", "key \u{1b}[2J");
+        assert_eq!(text.into_ansi(), "\u{1b}[1;31mVIOLATION  \u{1b}[0mkey \\u{1b}[2J\n");
     }
 }

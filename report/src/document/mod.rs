@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `text`, `table` | inline text and tables |
 //! | `terminal`, `markdown`, `html` | the writers |
-//! | `look` | colours and wrapping in a terminal |
+//! | `look`, `styled` | colours and wrapping in a terminal, and the type of text that has them |
 //! | `escape` | escaping for HTML, XML and Markdown |
 #![doc(hidden)]
 
@@ -16,6 +16,7 @@ pub(crate) mod escape;
 pub(crate) mod html;
 pub(crate) mod look;
 mod markdown;
+mod styled;
 mod table;
 mod terminal;
 #[cfg(test)]
@@ -25,9 +26,12 @@ mod text;
 pub(crate) use html::to_html;
 use look::{Ink, LABEL_COLUMN_WIDTH};
 pub use markdown::to_markdown;
+pub use styled::Styled;
 pub use table::{Cell, Column, Table};
-pub use terminal::{to_plain_text, to_terminal};
+pub use terminal::{to_plain_text, to_styled};
 pub use text::Text;
+
+pub use crate::deprecated::document::*;
 
 /// A part of a document that starts on a new line.
 #[derive(Clone, Debug)]

@@ -5,19 +5,19 @@ use std::iter;
 
 use rashomon_checker::text::{one_line, printable};
 
-use super::look::Look;
+use super::look::{Look, wrap_at_spaces};
 use super::table::Width;
 use super::text::Span;
-use super::{Block, Column, Row, Table, Text};
+use super::{Block, Column, Row, Styled, Table, Text};
 
 /// Writes `blocks` with the colours and the width of `look`. Every line ends in a newline.
-pub fn to_terminal(blocks: &[Block], look: &Look) -> String {
-    all_lines(blocks, look).into_iter().map(|line| line + "\n").collect()
+pub fn to_styled(blocks: &[Block], look: &Look) -> Styled {
+    all_lines(blocks, look).into_iter().map(|line| Styled(line + "\n")).collect()
 }
 
 /// Writes `blocks` without colours or wrapping.
 pub fn to_plain_text(blocks: &[Block]) -> String {
-    to_terminal(blocks, &Look::default())
+    to_styled(blocks, &Look::default()).into_ansi()
 }
 
 fn all_lines(blocks: &[Block], look: &Look) -> Vec<String> {
@@ -31,13 +31,13 @@ fn block_lines(block: &Block, look: &Look) -> Vec<String> {
     };
     match block {
         Block::Line(text) | Block::Paragraph { text, .. } | Block::Heading { text, .. } => {
-            vec![inline(text)]
+            wrapped(text, look)
         }
         Block::Gap => vec![String::new()],
         Block::Rows { rows, label_width } => {
             rows.iter().flat_map(|row| row_lines(row, *label_width, look)).collect()
         }
-        Block::List { items, .. } => items.iter().map(inline).collect(),
+        Block::List { items, .. } => items.iter().flat_map(|item| wrapped(item, look)).collect(),
         Block::Table(table) => table_lines(table),
         Block::Code { text, .. } => {
             text.trim_end().lines().map(|line| printable(line).into_owned()).collect()
@@ -46,6 +46,17 @@ fn block_lines(block: &Block, look: &Look) -> Vec<String> {
         Block::Section { title, blocks, .. } => titled(printable(title).into_owned(), blocks),
         Block::Figure(_) => Vec::new(),
     }
+}
+
+/// Returns `text` as one line, with its spacing, or as several if the terminal is too narrow.
+fn wrapped(text: &Text, look: &Look) -> Vec<String> {
+    let line = inline(text);
+    let Some(width) = look.width.filter(|width| line.chars().count() > *width) else {
+        return vec![line];
+    };
+    let (indent, words) = line.split_at(line.len() - line.trim_start_matches(' ').len());
+    let lines = wrap_at_spaces(words, width.saturating_sub(indent.len()));
+    lines.iter().map(|line| format!("{indent}{line}")).collect()
 }
 
 fn inline(text: &Text) -> String {
@@ -68,10 +79,15 @@ fn row_lines(row: &Row, label_width: usize, look: &Look) -> Vec<String> {
         // A label that fills its column is still followed by a space.
         let label = format!("{label:width$} ", width = label_width.saturating_sub(1));
         let Some(ink) = row.ink else { return label + &line };
-        let field = look.field(ink, &label, &line);
+        let field = look.labelled(ink, &label, &line).into_ansi();
         field.strip_suffix('\n').unwrap_or(&field).to_owned()
     };
-    labels.zip(all_lines(&row.value, look)).map(write).collect()
+    let value_look = match row.ink {
+        // A styled row escapes and wraps its value.
+        Some(_) => Look::default(),
+        None => Look { width: look.width.map(|width| width.saturating_sub(label_width)), ..*look },
+    };
+    labels.zip(all_lines(&row.value, &value_look)).map(write).collect()
 }
 
 fn table_lines(table: &Table) -> Vec<String> {

@@ -56,7 +56,7 @@ fn only_styled_rows_are_coloured_and_wrapped() {
     let look = Look { colour: true, width: Some(14), ..Look::default() };
     let rows = [Row::text("why", "aa bb").styled(Ink::Name), Row::text("again", "aa bb")];
     assert_eq!(
-        to_terminal(&[Block::rows(rows)], &look),
+        to_styled(&[Block::rows(rows)], &look).into_ansi(),
         "\u{1b}[36mwhy        \u{1b}[0maa\n           bb\nagain      aa bb\n"
     );
 }

@@ -277,7 +277,7 @@ fn the_crash_points_seen_are_shown_beside_drills() {
 
 #[test]
 fn the_terminal_shows_every_part_in_order() {
-    let text = view(&parse(full()), "galera", &|_| None).text(&Look::default());
+    let text = view(&parse(full()), "galera", &|_| None).to_styled(&Look::default()).into_ansi();
     let mut rest = &*text;
     for part in [
         "2 findings in 15 runs",
@@ -326,7 +326,8 @@ fn the_terminal_has_40_lines_and_12_for_each_finding_however_much_happened() {
             summary[list] =
                 json!(vec![&summary[list][0]; if list == "findings" { findings } else { others }]);
         }
-        let text = view(&parse(summary), "galera", &|_| None).text(&Look::default());
+        let text =
+            view(&parse(summary), "galera", &|_| None).to_styled(&Look::default()).into_ansi();
         assert!(text.lines().count() <= 40 + 12 * findings, "{text}");
         assert!(text.lines().all(|line| line.len() < 200), "{text}");
         for heading in
@@ -344,7 +345,9 @@ fn waived_violations_have_a_usable_command_and_no_repeated_bare_heading() {
     let long = with(full()["waived"][0].clone(), json!({"command": "then kill n1; ".repeat(700)}));
     let other = with(long.clone(), json!({"name": "other"}));
     let summary = parse(with(quiet(), json!({"waived": [long, long, long, other, other]})));
-    let text = view(&summary, "galera", &|_| Some(directory.path().into())).text(&Look::default());
+    let text = view(&summary, "galera", &|_| Some(directory.path().into()))
+        .to_styled(&Look::default())
+        .into_ansi();
     let counts = ["rashomon again ", "Waived: empty tc.log", "Waived: other", "and 2 more"]
         .map(|words| text.matches(words).count());
     assert_eq!(counts, [2, 2, 1, 1], "{text}");

@@ -7,7 +7,8 @@ use rashomon_harness::figures::count;
 
 use super::outcomes::OutcomeGrid;
 use super::{Entry, SummaryView, Topic, brief};
-use crate::document::{Block, Row, to_terminal};
+use crate::document::look::wrap_at_spaces;
+use crate::document::{Block, Row, Styled, to_styled};
 use crate::terminal::{Detail, Ink, Look, one_line, verdict_colour};
 use crate::wording::properties;
 
@@ -67,21 +68,26 @@ impl Limit {
 impl SummaryView {
     /// Formats the summary for a terminal. [`Detail::Quiet`] leaves only the verdict line, unless
     /// the runs ended with an error, which the rest explains.
-    pub fn text(&self, look: &Look) -> String {
+    pub fn to_styled(&self, look: &Look) -> Styled {
         // The facts are already wrapped, and the verdict stays on the last line.
-        let render = |blocks: &[Block]| to_terminal(blocks, &Look { width: None, ..*look });
-        let (mut text, mut blocks) = (String::new(), Vec::new());
+        let render = |blocks: &[Block]| to_styled(blocks, &Look { width: None, ..*look });
+        let (mut text, mut blocks) = (Styled::default(), Vec::new());
         if look.detail != Detail::Quiet || !self.verdict.is_verdict() {
-            text += &render(&[Block::line(&self.headline)]);
+            text += to_styled(&[Block::line(&self.headline)], look);
             if let Some(grid) = &self.outcomes {
-                text += &render(&[Block::Gap, grid.text_table(), OutcomeGrid::text_legend()]);
+                text += render(&[Block::Gap, grid.text_table(), OutcomeGrid::text_legend()]);
             }
             let brief = self.tested_briefly.as_ref().filter(|_| look.detail != Detail::Verbose);
-            let mut sections = self.tested_sections(brief.unwrap_or(&self.tested));
-            sections.extend(self.note_sections(look));
-            let sections = Vec::from_iter(sections.iter().map(|section| render(section)));
+            let tested = self.tested_sections(brief.unwrap_or(&self.tested));
+            let mut sections: Vec<_> =
+                tested.iter().map(|blocks| to_styled(blocks, look)).collect();
+            // A narrow terminal shows as much as a wide one.
+            let wrapped_lines: usize = sections.iter().map(|text| text.lines().count()).sum();
+            let added_lines = wrapped_lines - render(&tested.concat()).lines().count();
+            sections.extend(self.note_sections(look).iter().map(|blocks| render(blocks)));
             let gaps = self.kinds.len().min(Limit::KINDS.entries);
-            text += &fit(&sections, brief.map_or(usize::MAX, |_| MAX_SECTION_LINES - gaps));
+            let room = brief.map_or(usize::MAX, |_| MAX_SECTION_LINES + added_lines - gaps);
+            text += fit(&sections, room);
             blocks.extend(entry_blocks(&Vec::from_iter(&self.kinds), Limit::KINDS, look));
             blocks.push(Block::Gap);
             blocks.extend(self.known_issue_blocks(look));
@@ -91,7 +97,7 @@ impl SummaryView {
         let verdict =
             Row::text(self.verdict.as_str(), self.sentence.clone() + &page.unwrap_or_default());
         blocks.push(Block::rows([verdict.styled(verdict_colour(self.verdict_kind()))]));
-        text + &render(&blocks)
+        text + render(&blocks)
     }
 
     /// Returns the notes, with an empty line before each topic.
@@ -143,19 +149,18 @@ impl SummaryView {
 }
 
 /// Joins `sections` in at most `room` lines, by cutting the longest ones.
-fn fit(sections: &[String], room: usize) -> String {
+fn fit(sections: &[Styled], room: usize) -> Styled {
     let lengths = Vec::from_iter(sections.iter().map(|section| section.lines().count()));
     let fits =
         |limit: &usize| lengths.iter().map(|length| length.min(limit)).sum::<usize>() <= room;
     let limit = (1..=lengths.iter().sum()).rfind(fits).unwrap_or(1);
-    let mut text = String::new();
+    let mut text = Styled::default();
     for (section, length) in sections.iter().zip(&lengths) {
         let shown = if *length > limit { limit - 1 } else { *length };
-        text.extend(section.split_inclusive('\n').take(shown));
-        text.extend(
-            (shown < *length)
-                .then(|| format!("and {} more lines (see --verbose)\n", length - shown)),
-        );
+        text += section.lines().take(shown).collect::<Styled>();
+        if shown < *length {
+            text += format!("and {} more lines (see --verbose)\n", length - shown);
+        }
     }
     text
 }
@@ -171,7 +176,9 @@ fn entry_blocks(entries: &[&Entry], limit: Limit, look: &Look) -> Vec<Block> {
             blocks.push(Block::Gap);
         }
         if !entry.title.is_empty() {
-            blocks.push(Block::heading(3, brief::heading(entry, look)));
+            let heading = brief::heading(entry, look);
+            let lines = wrap_at_spaces(&heading, look.width.unwrap_or(usize::MAX));
+            blocks.extend(lines.into_iter().map(Block::line));
         }
         blocks.push(brief::rows(&entry.facts, look, limit.lines));
     }

@@ -76,7 +76,10 @@ again      rashomon sim
 
 to waive   entries for --known are in out/known-issues.toml
 ";
-    assert_eq!(sample_view().text(&Look::default()), format!("{expected}{LAST_LINE}"));
+    assert_eq!(
+        sample_view().to_styled(&Look::default()).into_ansi(),
+        format!("{expected}{LAST_LINE}")
+    );
     let quiet = Look { detail: Detail::Quiet, width: Some(40), colour: false };
     assert_eq!(sample_view().text(&quiet), LAST_LINE);
 }
@@ -96,7 +99,9 @@ fn only_verbose_output_has_details_and_entries() {
 #[test]
 fn every_output_has_the_counts_the_warnings_and_the_associations() {
     let view = sample_view();
-    for output in [view.text(&Look::default()), view.markdown(Detail::Normal), view.page()] {
+    for output in
+        [view.to_styled(&Look::default()).into_ansi(), view.markdown(Detail::Normal), view.page()]
+    {
         for part in [
             "28 runs valid, 2 untested, 12 failed",
             "2 runs, such as seed 4: no read succeeded",
@@ -141,7 +146,9 @@ fn view_of(kinds: Vec<Entry>) -> SummaryView {
 fn a_kind_of_any_size_takes_at_most_twelve_lines() {
     for size in [1, 2, 3, 10, 100] {
         for width in [None, Some(1), Some(80), Some(300)] {
-            let text = view_of(vec![kind_of_size(size)]).text(&Look { width, ..Look::default() });
+            let text = view_of(vec![kind_of_size(size)])
+                .to_styled(&Look { width, ..Look::default() })
+                .into_ansi();
             let kind = text.split("\n\n").nth(1).unwrap();
             assert!(kind.lines().count() <= 12, "{text}");
             assert!(kind.lines().all(|line| line.chars().count() <= 160), "{text}");
@@ -182,7 +189,7 @@ fn many_kinds_and_notes_are_counted_instead_of_printed() {
     for (number, entry) in view.kinds.iter_mut().chain(notes).enumerate() {
         entry.title += &number.to_string();
     }
-    let text = view.text(&Look::default());
+    let text = view.to_styled(&Look::default()).into_ansi();
     assert!(text.lines().count() < 100, "{text}");
     assert!(text.contains("and 190 more (see") && text.contains("and 93 more (see"), "{text}");
     assert_eq!(view.text(&VERBOSE).matches("in 1 of 2 runs").count(), 200);

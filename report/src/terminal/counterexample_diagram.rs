@@ -8,11 +8,11 @@ use rashomon_harness::figures::many;
 use rashomon_harness::results::{Coverage, OperationLine};
 use rashomon_nemesis::verbs;
 
-use super::{Ink, Look, printable};
+use super::{Ink, Look, Styled};
 use crate::client_name;
 
 /// Maximum width of a diagram, in columns.
-const MAX_DIAGRAM_WIDTH: usize = 120;
+pub(super) const MAX_DIAGRAM_WIDTH: usize = 120;
 /// Maximum number of operations drawn.
 const MAX_OPERATIONS: usize = 5;
 /// Target number of rows in the diagram. Faults and leader changes fill the rows that operations do
@@ -30,7 +30,7 @@ pub(super) fn draw_counterexample(
     lines: &[(&OperationLine, bool)],
     coverage: &Coverage,
     (look, room): (&Look, usize),
-) -> String {
+) -> Styled {
     // Reserve one line for a fault or leader change, and one for the count of omitted operations.
     let limit = room.saturating_sub(2).clamp(2, MAX_OPERATIONS);
     let fits = lines.len() <= MAX_OPERATIONS.min(limit + 1);
@@ -43,7 +43,6 @@ pub(super) fn draw_counterexample(
         rows.extend(fault_and_leader_rows(shown, coverage));
     }
     rashomon_checker::sort::by(&mut rows, |row| row.from);
-    let width = look.width.unwrap_or(MAX_DIAGRAM_WIDTH).min(MAX_DIAGRAM_WIDTH);
     let instants: BTreeSet<HistoryPoint> =
         rows.iter().flat_map(|row| [Some(row.from), row.to]).flatten().collect();
     let column = |instant: HistoryPoint| instants.range(..instant).count() as u64;
@@ -57,23 +56,58 @@ pub(super) fn draw_counterexample(
             style: row.style,
         })
         .collect();
-    let text = diagram::draw(&bars, width)
-        .unwrap_or_else(|| rows.iter().map(DiagramRow::format_without_bar).collect());
-    let mut drawing = String::new();
+    let text = draw_within(&bars, look.width).unwrap_or_else(|| draw_narrow(&bars, usize::MAX));
+    let mut drawing = Styled::default();
     // Rows have distinct names, so the diagram has exactly one line per row.
-    for (line, row) in printable(&text).lines().zip(&rows) {
+    for (line, row) in text.lines().zip(&rows) {
         let ink = match row.style {
             Style::Unplaced => Some(Ink::Bad),
             Style::Around => Some(Ink::Faint),
             Style::Plain => None,
         };
-        drawing += &ink.map_or_else(|| line.to_owned(), |ink| look.paint(ink, line));
-        drawing.push('\n');
+        drawing += ink.map_or_else(|| line.into(), |ink| look.coloured(ink, line)) + "\n";
     }
     if omitted > 0 {
         drawing += &format!("  and {} (see --verbose)\n", many(omitted, "more operation"));
     }
     drawing
+}
+
+/// Draws `bars` for a terminal with this `width`, or for a file. Returns `None` if they do not fit.
+pub(super) fn draw_within(bars: &[Bar], width: Option<usize>) -> Option<String> {
+    let usual = diagram::draw(bars, MAX_DIAGRAM_WIDTH);
+    let Some(width) = width else { return usual };
+    let fits = |text: &String| text.lines().all(|line| line.chars().count() <= width);
+    usual.filter(fits).or_else(|| Some(draw_narrow(bars, width)).filter(fits))
+}
+
+/// Draws one short bar on each line, with its label after it. A mark loses its words if they would
+/// make the line wider than `width`.
+fn draw_narrow(bars: &[Bar], width: usize) -> String {
+    let times: BTreeSet<u64> =
+        bars.iter().flat_map(|bar| [Some(bar.from), bar.to]).flatten().collect();
+    let column = |time: u64| 2 * times.range(..time).count();
+    let end = 2 * times.len();
+    let lane_width = bars.iter().map(|bar| bar.lane.chars().count()).max().unwrap_or(0);
+    let mut sorted: Vec<&Bar> = bars.iter().collect();
+    rashomon_checker::sort::by(&mut sorted, |bar| bar.from);
+    let draw = |bar: &Bar| {
+        let start = column(bar.from);
+        let inner = bar.to.map_or(end, column).saturating_sub(start + 1);
+        let last = if bar.to.is_some() { '|' } else { '?' };
+        let (shape, marks): (_, &[&str]) = match bar.style {
+            Style::Plain => (format!("|{}{last}", "-".repeat(inner)), &[]),
+            Style::Around => (":".repeat(inner + 2), &[]),
+            Style::Unplaced => {
+                (format!("|{}{last}", "=".repeat(inner)), &["  <- cannot be linearized", "  <-"])
+            }
+        };
+        let shape = " ".repeat(start) + &shape;
+        let line = format!("{:lane_width$}  {shape:1$} {2}", bar.lane, end + 1, bar.label);
+        let mark = marks.iter().find(|mark| line.chars().count() + mark.len() <= width);
+        line + mark.or(marks.last()).unwrap_or(&"") + "\n"
+    };
+    sorted.into_iter().map(draw).collect()
 }
 
 /// A row of the diagram: an operation, a fault or a leader change.
@@ -109,12 +143,6 @@ impl DiagramRow {
             true => format!("{:>7.3} s  {}", self.from.0 as f64 / 1e9, self.lane),
             false => self.lane.clone(),
         }
-    }
-
-    /// Formats the row without a bar, for diagrams that are too wide.
-    fn format_without_bar(&self) -> String {
-        let mark = if self.style == Style::Unplaced { "  <- cannot be linearized" } else { "" };
-        format!("{}  {}{mark}\n", self.name(), self.label)
     }
 }
 

@@ -5,10 +5,11 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use super::Detail;
+use super::counterexample_diagram::{MAX_DIAGRAM_WIDTH, draw_within};
 use crate::client_name;
 use crate::document::{Block, Column, Row, Table, to_plain_text};
 use crate::wording::unclaimed;
-use rashomon_checker::explain::diagram::{self, Bar, Style};
+use rashomon_checker::explain::diagram::{Bar, Style};
 use rashomon_harness::figures::{many, size};
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Status};
 use rashomon_harness::results::{
@@ -20,8 +21,6 @@ use rashomon_nemesis::verbs;
 
 use crate::wording::properties::outcome_words;
 
-/// Maximum width of a diagram, in columns. If it would be wider, the operations are listed instead.
-const MAX_DIAGRAM_WIDTH: usize = 120;
 /// Width of the column of operation types, in characters.
 const FUNCTION_WIDTH: usize = 7;
 /// Width of the column of guarantees, in characters.
@@ -243,6 +242,12 @@ fn fault_and_election_rows(coverage: &Coverage, workload_time: Duration, noun: &
 /// Formats a linearizability counterexample: a diagram, and the results that would have been valid.
 #[doc(hidden)]
 pub fn linearizability_counterexample(finding: &Finding) -> String {
+    linearizability_counterexample_within(finding, None)
+}
+
+/// Like [`linearizability_counterexample`], for a terminal with this `width`.
+#[doc(hidden)]
+pub fn linearizability_counterexample_within(finding: &Finding, width: Option<usize>) -> String {
     let bars: Vec<Bar> = finding
         .shown()
         .into_iter()
@@ -252,7 +257,7 @@ pub fn linearizability_counterexample(finding: &Finding) -> String {
     if let Some(start) = &finding.explanation.start {
         text += &format!("starting state: {}\n", start.state);
     }
-    text += &diagram::draw(&bars, MAX_DIAGRAM_WIDTH).unwrap_or_else(|| {
+    text += &draw_within(&bars, width).unwrap_or_else(|| {
         list_operations(finding.shown().into_iter().map(|line| (line, finding.is_stuck(line))))
     });
     let legal = &finding.explanation.legal;
@@ -269,6 +274,12 @@ pub fn linearizability_counterexample(finding: &Finding) -> String {
 /// so that the result fits on a screen. It keeps the operations of the proof, and then the latest.
 #[doc(hidden)]
 pub fn short_counterexample(finding: &Finding) -> String {
+    short_counterexample_within(finding, None)
+}
+
+/// Like [`short_counterexample`], for a terminal with this `width`.
+#[doc(hidden)]
+pub fn short_counterexample_within(finding: &Finding, width: Option<usize>) -> String {
     const OPERATIONS_MAX: usize = 20;
     let (mut short, total) = (finding.clone(), finding.shown().len());
     let is_proof = |line: &OperationLine| {
@@ -282,7 +293,7 @@ pub fn short_counterexample(finding: &Finding) -> String {
     for line in short.minimal.iter_mut().filter(|it| it.label.len() > MAX_DIAGRAM_WIDTH) {
         line.label = super::counterexample_diagram::elide_middle(&line.label);
     }
-    let mut text = linearizability_counterexample(&short);
+    let mut text = linearizability_counterexample_within(&short, width);
     if total > OPERATIONS_MAX {
         text += &format!(
             "only {OPERATIONS_MAX} of the counterexample's {total} operations are shown; --verbose shows all\n"
@@ -346,11 +357,17 @@ fn allowed_anomaly_heading(guarantee: &str) -> String {
 /// transactions.
 #[doc(hidden)]
 pub fn evidence(row: &guarantees::Row) -> String {
+    evidence_within(row, None)
+}
+
+/// Like [`evidence`], for a terminal with this `width`.
+#[doc(hidden)]
+pub fn evidence_within(row: &guarantees::Row, width: Option<usize>) -> String {
     if let Some(violation) = &row.transactions {
         return violation.to_string();
     }
     let bars: Vec<Bar> = row.operations.iter().map(|line| operation_bar(line, false)).collect();
-    diagram::draw(&bars, MAX_DIAGRAM_WIDTH)
+    draw_within(&bars, width)
         .unwrap_or_else(|| list_operations(row.operations.iter().map(|it| (it, false))))
 }
 

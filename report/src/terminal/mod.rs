@@ -21,20 +21,24 @@ use rashomon_harness::results::{
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 
-use crate::document::look::LABEL_COLUMN_WIDTH;
-use crate::document::{self, Block, to_plain_text, to_terminal};
+use crate::document::{self, Block, to_plain_text, to_styled};
 use crate::wording::crash_points::last_crash_point_hits;
 use crate::wording::properties::{self, PropertyRow};
 use crate::wording::{final_readers, unclaimed};
 
 pub use details::{counterexample, evidence, linearizability_counterexample};
 #[doc(hidden)]
-pub use details::{counterexample_in, fit_on_screen, short_counterexample};
+pub use details::{
+    counterexample_in, evidence_within, fit_on_screen, linearizability_counterexample_within,
+    short_counterexample, short_counterexample_within,
+};
 #[doc(hidden)]
 pub use rashomon_checker::text::one_line;
 
 #[doc(hidden)]
 pub use crate::deprecated::terminal::*;
+#[doc(hidden)]
+pub use crate::document::Styled;
 pub use crate::document::look::{Detail, Ink, Look};
 
 /// Escapes control characters and Unicode bidirectional controls, so that a message is safe to
@@ -51,14 +55,13 @@ const TARGET_SUMMARY_LINES: usize = 12;
 /// Formats the summary of a run without colours or wrapping, for programs that use Rashomon as a
 /// library.
 pub fn print(results: &Results) -> String {
-    render(results, &Look::default())
+    format_run(results, &Look::default()).into_ansi()
 }
 
-/// Formats the summary of a run. The text ends in a newline and contains no escape sequences other
-/// than colours.
+/// Formats the summary of a run. The text ends in a newline.
 #[doc(hidden)]
-pub fn render(results: &Results, look: &Look) -> String {
-    let mut headline = look.field(
+pub fn format_run(results: &Results, look: &Look) -> Styled {
+    let mut headline = look.labelled(
         verdict_colour(results.verdict),
         results.verdict.as_str(),
         &verdict_headline(results),
@@ -66,59 +69,62 @@ pub fn render(results: &Results, look: &Look) -> String {
     if look.detail == Detail::Quiet {
         return headline;
     }
-    headline.extend(results.verdict_warnings().map(|it| look.field(Ink::Open, "warning", it)));
-    let mut text = String::new();
-    if look.detail == Detail::Verbose {
-        text += &details::format_details(results);
-        text.push('\n');
+    for warning in results.verdict_warnings() {
+        headline += look.labelled(Ink::Open, "warning", warning);
     }
-    text += &headline;
-    text += &allowed_anomaly_note(results, look);
+    let mut text = Styled::default();
+    if look.detail == Detail::Verbose {
+        text += details::format_details(results) + "\n";
+    }
+    text += headline.clone();
+    text += allowed_anomaly_note(results, look);
     let footer = format_footer(results, look);
     match (look.detail, results.verdict) {
         (Detail::Normal, VerdictKind::Violation) => {
             let room =
                 TARGET_SUMMARY_LINES.saturating_sub(line_count(&headline) + line_count(&footer));
-            text += &counterexample_and_cause(results, look, room);
+            text += counterexample_and_cause(results, look, room);
         }
-        _ => text.extend(results.cause.iter().map(|cause| diagnosis(cause, look))),
+        _ => {
+            text += results.cause.iter().map(|cause| format_cause(cause, look)).collect::<Styled>()
+        }
     }
-    text + &format_crash_points(results, look) + &footer
+    text + format_crash_points(results, look) + footer
 }
 
 /// Formats the `note` line for a valid run that has a counterexample to an unclaimed guarantee. The
 /// counterexample itself is printed only with `--verbose`.
-fn allowed_anomaly_note(results: &Results, look: &Look) -> String {
+fn allowed_anomaly_note(results: &Results, look: &Look) -> Styled {
     let Some(row) = results.explained().filter(|_| results.verdict == VerdictKind::Valid) else {
-        return String::new();
+        return Styled::default();
     };
     let hint = if look.detail == Detail::Verbose { "" } else { " (see --verbose)" };
-    look.field(Ink::Faint, "note", &(unclaimed::unmet_guarantee_note(&row.guarantee) + hint))
+    look.labelled(Ink::Faint, "note", &(unclaimed::unmet_guarantee_note(&row.guarantee) + hint))
 }
 
 /// Formats the last crash points (faults injected at a place in a node's code) that were hit before
 /// a violation, with their call stacks.
-fn format_crash_points(results: &Results, look: &Look) -> String {
+fn format_crash_points(results: &Results, look: &Look) -> Styled {
     if results.verdict != VerdictKind::Violation {
-        return String::new();
+        return Styled::default();
     }
     let (hits, frames) = if look.detail == Detail::Verbose { (5, usize::MAX) } else { (2, 8) };
-    let mut text = String::new();
+    let mut text = Styled::default();
     for (fault, stack) in last_crash_point_hits(&results.coverage, results.proof(), hits) {
         let point =
             format!("crash point hit at {}: {}", instant(fault.from_ns), one_line(&fault.sentence));
-        text += &look.field(Ink::Name, "point", &point);
+        text += look.labelled(Ink::Name, "point", &point);
         if !stack.is_empty() {
             let more = if stack.len() > frames { " < …" } else { "" };
             let shown = one_line(stack[..stack.len().min(frames)].join(" < "));
-            text += &look.field(Ink::Faint, "stack", &(shown + more));
+            text += look.labelled(Ink::Faint, "stack", &(shown + more));
         }
     }
     text
 }
 
 /// Formats the counterexample and its diagnosis in about `room` lines.
-fn counterexample_and_cause(results: &Results, look: &Look, room: usize) -> String {
+fn counterexample_and_cause(results: &Results, look: &Look, room: usize) -> Styled {
     let Some(cause) = &results.cause else {
         return format_counterexample_diagram(results, look, room);
     };
@@ -126,80 +132,81 @@ fn counterexample_and_cause(results: &Results, look: &Look, room: usize) -> Stri
     let room = room.saturating_sub(line_count(&why));
     // The store's documentation warns about this behaviour, so do not suggest bugs to look for.
     if !results.warnings.is_empty() {
-        return format_counterexample_diagram(results, look, room) + &why;
+        return format_counterexample_diagram(results, look, room) + why;
     }
     // Reserve at least one line for the suggested bugs (the `look for` line).
     let picture = format_counterexample_diagram(results, look, room.saturating_sub(1));
     let look_for = suspected_bugs(cause, look, room.saturating_sub(line_count(&picture)));
-    picture + &why + &format_row(look_for, look)
+    picture + why + format_row(look_for, look)
 }
 
-fn line_count(text: &str) -> usize {
+fn line_count(text: &Styled) -> usize {
     text.lines().count()
 }
 
 /// Formats the lines below the diagnosis: other findings, what was tested, and how to reproduce it.
-fn format_footer(results: &Results, look: &Look) -> String {
-    let mut text = findings(&results.findings(), look) + &format_other_violations(results, look);
+fn format_footer(results: &Results, look: &Look) -> Styled {
+    let mut text =
+        format_findings(&results.findings(), look) + format_other_violations(results, look);
     for warning in results.warnings.iter().filter(|_| results.verdict == VerdictKind::Violation) {
-        text += &look.field(Ink::Name, "documented", warning);
+        text += look.labelled(Ink::Name, "documented", warning);
     }
-    text += &format_properties(results, look);
+    text += format_properties(results, look);
     let (tested, faults) = (describe_test(results), describe_faults(results));
     // Put the test's description and its faults on one line, so that a violation's summary fits on
     // one screen.
     if results.verdict == VerdictKind::Violation {
-        text += &look.field(Ink::Faint, "tested", &format!("{tested}; faults: {faults}"));
+        text += look.labelled(Ink::Faint, "tested", &format!("{tested}; faults: {faults}"));
     } else {
-        text += &look.field(Ink::Faint, "tested", &tested);
-        text += &look.field(Ink::Faint, "faults", &faults);
+        text += look.labelled(Ink::Faint, "tested", &tested);
+        text += look.labelled(Ink::Faint, "faults", &faults);
     }
     for (index, figure) in results.measurements().enumerate() {
         let is_detail = figure.starts_with(DIFFERENCES_NOTE) || figure.starts_with(SETTINGS_NOTE);
         if look.detail == Detail::Normal && !is_detail {
             let label = details::measurement_label(index, figure);
-            text += &look.field(Ink::Name, label, figure.trim_start_matches(CAVEAT_PREFIX));
+            text += look.labelled(Ink::Name, label, figure.trim_start_matches(CAVEAT_PREFIX));
         }
     }
-    text + &format_next_steps(results, look)
+    text + format_next_steps(results, look)
 }
 
 /// Formats the totals of the run's assertions and commands, and the first rows of their table.
-fn format_properties(results: &Results, look: &Look) -> String {
+fn format_properties(results: &Results, look: &Look) -> Styled {
     const MAX_ROWS: usize = 8;
     let has_directory = !results.run.as_os_str().is_empty();
     let table = has_directory.then(|| Properties::read(&RunDir::open(&results.run)));
-    let Some(table) = table.filter(|it| !it.is_empty()) else { return String::new() };
+    let Some(table) = table.filter(|it| !it.is_empty()) else { return Styled::default() };
     let rows = PropertyRow::of_run(&table);
     let limit = if look.detail == Detail::Verbose { usize::MAX } else { MAX_ROWS };
     let table = to_plain_text(&properties::terminal_table(&rows, limit));
-    let lines = table.lines().map(|line| look.command("", line));
-    look.field(Ink::Name, "properties", &properties::totals(&rows)) + &String::from_iter(lines)
+    let lines = table.lines().map(|line| look.labelled_command("", line));
+    look.labelled(Ink::Name, "properties", &properties::totals(&rows)) + lines.collect::<Styled>()
 }
 
 /// Formats the findings that the verdict line and the table of guarantees omit. These are the
 /// details of the finding that decided the verdict, such as the tail of a crashed node's log, and
 /// all other findings.
 #[doc(hidden)]
-pub fn findings(findings: &Findings, look: &Look) -> String {
+pub fn format_findings(findings: &Findings, look: &Look) -> Styled {
     const MAX_LISTED: usize = 5;
     /// Maximum number of characters shown of a line of a finding's details.
     const MAX_DETAIL_CHARS: usize = 300;
     // A crash and a log pattern often quote the same lines, which are shown once.
     let mut quoted: Vec<Vec<String>> = Vec::new();
-    let mut details = |finding: &Finding| -> String {
+    let mut details = |finding: &Finding| -> Styled {
         let is_excused_exit = finding.waived && finding.kind == FindingKind::Crash;
         if is_excused_exit && look.detail != Detail::Verbose || quoted.contains(&finding.details) {
-            return String::new();
+            return Styled::default();
         }
         quoted.push(finding.details.clone());
         let quote = |line: &String| {
             // A declaration is pasted into a file or a command, so it has no margin and is not wrapped.
             if line.starts_with("expected_exits = ") || line.starts_with("--unavailable '") {
-                return format!("{:LABEL_COLUMN_WIDTH$}{}\n", "", printable(line));
+                return look.labelled_command("", line);
             }
             let line = String::from_iter(line.chars().take(MAX_DETAIL_CHARS));
-            look.field(Ink::Faint, "", &format!("| {line}"))
+            look.labelled(Ink::Faint, "", &format!("| {line}"))
         };
         finding.details.iter().map(quote).collect()
     };
@@ -223,13 +230,13 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
         _ => true,
     };
     let others: Vec<&Finding> = findings.iter().filter(is_listed).collect();
-    let mut text = decisive.map_or(String::new(), &mut details);
+    let mut text = decisive.map_or(Styled::default(), &mut details);
     for finding in others.iter().take(MAX_LISTED) {
         let label = if finding.waived { "waived" } else { "also" };
-        text += &(look.field(Ink::Name, label, &finding.message) + &details(finding));
+        text += look.labelled(Ink::Name, label, &finding.message) + details(finding);
     }
     if others.len() > MAX_LISTED {
-        text += &look.field(Ink::Name, "also", &many(others.len() - MAX_LISTED, "more problem"));
+        text += look.labelled(Ink::Name, "also", &many(others.len() - MAX_LISTED, "more problem"));
     }
     text
 }
@@ -256,10 +263,10 @@ fn verdict_headline(results: &Results) -> String {
 }
 
 /// Draws the counterexample in about `room` lines, preferring the operations that prove its cause.
-fn format_counterexample_diagram(results: &Results, look: &Look, room: usize) -> String {
-    let Some(row) = results.first_violated() else { return String::new() };
+fn format_counterexample_diagram(results: &Results, look: &Look, room: usize) -> Styled {
+    let Some(row) = results.first_violated() else { return Styled::default() };
     if let Some(violation) = &row.transactions {
-        return printable(&violation.to_string()).into_owned();
+        return violation.to_string().into();
     }
     let mut lines = Vec::new();
     match &results.finding {
@@ -276,7 +283,7 @@ fn format_counterexample_diagram(results: &Results, look: &Look, room: usize) ->
         _ => lines.extend(row.operations.iter().rev().map(|line| (line, false))),
     }
     match lines.is_empty() {
-        true => String::new(),
+        true => Styled::default(),
         false => {
             counterexample_diagram::draw_counterexample(&lines, &results.coverage, (look, room))
         }
@@ -285,13 +292,13 @@ fn format_counterexample_diagram(results: &Results, look: &Look, room: usize) ->
 
 /// Formats a violation's diagnosis: its likely cause (`why`) and the bugs to look for (`look for`).
 #[doc(hidden)]
-pub fn diagnosis(cause: &Cause, look: &Look) -> String {
+pub fn format_cause(cause: &Cause, look: &Look) -> Styled {
     let rows = likely_cause(cause).into_iter().chain(suspected_bugs(cause, look, usize::MAX));
-    to_terminal(&[Block::rows(rows)], look)
+    to_styled(&[Block::rows(rows)], look)
 }
 
-fn format_row(row: Option<document::Row>, look: &Look) -> String {
-    to_terminal(&[Block::rows(row)], look)
+fn format_row(row: Option<document::Row>, look: &Look) -> Styled {
+    to_styled(&[Block::rows(row)], look)
 }
 
 fn likely_cause(cause: &Cause) -> Option<document::Row> {
@@ -314,9 +321,9 @@ fn suspected_bugs(cause: &Cause, look: &Look, room: usize) -> Option<document::R
 
 /// Formats the `also` line, which lists further claimed guarantees that were violated, and further
 /// keys that are not linearizable.
-fn format_other_violations(results: &Results, look: &Look) -> String {
+fn format_other_violations(results: &Results, look: &Look) -> Styled {
     const MAX_KEYS: usize = 5;
-    let Some(broken) = results.first_violated() else { return String::new() };
+    let Some(broken) = results.first_violated() else { return Styled::default() };
     let is_other = |row: &&Row| {
         row.given && row.verdict == Status::Violated && row.guarantee != broken.guarantee
     };
@@ -331,8 +338,8 @@ fn format_other_violations(results: &Results, look: &Look) -> String {
         );
     }
     match also.is_empty() {
-        true => String::new(),
-        false => look.field(Ink::Name, "also", &also.join("; ")),
+        true => Styled::default(),
+        false => look.labelled(Ink::Name, "also", &also.join("; ")),
     }
 }
 
@@ -382,7 +389,7 @@ fn format_operation_counts(results: &Results) -> String {
 }
 
 /// Formats the path of the report and the command that reproduces the run.
-fn format_next_steps(results: &Results, look: &Look) -> String {
+fn format_next_steps(results: &Results, look: &Look) -> Styled {
     // A simulated run has a directory only if the user requested one.
     if !results.run.as_os_str().is_empty() {
         let report = one_line(results.run.join("report.html").display());
@@ -390,10 +397,10 @@ fn format_next_steps(results: &Results, look: &Look) -> String {
             Some(command) => command.to_owned(),
             None => format!("rashomon again {}", quote(results.run.display())),
         };
-        return look.field(Ink::Name, "report", &report) + &look.command("again", &again);
+        return look.labelled_command("report", &report) + look.labelled_command("again", &again);
     }
     match results.verdict {
-        VerdictKind::Valid => String::new(),
-        _ => look.command("again", &results.reproduce),
+        VerdictKind::Valid => Styled::default(),
+        _ => look.labelled_command("again", &results.reproduce),
     }
 }

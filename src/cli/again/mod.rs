@@ -17,7 +17,7 @@ use rashomon_simulator::replay::Stored;
 use self::repeat::repeat_until_violation;
 use super::shared::live_run::{LiveRunOptions, RecoveryTimeout, execute_plan};
 use super::shared::system::{SelectedStore, change_directory, enter_sandbox};
-use super::{fail, one_line, print_error, printable, sim};
+use super::{fail, one_line, print_error, sim};
 use crate::exit::Exit;
 
 /// Name of the file from which a simulated run is replayed.
@@ -125,7 +125,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
     enter_sandbox(&[&*store.0], plan.faults.needs_disks()).unwrap_or_else(|| {
-        warnings.iter().for_each(|warning| print_stderr!("warning: {}", printable(warning)));
+        warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
         if is_simulated {
             print_stderr!(
                 "warning: the original run was simulated, but this one uses real processes, so the verdict may differ; \

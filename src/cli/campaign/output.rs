@@ -4,10 +4,9 @@ use std::path::Path;
 
 use rashomon_harness::campaign::{ENTRIES_FILE, update_entries_file};
 use rashomon_report::summary::SummaryView;
-use rashomon_report::terminal::Look;
 
 use crate::cli::shared::known::KnownOption;
-use crate::cli::{look, print, write_stderr};
+use crate::cli::{look, plain_look, print, write_stderr};
 
 /// Writes the entries of `view` to `directory`, and records in `view` where they are. A failure is
 /// only a warning, because `merge` must work on a read-only directory.
@@ -23,8 +22,8 @@ pub(in crate::cli) fn save_entries(view: &mut SummaryView, directory: &Path, kno
 /// Prints `view` as text. It goes to standard error if standard output has another format.
 pub(in crate::cli) fn print_view(view: &SummaryView, has_other_format: bool) {
     if has_other_format {
-        write_stderr(&view.text(&Look { detail: look().detail, ..Look::default() }));
+        write_stderr(view.to_styled(&plain_look()));
     } else {
-        print(&view.text(&look()));
+        print(view.to_styled(&look()));
     }
 }

@@ -1,20 +1,20 @@
 //! Progress display of a campaign: a live table on a terminal, or periodic lines otherwise.
 
 use std::collections::BTreeSet;
-use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use rashomon_harness::campaign::{Cell, Counts, Ending, Plan, Record, Row, Shard};
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::results::Results;
 use rashomon_report::campaign::{short, table};
 
 use crate::campaign_runner::Observer;
+use crate::cli::for_display;
 use crate::cli::shared::live_run::print_new_warnings;
-use crate::cli::{printable, redact};
+use crate::cli::shared::progress::progress_bar;
 
 /// Interval between progress lines when standard error is not a terminal.
 const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(15);
@@ -44,16 +44,8 @@ impl Progress {
         };
         let runs = many(planned as usize, &format!("{} run", plan.manner.as_str()));
         status!("{runs}{part}, {seeds}, in {}", directory.display());
-        let bar = if io::stderr().is_terminal() && !crate::cli::is_quiet() {
-            let style =
-                ProgressStyle::with_template("{msg}\n{elapsed:>4} {wide_bar} {pos}/{len}, {eta}");
-            let bar = ProgressBar::new(planned);
-            bar.set_style(style.expect("the template is well-formed"));
-            bar.enable_steady_tick(Duration::from_millis(500));
-            bar
-        } else {
-            ProgressBar::hidden()
-        };
+        let bar = progress_bar(planned, "{msg}\n{elapsed:>4} {wide_bar} {pos}/{len}, {eta}");
+        bar.enable_steady_tick(Duration::from_millis(500));
         let row = |part: &rashomon_harness::campaign::Part| Row {
             cell: part.cell.clone(),
             counts: Counts::default(),
@@ -66,14 +58,6 @@ impl Progress {
             last_printed: Instant::now(),
         };
         Progress { bar, state: Mutex::new(state) }
-    }
-
-    fn print_line(&self, line: &str) {
-        if self.bar.is_hidden() {
-            status!("{line}");
-        } else {
-            self.bar.println(redact(line));
-        }
     }
 
     pub(super) fn end(&self) {
@@ -99,14 +83,11 @@ impl Observer for Progress {
             let kind = record.kind.as_ref().map(ToString::to_string);
             if state.reported.insert(format!("{word} {system} {kind:?}")) {
                 let what = kind.unwrap_or_else(|| short(&record.why));
-                self.print_line(&printable(&format!(
-                    "{word:10} {system}, seed {}: {what}",
-                    record.seed
-                )));
+                status!("{word:10} {system}, seed {}: {what}", record.seed);
             }
         }
         if !self.bar.is_hidden() {
-            self.bar.set_message(redact(&printable(&table(&state.cells))));
+            self.bar.set_message(for_display(table(&state.cells)));
             self.bar.inc(1);
         } else if state.last_printed.elapsed() >= PROGRESS_LINE_INTERVAL {
             state.last_printed = Instant::now();

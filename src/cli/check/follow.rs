@@ -52,7 +52,7 @@ pub(super) fn run(paths: &[PathBuf], arguments: &SpecArguments, json: bool) -> E
     if json {
         print_results(&checked);
     } else {
-        print(&format_results::format_details(&checked, &look(), arguments.certify));
+        print(format_results::format_details(&checked, &look(), arguments.certify));
     }
     checked.exit()
 }

@@ -11,10 +11,10 @@ use rashomon_harness::figures::size;
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Status};
 use rashomon_harness::results::VerdictKind;
 use rashomon_report::cases::{Case, CaseOutcome};
-use rashomon_report::document::{Block, Column, Row, Table, Text, to_plain_text};
+use rashomon_report::document::{Block, Column, Row, Table, Text, to_plain_text, to_styled};
 use rashomon_report::terminal::{
-    Detail, Ink, Look, diagnosis, evidence, findings, fit_on_screen,
-    linearizability_counterexample, one_line, printable, short_counterexample,
+    Detail, Ink, Look, Styled, evidence_within, fit_on_screen, format_cause, format_findings,
+    linearizability_counterexample_within, one_line, short_counterexample_within,
 };
 use serde::Serialize;
 
@@ -24,6 +24,8 @@ use super::sources::{HistorySource, SkippedFile};
 /// Schema version of the `--json` output. Adding a field keeps the version; changing a field's
 /// meaning increments it.
 const SCHEMA_VERSION: u32 = 3;
+/// Width of the column of labels, in characters.
+const LABEL_WIDTH: usize = 11;
 /// Minimum width of the column of guarantees, in characters.
 const MIN_GUARANTEE_WIDTH: usize = 22;
 
@@ -171,7 +173,7 @@ pub(super) fn format_details(
     CheckedHistory { report: checked, cause }: &CheckedHistory,
     look: &Look,
     certify: bool,
-) -> String {
+) -> Styled {
     let keys = match checked.keys {
         0 | 1 => String::new(),
         keys => format!(", {keys} keys"),
@@ -195,7 +197,7 @@ pub(super) fn format_details(
         pluralise(checked.operations, "operation", "operations"),
         checked.model,
     );
-    let headline = look.field(ink, checked.verdict().as_str(), &headline);
+    let headline = look.labelled(ink, checked.verdict().as_str(), &headline);
     if look.detail == Detail::Quiet {
         return headline;
     }
@@ -220,18 +222,22 @@ pub(super) fn format_details(
         table.push([row.guarantee.to_string(), row.summary()]);
     }
     details.push(Block::Table(table));
+    let width = look.width.map(|width| width.saturating_sub(LABEL_WIDTH));
     let counterexample = match (checked.verdict(), look.detail) {
-        (VerdictKind::Valid, Detail::Verbose) => format_allowed_anomaly(checked),
+        (VerdictKind::Valid, Detail::Verbose) => format_allowed_anomaly(checked, width),
         (VerdictKind::Valid, _) => String::new(),
-        (_, Detail::Verbose) => format_counterexample(checked),
-        _ => format_short_proof(checked),
+        (_, Detail::Verbose) => format_counterexample(checked, width),
+        _ => format_short_proof(checked, width),
     };
     details.extend(counterexample.lines().map(Block::line));
-    let details = to_plain_text(&[Block::rows([Row::new("", details)])]);
-    let cause = cause.as_ref().map_or(String::new(), |cause| diagnosis(cause, look));
+    let details = to_styled(
+        &[Block::Rows { rows: vec![Row::new("", details)], label_width: LABEL_WIDTH }],
+        look,
+    );
+    let cause = cause.as_ref().map_or(Styled::default(), |cause| format_cause(cause, look));
     let hint = checked.hint.as_ref().map_or(String::new(), |hint| format!("\nhint: {hint}\n"));
-    let findings = findings(checked.findings(), look);
-    format!("{headline}{details}{cause}{findings}{}{}", format_reading(checked), printable(&hint))
+    let findings = format_findings(checked.findings(), look);
+    headline + details + cause + findings + format_reading(checked) + hint
 }
 
 /// Formats what the reader made of the records that were no plain success.
@@ -239,7 +245,7 @@ fn format_reading(checked: &Report) -> String {
     let labels = ["reading"].into_iter().chain(std::iter::repeat(""));
     labels
         .zip(&checked.reading)
-        .map(|(label, line)| format!("{label:11}{}\n", one_line(line)))
+        .map(|(label, line)| format!("{label:LABEL_WIDTH$}{}\n", one_line(line)))
         .collect()
 }
 
@@ -268,34 +274,34 @@ fn verification_lines(checked: &Report) -> Vec<String> {
 fn format_violation_proof(checked: &Report) -> String {
     match checked.verdict() {
         VerdictKind::Valid => String::new(),
-        VerdictKind::Violation | VerdictKind::Unknown => format_counterexample(checked),
+        VerdictKind::Violation | VerdictKind::Unknown => format_counterexample(checked, None),
     }
 }
 
 /// Formats the report's counterexample in at most about 40 lines.
-fn format_short_proof(checked: &Report) -> String {
+fn format_short_proof(checked: &Report, width: Option<usize>) -> String {
     fit_on_screen(match &checked.counterexample {
-        Some(finding) if checked.proof.is_empty() => short_counterexample(finding),
-        _ => format_counterexample(checked),
+        Some(finding) if checked.proof.is_empty() => short_counterexample_within(finding, width),
+        _ => format_counterexample(checked, width),
     })
 }
 
 /// Formats an anomaly in a valid history, if there is one: a counterexample to a guarantee that the
 /// store does not claim.
-fn format_allowed_anomaly(checked: &Report) -> String {
+fn format_allowed_anomaly(checked: &Report, width: Option<usize>) -> String {
     let has_anomaly = checked.guarantees.iter().any(|row| row.verdict == Status::Violated);
-    match format_counterexample(checked) {
+    match format_counterexample(checked, width) {
         text if text.is_empty() || !has_anomaly => text,
         text => format!("allowed anomaly (the guarantee is not claimed):\n{text}"),
     }
 }
 
 /// Formats the report's counterexample, whether or not it decides the verdict.
-fn format_counterexample(checked: &Report) -> String {
+fn format_counterexample(checked: &Report, width: Option<usize>) -> String {
     match (&checked.counterexample, guarantees::first_violated(&checked.guarantees)) {
         _ if !checked.proof.is_empty() => checked.proof.clone(),
-        (Some(finding), _) => linearizability_counterexample(finding),
-        (None, Some(row)) => evidence(row),
+        (Some(finding), _) => linearizability_counterexample_within(finding, width),
+        (None, Some(row)) => evidence_within(row, width),
         (None, None) => String::new(),
     }
 }

@@ -61,9 +61,9 @@ pub(in crate::cli) fn run(
     let (page, exit) = match (checked, results, &run) {
         (Ok(checked), results, _) => {
             let warnings = Vec::from_iter(results.iter().flat_map(Results::verdict_warnings));
-            print(&format_results::format_details(&checked, &look(), spec_arguments.certify));
+            print(format_results::format_details(&checked, &look(), spec_arguments.certify));
             for warning in warnings.iter().filter(|_| !is_quiet()) {
-                print(&look().field(Ink::Open, "warning", &one_line(warning)));
+                print(look().labelled(Ink::Open, "warning", &one_line(warning)));
             }
             (
                 render_report(&checked, &spec_arguments.spec(), run.as_ref(), &warnings),
@@ -91,7 +91,7 @@ fn report_stored_results(mut results: Results, run: &RunDir) -> Result<(String, 
     let history = load_file(&run.history(), ReadOptions::default())?.history;
     // Without a directory, the text omits the path of the run's own page.
     results.run.clear();
-    print(&terminal::render(&results, &look()));
+    print(terminal::format_run(&results, &look()));
     run.path().clone_into(&mut results.run);
     let operations = Operations::of(&history, results.finding.as_ref()).with_messages(run);
     Ok((html::render(&results, &operations), results.verdict.into()))

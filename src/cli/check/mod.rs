@@ -23,7 +23,7 @@ use rashomon_harness::results::VerdictKind;
 use rashomon_harness::subject::{Subject, Transactions};
 use rashomon_report::cases::{self, Case, Suite};
 
-use super::{fail, look, print, print_file_error, print_results, print_text};
+use super::{fail, look, print, print_file_error, print_results};
 use crate::exit::Exit;
 use crate::output::OutputKind;
 pub(super) use arguments::SpecArguments;
@@ -160,11 +160,11 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         match &entry {
             _ if !is_text => {}
             HistoryResult::Checked(checked) if is_one => {
-                print(&format_results::format_details(checked, &look(), spec_arguments.certify));
+                print(format_results::format_details(checked, &look(), spec_arguments.certify));
             }
             HistoryResult::Failed(_) if is_one => {}
             entry => {
-                print_text(&format_results::format_table_row(entry, width, spec_arguments.certify));
+                print(&format_results::format_table_row(entry, width, spec_arguments.certify));
             }
         }
         entries.push(entry);
@@ -204,13 +204,13 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     if arguments.json {
         print_results(&document);
     } else if arguments.markdown {
-        print(&format!(
+        print(format!(
             "{}\n{}",
             cases::markdown(&ci_cases),
             document.summary(spec_arguments.certify)
         ));
     } else if !is_one {
-        print_text(&document.summary(spec_arguments.certify));
+        print(&document.summary(spec_arguments.certify));
     }
     worst
 }

@@ -117,7 +117,7 @@ fn print_check_result(checked: CheckedHistory, json: bool, certify: bool) {
         let entries = vec![HistoryResult::Checked(Box::new(checked))];
         print_results(&JsonOutput::new(entries, Vec::new(), milliseconds));
     } else {
-        print(&format_results::format_details(&checked, &look(), certify));
+        print(format_results::format_details(&checked, &look(), certify));
     }
 }
 

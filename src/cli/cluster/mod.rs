@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::shared::signals::next_signal;
 use super::shared::system::{self, SelectedStore};
-use super::{fail, print_text};
+use super::{fail, print};
 use crate::exit::Exit;
 
 /// Interval between checks for nodes that have died.
@@ -156,6 +156,6 @@ fn print_addresses(
     text += &format!(
         "\ncurl -X PUT -d '{{\"value\": 5}}' {example_url}/kv/x\ncurl {example_url}/kv/x\ncurl {example_url}/status\n"
     );
-    print_text(&text);
+    print(&text);
     Ok(())
 }

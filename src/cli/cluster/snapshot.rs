@@ -11,7 +11,7 @@ use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Role, Status};
 use serde::Serialize;
 
-use crate::cli::{print_error, print_json, print_text};
+use crate::cli::{print, print_error, print_json};
 use crate::exit::Exit;
 use rashomon_systems::builtin::snapshot::{
     SnapshotError, addresses, converged, missing_members, take,
@@ -77,7 +77,7 @@ pub(crate) fn run(arguments: &SnapshotArguments) -> Exit {
             nodes: cut.parts.values().collect(),
         });
     } else {
-        print_text(&format_snapshot(&cut));
+        print(&format_snapshot(&cut));
     }
     Exit::Valid
 }

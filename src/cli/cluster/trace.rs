@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use rashomon_stores::observe::trace::{Event, Kind};
 
-use crate::cli::{fail, print_text};
+use crate::cli::{fail, print};
 use crate::exit::Exit;
 use crate::output::OutputKind;
 use rashomon_systems::builtin::trace::verify::{Verified, VerifyError, verify};
@@ -62,7 +62,7 @@ fn write_requested_output(
     }
     if arguments.merge {
         let lines = traces.merged().into_iter().map(|event| format_event(event) + "\n");
-        print_text(&lines.collect::<String>());
+        print(&lines.collect::<String>());
     }
     if let [one, other] = arguments.order[..] {
         let find = |name| traces.get(name).ok_or_else(|| format!("unknown event {name}"));
@@ -73,9 +73,9 @@ fn write_requested_output(
             Order::After => "the second happened before the first",
             Order::Concurrent => "they are concurrent: neither could have influenced the other",
         };
-        print_text(&format!("{}\n{}\n{relation}\n", format_event(one), format_event(other)));
+        print(format!("{}\n{}\n{relation}\n", format_event(one), format_event(other)));
     } else if !arguments.merge {
-        print_text(&format_summary(traces, verified));
+        print(&format_summary(traces, verified));
     }
     Ok(())
 }

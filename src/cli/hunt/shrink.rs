@@ -19,7 +19,7 @@ use crate::cli::again::{print_commands_to_be_executed, read_plan};
 use crate::cli::campaign::interrupts::InterruptibleRuntime;
 use crate::cli::campaign::{Failure, prepare_output_directory, report_failure};
 use crate::cli::shared::system::enter_sandbox;
-use crate::cli::{print_error, print_json, print_text};
+use crate::cli::{print, print_error, print_json};
 use crate::exit::Exit;
 
 /// Minimises the fault schedule of the violating run in the directory `run`. No new run starts once
@@ -63,7 +63,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
         if json {
             print_json(&reproduction);
         } else {
-            print_text(&format_summary::format_reproduction(&signature, &reproduction, &out));
+            print(&format_summary::format_reproduction(&signature, &reproduction, &out));
         }
         Ok(Exit::Violation)
     };

@@ -1,11 +1,10 @@
 //! The `--log-*` options of `rashomon maelstrom test`.
 
 use clap::Args;
-use rashomon_report::terminal::printable;
 use rashomon_systems::maelstrom::Console;
 
-use crate::cli::shared::progress;
 use crate::cli::shared::system::SelectedStore;
+use crate::cli::write_stderr;
 
 #[derive(Debug, Args)]
 pub(super) struct LogArguments {
@@ -29,8 +28,7 @@ impl LogArguments {
         if !(self.log_net_send || self.log_net_recv || self.log_stderr) {
             return Ok(store);
         }
-        let mut console =
-            Console::new(|lines| progress::print_above_status_line(&printable(lines)));
+        let mut console = Console::new(|lines| write_stderr(lines));
         console.sent = self.log_net_send;
         console.received = self.log_net_recv;
         console.stderr = self.log_stderr;

@@ -13,7 +13,7 @@ use rashomon_checker::history::{
 use rashomon_checker::verdict::ignores_nil_reads;
 use rashomon_harness::run::run_dir::RunDir;
 
-use crate::cli::{fail, one_line, print_text};
+use crate::cli::{fail, one_line, print};
 use crate::exit::Exit;
 
 /// Convert a history to another format, and warn if information is lost
@@ -55,7 +55,7 @@ enum ConvertError {
 pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
     match convert_history(arguments) {
         Ok(text) => {
-            print_text(&text);
+            print(&text);
             Exit::Valid
         }
         Err(error) => fail(Exit::Usage, &error),

@@ -13,7 +13,7 @@ use super::merge::{self, MergedPage};
 use super::page_file::PageFile;
 use crate::cli::campaign::output::print_view;
 use crate::cli::check::{SpecArguments, html_report};
-use crate::cli::{fail, look, one_line, print, print_text};
+use crate::cli::{fail, look, one_line, print};
 use crate::compare::stored::StoredComparison;
 use crate::exit::Exit;
 use crate::{campaign_runner, compare};
@@ -87,7 +87,7 @@ fn report_comparison(directory: &Path, output: Option<&Path>) -> Result<Exit, Fa
     }
     let page = match stored.rebuild(directory) {
         Ok(rebuilt) => {
-            print_text(&comparison::text(&rebuilt, &look));
+            print(comparison::format_comparison(&rebuilt, &look));
             html::comparison::render(&rebuilt, directory)
         }
         Err(why) => {
@@ -97,7 +97,7 @@ fn report_comparison(directory: &Path, output: Option<&Path>) -> Result<Exit, Fa
             };
             print_stderr!("warning: {problem}; this is the page that the comparison wrote");
             let verdict = stored.verdict().as_str();
-            print_text(&format!("{verdict:11}as stored in {}\n", compare::DATA_FILE));
+            print(format!("{verdict:11}as stored in {}\n", compare::DATA_FILE));
             if output.is_none() {
                 print_page_path(&own_page);
                 return Ok(stored.verdict().into());
@@ -146,5 +146,5 @@ fn nothing_to_report(directory: &Path) -> String {
 
 /// Prints the last line of a report.
 pub(in crate::cli) fn print_page_path(path: &Path) {
-    print(&format!("{:11}{}\n", "report", one_line(path.display())));
+    print(look().labelled_command("report", &one_line(path.display())));
 }

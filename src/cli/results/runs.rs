@@ -11,7 +11,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::parse_duration;
 use rashomon_report::home::{Entry, State, table};
 
-use crate::cli::{print_error, print_json, print_text};
+use crate::cli::{print, print_error, print_json};
 use crate::exit::Exit;
 use crate::home::index::Index;
 
@@ -45,13 +45,13 @@ pub(crate) fn run(arguments: &RunsArguments) -> Exit {
         return Exit::Valid;
     }
     let shown = &matching[..matching.len().min(arguments.limit)];
-    print_text(&table(shown, unix_seconds(SystemTime::now())));
+    print(&table(shown, unix_seconds(SystemTime::now())));
     // The runs that a campaign keeps do not tell its verdict.
     for campaign in
         index.campaigns().iter().filter(|_| arguments.words.is_empty()).take(arguments.limit)
     {
         let path = crate::cli::one_line(arguments.out.join(&campaign.run).display());
-        print_text(&format!("{:10} {}; in {path}\n", campaign.verdict.as_str(), campaign.sentence));
+        print(format!("{:10} {}; in {path}\n", campaign.verdict.as_str(), campaign.sentence));
     }
     if matching.len() > shown.len() {
         print_stderr!(
@@ -129,7 +129,7 @@ pub(crate) fn prune(arguments: &PruneArguments) -> Exit {
             print_error(&error, Some(&format!("{} could not be removed", path.display())));
             return Exit::Infrastructure;
         }
-        print_text(&format!("{}\n", crate::cli::one_line(path.display())));
+        print(format!("{}\n", crate::cli::one_line(path.display())));
         (bytes, removed) = (bytes + size.unwrap_or(0), removed + 1);
     }
     let done = if arguments.dry_run { "would be removed" } else { "removed" };

@@ -1,20 +1,23 @@
 //! `rashomon doctor`: reports which faults can be injected on this machine.
 
-use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use clap::{Args, ValueEnum};
 use rashomon_nemesis::verbs::to_current;
+use rashomon_report::document::{Block, Row, Styled, to_styled};
 
 use super::heal;
 use crate::cli::shared::signals::Signals;
 use crate::cli::shared::system::SelectedStore;
-use crate::cli::{fail, print_error, print_json, print_text, write_stderr};
+use crate::cli::{fail, look, print, print_error, print_json, write_stderr};
 use crate::doctor::{
     Diagnosis, apparmor_profile, examine, find_program, is_relevant, prevents_runs,
 };
 use crate::exit::Exit;
+
+/// Width of the column of faults, in characters. A longer list gets a line of its own.
+const MAX_LABEL_WIDTH: usize = 42;
 
 /// Test which faults work on this machine, and show what is missing
 #[derive(Debug, Args)]
@@ -46,7 +49,7 @@ enum SandboxKind {
 fn print_apparmor_profile() -> Exit {
     match std::env::current_exe() {
         Ok(binary) => {
-            print_text(&apparmor_profile(&binary));
+            print(&apparmor_profile(&binary));
             Exit::Valid
         }
         Err(error) => {
@@ -84,7 +87,7 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
 
 fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> Exit {
     heal::clean_up_doctor_leftovers(|actions| {
-        write_stderr(&format!("cleaning up after an earlier run: {actions}"));
+        write_stderr(format!("cleaning up after an earlier run: {actions}"));
     });
     let stop = Arc::new(AtomicBool::new(false));
     let signals = match Signals::listen_on_thread(stop.clone()) {
@@ -107,13 +110,13 @@ fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) ->
     if arguments.json {
         print_json(&diagnosis);
     } else {
-        print_text(&format_diagnosis(&diagnosis, arguments.store.as_ref()));
+        print(format_diagnosis(&diagnosis, arguments.store.as_ref()));
     }
     let result = if is_missing { Exit::Infrastructure } else { Exit::Valid };
     signals.exit().unwrap_or(result)
 }
 
-fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> String {
+fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> Styled {
     let Diagnosis { system, architecture, kernel, root, complete, findings, .. } = diagnosis;
     let kernel = kernel.as_ref().map(|kernel| format!(" {kernel}")).unwrap_or_default();
     let user = if *root { "root" } else { "an ordinary user" };
@@ -122,37 +125,36 @@ fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> Str
     } else {
         "interrupted before all faults were tried"
     };
-    let mut text = format!("{system}{kernel} on {architecture}, as {user}; {tried}\n");
-    let mut area = None;
-    for finding in findings {
-        if area.replace(finding.area) != Some(finding.area) {
-            let _ = write!(text, "\n{}\n", finding.area.title());
+    let mut blocks =
+        vec![Block::line(format!("{system}{kernel} on {architecture}, as {user}; {tried}"))];
+    for area in findings.chunk_by(|one, next| one.area == next.area) {
+        let labels = area.iter().map(|finding| {
+            format!(
+                "  {}  {} ",
+                if finding.can { "yes" } else { "no " },
+                to_current(&finding.faults)
+            )
+        });
+        let widths = labels.clone().map(|label| label.len() + 1);
+        let label_width = widths.max().unwrap_or(0).min(MAX_LABEL_WIDTH);
+        blocks.extend([Block::Gap, Block::line(area[0].area.title())]);
+        for (mut label, finding) in labels.zip(area) {
+            if label.len() >= label_width {
+                blocks.push(Block::line(std::mem::take(&mut label).trim_end()));
+            }
+            blocks.push(Block::Rows { rows: vec![Row::text(label, &finding.said)], label_width });
         }
-        let same_area = findings.iter().filter(|other| other.area == finding.area);
-        let widest = same_area.map(|other| to_current(&other.faults).len()).max().unwrap_or(0);
-        let can = if finding.can { "yes" } else { "no " };
-        let _ =
-            writeln!(text, "  {can}  {:widest$}  {}", to_current(&finding.faults), finding.said);
     }
     let failed = findings.iter().filter(|finding| !finding.can).count();
-    let _ = match failed {
-        0 if !complete => Ok(()),
-        0 => match store {
-            Some(store) => {
-                writeln!(
-                    text,
-                    "\n{store} can be tested on this machine with all the faults listed above."
-                )
-            }
-            None => writeln!(text, "\nAll faults work on this machine."),
-        },
-        1 => writeln!(text, "\n1 probe failed; the line marked \"no\" shows what is missing."),
-        _ => {
-            writeln!(
-                text,
-                "\n{failed} probes failed; the lines marked \"no\" show what is missing."
-            )
+    let conclusion = match (failed, store) {
+        (0, _) if !complete => return to_styled(&blocks, &look()),
+        (0, Some(store)) => {
+            format!("{store} can be tested on this machine with all the faults listed above.")
         }
+        (0, None) => "All faults work on this machine.".to_owned(),
+        (1, _) => "1 probe failed; the line marked \"no\" shows what is missing.".to_owned(),
+        _ => format!("{failed} probes failed; the lines marked \"no\" show what is missing."),
     };
-    text
+    blocks.extend([Block::Gap, Block::line(conclusion)]);
+    to_styled(&blocks, &look())
 }

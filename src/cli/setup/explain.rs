@@ -1,7 +1,7 @@
 //! `rashomon explain`: prints the definitions of the terms used in verdicts.
 
 use clap::Args;
-use rashomon_report::terminal::{Ink, printable};
+use rashomon_report::terminal::Ink;
 use rashomon_report::topics::{self, Topic};
 use rashomon_stores::catalogue::UnknownName;
 
@@ -38,10 +38,9 @@ pub(crate) fn run(arguments: &ExplainArguments) -> Exit {
         return Exit::Valid;
     }
     let look = look();
-    let render = |topic: &Topic| {
-        let name = look.paint(Ink::Name, topic.name);
-        format!("{name}\n{}", look.paragraph(&printable(topic.text)))
-    };
-    print(&found.iter().map(render).collect::<Vec<_>>().join("\n"));
+    for (index, topic) in found.iter().enumerate() {
+        print(if index == 0 { "" } else { "\n" });
+        print(look.coloured(Ink::Name, topic.name) + "\n" + look.indented(topic.text));
+    }
     Exit::Valid
 }

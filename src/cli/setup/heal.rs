@@ -6,7 +6,7 @@ use clap::Args;
 use rashomon_harness::run::run_dir::{RunDir, runs_needing_cleanup};
 use rashomon_nemesis::{HealError, heal};
 
-use crate::cli::{fail, print_error, print_text, write_stderr};
+use crate::cli::{fail, print, print_error, write_stderr};
 use crate::doctor::heal_abandoned;
 use crate::exit::Exit;
 
@@ -24,11 +24,11 @@ pub(crate) struct HealArguments {
 
 pub(crate) fn run(arguments: &HealArguments) -> Exit {
     let Some(run) = &arguments.run else {
-        let runs = clean_up_all_runs(&arguments.out, print_text);
-        let doctors = clean_up_doctor_leftovers(print_text);
+        let runs = clean_up_all_runs(&arguments.out, |text| print(text));
+        let doctors = clean_up_doctor_leftovers(|text| print(text));
         let (exit, any_cleaned) = (runs.0.worst(doctors.0), runs.1 || doctors.1);
         if !any_cleaned && exit == Exit::Valid {
-            print_text(&format!("nothing to clean up in {}\n", arguments.out.display()));
+            print(format!("nothing to clean up in {}\n", arguments.out.display()));
         }
         return exit;
     };
@@ -38,9 +38,9 @@ pub(crate) fn run(arguments: &HealArguments) -> Exit {
     let directory = RunDir::open(run);
     match heal(&directory.leases()) {
         Ok(done) if done.is_empty() => {
-            print_text(&format!("{}: nothing to clean up\n", run.display()));
+            print(format!("{}: nothing to clean up\n", run.display()));
         }
-        Ok(done) => print_text(&describe_cleanup(&directory, &done)),
+        Ok(done) => print(&describe_cleanup(&directory, &done)),
         Err(error) => {
             print_error(&error, None);
             return exit_code_for(&error);
@@ -97,7 +97,7 @@ pub(crate) fn clean_up_doctor_leftovers(print: impl Fn(&str)) -> (Exit, bool) {
 /// not prevent the new run.
 pub(crate) fn clean_up_earlier_runs(parent: &Path) {
     clean_up_all_runs(parent, |actions| {
-        write_stderr(&format!("cleaning up after an earlier run: {actions}"));
+        write_stderr(format!("cleaning up after an earlier run: {actions}"));
     });
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use rashomon_harness::text_file;
 
-use crate::cli::{print_error, print_text};
+use crate::cli::{print, print_error};
 use crate::exit::Exit;
 
 /// The templates, as file name, description and contents.
@@ -120,7 +120,7 @@ fn write_for_compose(compose: &Path, paths: &[PathBuf]) -> Result<(), Failure> {
     );
     write_new(&[(path.to_owned(), &summary, &text)])?;
     for note in notes {
-        print_text(&format!("note: {note}\n"));
+        print(format!("note: {note}\n"));
     }
     Ok(())
 }
@@ -173,7 +173,7 @@ fn write_new(files: &[(PathBuf, &str, &str)]) -> Result<(), Failure> {
         let file = OpenOptions::new().write(true).create_new(true).open(path);
         let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
         written.map_err(|error| (format!("cannot write {}: {error}", path.display()), None))?;
-        print_text(&format!("{}: {summary}\n", path.display()));
+        print(format!("{}: {summary}\n", path.display()));
     }
     Ok(())
 }

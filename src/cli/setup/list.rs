@@ -11,7 +11,7 @@ use rashomon_report::terminal::Detail;
 use rashomon_stores::catalogue::{Mutant, Store};
 use rashomon_stores::raft::ReadMode;
 
-use crate::cli::{look, print_json, print_text};
+use crate::cli::{look, print, print_json};
 use crate::exit::Exit;
 use crate::zoo::table;
 
@@ -74,9 +74,9 @@ fn print_bugs(arguments: &ListArguments) {
     if arguments.json {
         print_json(&entries().collect::<Vec<_>>());
     } else if arguments.markdown {
-        print_text(&table::markdown(entries()));
+        print(&table::markdown(entries()));
     } else if look().detail == Detail::Verbose {
-        print_text(&table::catalogue(entries()));
+        print(&table::catalogue(entries()));
     } else {
         print_names(&names_in_category(Category::Bugs), false);
     }
@@ -143,5 +143,5 @@ fn print_names(entries: &[(String, String)], json: bool) {
     let line = |(name, summary): &(String, String)| {
         format!("{}\n", format!("{name:width$}  {summary}").trim_end())
     };
-    print_text(&entries.iter().map(line).collect::<String>());
+    print(&entries.iter().map(line).collect::<String>());
 }

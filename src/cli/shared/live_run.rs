@@ -18,7 +18,7 @@ use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
 use rashomon_nemesis::parse_duration;
 use rashomon_report::save;
-use rashomon_report::terminal::{self, Look};
+use rashomon_report::terminal;
 
 use super::known::KnownOption;
 use super::progress::Progress;
@@ -26,7 +26,7 @@ use super::signals::Signals;
 use crate::cli::campaign::write_junit;
 use crate::cli::setup::heal;
 use crate::cli::{
-    fail, is_quiet, look, print, print_error, print_results, printable, write_stderr,
+    fail, is_quiet, look, plain_look, print, print_error, print_results, write_stderr,
 };
 use crate::exit::Exit;
 
@@ -121,13 +121,12 @@ pub(crate) fn report_run(
         }
     }
     let is_shown = output.known.is_shown();
-    let known = if is_shown { printable(&checked.text()).into_owned() } else { String::new() };
+    let known = if is_shown { checked.text() } else { String::new() };
     if output.json {
-        let plain = Look { detail: look().detail, ..Look::default() };
-        write_stderr(&(terminal::render(&judged.results, &plain) + &known));
+        write_stderr(terminal::format_run(&judged.results, &plain_look()) + known);
         print_results(&judged.results);
     } else {
-        print(&(terminal::render(&judged.results, &look()) + &known));
+        print(terminal::format_run(&judged.results, &look()) + known);
     }
     exit.worst(write_junit(output.junit.as_deref(), &[&checked.line]))
 }
@@ -147,7 +146,7 @@ pub(crate) fn print_new_warnings(results: &Results, is_hunt: bool) {
         // The text before the colon is the same in every run.
         let key = (if is_hunt { stem(store) } else { store.to_owned() }, stem(warning));
         if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(key) {
-            print_stderr!("warning: {store}, seed {seed}: {}", printable(warning));
+            print_stderr!("warning: {store}, seed {seed}: {warning}");
         }
     }
 }
@@ -186,7 +185,7 @@ pub(crate) async fn run_and_save(
         // The summary quotes the output of a failed command.
         let is_quoted = plan.workload.commands().is_some() && !is_quiet();
         match message.split_once(&format!("\n{OUTPUT_HEADING}")).filter(|_| is_quoted) {
-            Some((sentence, _)) => print_stderr!("error: {}", printable(sentence)),
+            Some((sentence, _)) => print_stderr!("error: {sentence}"),
             None => print_error(failure, None),
         }
         exit = exit.worst(Exit::Infrastructure);

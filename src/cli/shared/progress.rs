@@ -16,15 +16,27 @@ use rashomon_nemesis::FaultPlan;
 /// Interval between progress lines when standard error is not a terminal.
 const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The status line of the most recent run.
-static STATUS_LINE: Mutex<Option<ProgressBar>> = Mutex::new(None);
+/// The most recent progress bar of any command.
+static LATEST_BAR: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
-/// Prints complete lines to standard error, above the status line if there is one.
-pub(crate) fn print_above_status_line(lines: &str) {
-    let bar = STATUS_LINE.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    match bar.filter(|bar| !bar.is_hidden()) {
-        Some(bar) => bar.suspend(|| crate::cli::write_stderr(lines)),
-        None => crate::cli::write_stderr(lines),
+/// Returns a progress bar with this `template`. It is hidden with `--quiet`, or if standard error
+/// is not a terminal.
+pub(crate) fn progress_bar(length: u64, template: &str) -> ProgressBar {
+    if !std::io::stderr().is_terminal() || crate::cli::is_quiet() {
+        return ProgressBar::hidden();
+    }
+    let style = ProgressStyle::with_template(template).expect("the template is well-formed");
+    let bar = ProgressBar::new(length).with_style(style);
+    *LATEST_BAR.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.clone());
+    bar
+}
+
+/// Calls `write` while no progress bar is on the screen.
+pub(crate) fn above_progress_bar(write: impl FnOnce()) {
+    let bar = LATEST_BAR.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    match bar.filter(|bar| !bar.is_finished()) {
+        Some(bar) => bar.suspend(write),
+        None => write(),
     }
 }
 
@@ -68,13 +80,7 @@ impl Progress {
             status!("fault mix: {mixture}");
         }
         status!("run in {}", directory.path().display());
-        let bar = if std::io::stderr().is_terminal() && !crate::cli::is_quiet() {
-            let style = ProgressStyle::with_template("{spinner} {elapsed:>4} {msg}");
-            ProgressBar::new_spinner().with_style(style.expect("the template is well-formed"))
-        } else {
-            ProgressBar::hidden()
-        };
-        *STATUS_LINE.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.clone());
+        let bar = progress_bar(0, "{spinner} {elapsed:>4} {msg}");
         let ticker = tokio::spawn(show_operation_counts(bar.clone(), tally));
         Progress { bar, ticker, time_limit: plan.time_limit() }
     }
@@ -88,12 +94,7 @@ impl Progress {
 
 impl Watcher for Progress {
     fn say(&self, at: Duration, event: &str) {
-        let line = event_line(at, self.time_limit, event);
-        if self.bar.is_hidden() {
-            status!("{line}");
-        } else {
-            self.bar.println(crate::cli::redact(&crate::cli::printable(&line)));
-        }
+        status!("{}", event_line(at, self.time_limit, event));
     }
 }
 

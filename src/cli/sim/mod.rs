@@ -25,7 +25,7 @@ use rashomon_stores::replica::NodeId;
 
 use super::run_options::ids_of;
 use super::shared::signals::Signals;
-use super::{fail, look, print, print_error, print_results, print_text};
+use super::{fail, look, print, print_error, print_results};
 use crate::exit::Exit;
 use crate::output::OutputKind;
 use progress::Progress;
@@ -226,7 +226,7 @@ fn run_single_scenario(
     }
     run.judged.results.reproduce = command;
     if let Some(story) = run.recorded.story.take() {
-        print_text(&story);
+        print(&story);
     }
     // If the stored violation was found again under a different seed, no scenario file has that
     // seed yet, so save the run even without --out.
@@ -242,9 +242,9 @@ fn run_single_scenario(
         print_results(results);
     } else {
         if look().detail == Detail::Verbose {
-            print_text(&format!("\n{}", summary::describe_scenario(&run.scenario)));
+            print(format!("\n{}", summary::describe_scenario(&run.scenario)));
         }
-        print(&terminal::render(results, &look()));
+        print(terminal::format_run(results, &look()));
         note_environment_faults(&run);
     }
     print_speed(run.recorded.virtual_ns, run.recorded.simulated, elapsed);

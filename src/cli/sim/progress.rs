@@ -1,13 +1,14 @@
 //! Progress display for a range of seeds.
 
-use std::io::{self, IsTerminal};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
+
+use crate::cli::shared::progress::progress_bar;
 
 /// A progress bar, hidden with `--quiet` or if standard error is not a terminal.
 pub(super) struct Progress {
@@ -18,13 +19,11 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn begin(seeds: &RangeInclusive<u64>, done: Arc<AtomicU64>) -> Self {
         let finished = Arc::new(AtomicBool::new(false));
-        if !io::stderr().is_terminal() || crate::cli::is_quiet() {
-            return Progress { bar: ProgressBar::hidden(), finished };
+        let count = (seeds.end() - seeds.start()).saturating_add(1);
+        let bar = progress_bar(count, "{elapsed:>4} {wide_bar} {pos}/{len} seeds, {eta}");
+        if bar.is_hidden() {
+            return Progress { bar, finished };
         }
-        let style =
-            ProgressStyle::with_template("{elapsed:>4} {wide_bar} {pos}/{len} seeds, {eta}");
-        let bar = ProgressBar::new(seeds.end() - seeds.start() + 1)
-            .with_style(style.expect("the template is well-formed"));
         let (thread_bar, thread_finished) = (bar.clone(), finished.clone());
         thread::spawn(move || {
             while !thread_finished.load(Ordering::Relaxed) {

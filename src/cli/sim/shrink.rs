@@ -18,7 +18,7 @@ use super::{cpus, read_scenario};
 use crate::campaign_runner::Failure;
 use crate::cli::run_options::ids_of;
 use crate::cli::shared::signals::Signals;
-use crate::cli::{fail, hunt, print_results, print_text};
+use crate::cli::{fail, hunt, print, print_results};
 use crate::exit::Exit;
 use crate::output::{OutputKind, SHRUNK_SCENARIO_HEADER};
 use rashomon_harness::results::Results;
@@ -226,6 +226,6 @@ fn save_and_print(
         }
     }
     out += &format!("scenario    {}\nreplay      {replay}\n", file.display());
-    print_text(&out);
+    print(&out);
     Ok(Exit::Violation)
 }

@@ -117,7 +117,7 @@ pub(super) fn print_summary(summary: &Summary, incomplete: Option<&str>, json: b
     }
     let mut view = view(summary);
     view.sentence.extend(incomplete.map(|shards| format!("; {shards}")));
-    print(&view.text(&look()));
+    print(view.to_styled(&look()));
 }
 
 /// Fills the summary of many runs.

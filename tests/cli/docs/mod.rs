@@ -4,6 +4,7 @@
 //! generated parts.
 
 mod paths;
+mod screen;
 mod snapshot;
 mod terminal_output;
 
@@ -84,7 +85,8 @@ fn generated_glossary_is_current() {
     let entry = |(names, definition): &(String, String)| {
         let term = names.split(", ").next().unwrap_or_default();
         let wrapped = Look { width: Some(120), ..Look::default() }
-            .paragraph(&format!("**{term}**: {}", definition.replace('<', "&lt;")));
+            .indented(&format!("**{term}**: {}", definition.replace('<', "&lt;")))
+            .into_ansi();
         format!("- {}", wrapped.trim_start())
     };
     let entries: String = topics.iter().map(entry).collect();

@@ -21,17 +21,17 @@ const TESTED: &str = "<!-- tested -->\n";
 const SHORT: &str = "--time-limit 4s --rate 30";
 
 /// A command in a page.
-struct Example<'a> {
+pub(super) struct Example<'a> {
     /// The shell command, with its comment.
-    line: String,
+    pub(super) line: String,
     /// The output that the page shows, which may be empty.
     shown: &'a str,
     /// Whether the command is in a code block that follows [`TESTED`].
-    is_tested: bool,
+    pub(super) is_tested: bool,
 }
 
 /// Returns the commands in the code blocks of `text`, and the `rashomon` commands in its inline code.
-fn examples(text: &str) -> Vec<Example<'_>> {
+pub(super) fn examples(text: &str) -> Vec<Example<'_>> {
     let (mut found, mut is_tested) = (Vec::new(), false);
     // Splitting at fences yields prose and code alternately, as does splitting prose at backticks.
     for (index, part) in text.split("```").enumerate() {
@@ -60,14 +60,14 @@ fn examples(text: &str) -> Vec<Example<'_>> {
 
 /// Decides which commands of a sequence always have the same output.
 #[derive(Default)]
-struct Determinism {
+pub(super) struct Determinism {
     is_latest_simulated: bool,
 }
 
 impl Determinism {
     /// Returns the next command `line` with the options that fix its seed and the order of its runs.
     /// Returns `None` if its output depends on real processes, the machine or the reader's files.
-    fn fixed_form(&mut self, line: &str) -> Option<String> {
+    pub(super) fn fixed_form(&mut self, line: &str) -> Option<String> {
         let line = line.split(" #").next()?.trim_end();
         let words = Vec::from_iter(line.strip_prefix("rashomon ")?.split_whitespace());
         let is_deterministic = match words[0] {
@@ -91,10 +91,17 @@ impl Determinism {
     }
 }
 
-fn run_in_shell(dir: &TestDir, script: &str) -> CommandOutput {
+/// Returns a command that runs `script` with the binary on its path.
+pub(super) fn shell(dir: &TestDir, script: &str) -> Command {
     let binaries = Path::new(BINARY).parent().expect("a directory").display();
     let path = format!("{binaries}:{}", dir.search_path().display());
-    dir.spawn(Command::new("sh").args(["-c", script]).env("PATH", &path)).finish()
+    let mut command = Command::new("sh");
+    command.args(["-c", script]).env("PATH", &path);
+    command
+}
+
+pub(super) fn run_in_shell(dir: &TestDir, script: &str) -> CommandOutput {
+    dir.spawn(&mut shell(dir, script)).finish()
 }
 
 /// Runs the tested commands of the page `name` in one directory, and asserts that there are at least
@@ -138,7 +145,7 @@ fn assert_shown(name: &str, shown: &str, stdout: &str) {
 
 /// Returns the form of the command `line` that gives the exit code `expected` even on a busy machine.
 /// A search for a violation ends when it finds one, and only a hang reaches its time limit.
-fn live_form(line: &str, expected: i32) -> String {
+pub(super) fn live_form(line: &str, expected: i32) -> String {
     let mut words = shlex::split(line).expect("a shell command");
     let options: &[&str] = match (&*words[0], &*words[1], expected) {
         ("rashomon", "test", 1) => &["--until-violation", "--time-limit 3m"],
