@@ -85,9 +85,10 @@ pub use self::{
     language::verbs,
     os::exchange::{ChangeNotifier, Exchange, Outbox, QuietRequest, Tail},
     os::guest::{Guest, GuestCommand},
+    os::memory::cpu_time_of,
     os::namespace::is_real_root,
     os::process_group::ProcessGroup,
-    os::runner,
     os::tool::{Tool, can_mount_volumes, lacks_link_tools},
+    os::{proxy_variables, runner, shortage},
     random::disk_faults::DiskFaults,
 };

@@ -16,6 +16,7 @@ use rashomon_nemesis::{Fault, FaultKind, NodeFault, Step};
 use rashomon_simulator::{Settings, WALK};
 
 use super::Failure;
+use super::limits::{CampaignLimits, jobs_within_file_limit};
 
 /// One combination of store, workload and faults, which is run once per seed.
 pub(crate) struct Job {
@@ -114,8 +115,8 @@ pub(crate) fn needs_disks(request: &Request) -> bool {
     }
 }
 
-/// Lowers `concurrent`, the number of concurrent runs, to what the stores of `jobs` allow. Returns
-/// a note for each default that a store cannot meet.
+/// Lowers `concurrent`, the number of concurrent runs, to what the stores of `jobs` and the limit of
+/// open files allow. Returns a note for each default that a store cannot meet.
 pub(crate) fn fit_to_stores(
     jobs: &[Job],
     concurrent: &mut Option<NonZeroU16>,
@@ -128,6 +129,14 @@ pub(crate) fn fit_to_stores(
         if let Some((limit, note)) = capabilities.job_limit(requested)? {
             *concurrent = Some(limit);
             notes.insert(note);
+        }
+        let fitting = jobs_within_file_limit(plan.nodes, plan.concurrency);
+        let default = CampaignLimits::for_campaign(Mode::Live).jobs;
+        if requested.is_none() && fitting < concurrent.map_or(default, |jobs| jobs.get().into()) {
+            *concurrent = u16::try_from(fitting).ok().and_then(NonZeroU16::new);
+            notes.insert(
+                "fewer runs at once, to stay within the limit of open files (`ulimit -n`)".into(),
+            );
         }
         notes.extend(request.notes_for(&**store, &plan));
         let name = rashomon_harness::plan::as_given(&plan.store);

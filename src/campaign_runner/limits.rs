@@ -4,6 +4,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::comparison::plan::Mode;
+use rashomon_nemesis::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
+
+/// Returns how many live runs with this many `nodes` and `clients` fit the limit of open files.
+pub(crate) fn jobs_within_file_limit(nodes: u16, clients: u16) -> usize {
+    /// The descriptors for a run's files and pipes.
+    const FIXED_FILES: u64 = 64;
+    let (nodes, clients) = (u64::from(nodes), u64::from(clients));
+    // A link's proxy has a listener and both ends of a connection. A client has a connection or
+    // the pipes of a program for each node.
+    let files = FIXED_FILES + 4 * nodes * nodes + 2 * clients * nodes;
+    usize::try_from(raise_open_file_limit(WANTED_OPEN_FILES) / files).unwrap_or(usize::MAX).max(1)
+}
 
 /// Concurrency, stop conditions and retry policy of a campaign.
 #[derive(Clone, Copy, Debug)]

@@ -21,7 +21,7 @@ mod directory;
 mod executor;
 mod hunt;
 pub(crate) mod jobs;
-mod limits;
+pub(crate) mod limits;
 mod live;
 mod minimised;
 mod page;

@@ -49,6 +49,7 @@ use rashomon_harness::campaign::{Shard, ShardError};
 use rashomon_harness::format1;
 use rashomon_harness::system::redaction::{redact, redact_json};
 use rashomon_harness::version::{self, Versioned};
+use rashomon_nemesis::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
 use rashomon_report::terminal::{Detail, Look, Styled, one_line, printable};
 use serde::Serialize;
 
@@ -125,6 +126,7 @@ enum Command {
 /// Parses the process's arguments, runs the command, and returns its exit code.
 pub fn run() -> Exit {
     version::set_build(VERSION);
+    raise_open_file_limit(WANTED_OPEN_FILES);
     let arguments = match parse_arguments(std::env::args_os()) {
         Ok(arguments) => arguments,
         Err(error) => {

@@ -7,6 +7,8 @@ mod compat;
 mod covering;
 mod databases;
 mod docs;
+#[cfg(target_os = "linux")]
+mod environments;
 mod faults;
 mod maelstrom;
 mod own_stores;

@@ -48,7 +48,7 @@ pub use coverage::{coverage, functions};
 pub use long_runs::Digest;
 pub(crate) use machine_delay::is_about_machine_delay;
 #[doc(hidden)]
-pub use violation::{DURING_STOP, OUTPUT_HEADING, TERM_WENT_BACK, WITH_STATUS};
+pub use violation::{DURING_STOP, FIRST_START, OUTPUT_HEADING, TERM_WENT_BACK, WITH_STATUS};
 #[doc(hidden)]
 pub use warnings::is_about_coverage;
 

@@ -56,11 +56,6 @@ impl Signature {
         }
     }
 
-    /// Returns whether the violation is only that the store did not become available in time.
-    pub(crate) fn is_recovery_timeout(&self) -> bool {
-        self.guarantee == RECOVERY
-    }
-
     /// Returns the label of the invariant `name`. A name that needs no label, or belongs to a
     /// user-defined protocol, is returned unchanged.
     #[doc(hidden)]

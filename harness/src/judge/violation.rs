@@ -32,6 +32,8 @@ pub(crate) mod symptoms {
     pub(crate) const NOT_RECOVERED: &str = "not-recovered";
 }
 
+/// The name of the finding that a cluster did not start after a crash during its first start.
+pub const FIRST_START: &str = "first-start";
 /// The words in the description of a crash which say that a graceful stop was in progress.
 pub const DURING_STOP: &str = " while it was being stopped";
 /// Precedes the exit code in the finding of a node that exited by itself. Stored runs have only this

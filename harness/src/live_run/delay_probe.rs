@@ -4,12 +4,16 @@
 //! because schedulers favour a thread that has just woken up. It records how late that makes it. It
 //! is not a task of the run, so that a client which blocks is not mistaken for a busy machine.
 
+use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
+use rashomon_nemesis::cpu_time_of;
 
+use super::stalls::Stalls;
 use crate::judge::machine_delay::MachineDelay;
 use crate::run::nanoseconds;
 
@@ -22,27 +26,40 @@ const LONGEST_DELAY: Duration = Duration::from_secs(3_600);
 pub(super) struct DelayProbe {
     stop: mpsc::Sender<()>,
     thread: JoinHandle<Delays>,
+    /// The end of the workload, once that has begun.
+    workload_end: Arc<OnceLock<Instant>>,
+    pub(super) stalls: Stalls,
 }
 
 impl DelayProbe {
-    /// Starts to measure for up to `length`. Returns `None` if no thread can be started.
-    pub(super) fn start(length: Duration) -> Option<Self> {
+    /// Starts to look for stalls.
+    pub(super) fn start() -> io::Result<Self> {
         let (stop, stopped) = mpsc::channel();
-        let began = Instant::now();
+        let stalls = Stalls::new(Instant::now());
+        let workload_end = Arc::new(OnceLock::new());
+        let (thread_stalls, thread_end) = (stalls.clone(), workload_end.clone());
         let measure = move || {
             let mut delays = Delays::new();
-            while began.elapsed() < length {
-                let due = Instant::now() + INTERVAL;
-                if stopped.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout) {
-                    break;
-                }
+            let mut slept_at = Instant::now();
+            while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 thread::yield_now();
-                delays.add(due.elapsed());
+                let now = Instant::now();
+                let delay = (now - slept_at).saturating_sub(INTERVAL);
+                if thread_end.get().is_some_and(|end| slept_at < *end) {
+                    delays.add(delay);
+                }
+                slept_at = now;
+                thread_stalls.add_delay(now, delay, cpu_time_of);
             }
             delays
         };
-        let thread = thread::Builder::new().name("delay-probe".into()).spawn(measure).ok()?;
-        Some(DelayProbe { stop, thread })
+        let thread = thread::Builder::new().name("delay-probe".into()).spawn(measure)?;
+        Ok(DelayProbe { stop, thread, workload_end, stalls })
+    }
+
+    /// Also records the quantiles of the delay, for the `length` of the workload.
+    pub(super) fn begin_workload(&self, length: Duration) {
+        self.workload_end.get_or_init(|| Instant::now() + length);
     }
 
     /// Ends the measurement. Returns `None` if it was too short for a sample.

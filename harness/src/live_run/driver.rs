@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind, Findings};
+use rashomon_nemesis::shortage::Shortage;
 use rashomon_nemesis::{KeptFaults, Node, QuietRequest};
 use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock, mpsc, watch};
 use tokio::task::JoinSet;
@@ -19,7 +20,9 @@ use super::commands::{CommandReport, DriverLink};
 use super::directive_tasks::DirectiveTasks;
 use super::live::{RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::memory::MemoryMonitor;
+use super::stalls::{PATIENCE, StallAllowance, Stalls};
 use super::timeouts::{CallTimeouts, with_timeout};
+use crate::judge::FIRST_START;
 use crate::judge::violation::at_time;
 use crate::operation::Operation;
 use crate::plan::Plan;
@@ -55,11 +58,26 @@ pub(super) struct FindingLog {
     /// The first infrastructure failure that the cluster reported, such as a node killed
     /// externally.
     failure: OnceLock<String>,
+    stalls: Stalls,
+    /// The time at which the nodes were started.
+    start: Instant,
 }
 
 impl FindingLog {
-    pub(super) fn new(recorder: Arc<Recorder>, names: NodeNames) -> Self {
-        FindingLog { recorder, names, findings: Mutex::default(), failure: OnceLock::new() }
+    pub(super) fn new(
+        recorder: Arc<Recorder>,
+        names: NodeNames,
+        stalls: Stalls,
+        start: Instant,
+    ) -> Self {
+        FindingLog {
+            recorder,
+            names,
+            findings: Mutex::default(),
+            failure: OnceLock::new(),
+            stalls,
+            start,
+        }
     }
 
     pub(super) fn record_finding(&self, finding: Finding) {
@@ -86,7 +104,21 @@ impl FindingLog {
             if finding.kind == FindingKind::RunFailed {
                 finding.details.clear();
             }
+            // Without a fatal line to quote, a failed first start is only a missed deadline.
+            let is_late_start =
+                finding.name.as_deref() == Some(FIRST_START) && finding.details.is_empty();
+            if is_late_start && self.stalls.total(Instant::now()) > self.start.elapsed() / 4 {
+                finding.kind = FindingKind::Undecided;
+                finding.message += "; but the machine was busy or suspended";
+            }
             self.record_or_fail(finding);
+        }
+    }
+
+    /// Ends the run because of a `shortage`.
+    fn fail_if_short(&self, shortage: Option<Shortage>) {
+        if let Some(shortage) = shortage {
+            let _ = self.failure.set(shortage.to_string());
         }
     }
 
@@ -98,9 +130,10 @@ impl FindingLog {
         let _ = self.failure.set([vec![finding.message], finding.details].concat().join("\n"));
     }
 
-    /// Fails if the cluster has reported an infrastructure failure. After such a failure, the
-    /// nodes' behaviour is no evidence about the store.
+    /// Fails if the cluster has reported an infrastructure failure, or a resource of the machine has
+    /// run out. After such a failure, the nodes' behaviour is no evidence about the store.
     pub(super) fn check_infrastructure(&self) -> Result<(), RunError> {
+        self.fail_if_short(Shortage::since(self.start));
         self.failure.get().map_or(Ok(()), |why| Err(SystemError::Missing(why.clone()).into()))
     }
 
@@ -193,7 +226,10 @@ impl LiveDriver {
         tasks.spawn(async move {
             loop {
                 tokio::time::sleep(crate::run::WATCH_INTERVAL).await;
+                findings.fail_if_short(Shortage::probe());
                 findings.collect_from_cluster(&**watched.read().await);
+                let processes = watched.read().await.processes();
+                findings.stalls.set_node_pids(processes.into_iter().map(|(_, pid)| pid).collect());
                 if watched.read().await.has_due_restarts() {
                     let (mut cluster, what) = (watched.write().await, || "restart a node".into());
                     let restarted = with_timeout(limits.action, what, cluster.restart_due_nodes());
@@ -268,6 +304,7 @@ impl LiveDriver {
         let now = || nanoseconds(began.elapsed());
         let tick = nanoseconds(crate::run::WATCH_INTERVAL);
         let (survivors, mut survivor_reports) = mpsc::unbounded_channel();
+        let mut allowance = None;
         run.step(0, Input::Begin);
         loop {
             if let Some(nodes) = run.take_survivor_query() {
@@ -278,7 +315,7 @@ impl LiveDriver {
             }
             while let Some(effect) = run.next_effect() {
                 match effect {
-                    Effect::Done(recovery) => return Ok(recovery),
+                    Effect::Done(recovery) => return Ok(self.weigh(recovery, allowance.as_ref())),
                     Effect::Say(what) => {
                         watcher.say(began.elapsed(), &run.names().rename_in_text(&what));
                     }
@@ -290,6 +327,7 @@ impl LiveDriver {
                 }
             }
             self.reap_finished_tasks();
+            postpone_for_stalls(&mut run, &mut allowance, &self.journal.stalls);
             self.journal.check_infrastructure()?;
             if let Some(why) = run.take_failure() {
                 return Err(SystemError::Missing(why).into());
@@ -358,8 +396,28 @@ impl LiveDriver {
             if matches!(input, Input::Stop) {
                 recorder.mark_workload_stopped();
             }
+            postpone_for_stalls(&mut run, &mut allowance, &self.journal.stalls);
             run.step(now(), input);
         }
+    }
+
+    /// Returns `recovery`, without a failure for which the machine may be to blame.
+    fn weigh(&self, mut recovery: Recovery, allowance: Option<&StallAllowance>) -> Recovery {
+        if recovery.missing.is_some() {
+            self.journal.fail_if_short(Shortage::of_ports().or_else(Shortage::probe));
+        }
+        if let Some(obstacle) =
+            recovery.missing.take_if(|_| allowance.is_some_and(StallAllowance::is_used_up))
+        {
+            let message = format!(
+                "the machine was too busy for over {} s to tell whether the store recovers; run \
+                 fewer programs or jobs at once: {}",
+                PATIENCE.as_secs(),
+                redact(&obstacle)
+            );
+            self.journal.record_finding(Finding::new(FindingKind::Interrupted, message));
+        }
+        recovery
     }
 
     fn inform_commands(&mut self, run: &Run) {
@@ -592,6 +650,15 @@ impl LiveDriver {
             let input = timeout(limit, query(cluster)).await.unwrap_or(fallback);
             let _ = inputs.send(Ok(input));
         });
+    }
+}
+
+/// Postpones the deadline of `run` by the latest stalls, once it waits for the store to recover.
+fn postpone_for_stalls(run: &mut Run, allowance: &mut Option<StallAllowance>, stalls: &Stalls) {
+    if run.awaits_recovery() {
+        let now = Instant::now();
+        let allowance = allowance.get_or_insert_with(|| StallAllowance::new(stalls, now));
+        run.postpone_recovery_deadline(allowance.take(now));
     }
 }
 

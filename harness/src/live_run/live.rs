@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind, Findings};
+use rashomon_nemesis::shortage::{Shortage, WANTED_OPEN_FILES, raise_open_file_limit};
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 
@@ -190,10 +191,15 @@ pub(crate) async fn run_and_record(
     })?;
     let commands = plan.workload.commands().map_or(Ok(Vec::new()), Commands::list);
     let commands = commands.map_err(SystemError::Missing)?;
+    raise_open_file_limit(WANTED_OPEN_FILES);
+    let start = Instant::now();
+    let delay_probe = DelayProbe::start()
+        .map_err(|source| SystemError::Io { what: "cannot start a thread".into(), source })
+        .map_err(|error| with_shortage(error, start))?;
     let starting =
         with_timeout(limits.start, || "start its nodes".into(), system.start(plan, directory));
     let cluster = tokio::select! {
-        started = starting => started.map_err(|error| redacted(with_names(error, &names).into()))?,
+        started = starting => started.map_err(|error| redacted(with_names(with_shortage(error, start), &names).into()))?,
         // Dropping the future kills the nodes that have already started.
         () = wait_until_set(&mut control.stop) => return Ok(None),
     };
@@ -209,8 +215,9 @@ pub(crate) async fn run_and_record(
     }
     let recovery_timeout = control.recovery_timeout.unwrap_or_else(|| cluster.patience());
     let cluster = Arc::new(RwLock::new(cluster));
+    let stalls = &delay_probe.stalls;
     let mut pool =
-        CommandPool::new((plan, directory), cluster.clone(), names.clone(), tally.clone());
+        CommandPool::new((plan, directory), cluster.clone(), names.clone(), tally.clone(), stalls);
     pool.declare_outages(system).map_err(SystemError::Missing)?;
     let mut commands = CommandWorkload::new(plan, commands, pool, watcher);
     let is_prepared = tokio::select! {
@@ -226,10 +233,10 @@ pub(crate) async fn run_and_record(
     cluster.read().await.begin(recorder.began());
     let mut stamping = JoinSet::new();
     stamping.spawn(logs::record_timestamps(directory.clone(), recorder.began()));
-    let journal = Arc::new(FindingLog::new(recorder.clone(), names));
+    let journal = Arc::new(FindingLog::new(recorder.clone(), names, stalls.clone(), start));
     commands.begin(&mut run, &journal);
     let (mut driver, link) = LiveDriver::new(plan, limits, cluster.clone(), journal.clone(), tally);
-    let delay_probe = DelayProbe::start(plan.time_limit());
+    delay_probe.begin_workload(plan.time_limit());
     let result = match is_prepared {
         Some(true) => tokio::select! {
             result = driver.run_event_loop(run, plan, watcher, &mut control) => result,
@@ -237,10 +244,6 @@ pub(crate) async fn run_and_record(
         },
         _ => Ok(Recovery { took_ms: None, missing: None }),
     };
-    if let Some(delay) = delay_probe.and_then(DelayProbe::finish) {
-        // The delay does not affect the verdict, so a full disk may lose it.
-        let _ = delay.save(directory);
-    }
     let has_recovered = result.as_ref().is_ok_and(|it| it.took_ms.is_some());
     let is_complete = if has_recovered && !driver.is_stopped_by_violation() {
         tokio::select! {
@@ -258,9 +261,15 @@ pub(crate) async fn run_and_record(
     let is_stopped_by_violation = driver.shut_down().await;
     let CommandsOutcome { missing_evidence, warnings, caveats } =
         commands.finish(&journal, directory);
+    if let Some(delay) = delay_probe.finish() {
+        // These quantiles do not affect the verdict, so a full disk may lose them.
+        let _ = delay.save(directory);
+    }
     let mut data = NodeDataDirs::default();
+    let mut broken = None;
     if let Ok(mut cluster) = Arc::try_unwrap(cluster).map(RwLock::into_inner) {
         journal.collect_from_cluster(&*cluster);
+        broken = cluster.protocol_violation();
         data.0 = cluster.leave_data();
         // Dropping the future kills any process that is still running.
         tokio::select! {
@@ -269,13 +278,17 @@ pub(crate) async fn run_and_record(
         }
     }
     drop(stamping);
+    let result = result.map_err(|error| match error {
+        RunError::System(error) => with_shortage(error, start).into(),
+        error => error,
+    });
     let (mut recovery, mut failure) =
         match result.and_then(|recovery| journal.check_infrastructure().map(|()| recovery)) {
             Ok(recovery) => (recovery, None),
             Err(error) => (Recovery { took_ms: None, missing: None }, Some(redacted(error))),
         };
     recovery.missing = recovery.missing.as_deref().map(redact);
-    let broken = remarks(directory).ok().and_then(|remarks| remarks.broken);
+    let broken = broken.or_else(|| remarks(directory).ok()?.broken);
     let mut final_findings: Findings = recorder.missing_evidence(plan).into();
     final_findings.extend(missing_evidence);
     control.waived.iter().for_each(|kind| final_findings.waive(*kind));
@@ -300,6 +313,16 @@ pub(crate) async fn run_and_record(
         notes,
         caveats,
     }))
+}
+
+/// Adds the limit and the remedy to `error`, if a resource has run out since `start`.
+fn with_shortage(error: SystemError, start: Instant) -> SystemError {
+    let shortage = Shortage::behind(&error).or(Shortage::since(start)).or_else(Shortage::probe);
+    let message = with_causes(&error);
+    match shortage.map(|shortage| shortage.to_string()) {
+        Some(remedy) if remedy != message => SystemError::Missing(format!("{remedy}\n  {message}")),
+        _ => error,
+    }
 }
 
 /// Renames the nodes in the error of a cluster that did not start.

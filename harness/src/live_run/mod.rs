@@ -9,7 +9,7 @@
 //! | `client_task`, `client_problems` | the clients' operations, and their own problems |
 //! | `commands` | the user's commands, and assertions |
 //! | `directive_tasks` | tasks for crash points, admin actions and custom faults |
-//! | `delay_probe` | the delay that the machine itself adds |
+//! | `delay_probe`, `stalls` | the delay that the machine itself adds, and the time that no deadline counts |
 //! | `own_program` | the command that repeats a run of a system in the user's program |
 //! | `memory`, `timeouts` | the memory limit, and timeouts for calls into the system |
 
@@ -24,4 +24,5 @@ mod memory;
 pub mod monitor;
 pub(crate) mod own_program;
 pub(crate) mod runner;
+mod stalls;
 pub(crate) mod timeouts;

@@ -38,7 +38,7 @@ impl RunDir {
     /// Fails if the directory cannot be created. Failure to create the link is ignored, because
     /// some file systems do not support links.
     pub fn create(parent: &Path, name: &str, now: SystemTime) -> io::Result<Self> {
-        fs::create_dir_all(parent)?;
+        create_output_directory(parent)?;
         // This format sorts chronologically and is valid on every file system.
         let stamp = humantime::format_rfc3339_seconds(now).to_string().replace(['-', ':'], "");
         let name = Self::file_name(name);
@@ -237,6 +237,20 @@ fn subdirectories(parent: &Path) -> Vec<PathBuf> {
 fn is_run_name(name: &str) -> bool {
     let is_stamp = |stamp: &str| stamp.bytes().all(|byte| byte.is_ascii_digit() || byte == b'T');
     !name.contains('/') && name.split_once("Z-").is_some_and(|(stamp, _)| is_stamp(stamp))
+}
+
+/// Creates the directory `path` for results, with a `.gitignore` that hides all of it from Git. An
+/// existing directory is left as it is, because it may hold the user's own files.
+///
+/// # Errors
+/// Fails if the directory cannot be created.
+#[doc(hidden)]
+pub fn create_output_directory(path: &Path) -> io::Result<()> {
+    path.parent().into_iter().try_for_each(fs::create_dir_all)?;
+    match fs::create_dir(path) {
+        Ok(()) => fs::write(path.join(".gitignore"), "# Created by Rashomon.\n*\n"),
+        Err(_) => fs::create_dir_all(path),
+    }
 }
 
 /// Points the symlink `latest` at `directory`, using a rename so that the link always exists. Does

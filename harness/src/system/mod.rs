@@ -681,6 +681,13 @@ pub trait Cluster: Send + Sync {
         Vec::new()
     }
 
+    /// Describes how the nodes violated their protocol, if they did. The run calls this once, before
+    /// it stops the cluster.
+    #[doc(hidden)]
+    fn protocol_violation(&self) -> Option<String> {
+        None
+    }
+
     /// Checks that all of `nodes` serve requests and have converged.
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>>;
 

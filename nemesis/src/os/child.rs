@@ -21,6 +21,7 @@ use crate::os::crash_signal::CrashSignal;
 use crate::os::exchange::Exchange;
 use crate::os::guest::GuestCommand;
 use crate::os::process::Launch;
+use crate::os::shortage::Shortage;
 
 /// The isolation (network namespace and read-only file system) and the ptrace supervisor with which
 /// a node's processes start. Both are optional.
@@ -145,7 +146,7 @@ impl SpawnEnvironment {
                     Supervisor::wait_for_tracer(&mut command);
                 }
                 match self.supervisor.is_none() && self.is_container() {
-                    true => command.spawn().map(Spawned::Joined),
+                    true => command.spawn().inspect_err(Shortage::note).map(Spawned::Joined),
                     false => self.fork(command),
                 }
             };
@@ -160,15 +161,17 @@ impl SpawnEnvironment {
     }
 
     /// Starts the process. If there is a supervisor, the process then waits for [`Spawned::adopt`].
-    fn fork(&self, command: Command) -> io::Result<Spawned> {
+    fn fork(&self, mut command: Command) -> io::Result<Spawned> {
+        super::proxy_variables::bypass(&mut command);
         #[cfg(target_os = "linux")]
         if let Some(supervisor) = &self.supervisor {
-            let mut command = command;
             let has_image = self.host.as_ref().is_some_and(ConfinedHost::has_image);
             crate::inject::supervisor::disable_leak_detection(&mut command, !has_image);
-            return Ok(Spawned::Waiting(command.spawn()?, supervisor.clone()));
+            let child = command.spawn().inspect_err(Shortage::note)?;
+            return Ok(Spawned::Waiting(child, supervisor.clone()));
         }
-        tokio::process::Command::from(command).kill_on_drop(true).spawn().map(Spawned::Running)
+        let spawned = tokio::process::Command::from(command).kill_on_drop(true).spawn();
+        spawned.inspect_err(Shortage::note).map(Spawned::Running)
     }
 }
 

@@ -1,17 +1,19 @@
-//! Measures the memory use of a process and its descendants, since a database may fork one process
+//! Measures the memory and CPU use of a process and its descendants, since a database may fork one process
 //! per client.
 //!
 //! Shared memory is split proportionally (`Pss` in proc_pid_smaps(5)), so that it is not counted
 //! twice. File-backed mappings, such as the binary itself, are excluded because they cannot leak.
+
+use std::time::Duration;
 
 /// Returns the memory in bytes used by a process and its descendants, or `None` if it has exited or
 /// the figure is unavailable.
 #[cfg(target_os = "linux")]
 #[doc(hidden)]
 pub fn memory_of(pid: u32) -> Option<u64> {
-    let parts = process_tree(i32::try_from(pid).ok()?)
+    let parts = process_trees(&[pid])
         .into_iter()
-        .filter_map(process_memory)
+        .filter_map(|process| process_memory(process.pid))
         .collect::<Vec<_>>();
     (!parts.is_empty()).then(|| parts.iter().sum())
 }
@@ -24,21 +26,30 @@ pub fn own_memory() -> Option<u64> {
     process_memory(i32::try_from(std::process::id()).ok()?)
 }
 
-/// Returns `root` and all its descendants.
+/// Returns the CPU time that the processes `roots` and their descendants have used. It is measured
+/// only on Linux.
 #[cfg(target_os = "linux")]
-fn process_tree(root: i32) -> Vec<i32> {
-    let parent =
-        |process: procfs::process::Process| Some((process.pid(), process.stat().ok()?.ppid));
-    let all: Vec<(i32, i32)> = procfs::process::all_processes()
-        .map(|all| all.filter_map(Result::ok).filter_map(parent).collect())
-        .unwrap_or_default();
-    let mut tree = vec![root];
+pub fn cpu_time_of(roots: &[u32]) -> Option<Duration> {
+    let ticks = |stat: &procfs::process::Stat| {
+        stat.utime + stat.stime + (stat.cutime + stat.cstime).unsigned_abs()
+    };
+    let ticks: u64 = process_trees(roots).iter().map(ticks).sum();
+    Some(Duration::from_millis(ticks * 1_000 / procfs::ticks_per_second()))
+}
+
+/// Returns the processes `roots` and all their descendants.
+#[cfg(target_os = "linux")]
+fn process_trees(roots: &[u32]) -> Vec<procfs::process::Stat> {
+    let all = procfs::process::all_processes().into_iter().flatten().flatten();
+    let (mut trees, mut others): (Vec<_>, Vec<_>) = all
+        .filter_map(|process| process.stat().ok())
+        .partition(|process| roots.contains(&process.pid.unsigned_abs()));
     let mut next_index = 0;
-    while let Some(&parent) = tree.get(next_index) {
-        tree.extend(all.iter().filter(|(_, ppid)| *ppid == parent).map(|(child, _)| *child));
+    while let Some(parent) = trees.get(next_index).map(|process| process.pid) {
+        trees.extend(others.extract_if(.., |process| process.ppid == parent));
         next_index += 1;
     }
-    tree
+    trees
 }
 
 #[cfg(target_os = "linux")]
@@ -57,6 +68,12 @@ pub fn memory_of(_pid: u32) -> Option<u64> {
 /// Returns `None`: memory use is measured only on Linux.
 #[cfg(not(target_os = "linux"))]
 pub fn own_memory() -> Option<u64> {
+    None
+}
+
+/// Returns `None`: CPU time is measured only on Linux.
+#[cfg(not(target_os = "linux"))]
+pub fn cpu_time_of(_roots: &[u32]) -> Option<Duration> {
     None
 }
 
@@ -79,7 +96,7 @@ mod tests {
         std::io::BufRead::read_line(&mut stdout, &mut String::new()).unwrap();
         let pid = i32::try_from(shell.id()).unwrap();
         let (members, total, own) =
-            (process_tree(pid).len(), memory_of(shell.id()), process_memory(pid));
+            (process_trees(&[shell.id()]).len(), memory_of(shell.id()), process_memory(pid));
         let group = rustix::process::Pid::from_child(&shell);
         rustix::process::kill_process_group(group, rustix::process::Signal::KILL).unwrap();
         shell.wait().unwrap();

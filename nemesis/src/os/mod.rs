@@ -12,6 +12,10 @@ pub(crate) mod namespace;
 pub(crate) mod process;
 pub(crate) mod process_group;
 #[doc(hidden)]
+pub mod proxy_variables;
+#[doc(hidden)]
 pub mod runner;
+#[doc(hidden)]
+pub mod shortage;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux runs the tools"))]
 pub(crate) mod tool;

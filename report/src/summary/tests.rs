@@ -81,7 +81,7 @@ to waive   entries for --known are in out/known-issues.toml
         format!("{expected}{LAST_LINE}")
     );
     let quiet = Look { detail: Detail::Quiet, width: Some(40), colour: false };
-    assert_eq!(sample_view().text(&quiet), LAST_LINE);
+    assert_eq!(sample_view().to_styled(&quiet).into_ansi(), LAST_LINE);
 }
 
 #[test]
@@ -89,11 +89,12 @@ fn only_verbose_output_has_details_and_entries() {
     let view = sample_view();
     for part in ["valid results: 1", "severity   wrong result", "\n[[issue]]\nname = 'a'\n"] {
         assert!(
-            view.text(&VERBOSE).contains(part) && view.markdown(Detail::Verbose).contains(part)
+            view.to_styled(&VERBOSE).into_ansi().contains(part)
+                && view.markdown(Detail::Verbose).contains(part)
         );
         assert!(!view.markdown(Detail::Normal).contains(part), "{part}");
     }
-    assert!(view.text(&VERBOSE).ends_with(&format!("'a'\n\n{LAST_LINE}")));
+    assert!(view.to_styled(&VERBOSE).into_ansi().ends_with(&format!("'a'\n\n{LAST_LINE}")));
 }
 
 #[test]
@@ -192,5 +193,5 @@ fn many_kinds_and_notes_are_counted_instead_of_printed() {
     let text = view.to_styled(&Look::default()).into_ansi();
     assert!(text.lines().count() < 100, "{text}");
     assert!(text.contains("and 190 more (see") && text.contains("and 93 more (see"), "{text}");
-    assert_eq!(view.text(&VERBOSE).matches("in 1 of 2 runs").count(), 200);
+    assert_eq!(view.to_styled(&VERBOSE).into_ansi().matches("in 1 of 2 runs").count(), 200);
 }

@@ -15,6 +15,10 @@ use rashomon_nemesis::FaultPlan;
 
 use super::*;
 
+fn render(results: &Results, look: &Look) -> String {
+    format_run(results, look).into_ansi()
+}
+
 /// A realistic history in which a deposed leader serves a stale read.
 const STALE_READ_HISTORY: &str = include_str!("expected/stale.jsonl");
 
@@ -149,7 +153,7 @@ fn anomaly_of_an_unclaimed_guarantee_is_only_mentioned_in_a_note() {
     let note = "note       the history is not linearizable, which the store does not claim";
     assert!(normal.starts_with(&format!("{quiet}{note} (see --verbose)\n")), "{normal}");
     assert!(!normal.contains("158"), "{normal}");
-    let coloured = format_run(&results, &Look { colour: true, ..Look::default() }).into_ansi();
+    let coloured = render(&results, &Look { colour: true, ..Look::default() });
     assert!(coloured.contains("\u{1b}[2mthe history is not linearizable"), "{coloured}");
 
     let verbose = render(&results, &colourless_look(None, Detail::Verbose));

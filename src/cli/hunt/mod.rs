@@ -16,6 +16,7 @@ use rashomon_harness::campaign::{self, Basis, Loaded, Shard};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::scheduler::{Hunter, Limits, Stores};
 use rashomon_harness::hunt::{self, Space};
+use rashomon_harness::plan::Request;
 use rashomon_harness::plan::{Capabilities, Nemesis};
 use rashomon_harness::shell::quote;
 use rashomon_harness::system::Unsuitable;
@@ -31,6 +32,7 @@ use super::shared::known::KnownOption;
 use super::shared::system::{SelectedStore, enter_sandbox};
 use super::{fail, print_error};
 use crate::campaign_runner::jobs::{Job, JobKind};
+use crate::campaign_runner::limits::jobs_within_file_limit;
 use crate::campaign_runner::{
     CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, load_hunt, open_log,
 };
@@ -75,6 +77,8 @@ pub(super) struct HuntArguments {
 
 /// Maximum number of concurrent runs, unless `--jobs` is given.
 const MAX_DEFAULT_JOBS: usize = 8;
+/// The size of the larger clusters in a hunt without `--nodes`.
+const USUAL_NODES: u16 = 5;
 
 pub(super) fn run(arguments: &HuntArguments) -> Exit {
     let resolved = search_space(arguments).and_then(|(store, stores, space)| {
@@ -186,9 +190,11 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     let cpus = thread::available_parallelism().map_or(1, usize::from);
     let requested =
         arguments.jobs.map(|jobs| usize::from(jobs.get())).or(is_simulated.then_some(1));
-    let base_jobs = requested.unwrap_or(cpus.min(MAX_DEFAULT_JOBS));
+    let (nodes, clients) = (options.nodes.unwrap_or(USUAL_NODES), Request::default().concurrency);
+    let max_jobs = jobs_within_file_limit(nodes, clients).min(MAX_DEFAULT_JOBS);
+    let base_jobs = requested.unwrap_or(cpus.min(max_jobs));
     // Allow more jobs than CPUs, because runs are idle while they wait for elections.
-    let jobs = requested.unwrap_or((4 * cpus).min(MAX_DEFAULT_JOBS));
+    let jobs = requested.unwrap_or((4 * cpus).min(max_jobs));
     let limits = CampaignLimits::for_hunt(jobs, options.recovery.timeout);
     status!(
         "searching {} for bugs for {}{} with seed {}; results go to {}",

@@ -8,6 +8,7 @@ use std::{fmt, fs};
 
 use rashomon_checker::verdict::Finding;
 use rashomon_harness::campaign::Shard;
+use rashomon_harness::run::run_dir::create_output_directory;
 use rashomon_harness::text_file;
 use rashomon_harness::version::Versioned;
 use serde::de::DeserializeOwned;
@@ -82,7 +83,7 @@ pub(crate) fn write_result<W: Work>(
     let path = directory.join(format!("{}-{}-of-{}.json", W::PREFIX, shard.index, shard.count));
     let result = ShardResult { work, shard, summary, added: Vec::new() };
     let text = serde_json::to_vec(&Versioned::new(result))?;
-    fs::create_dir_all(directory)
+    create_output_directory(directory)
         .and_then(|()| OutputKind::Shard.check(&path))
         .and_then(|()| text_file::replace(&path, &std::process::id().to_string(), &text))
         .map_err(|error| format!("cannot write {}: {error}", path.display()).into())

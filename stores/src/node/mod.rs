@@ -54,6 +54,8 @@ pub use faults::{NodeFault, NodeFaults, ParseNodeFaultError};
 pub use snapshot::{InFlightMessage, PartBody, SnapshotBody};
 pub use storage::StorageError;
 pub use trace_file::TraceError;
+#[doc(hidden)]
+pub use volatile_file::declare_data_temporary;
 
 pub use crate::deprecated::node::*;
 

@@ -14,6 +14,7 @@ use std::fs;
 use std::io;
 use std::ops::Bound;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use rand::{RngExt, SeedableRng};
@@ -25,6 +26,15 @@ use super::faults::DiskFaults;
 
 /// Number of fsyncs in one two-phase commit.
 const SYNCS_PER_COMMIT: u32 = 2;
+
+static SKIPS_FLUSH: AtomicBool = AtomicBool::new(false);
+
+/// Declares that the data of this process's nodes need not survive a real power loss, because it is
+/// deleted after the run. On macOS they then do not sync, which there flushes the whole drive and
+/// takes up to 30 ms. Written data still survives a kill, and a power loss is simulated anyway.
+pub fn declare_data_temporary() {
+    SKIPS_FLUSH.store(cfg!(target_os = "macos"), Ordering::Relaxed);
+}
 
 /// A file that can lose its unsynced writes.
 #[derive(Debug)]
@@ -149,7 +159,9 @@ impl StorageBackend for VolatileBackend {
             self.0.drop_unsynced(&mut unsynced, seed)?;
             return Err(disk_error());
         }
-        self.0.file.sync_data()?;
+        if !SKIPS_FLUSH.load(Ordering::Relaxed) {
+            self.0.file.sync_data()?;
+        }
         unsynced.undo_log.clear();
         Ok(())
     }

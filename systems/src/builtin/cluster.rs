@@ -21,6 +21,7 @@ use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, CommandEnvironment, Leader, Membership, Survivors,
     SystemError, Unsettled,
 };
+use rashomon_nemesis::shortage::Shortage;
 use rashomon_nemesis::{
     Action, CleanupJournal, Grudge, InjectError, Injector, KeptFaults, Launch, LinkError, Links,
     Node, NodeProcess, Outcome, Part,
@@ -229,6 +230,7 @@ impl LocalCluster {
                 }
             };
             self.faults.monitor.forget(node);
+            let reason = Shortage::of_ports().map_or(reason, |shortage| shortage.to_string());
             return Err(SystemError::NotUp { node, reason, log: node_dir.join("log") });
         }
     }

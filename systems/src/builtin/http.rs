@@ -11,6 +11,7 @@ use rashomon_harness::operation::{Answer, Operation};
 use rashomon_harness::retry::{Attempt, Next, RETRY_DELAY, RetryState};
 use rashomon_harness::system::{BoxFuture, Client, transcript};
 use rashomon_nemesis::Node;
+use rashomon_nemesis::shortage::Shortage;
 use rashomon_stores::kv::Context;
 use rashomon_stores::kv::{Command, Op, Transaction};
 use rashomon_stores::node::server::{CONTEXT_HEADER, TO_HEADER, addressee};
@@ -187,7 +188,7 @@ impl HttpClient {
         let Some(request) = self.request(node, operation) else {
             return Attempt::Refused(format!("the store has no operation `{}`", operation.f));
         };
-        let sent = request.timeout(timeout).send().await;
+        let sent = request.timeout(timeout).send().await.inspect_err(Shortage::note);
         match sent {
             Ok(response) => {
                 let (attempt, context) = parse_response(response, operation).await;

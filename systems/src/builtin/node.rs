@@ -34,6 +34,7 @@ pub fn serve(
     start: impl AsyncFnOnce(Config) -> Result<Node, NodeError>,
 ) -> Result<(), SystemError> {
     exit_with_parent();
+    rashomon_stores::node::declare_data_temporary();
     let io = |source| SystemError::Io { what: format!("cannot read {}", file.display()), source };
     let config = serde_json::from_slice(&fs::read(file).map_err(io)?);
     let config: Config = config.map_err(io::Error::from).map_err(io)?;

@@ -564,6 +564,10 @@ impl Cluster for MaelstromCluster {
         findings
     }
 
+    fn protocol_violation(&self) -> Option<String> {
+        self.collect_remarks().broken
+    }
+
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         Box::pin(async {
             let Some(why) = self.find_missing_message(nodes).await else { return Ok(()) };
@@ -575,9 +579,9 @@ impl Cluster for MaelstromCluster {
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let written = self.collect_remarks().add_to(&self.directory);
+            // These remarks do not affect the verdict, so a full disk may lose them.
+            let _ = Remarks { broken: None, ..self.collect_remarks() }.add_to(&self.directory);
             self.processes.stop(&self.router).await;
-            written.expect("the run directory is writable");
         })
     }
 }

@@ -595,6 +595,9 @@ impl StoreFileDefinition {
         plan: &Plan,
         directory: &RunDir,
     ) -> Result<Box<dyn Cluster>, SystemError> {
+        let hosts =
+            self.file.nodes.iter().map(|at| [Some(at.socket.ip().to_string()), at.name.clone()]);
+        rashomon_nemesis::proxy_variables::add_external_hosts(hosts.flatten().flatten());
         let nodes = self.file.nodes.iter().zip(Node::first(plan.nodes));
         let endpoints: Endpoints =
             nodes.map(|(at, node)| Endpoint { node, address: at.socket }).collect();

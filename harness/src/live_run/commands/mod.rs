@@ -363,6 +363,7 @@ impl<'a> CommandWorkload<'a> {
             }
             let missing = self.contact.missing(&faults, self.recovered);
             let lacks_contact = matches!(missing, Some(MissingContact::AfterRecovery(_)));
+            let deadline = self.pool.results.recovery_deadline;
             let has_time = deadline.is_some_and(|deadline| Instant::now() < deadline);
             if !(lacks_contact && have_passed && has_time) {
                 break;

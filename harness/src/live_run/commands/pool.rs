@@ -18,6 +18,7 @@ use super::property_log::{PropertyLog, quote};
 use super::results::{CommandResults, ExitedCommand, obstacle, read_tests};
 use crate::live_run::driver::SharedCluster;
 use crate::live_run::live::Tally;
+use crate::live_run::stalls::{StallAllowance, Stalls};
 use crate::plan::Plan;
 use crate::run::NodeNames;
 use crate::run::run_dir::RunDir;
@@ -87,6 +88,7 @@ pub(crate) struct CommandPool<'a> {
     running: Vec<Execution>,
     started_count: u64,
     last_poll: Instant,
+    stall_allowance: StallAllowance,
     log: Option<(File, u64)>,
     runner_settings: RunnerSettings,
     pub(super) results: CommandResults,
@@ -105,6 +107,7 @@ impl<'a> CommandPool<'a> {
         cluster: SharedCluster,
         names: NodeNames,
         tally: Arc<Tally>,
+        stalls: &Stalls,
     ) -> Self {
         let commands = plan.workload.commands();
         let mut pool = CommandPool {
@@ -120,6 +123,7 @@ impl<'a> CommandPool<'a> {
             running: Vec::new(),
             started_count: 0,
             last_poll: Instant::now(),
+            stall_allowance: StallAllowance::new(stalls, Instant::now()),
             log: None,
             runner_settings: commands.map(RunnerSettings::of).unwrap_or_default(),
             results: CommandResults::new(!matches!(commands, Some(Commands::Repeated(_)))),
@@ -287,6 +291,8 @@ impl<'a> CommandPool<'a> {
     /// Reads what the nodes and commands have written, and returns the commands that have ended.
     pub(super) fn poll(&mut self, has_active_faults: bool) -> Vec<Completion> {
         let elapsed = std::mem::replace(&mut self.last_poll, Instant::now()).elapsed();
+        let stall = self.stall_allowance.take(self.last_poll);
+        self.results.on_stall(stall, self.stall_allowance.latest);
         self.refresh_environment();
         self.read_node_assertions(Writer::Running);
         let mut completions = Vec::new();
@@ -299,7 +305,7 @@ impl<'a> CommandPool<'a> {
             execution.junit.poll();
             let counted = elapsed.min(execution.started.elapsed());
             if let Some(left) = execution.time_left.as_mut().filter(|_| !has_active_faults) {
-                *left = left.saturating_sub(counted);
+                *left = (*left + stall).saturating_sub(counted);
             }
             self.enforce_limits(&mut execution);
             self.running.push(execution);

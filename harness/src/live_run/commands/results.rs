@@ -117,6 +117,8 @@ pub(super) struct CommandResults {
     pub(super) window: OutageWindow,
     /// After recovery, executions that start before this time may still find the store unavailable.
     pub(super) recovery_deadline: Option<Instant>,
+    /// The last time at which the machine had stalled, which can cause an outage as a fault does.
+    latest_stall: Option<Instant>,
     /// Whether such an execution has skipped tests or ended in a declared outage, or any execution has
     /// failed in a doubtful way, and must be repeated.
     pub(super) is_repeat_due: bool,
@@ -189,6 +191,12 @@ fn add_doubt(
 impl CommandResults {
     pub(super) fn new(has_named_commands: bool) -> Self {
         CommandResults { has_named_commands, ..CommandResults::default() }
+    }
+
+    /// Postpones the recovery deadline by `stall`. `latest` is the time of the latest stall.
+    pub(super) fn on_stall(&mut self, stall: std::time::Duration, latest: Option<Instant>) {
+        self.recovery_deadline = self.recovery_deadline.map(|deadline| deadline + stall);
+        self.latest_stall = latest;
     }
 
     fn may_be_repeated(&self, command: &ExitedCommand<'_>) -> bool {
@@ -314,8 +322,9 @@ impl CommandResults {
             true => TestFailure::of_command(&command.output.whole_text()),
             false => Vec::new(),
         };
-        let may_be_unavailable =
-            self.window.overlaps(command.started) || self.may_be_repeated(command);
+        let may_be_unavailable = self.window.overlaps(command.started)
+            || self.may_be_repeated(command)
+            || self.latest_stall.is_some_and(|stall| stall > command.started);
         let overlaps_fault = obstacle.is_none() && may_be_unavailable;
         let may_be_leftover = obstacle.is_none() && !log.has_violated_assertion(command.number);
         let was_interrupted = self.interrupted.remove(command.name);
@@ -432,8 +441,9 @@ impl CommandResults {
         if self.usual_errors.contains(&reported.identity) {
             return true;
         }
-        let may_be_unavailable =
-            self.window.overlaps(command.started) || self.may_be_repeated(command);
+        let may_be_unavailable = self.window.overlaps(command.started)
+            || self.may_be_repeated(command)
+            || self.latest_stall.is_some_and(|stall| stall > command.started);
         if may_be_unavailable && self.outages.explains(&error) {
             self.is_repeat_due |= self.window.is_closed();
         } else if !log.has_violated_assertion(command.number) {

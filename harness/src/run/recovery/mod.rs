@@ -78,6 +78,8 @@ pub(super) enum PhaseEvent {
 #[derive(Debug)]
 pub(super) struct RecoveryState {
     healed: u64,
+    /// Time for which the machine has stalled since then, in nanoseconds.
+    stalled: u64,
     /// Time allowed without progress, in nanoseconds.
     progress_timeout: u64,
     /// The deadline for recovery, which progress extends.
@@ -137,7 +139,7 @@ enum RecoveryStage {
 impl RecoveryState {
     /// Extends the deadline after progress.
     fn extend_deadline(&mut self, now: u64) {
-        let last = self.healed.saturating_add(nanoseconds(MAX_RECOVERY_TIME));
+        let last = (self.healed + self.stalled).saturating_add(nanoseconds(MAX_RECOVERY_TIME));
         self.limit = now.saturating_add(self.progress_timeout).min(last).max(self.limit);
     }
 
@@ -181,6 +183,28 @@ impl Run {
             (_, None) => "the nodes have not reported that they agree",
         };
         Some(RecoveryBlocker { obstacle, since: recovering.since, limit: recovering.limit })
+    }
+
+    /// Returns whether all faults are healed, and the store's time to recover is running.
+    pub(crate) fn awaits_recovery(&self) -> bool {
+        matches!(self.phase, RunPhase::Quiet | RunPhase::Recovering(_))
+    }
+
+    /// Gives the store more time to recover, because the machine did not run it for `stall`.
+    pub(crate) fn postpone_recovery_deadline(&mut self, stall: Duration) {
+        let stall = nanoseconds(stall);
+        match &mut self.phase {
+            RunPhase::Quiet => self.pause = self.pause.saturating_add(stall),
+            RunPhase::Recovering(recovering) => {
+                let waits_for_deadline = self.pause == recovering.limit;
+                recovering.stalled += stall;
+                recovering.limit = recovering.limit.saturating_add(stall);
+                if waits_for_deadline {
+                    self.pause = recovering.limit;
+                }
+            }
+            _ => {}
+        }
     }
 
     /// While recovery is blocked, periodically restarts nodes that have exited on purpose. This is
@@ -247,6 +271,7 @@ impl Run {
         let restores = self.profile.changes_members && self.faults.changes_members();
         self.phase = RunPhase::Recovering(Box::new(RecoveryState {
             healed: now,
+            stalled: 0,
             progress_timeout: self.progress_timeout,
             limit: now.saturating_add(self.progress_timeout),
             successful_requests: self.faults.successful_requests(),

@@ -105,7 +105,7 @@ impl Log {
             let path = path.to_owned();
             move |error| LogError::File(path, error)
         };
-        fs::create_dir_all(directory).map_err(io_error(directory))?;
+        crate::run::run_dir::create_output_directory(directory).map_err(io_error(directory))?;
         let stored = Loaded::is_in(directory).then(|| read_plan_file(directory)).transpose()?;
         let is_hunt = |plan: &Plan| plan.parts.iter().any(|part| part.cell.is_hunt());
         if let Some(stored) =

@@ -9,7 +9,8 @@ use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::os::shortage::raise_open_file_limit;
 
 use super::durable_file::DurableFile;
 use super::memory_budget::MemoryBudget;
@@ -115,20 +116,10 @@ impl TrackedFiles {
 pub(super) fn open(path: &Path, id: FileId) -> io::Result<File> {
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    raise_descriptor_limit(&file);
+    // Keep half of the descriptors free.
+    raise_open_file_limit(2 * u64::from(file.as_raw_fd().unsigned_abs()));
     keep_access_time(&file);
     if FileId::of(&file.metadata()?) == id { Ok(file) } else { Err(io::ErrorKind::NotFound.into()) }
-}
-
-/// Doubles the soft limit on open files once half of the limit is used. Raising it straight to the
-/// hard limit would be wasteful: nodes inherit the limit, and some allocate tables of that size.
-fn raise_descriptor_limit(newest: &File) {
-    let Rlimit { current: Some(current), maximum } = getrlimit(Resource::Nofile) else { return };
-    if u64::from(newest.as_raw_fd().unsigned_abs()) >= current / 2 {
-        let current = Some(current.saturating_mul(2).min(maximum.unwrap_or(u64::MAX)));
-        // If the limit cannot be raised, a later `open` fails with "too many open files".
-        let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
-    }
 }
 
 /// Returns a path that reopens `file`, even if it has been renamed or deleted.

@@ -18,6 +18,7 @@ mod external_tool;
 mod fixed_addresses;
 mod half_open;
 mod host_names;
+mod kept_directories;
 mod link_end;
 mod mount_watch;
 mod network;

@@ -6,17 +6,20 @@
 //! containers work the same way (`user_namespaces(7)`).
 
 use std::ffi::OsStr;
-use std::path::Path;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::HostsError;
 use super::external_tool::{IP, UNSHARE};
+use super::kept_directories::kept_directories;
 
 /// The script that runs as PID 1 in the sandbox.
 ///
 /// `/run` gets a tmpfs because `ip netns` needs a writable `/run/netns`. The mount is shared
 /// because `ip netns exec` gives each process its own mount namespace, and unmounts must propagate
-/// to all of them.
+/// to all of them. The arguments before `--` are the directories of the old `/run` that stay. The
+/// tmpfs is prepared in another place, because `mount` itself may be in one of them.
 ///
 /// The shell stays PID 1 and runs the binary as its child. Orphans are reparented to PID 1 and
 /// remain zombies until it reaps them, which a shell does and the binary would not.
@@ -24,13 +27,14 @@ use super::external_tool::{IP, UNSHARE};
 /// The fallback route keeps the subnets of finished runs routable. Without it, connections to them
 /// fail immediately. A client library that retries without yielding, such as ZooKeeper's, would
 /// then block the async runtime for all later runs.
-const INIT_SCRIPT: &str = r#"mount -t tmpfs tmpfs /run && mount --make-shared /run && mkdir /run/netns && "$0" link set lo up && "$0" route add 10.77.0.0/16 dev lo table default && "$@"; exit $?"#;
+const INIT_SCRIPT: &str = r#"new=/proc/sys; mount -n -t tmpfs tmpfs $new || exit; while [ "$1" != -- ]; do mkdir -p "$new/$1" && mount -n --rbind "/run/$1" "$new/$1" || exit; shift; done; shift; mount -n --move $new /run && mount -n --make-shared /run && mkdir -p /run/netns && "$0" link set lo up && "$0" route add 10.77.0.0/16 dev lo table default && "$@"; exit $?"#;
 
 /// Returns a command that runs `program` in a new sandbox, where [`Hosts`](super::Hosts) can be
 /// opened without root. When `program` exits, all other processes in the sandbox are killed.
 /// Killing the command kills `program` too.
 ///
-/// The outside network is unreachable. The file system is shared, except for an empty `/run`.
+/// The outside network is unreachable. The file system is shared, except for `/run`, which has only
+/// the directories of the programs and files that this process's environment and arguments name.
 /// `program` runs as root inside the sandbox, but the files that it creates belong to the caller.
 ///
 /// # Errors
@@ -65,6 +69,15 @@ pub(super) fn is_inside_sandbox() -> bool {
     std::fs::read_to_string("/proc/1/cmdline").is_ok_and(|cmdline| cmdline.contains(INIT_SCRIPT))
 }
 
+/// Returns the machine's directories under `/run` that are visible in this process's sandbox.
+pub(super) fn machine_directories_in_run() -> Vec<PathBuf> {
+    let cmdline = std::fs::read("/proc/1/cmdline").unwrap_or_default();
+    let words = cmdline.split(|byte| *byte == 0).map(OsStr::from_bytes);
+    let kept =
+        words.skip_while(|word| *word != INIT_SCRIPT).skip(2).take_while(|word| *word != "--");
+    kept.map(|relative| Path::new("/run").join(relative)).collect()
+}
+
 fn unshare_command(user_options: &[&str], program: &Path) -> Result<Command, HostsError> {
     let mut command = Command::new(UNSHARE.find()?);
     command
@@ -73,6 +86,8 @@ fn unshare_command(user_options: &[&str], program: &Path) -> Result<Command, Hos
         .args(["--mount-proc", "--propagation", "private", "--kill-child"])
         .args([OsStr::new("sh"), OsStr::new("-c"), OsStr::new(INIT_SCRIPT)])
         .arg(IP.find()?)
+        .args(kept_directories(program))
+        .arg("--")
         .arg(program);
     Ok(command)
 }

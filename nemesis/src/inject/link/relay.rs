@@ -19,6 +19,7 @@ use super::fault_state::{
     FaultWatcher, Impairments, LinkMode, LinkState, WriteAttempt, add_to_counter,
 };
 use crate::language::fault::node_fault::Percent;
+use crate::os::shortage::Shortage;
 
 /// Maximum number of bytes read and forwarded at a time, per direction and connection.
 const CHUNK_SIZE: usize = 16 * 1024;
@@ -72,7 +73,10 @@ impl Relay {
                 Some(_) = connections.join_next() => {}
                 accepted = listener.accept() => match accepted {
                     Ok((sender, _)) => drop(connections.spawn(relay.clone().proxy_connection(sender))),
-                    Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
+                    Err(error) => {
+                        Shortage::note(&error);
+                        tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                    }
                 },
             }
         }
@@ -168,7 +172,8 @@ impl Relay {
         let mut faults = self.faults.clone();
         faults.wait_until_unblocked().await.ok_or(io::ErrorKind::ConnectionAborted)?;
         let upstream = *self.upstream.borrow();
-        let receiver = TcpStream::connect(upstream.ok_or(io::ErrorKind::NotConnected)?).await?;
+        let connected = TcpStream::connect(upstream.ok_or(io::ErrorKind::NotConnected)?).await;
+        let receiver = connected.inspect_err(Shortage::note)?;
         add_to_counter(&faults.shared.connections, 1);
         Ok(receiver)
     }

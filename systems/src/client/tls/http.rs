@@ -12,6 +12,7 @@ use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::system::BoxFuture;
+use rashomon_nemesis::shortage::Shortage;
 use reqwest::{Body, Request, Response};
 use tokio::net::TcpStream;
 use tower_service::Service;
@@ -39,20 +40,23 @@ impl HttpsClient {
     pub(crate) async fn send(&self, request: Request) -> Result<Response, SendError> {
         let request =
             request.try_into().map_err(|error| SendError::NotSent(with_causes(&error)))?;
-        let response = self.0.request(request).await.map_err(|error| {
-            let why = explain(&error);
-            if !error.is_connect() {
-                return SendError::Interrupted(why.unwrap_or_else(|| with_causes(&error)));
-            }
-            let causes =
-                std::iter::successors(Some(&error as &dyn std::error::Error), |it| (*it).source());
-            let kind = causes.clone().find_map(|cause| cause.downcast_ref()).map(io::Error::kind);
-            let why = why.or(causes.last().map(ToString::to_string)).unwrap_or_default();
-            match kind {
-                Some(io::ErrorKind::NotConnected) => SendError::NotConnected(why),
-                _ => SendError::NotSent(why),
-            }
-        })?;
+        let response =
+            self.0.request(request).await.inspect_err(Shortage::note).map_err(|error| {
+                let why = explain(&error);
+                if !error.is_connect() {
+                    return SendError::Interrupted(why.unwrap_or_else(|| with_causes(&error)));
+                }
+                let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |it| {
+                    (*it).source()
+                });
+                let kind =
+                    causes.clone().find_map(|cause| cause.downcast_ref()).map(io::Error::kind);
+                let why = why.or(causes.last().map(ToString::to_string)).unwrap_or_default();
+                match kind {
+                    Some(io::ErrorKind::NotConnected) => SendError::NotConnected(why),
+                    _ => SendError::NotSent(why),
+                }
+            })?;
         Ok(response.map(Body::wrap).into())
     }
 }

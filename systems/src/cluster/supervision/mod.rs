@@ -214,7 +214,8 @@ impl NodeSupervisors {
                 Some(node),
                 Err(error @ (SystemError::NotUp { .. } | SystemError::NotServing { .. })),
             ) => {
-                let finding = first_start_finding(node, &error).named("first-start");
+                let finding =
+                    first_start_finding(node, &error).named(rashomon_harness::judge::FIRST_START);
                 self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).push(finding);
                 Ok(())
             }

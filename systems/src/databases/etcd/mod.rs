@@ -43,6 +43,7 @@ use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation, transcript,
 };
 use rashomon_harness::workload::{LOCKS, LONG_WATCHES};
+use rashomon_nemesis::shortage::Shortage;
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node, Tool};
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
@@ -597,6 +598,7 @@ fn check_response(status: u16, response: Json) -> Result<Json, Attempt> {
 }
 
 fn transport_error(error: &reqwest::Error) -> Attempt {
+    Shortage::note(error);
     // Without a connection, the request cannot have arrived.
     if error.is_connect() {
         return Attempt::Elsewhere { leader: None, why: "no connection".into() };

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Opts, OptsBuilder, Params, Row, Value};
 use rashomon_harness::system::transcript;
+use rashomon_nemesis::shortage::Shortage;
 
 use super::schema::CREATE_TABLE;
 use crate::client::sql::dialect::{Dialect, Preparation};
@@ -101,7 +102,8 @@ impl Session {
     async fn connect(options: OptsBuilder) -> Result<Self, Error> {
         // Count matched rows instead of changed rows, so that a compare-and-set to the same value
         // succeeds.
-        let connection = Conn::new(options.client_found_rows(true).prefer_socket(false)).await?;
+        let options = options.client_found_rows(true).prefer_socket(false);
+        let connection = Conn::new(options).await.inspect_err(Shortage::note)?;
         let mut session = Session { connection, is_closed: false, component: None };
         session.component = session.primary_component().await?;
         Ok(session)

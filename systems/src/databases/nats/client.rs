@@ -22,6 +22,7 @@ use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::system::{BoxFuture, transcript};
+use rashomon_nemesis::shortage::Shortage;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
@@ -370,7 +371,7 @@ pub(super) async fn connect(address: SocketAddr) -> Result<Client, String> {
     let options = ConnectOptions::new().ignore_discovered_servers().max_reconnects(1);
     let connected =
         tokio::time::timeout(CONNECT_TIMEOUT, options.connect(address.to_string())).await;
-    connected.map_err(|_| TIMEOUT)?.map_err(|error| error.to_string())
+    connected.map_err(|_| TIMEOUT)?.inspect_err(Shortage::note).map_err(|error| error.to_string())
 }
 
 /// Returns the stream configuration that NATS client libraries use for a key-value bucket that

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::system::{SystemError, transcript};
+use rashomon_nemesis::shortage::Shortage;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::tls::MakeTlsConnect;
@@ -119,7 +120,7 @@ impl Session {
         config: &Config,
         tls: impl MakeTlsConnect<Socket, Stream: Send + 'static>,
     ) -> Result<Self, Error> {
-        let (client, connection) = config.connect(tls).await?;
+        let (client, connection) = config.connect(tls).await.inspect_err(Shortage::note)?;
         let version = connection.parameter("server_version").unwrap_or_default();
         let major = version.split(|it: char| !it.is_ascii_digit()).next();
         let major = major.and_then(|it| it.parse().ok()).unwrap_or(0);

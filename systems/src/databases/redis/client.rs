@@ -13,6 +13,7 @@ use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{BoxFuture, SystemError, transcript};
 use rashomon_nemesis::Node;
+use rashomon_nemesis::shortage::Shortage;
 use redis::aio::MultiplexedConnection;
 use redis::{Client, Cmd, FromRedisValue, RedisError, cmd};
 
@@ -257,7 +258,8 @@ impl RedisConnection {
             return Ok(connection.clone());
         }
         let client = Client::open((address.ip().to_string(), address.port()))?;
-        let connection = client.get_multiplexed_async_connection().await?;
+        let connection =
+            client.get_multiplexed_async_connection().await.inspect_err(Shortage::note)?;
         self.connections.insert(address, connection.clone());
         Ok(connection)
     }

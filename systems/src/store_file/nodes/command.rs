@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_harness::system::{redaction, transcript};
-use rashomon_nemesis::runner;
+use rashomon_nemesis::{proxy_variables, runner};
 use tokio::process::Command;
 
 use super::server_command::exec_server;
@@ -40,6 +40,7 @@ fn shell(hosts_file: Option<&Path>) -> Command {
     let words = [hosts_wrapper(hosts_file), vec![SHELL.into()]].concat();
     let mut command = Command::new(&words[0]);
     command.args(&words[1..]);
+    proxy_variables::bypass(command.as_std_mut());
     command
 }
 

@@ -486,6 +486,7 @@ impl Drop for CommandFaultInjector {
                 .args(["-c", r#"for script; do /bin/sh -c "$script"; done"#, "sh"])
                 .args(scripts);
             command.current_dir(&self.directory).process_group(0);
+            rashomon_nemesis::proxy_variables::bypass(&mut command);
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
             match command.spawn() {
                 Ok(child) => children.push(child),

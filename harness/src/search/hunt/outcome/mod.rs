@@ -189,17 +189,6 @@ impl Outcome {
         });
     }
 
-    /// Makes `record` inconclusive if the store only failed to recover in time, on a machine that
-    /// was overloaded with a load average of `load` per CPU.
-    pub(crate) fn excuse_overload(&mut self, load: f64, record: &mut Record) {
-        let reason = format!("the machine was overloaded (load average {load:.0} per CPU)");
-        self.evidence(record).waive(record, |violation, _| {
-            let is_timeout =
-                violation.signature.is_recovery_timeout() && violation.fatal.is_empty();
-            is_timeout.then(|| Waiver { leaves_doubt: true, ..Waiver::because(&reason) })
-        });
-    }
-
     /// Returns `timeline` without the faults that the run's waivers blame, or `None` if they blame
     /// none. A kill takes the place of a power loss. A run of that timeline is the *control*.
     #[doc(hidden)]

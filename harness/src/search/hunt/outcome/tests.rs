@@ -13,19 +13,6 @@ fn run_with(violations: &[&str]) -> (Outcome, Record) {
 }
 
 #[test]
-fn overload_excuses_only_a_recovery_timeout() {
-    for other in ["stale", "lost", "duplicate", PANIC] {
-        let (mut outcome, mut record) = run_with(&["outage", other]);
-        outcome.excuse_overload(20.0, &mut record);
-        assert_eq!(record.kind, run_with(&[other]).1.kind);
-    }
-    let (mut outcome, mut record) = run_with(&["outage"]);
-    outcome.excuse_overload(20.0, &mut record);
-    let why = "the machine was overloaded (load average 20 per CPU): outage";
-    assert_eq!((record.ending, &*record.why), (Ending::Unknown, why));
-}
-
-#[test]
 fn an_excuse_stands_only_if_the_run_without_the_blamed_fault_lacks_the_problem() {
     use Ending::{Infrastructure, Unknown, Valid, Violation};
     let timeline =

@@ -1,12 +1,7 @@
-//! Measures CPU load. A hunt uses it to decide whether to start more jobs, and whether a slow
-//! recovery may be the machine's fault.
+//! Measures CPU load. A hunt uses it to decide whether to start more jobs.
 
 use std::time::{Duration, Instant};
 use std::{fs, thread};
-
-/// Load average per CPU above which healthy nodes miss their timeouts. A hunt by itself stays
-/// below this.
-const MAX_LOAD_PER_CPU: f64 = 12.0;
 
 /// Idle capacity required to start another job, in CPUs.
 const MIN_IDLE_CPUS: f64 = 0.3;
@@ -61,17 +56,6 @@ fn unusable_cpus() -> f64 {
 
 fn available_cpus() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
-}
-
-/// Returns the one-minute load average per CPU, if `/proc` provides it.
-fn load_per_cpu() -> Option<f64> {
-    let load: f64 = fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()?;
-    Some(load / available_cpus() as f64)
-}
-
-/// Returns the load average per CPU, if it is so high that healthy nodes miss their timeouts.
-pub(super) fn overload() -> Option<f64> {
-    load_per_cpu().filter(|load| *load > MAX_LOAD_PER_CPU)
 }
 
 #[cfg(test)]

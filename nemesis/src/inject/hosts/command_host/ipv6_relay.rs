@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::published_ports::{LocalPort, MAX_BOUND_PORTS};
+use crate::os::shortage::Shortage;
 
 /// Limit on the senders of one UDP port. Beyond it, the oldest gets no more answers.
 const MAX_UDP_SENDERS: usize = 64;
@@ -48,7 +49,7 @@ impl Ipv6Relay {
 
 async fn relay_tcp(listener: TcpListener, target: SocketAddrV4) {
     loop {
-        let Ok((mut client, _)) = listener.accept().await else {
+        let Ok((mut client, _)) = listener.accept().await.inspect_err(Shortage::note) else {
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
@@ -62,7 +63,7 @@ async fn relay_tcp(listener: TcpListener, target: SocketAddrV4) {
 }
 
 async fn relay_connection(client: &mut TcpStream, target: SocketAddrV4) -> io::Result<()> {
-    let mut server = TcpStream::connect(target).await?;
+    let mut server = TcpStream::connect(target).await.inspect_err(Shortage::note)?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     tokio::io::copy_bidirectional(client, &mut server).await.map(drop)

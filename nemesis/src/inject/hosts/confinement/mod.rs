@@ -247,15 +247,19 @@ impl Confinement {
         for directory in &self.writable {
             mounts::bind_mount(directory, directory)?;
         }
-        // `/run` is private to the sandbox, and `/proc` must stay writable for the uid maps of
-        // nested namespaces.
-        let is_exempt = |path: &Path| path.starts_with("/run") || path.starts_with("/proc");
+        // Most of `/run` is private to the sandbox, and `/proc` must stay writable for the uid maps
+        // of nested namespaces.
+        let kept = super::sandbox::machine_directories_in_run();
+        let is_exempt = |path: &Path| {
+            let is_kept = kept.iter().any(|directory| path.starts_with(directory));
+            path.starts_with("/run") && !is_kept || path.starts_with("/proc")
+        };
         for mount_point in machine.iter().filter(|path| !is_exempt(path)) {
             mounts::make_read_only(mount_point)?;
         }
         self.mount_project(machine)?;
         if self.root.is_none() {
-            self.replace_run_directory()?;
+            self.replace_run_directory(&kept)?;
         }
         let is_harmless = |name: &OsStr, _| VISIBLE_DEVICES.iter().any(|device| name == *device);
         self.mount_private_directory_over(Path::new("/dev"), &self.scratch, is_harmless)?;
@@ -274,16 +278,18 @@ impl Confinement {
         Ok(())
     }
 
-    /// Replaces `/run` by a directory that has only this node's data and scratch directory.
-    fn replace_run_directory(&self) -> io::Result<()> {
+    /// Replaces `/run` by a directory that has only this node's data and scratch directory, and the
+    /// machine's directories that the sandbox has `kept`.
+    fn replace_run_directory(&self, kept: &[PathBuf]) -> io::Result<()> {
         let run = self.scratch.join("run");
-        for directory in [&self.scratch, &self.data] {
+        for directory in [&self.scratch, &self.data].into_iter().chain(kept) {
             let relative = directory.strip_prefix("/run").map_err(|_| {
                 io::Error::other(format!("{} is not below /run", directory.display()))
             })?;
             create_directory(directory)?;
             create_directory(&run.join(relative))?;
-            mounts::bind_mount(directory, &run.join(relative))?;
+            // A kept directory may have disks or the private copy of a project below it.
+            mounts::bind_mount_over(&run.join(relative), directory)?;
         }
         mounts::bind_mount_over(Path::new("/run"), &run)
     }

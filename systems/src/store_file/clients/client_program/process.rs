@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use rashomon_checker::program::StandardError;
 use rashomon_harness::system::ProblemEffect;
 use rashomon_nemesis::ProcessGroup;
+use rashomon_nemesis::shortage::Shortage;
 use serde_json::Value as Json;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
@@ -53,6 +54,7 @@ impl Failure {
     }
 
     pub(super) fn not_started(error: &io::Error) -> Self {
+        Shortage::note(error);
         Failure::new("the client program could not be started", error.to_string())
     }
 

@@ -21,6 +21,7 @@ use rashomon_harness::run::live::with_causes;
 use rashomon_harness::system::{BoxFuture, ClientProblem, redaction, transcript};
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::Node;
+use rashomon_nemesis::shortage::Shortage;
 use reqwest::header::{
     ACCEPT, ACCEPT_ENCODING, CONTENT_TYPE, HOST, HeaderMap, HeaderValue, LOCATION,
 };
@@ -116,12 +117,12 @@ impl Http {
         let url = request.url().clone();
         let Some(certificates) = self.certificates.as_ref().filter(|_| url.scheme() == "https")
         else {
-            return self.client.execute(request).await.map_err(|error| {
-                match error.is_request() && !error.is_connect() && self.may_expect_tls() {
+            return self.client.execute(request).await.inspect_err(Shortage::note).map_err(
+                |error| match error.is_request() && !error.is_connect() && self.may_expect_tls() {
                     true => ExchangeError::MayExpectTls(with_causes(&error)),
                     false => error.into(),
-                }
-            });
+                },
+            );
         };
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         let is_node = host.parse() == Ok(endpoint.address.ip());

@@ -7,7 +7,6 @@ use std::time::Duration;
 use rashomon_checker::history::{Process, read_file};
 use rashomon_nemesis::SeenPoint;
 
-use super::cpu_load::overload;
 use super::executor::{Clock, EarlyEnd, Executor};
 use crate::plan::Plan;
 use crate::run::run_dir::RunDir;
@@ -109,7 +108,6 @@ impl TrialRunner<'_> {
             };
             if self.has_excuses {
                 outcome.excuse_damage(&trial.timeline, system, record);
-                overload().into_iter().for_each(|it| outcome.excuse_overload(it, record));
             }
             outcome.late = late_steps(trial, results, directory);
             outcome.add_logs(directory, record, self.executor.ordinary());

@@ -1,0 +1,36 @@
+//! A missed deadline is a violation only if the machine gave the store time to run.
+
+use super::{HTTP, directory, run, write_store};
+use crate::support::CommandOutput;
+
+/// Restarts a node that then behaves as `mode` says, in the environment `script`.
+fn recover(mode: &str, script: &str, timeout: &str) -> Option<CommandOutput> {
+    let dir = directory(&[])?;
+    write_store(&dir, "s", mode, &HTTP.replace("confine = true", ""));
+    let options = "--nodes 2 --time-limit 2s --rate 50 --schedule 'at 1s kill n2'";
+    Some(run(&dir, script, &format!("test --store s.toml {options} --recovery-timeout {timeout}")))
+}
+
+#[test]
+fn a_suspension_does_not_count_against_the_deadline() {
+    let Some(run) = recover("wait", r#"sh suspend.sh 12 "$@""#, "10s") else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+}
+
+#[test]
+fn a_store_that_hangs_or_spins_has_not_recovered() {
+    for (mode, script) in
+        [("hang", r#""$@""#), ("hang", r#"sh suspend.sh 3 "$@""#), ("spin", r#""$@""#)]
+    {
+        let Some(run) = recover(mode, script, "2s") else { return };
+        assert_eq!(run.code(), Some(1), "{mode}: {}", run.full_output());
+        assert!(run.stdout.contains("the store did not recover"), "{mode}: {}", run.full_output());
+    }
+}
+
+#[test]
+fn a_machine_that_stays_busy_leaves_a_missed_deadline_undecided() {
+    let Some(run) = recover("hang", r#"sh suspend.sh mostly "$@""#, "3s") else { return };
+    assert_eq!(run.code(), Some(3), "{}", run.full_output());
+    assert!(run.stdout.contains("UNKNOWN    the machine was too busy"), "{}", run.full_output());
+}
