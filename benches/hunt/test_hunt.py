@@ -5,6 +5,7 @@ import io
 import json
 import random
 import shutil
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -317,7 +318,10 @@ class Table(WithRuns):
             self.assertEqual(table.runs_with_faults(BUGS[name], searched(lines)), expected, name)
 
     def test_a_stored_hunt_is_read(self):
-        runs = searched(scoreboard.read_runs(scoreboard.ROOT / "tests/data/compat/stored", Target("d8b315d")))
+        with tempfile.TemporaryDirectory() as directory:
+            archive = scoreboard.ROOT / "tests/data/compat/stored/d8b315d.tar.gz"
+            subprocess.run(["tar", "-xzof", archive], cwd=directory, check=True)
+            runs = searched(scoreboard.read_runs(Path(directory), Target("d8b315d")))
         self.assertEqual(runs[0], Conditions("", "register", 3, set()))
 
     def test_a_missed_bug_shows_its_activity(self):

@@ -4,6 +4,7 @@
 pub(crate) mod browser;
 pub(crate) mod certificates;
 mod prerequisites;
+pub(crate) mod releases;
 pub(crate) mod terminal;
 
 use std::fs;

@@ -152,8 +152,8 @@ fn shards_of_seeds_are_merged_apart_from_other_ranges_and_link_to_their_run() {
 #[test]
 fn the_comparisons_of_every_release_are_rebuilt() {
     let dir = TestDir::new();
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/compat/stored");
-    let releases = fs::read_dir(stored).unwrap().map(|release| release.unwrap().path());
+    let releases =
+        crate::support::releases::RELEASES.map(|release| dir.unpack(release)).into_iter();
     let mut comparisons = Vec::from_iter(releases.map(|release| release.join("compare-sim")));
     comparisons.retain(|comparison| comparison.is_dir());
     assert!(comparisons.len() >= 2, "{comparisons:?}");

@@ -23,9 +23,8 @@ fn records(dir: &TestDir, log: &str) -> Vec<Value> {
 
 /// Copies the plan and the logs of a release's campaign to `name`.
 fn copy_stored_campaign(dir: &TestDir, release: &str, name: &str) {
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/compat/stored");
     fs::create_dir(dir.path().join(name)).expect("the directory is writable");
-    for entry in fs::read_dir(stored.join(release)).expect("a stored campaign") {
+    for entry in fs::read_dir(dir.unpack(release)).expect("a stored campaign") {
         let path = entry.expect("a directory entry").path();
         if let Some(file) = path.file_name().filter(|_| path.is_file()) {
             fs::copy(&path, dir.path().join(name).join(file)).expect("the file can be copied");

@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 
 use rashomon_harness::workload::WorkloadName;
 
-use super::{RELEASES, Workspace, assert_no_failures, data, read};
+use super::{RELEASES, Workspace, assert_no_failures, read};
 
 /// Aliases that the release accepted but does not list as flags of their own.
 const ALIASES: [&str; 4] = [
@@ -107,7 +107,8 @@ fn probes_for_entry(entry: &str) -> Vec<String> {
 
 fn probes() -> Vec<String> {
     let mut probes = Vec::from(ALIASES.map(str::to_owned));
-    let help = RELEASES.map(|it| read(&data(&format!("stored/{it}/help.txt"))));
+    let help = RELEASES
+        .map(|release| read(&crate::support::TestDir::new().unpack(release).join("help.txt")));
     for section in help.concat().split("===== rashomon ").skip(1) {
         let (command, help) = section.split_once("--help").expect("a heading");
         probes.push(command.to_owned());

@@ -205,7 +205,7 @@ fn fields_of_the_first_release_are_still_written() {
         ("again 92e839f/test-single-set", "test-single-set/results.json"),
         (compare, "compare-sim/comparison.json"),
     ] {
-        let old = fields(&read(&data(&format!("stored/92e839f/{file}"))));
+        let old = fields(&read(&crate::support::TestDir::new().unpack(&format!("92e839f/{file}"))));
         let new = fields(&workspace.shell(&format!("rashomon {command} --json")).stdout);
         assert_eq!(Vec::from_iter(old.difference(&new)), [""; 0], "{command}");
     }

@@ -24,6 +24,7 @@ mod paths {
 
     include!("../../data/compat/paths.rs");
     include!("../../data/compat/hidden.rs");
+    include!("../../data/compat/hidden-2f61e7c.rs");
 }
 mod random_settings;
 mod restored;
@@ -32,17 +33,13 @@ mod stored;
 mod versions;
 
 use std::ffi::OsString;
-use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, SystemTime};
 use std::{env, fs};
 
+use crate::support::releases::RELEASES;
 use crate::support::{CommandOutput, Need, TestDir};
-
-/// The commit of each release, oldest first.
-const RELEASES: [&str; 5] = ["92e839f", "41b64f6", "d8b315d", "eff7e0c", "7ba2a00"];
 
 /// Returns the path of `name` in the directory of pinned data.
 fn data(name: &str) -> PathBuf {
@@ -117,8 +114,7 @@ impl Workspace {
 
     fn with(binary: &Path, releases: &[&str], dir: TestDir) -> Self {
         for release in releases {
-            copy_directory(&data("stored").join(release), &dir.path().join(release))
-                .expect("the stored files can be copied");
+            dir.unpack(release);
         }
         let bin = dir.path().join("bin");
         fs::create_dir(&bin).expect("the directory is writable");
@@ -133,22 +129,6 @@ impl Workspace {
         command.args(["-c", script]).env("PATH", &self.search_path).stdin(Stdio::null());
         self.dir.spawn(&mut command).finish()
     }
-}
-
-fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy_directory(&entry.path(), &target)?;
-        } else {
-            fs::copy(entry.path(), &target)?;
-            // `rashomon runs` lists an unfinished run as running while its history is recent.
-            fs::File::open(target)?.set_modified(SystemTime::now() - Duration::from_secs(3600))?;
-        }
-    }
-    Ok(())
 }
 
 /// Fails with all `failures` at once, so that one run shows everything that a change broke.

@@ -92,8 +92,8 @@ use rashomon_stores::node::{Ailment as _, Ailments as _, run as _};
 fn a_minimised_run_with_the_released_fields_completes_its_finding() {
     use rashomon_harness::campaign::{Loaded, Minimised, Summary, Triaged};
 
-    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/data/compat/stored/7ba2a00/campaign-bug");
+    let dir = crate::support::TestDir::new();
+    let directory = dir.unpack("7ba2a00/campaign-bug");
     let summary = Summary::merged(&Loaded::read(&directory).unwrap());
     let lines = Loaded::lines(&directory).unwrap();
     let runs = Vec::from_iter(lines.iter().map(|line| line.as_run()));

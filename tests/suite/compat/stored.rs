@@ -16,6 +16,7 @@ use serde_json::Value;
 use super::{
     RELEASES, Workspace, assert_no_failures, current_binary, data, needs_of, read, releases_in,
 };
+use crate::support::TestDir;
 
 /// The prefix of rows that start a node on a stored data directory and read its keys.
 const READ_NODE: &str = "read-node ";
@@ -56,6 +57,9 @@ mod opened {
         files_of_7ba2a00: "7ba2a00" Files,
         simulations_of_7ba2a00: "7ba2a00" Simulation,
         data_directories_of_7ba2a00: "7ba2a00" Node,
+        files_of_2f61e7c: "2f61e7c" Files,
+        simulations_of_2f61e7c: "2f61e7c" Simulation,
+        data_directories_of_2f61e7c: "2f61e7c" Node,
     }
 }
 
@@ -83,6 +87,10 @@ mod repeated {
         store_files_of_7ba2a00: "7ba2a00" StoreFile,
         own_workloads_of_7ba2a00: "7ba2a00" OwnWorkload,
         hunt_of_7ba2a00: "7ba2a00" Hunt,
+        raft_of_2f61e7c: "2f61e7c" Raft,
+        store_files_of_2f61e7c: "2f61e7c" StoreFile,
+        own_workloads_of_2f61e7c: "2f61e7c" OwnWorkload,
+        hunt_of_2f61e7c: "2f61e7c" Hunt,
     }
 }
 
@@ -110,10 +118,10 @@ enum Group {
 }
 
 impl Group {
-    fn of(command: &str) -> Group {
+    fn of(command: &str, stored: &TestDir) -> Group {
         match command.split(' ').collect::<Vec<_>>()[..] {
             _ if command.starts_with(READ_NODE) => Group::Node,
-            ["rashomon", "again", run, ..] => Group::of_repeating(run),
+            ["rashomon", "again", run, ..] => Group::of_repeating(run, stored),
             ["rashomon", "test", ..] => Group::StoreFile,
             ["rashomon", "hunt", ..] => Group::Hunt,
             _ => Group::Files,
@@ -121,9 +129,9 @@ impl Group {
     }
 
     /// Returns the group of a row that repeats the stored run in the directory `run`.
-    fn of_repeating(run: &str) -> Group {
+    fn of_repeating(run: &str, stored: &TestDir) -> Group {
         let is_one_of = |names: &[&str]| names.iter().any(|name| run.contains(name));
-        if data("stored").join(run).join("scenario.toml").exists() {
+        if stored.unpack(run).join("scenario.toml").exists() {
             Group::Simulation
         } else if is_one_of(&["/test-raft"]) {
             Group::Raft
@@ -148,7 +156,7 @@ struct Row {
 }
 
 impl Row {
-    fn parse(line: &str) -> Row {
+    fn parse(line: &str, stored: &TestDir) -> Row {
         let [command, exit, text] = line.split('\t').collect::<Vec<_>>()[..] else {
             panic!("expected three columns: {line}");
         };
@@ -157,7 +165,7 @@ impl Row {
         };
         Row {
             release,
-            group: Group::of(command),
+            group: Group::of(command, stored),
             command: command.to_owned(),
             exit: exit.parse().expect("an exit code"),
             text: text.to_owned(),
@@ -213,7 +221,8 @@ impl Row {
 }
 
 fn rows() -> Vec<Row> {
-    read(&data("stored/index.tsv")).lines().skip(1).map(Row::parse).collect()
+    let stored = TestDir::new();
+    read(&data("stored/index.tsv")).lines().skip(1).map(|line| Row::parse(line, &stored)).collect()
 }
 
 fn assert_rows_pass(release: &str, group: Group) {

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::support::TestDir;
 
-const FORMAT_2_SAMPLES: &str = "tests/data/compat/stored/41b64f6";
+const FORMAT_2_SAMPLES: &str = "41b64f6";
 
 fn repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
@@ -125,7 +125,8 @@ fn describe_every_field_of_a_store_file() {
 
 #[test]
 fn accept_the_input_files_in_the_repository() {
-    let samples = repository(FORMAT_2_SAMPLES);
+    let stored = TestDir::new();
+    let samples = stored.unpack(FORMAT_2_SAMPLES);
     let mut stores = files(&repository("examples"));
     stores.retain(|path| {
         let is_cargo_file = path.ends_with("Cargo.toml") || path.ends_with(".cargo/config.toml");
@@ -138,7 +139,7 @@ fn accept_the_input_files_in_the_repository() {
 
     let mut scenarios = files(&repository("simulator/tests/scenarios"));
     scenarios.push(samples.join("shrunk.toml"));
-    let format_1 = files(&repository("tests/data/compat/stored/92e839f")).into_iter();
+    let format_1 = files(&stored.unpack("92e839f")).into_iter();
     scenarios.extend(format_1.filter(|path| path.ends_with("scenario.toml")));
     Validator::new("scenario").assert_accepts(&scenarios);
 
@@ -147,7 +148,7 @@ fn accept_the_input_files_in_the_repository() {
 
 #[test]
 fn accept_stored_and_fresh_output() {
-    assert_valid_output(&repository(FORMAT_2_SAMPLES));
+    assert_valid_output(&TestDir::new().unpack(FORMAT_2_SAMPLES));
 
     let dir = TestDir::new();
     let scenario = repository("simulator/tests/scenarios/stale-read.toml");

@@ -51,8 +51,8 @@ fn shards_of_every_command_merge_by_the_same_rules() {
 #[test]
 fn a_hunt_has_no_runs_that_were_planned_but_not_executed() {
     let dir = TestDir::new();
-    let stored =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/compat/stored/d8b315d/hunt");
+    let release = TestDir::new();
+    let stored = release.unpack("d8b315d/hunt");
     for file in ["campaign.json", "runs.jsonl", "summary.json"] {
         std::fs::copy(stored.join(file), dir.path().join(file)).unwrap();
     }

@@ -8,15 +8,14 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::results::Results;
 use serde_json::{Value, json};
 
+use crate::support::TestDir;
+use crate::support::releases::RELEASES;
+
 fn results_files(directory: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let files =
         paths.flat_map(|path| if path.is_dir() { results_files(&path) } else { vec![path] });
     files.filter(|path| path.ends_with("results.json")).collect()
-}
-
-fn stored(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/compat/stored").join(path)
 }
 
 fn parse(json: &Value) -> Results {
@@ -30,7 +29,8 @@ fn read(path: &Path) -> Value {
 #[test]
 fn stored_results_have_findings_that_imply_their_verdict() {
     let mut kinds = BTreeSet::new();
-    for path in results_files(&stored("")) {
+    let dir = TestDir::new();
+    for path in RELEASES.into_iter().flat_map(|release| results_files(&dir.unpack(release))) {
         let (json, name) = (read(&path), path.display());
         let results = parse(&json);
         assert_eq!(json!([results.verdict, results.why]), json!([json["verdict"], json["why"]]));
@@ -47,7 +47,7 @@ fn stored_results_have_findings_that_imply_their_verdict() {
 #[test]
 fn an_unknown_verdict_without_a_list_of_findings_gets_one() {
     for (untested, kind) in [(true, FindingKind::NotExercised), (false, FindingKind::Undecided)] {
-        let mut json = read(&stored("41b64f6/sim-raft/results.json"));
+        let mut json = read(&TestDir::new().unpack("41b64f6/sim-raft/results.json"));
         (json["verdict"], json["untested"]) = (json!("unknown"), json!(untested));
         json["why"] = json!("a reason");
         assert_eq!(parse(&json).findings().decisive(), Some(&Finding::new(kind, "a reason")));
@@ -56,7 +56,7 @@ fn an_unknown_verdict_without_a_list_of_findings_gets_one() {
 
 #[test]
 fn json_lists_findings_as_findings_and_never_as_guarantees() {
-    let valid = parse(&read(&stored("d8b315d/test-raft/results.json")));
+    let valid = parse(&read(&TestDir::new().unpack("d8b315d/test-raft/results.json")));
     for kind in FindingKind::all() {
         let finding = Finding::new(kind, "what\ndetail").named("a:b");
         let mut results = valid.clone();
