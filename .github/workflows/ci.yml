@@ -44,9 +44,14 @@ jobs:
   # The checker, the built-in stores and the simulator run on macOS.
   macos:
     runs-on: macos-15
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
+      - name: The README's commands work with a terminal's limit of open files
+        run: |
+          ulimit -Sn 256
+          cargo run --no-default-features -- test
+          cargo test
       - run: .ci/tests -p rashomon-checker -p rashomon-stores -p rashomon-simulator --locked --all-features
       - run: cargo install --locked --path .
       - run: rashomon doctor

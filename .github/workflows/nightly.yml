@@ -35,7 +35,7 @@ jobs:
       fail-fast: false
       matrix:
         # Each is a group of parts, which share one release build.
-        part: [tests, array, zoo]
+        part: [tests, array, macos, zoo]
     runs-on: ubuntu-latest
     timeout-minutes: 180
     steps:

@@ -490,6 +490,7 @@ async fn unknown_links_are_rejected_and_nothing_is_cut() {
 
 #[tokio::test]
 async fn many_connections_pass() {
+    rashomon_nemesis::shortage::raise_open_file_limit(2_048);
     let net = Net::start(3).await;
     for _ in 0..10 {
         let mut clients = JoinSet::new();

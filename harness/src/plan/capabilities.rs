@@ -133,7 +133,8 @@ impl Capabilities {
             hosting: Hosting::Processes,
             machine: Machine {
                 has_volumes: rashomon_nemesis::can_mount_volumes(),
-                can_trace: cfg!(target_arch = "x86_64"),
+                // This crate's tests only plan runs, and expect the same plans on every machine.
+                can_trace: cfg!(any(target_arch = "x86_64", test)),
                 lacks_link_tools: rashomon_nemesis::lacks_link_tools(),
             },
             admin_actions: Vec::new(),

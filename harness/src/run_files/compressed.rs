@@ -152,6 +152,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn a_full_disk_is_reported() {
         let full = File::options().write(true).open("/dev/full").expect("the file exists");
         let mut compressed = CompressedWriter::new(full, Path::new("/dev/full"), PART_BYTES);

@@ -158,7 +158,7 @@ mod tests {
     fn a_tool_that_hangs_is_killed_with_its_children() {
         let directory = tempfile::tempdir().unwrap();
         let pipe = directory.path().join("pipe");
-        rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
+        assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
         let mut command = shell(r#"sleep 600 > "$0" & wait"#);
         command.arg(&pipe);
         // Without `O_NONBLOCK`, opening would wait for the child.

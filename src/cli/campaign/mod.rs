@@ -59,7 +59,7 @@ pub(super) struct CampaignArguments {
     /// deterministic. Default: 1
     #[arg(long, value_name = "N", help_heading = "Workload")]
     repeat: Option<NonZeroU16>,
-    /// Number of concurrent runs. Default: half the number of CPUs, or one per CPU with --sim. Nodes
+    /// Number of concurrent runs. Default: half the number of CPUs, within the limit of open files, or one per CPU with --sim. Nodes
     /// that are already running allow only one
     #[arg(long, value_name = "N", help_heading = "Limits")]
     jobs: Option<NonZeroU16>,

@@ -179,8 +179,10 @@ mod tests {
             assert_eq!(texts.examples.len(), 2, "{path}");
             for example in &texts.examples {
                 assert!(example.starts_with(&path) && example.len() <= 78, "{example}");
-                // Parsing this example needs the database's Cargo feature.
-                if cfg!(feature = "databases") || !example.ends_with("doctor --store etcd") {
+                // Parsing this example needs Linux and the database's Cargo feature.
+                if cfg!(all(target_os = "linux", feature = "databases"))
+                    || !example.ends_with("doctor --store etcd")
+                {
                     let words = example.split(' ').skip(1).take_while(|word| *word != ">");
                     parse(words.map(str::to_owned)).expect(example);
                 }

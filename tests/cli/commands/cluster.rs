@@ -42,7 +42,9 @@ fn a_cluster_serves_requests_until_it_is_interrupted() {
     assert_eq!(dir.processes_after(Duration::from_secs(60)), [""; 0]);
 }
 
+/// Finds the node's process in `/proc`.
 #[test]
+#[cfg(target_os = "linux")]
 fn a_dead_node_is_reported_and_restarts_with_its_data() {
     let dir = TestDir::new();
     let (reader, writer) = std::io::pipe().unwrap();

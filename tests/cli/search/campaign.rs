@@ -1,7 +1,6 @@
 //! End-to-end tests of `rashomon campaign` and `rashomon merge`.
 
 use std::fs;
-#[cfg(target_os = "linux")]
 use std::thread;
 use std::time::Duration;
 

@@ -210,11 +210,12 @@ fn some_runtime_errors_are_not_the_store_s_fault() {
     let node = |fault| Watched::new(Rules::default()).under(fault);
     assert_eq!(node(FaultCondition::LowMemory).waivers("malloc: out of memory", 11), [true]);
     assert_eq!(node(FaultCondition::FullDisk).waivers("malloc: out of memory", 11), [false]);
-    assert!(node(FaultCondition::PowerLoss).waivers("", 7).is_empty());
+    let bus_error = rustix::process::Signal::BUS.as_raw();
+    assert!(node(FaultCondition::PowerLoss).waivers("", bus_error).is_empty());
     let go = format!("fatal error: fault\n[signal SIGBUS: bus error code=0x2]{GO_STACK}");
     for (fault, _) in FAULTS {
         let is_waived = matches!(fault, FaultCondition::FullDisk | FaultCondition::DamagedFiles);
-        for (log, status) in [("", 7), ("", 135 << 8), (&go, 2 << 8)] {
+        for (log, status) in [("", bus_error), ("", (128 + bus_error) << 8), (&go, 2 << 8)] {
             assert_eq!(node(fault).waivers(log, status), [is_waived], "{fault:?}: {log} {status}");
         }
         let matching = Watched::new(Rules::with_patterns(&["^fatal error: "])).under(fault);

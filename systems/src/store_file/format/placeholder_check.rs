@@ -126,7 +126,7 @@ logs = "@"
     }
 
     #[test]
-    #[cfg(feature = "tls")]
+    #[cfg(all(feature = "tls", target_os = "linux"))]
     fn every_placeholder_of_a_started_node_has_a_value_of_its_own() {
         let file = File::parse("start = \"x\"\nclient = \"x\"\ntls.issue = true", &[]).unwrap();
         let parent = tempfile::tempdir().unwrap();
@@ -138,7 +138,7 @@ logs = "@"
         };
         assert_eq!(get(&list_format, "data"), "{data}", "a missing value is never empty");
         list_format.run = Some(run);
-        for name in NodeScope::NAMES.iter().filter(|_| cfg!(target_os = "linux")) {
+        for name in NodeScope::NAMES {
             let value = get(&list_format, name);
             assert!(!value.is_empty() && !value.contains('{'), "{name}: {value}");
             assert_eq!(value == "10.77.0.2:80", *name == "address", "{name}: {value}");

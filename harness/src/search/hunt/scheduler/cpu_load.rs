@@ -58,7 +58,7 @@ fn available_cpus() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
 
@@ -71,7 +71,6 @@ mod tests {
             let since = Instant::now() - Duration::from_secs(idle_time);
             let mut meter = CpuIdleMeter { since, idle_at_start: Some(f64::NEG_INFINITY) };
             let has_idle_cpu = meter.has_idle_cpu(Duration::from_secs(run_time));
-            let expected = expected && idle_seconds().is_some();
             assert_eq!(has_idle_cpu, expected, "{run_time}, {idle_time}");
         }
     }

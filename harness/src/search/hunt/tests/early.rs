@@ -11,7 +11,6 @@ fn first_runs(space: &Space, seed: u64, count: u64) -> Vec<Trial> {
 }
 
 #[test]
-#[cfg_attr(not(target_arch = "x86_64"), ignore = "needs tracing")]
 fn a_hunt_opens_with_the_basic_faults_on_the_users_own_cluster() {
     let space = Space::of(&[&store(true)]).unwrap().with_variations(find);
     for seed in 0..20 {
@@ -34,7 +33,6 @@ fn a_hunt_opens_with_the_basic_faults_on_the_users_own_cluster() {
 }
 
 #[test]
-#[cfg_attr(not(target_arch = "x86_64"), ignore = "needs tracing")]
 fn each_pair_of_fault_workload_and_setting_occurs_early() {
     const SEEDS: u64 = 15;
     const RUNS: u64 = 80;
@@ -74,7 +72,6 @@ fn each_pair_of_fault_workload_and_setting_occurs_early() {
 }
 
 #[test]
-#[cfg_attr(not(target_arch = "x86_64"), ignore = "needs tracing")]
 fn the_first_drill_of_an_action_has_the_best_workload_and_aims_at_replaced_files() {
     let space = Space::of(&[&store(true)]).unwrap().with_variations(find);
     let mut aimed = 0;

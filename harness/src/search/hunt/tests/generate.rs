@@ -309,7 +309,7 @@ fn the_first_wait_for_writes_after_an_outage_allows_for_a_slow_start() {
 
 #[test]
 fn files_are_damaged_only_on_one_of_three_or_more_replicas() {
-    for (nodes, has_damage) in [(3, false), (4, cfg!(target_arch = "x86_64"))] {
+    for (nodes, has_damage) in [(3, false), (4, true)] {
         let space = Space::of_size(&[&*find("store:tiers").unwrap()], Some(nodes)).unwrap();
         let log = run_fake_hunt_in(&space, 200, |_| false).1;
         let mut lines = Vec::from_iter(trials(&log).flat_map(|trial| trial.timeline.lines()));

@@ -55,7 +55,6 @@ fn an_untested_fault_has_the_reason_that_applies() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn runs_and_their_waits_are_longer_than_the_command() {
     let space = with_commands(Space::of(&[&store(true)]).unwrap());
     for command_ms in [800, 10_000] {

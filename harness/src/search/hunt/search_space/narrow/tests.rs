@@ -89,7 +89,6 @@ fn hunt_of(runs: u64, space: &Space, mut fails: impl FnMut(&Trial) -> bool) -> (
 }
 
 #[test]
-#[cfg_attr(not(target_arch = "x86_64"), ignore = "needs tracing")]
 #[ignore = "gate"]
 fn exactly_the_conditions_with_which_no_cluster_starts_are_dropped() {
     let conditions = [
@@ -124,7 +123,6 @@ fn exactly_the_conditions_with_which_no_cluster_starts_are_dropped() {
 }
 
 #[test]
-#[cfg_attr(not(target_arch = "x86_64"), ignore = "needs tracing")]
 fn without_tracing_only_the_faults_that_need_it_are_lost() {
     for (has_disk_faults, lost) in [(false, &["fail", "power-loss"][..]), (true, &["fail"])] {
         let space = space(has_disk_faults);
@@ -139,7 +137,6 @@ fn without_tracing_only_the_faults_that_need_it_are_lost() {
 }
 
 #[test]
-#[cfg_attr(not(target_arch = "x86_64"), ignore = "needs tracing")]
 fn a_store_that_needs_asynchronous_io_loses_only_simulated_power_losses() {
     let space = space(false);
     let is_refused = |Trial { timeline, .. }: &Trial| {
