@@ -26,7 +26,9 @@ use scratch_dir::ScratchDir;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use scratch_dir::heal_abandoned;
-pub(crate) use user_namespaces::{apparmor_profile, sandbox_requirement};
+pub(crate) use user_namespaces::apparmor_profile;
+#[cfg(target_os = "linux")]
+pub(crate) use user_namespaces::sandbox_requirement;
 
 pub use crate::deprecated::renamed::doctor::*;
 

@@ -36,6 +36,7 @@ impl ScratchDir {
         Ok(ScratchDir { path, journal })
     }
 
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     pub(super) fn path(&self) -> &Path {
         &self.path
     }

@@ -12,6 +12,7 @@ const APPARMOR_PROFILE: &str = include_str!("../../deploy/apparmor/rashomon");
 const DEFAULT_BINARY_PATH: &str = "/usr/local/bin/rashomon";
 
 /// Returns what the sandbox needs on this machine, as a phrase that begins with "needs".
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 pub(crate) fn sandbox_requirement() -> String {
     let binary = std::env::current_exe().unwrap_or_else(|_| "rashomon".into());
     describe_missing_permission(

@@ -22,8 +22,8 @@
 //! | `client`, `cluster`, `programs` | what these share: connections, starting and watching nodes, and the user's programs |
 //! | `deprecated` | the names of earlier releases |
 
-// Some of the shared code is unused unless all databases are enabled.
-#![cfg_attr(not(feature = "databases"), allow(dead_code, unused_imports))]
+// Some of the shared code is unused unless all databases are enabled, which need Linux.
+#![cfg_attr(not(all(feature = "databases", target_os = "linux")), allow(dead_code, unused_imports))]
 
 pub mod builtin;
 mod client;

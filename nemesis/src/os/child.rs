@@ -278,6 +278,7 @@ enum Handle {
     Plain(tokio::process::Child),
     /// A process that another thread waits for, such as its tracer: its id, and a channel on which
     /// that thread publishes its exit status.
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     Awaited(u32, watch::Receiver<Option<ExitStatus>>),
 }
 

@@ -1,6 +1,7 @@
 //! The help of the commands: their groups and examples, and the short form that `-h` prints.
 
-#[cfg(test)]
+// The manual has commands for databases, which need Linux.
+#[cfg(all(test, target_os = "linux"))]
 pub(crate) mod documented;
 
 use std::collections::BTreeMap;

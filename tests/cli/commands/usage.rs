@@ -1,7 +1,10 @@
 //! Tests that invalid arguments exit with code 2 and a message that describes the valid values.
 
+#[cfg(target_os = "linux")]
 use std::fs::OpenOptions;
-use std::process::{Command, Stdio};
+use std::process::Command;
+#[cfg(target_os = "linux")]
+use std::process::Stdio;
 
 use crate::support::TestDir;
 

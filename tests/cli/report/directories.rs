@@ -1,7 +1,6 @@
 //! Tests of `rashomon report` on the directories that the other commands write.
 
 use std::fs;
-use std::path::Path;
 
 use crate::support::{CommandOutput, TestDir};
 

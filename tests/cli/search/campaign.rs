@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, Need, TestDir};
+use crate::support::{CommandOutput, TestDir};
 
 /// A campaign of short simulated runs on two stores, one of which has a planted bug.
 const CAMPAIGN: &[&str] = &[
@@ -132,7 +132,7 @@ fn keep_valid_keeps_the_directory_of_a_live_run() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_cluster_that_fails_to_start_is_an_infrastructure_error() {
-    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
+    let Some(dir) = TestDir::with(&[crate::support::Need::Sandbox]) else { return };
     let requests = "[read]\nrequest = \"GET /{key}\"\n[write]\nrequest = \"PUT /{key}\"\nbody = \"{value}\"\n\
                     [cas]\nrequest = \"POST /{key}\"\nbody = \"[{old}, {new}]\"\n";
     dir.write("broken.toml", format!("start = \"false\"\n{requests}"));

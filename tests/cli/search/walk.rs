@@ -1,7 +1,6 @@
 //! End-to-end tests of `--nemesis walk`, the default faults of a simulated campaign.
 
 use std::fs;
-use std::path::Path;
 
 use serde_json::Value;
 

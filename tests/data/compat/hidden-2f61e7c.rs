@@ -1,0 +1,43 @@
+// What release 2f61e7c lets a program name besides the items in paths.rs and hidden.rs. Taken from rustdoc's JSON.
+use rashomon_checker::consistency::{staleness_of as _};
+use rashomon_checker::consistency::staleness::{staleness_of as _};
+use rashomon_checker::explain::{valid_order as _};
+use rashomon_checker::explain::valid_order::{Effect as _, FindOrders as _, ObjectOrder as _, OrderStep as _};
+use rashomon_harness::campaign::{Basis as _, EarlierRuns as _, MinimisedRun as _};
+use rashomon_harness::comparison::standing::{Totals as _};
+use rashomon_harness::comparison::summary::{Totals as _};
+use rashomon_harness::judge::{OUTPUT_HEADING as _, WITH_STATUS as _};
+use rashomon_harness::plan::{ClientFlags as _, checked_timeout_ms as _};
+use rashomon_harness::results::{SETTINGS_NOTE as _};
+use rashomon_harness::system::redaction::{is_secret as _};
+use rashomon_nemesis::{Tool as _, can_mount_volumes as _, lacks_link_tools as _};
+use rashomon_prerequisite::{IS_SLOW_TIER as _, Need as _, REQUIRED as _, has as _, kill as _, leaked_loop_devices as _,
+    missing as _, recorded_data as _};
+use rashomon_report::campaign::{report_directory as _};
+use rashomon_simulator::{Tuning as _};
+use rashomon_simulator::verdict::{run_tuned_plan as _};
+use rashomon_systems::builtin::{live_config as _, progress_timeout as _};
+members!(rashomon_checker::Explanation: headline);
+members!(rashomon_checker::Report: is_verified);
+members!(rashomon_checker::Spec: orders_by_program);
+members!(rashomon_checker::consistency::Promise: implies);
+members!(rashomon_checker::explain::valid_order::FindOrders: with_model);
+members!(rashomon_harness::campaign::Basis: of);
+members!(rashomon_harness::campaign::EarlierRuns: build current differing_input read reuse_notes uncounted_violations
+    widen);
+members!(rashomon_harness::campaign::Log: open_with);
+members!(rashomon_harness::campaign::MinimisedRun: SUFFIX new);
+members!(rashomon_harness::campaign::Signature: invariant_label);
+members!(rashomon_harness::campaign::Tally: add_uncounted);
+members!(rashomon_harness::campaign::Triaged: with_minimised_runs);
+members!(rashomon_harness::comparison::summary::StoreSummary: totals);
+members!(rashomon_harness::plan::ClientFlags: arguments);
+members!(rashomon_harness::system::redaction::Secret: in_variable);
+members!(rashomon_harness::triage::Evidence: why_of);
+members!(rashomon_nemesis::CrashPoint: ANY_SYNC);
+members!(rashomon_nemesis::Tool: SANDBOX installation_advice missing);
+members!(rashomon_prerequisite::Need: probe);
+members!(rashomon_report::html::Operations: of_run with_orders);
+members!(rashomon_simulator::Scenario: ignores_election);
+members!(rashomon_simulator::Settings: with_flags);
+members!(rashomon_simulator::Tuning: split);

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Identity, JOURNAL_VERSION, JournalHeader, JournalLine, MARK, Resource, identity};
+use super::{Identity, JOURNAL_VERSION, JournalHeader, JournalLine, Resource, identity};
 
 /// An error from cleaning up after a killed harness.
 #[derive(Debug, thiserror::Error)]
@@ -263,7 +263,9 @@ fn processes_of_run(file: &Path) -> Vec<(Identity, String)> {
     let Ok(processes) = procfs::process::all_processes() else { return Vec::new() };
     let has_mark = |process: &procfs::process::Process| {
         let environment = process.environ().unwrap_or_default();
-        environment.get(std::ffi::OsStr::new(MARK)).is_some_and(|path| Path::new(path) == file)
+        environment
+            .get(std::ffi::OsStr::new(super::MARK))
+            .is_some_and(|path| Path::new(path) == file)
     };
     let marked = processes.filter_map(Result::ok).filter(has_mark).filter_map(|process| {
         let identity = Identity::of(u32::try_from(process.pid()).ok()?);

@@ -8,7 +8,6 @@ mod quorum;
 #[cfg(target_os = "linux")]
 pub(crate) mod race;
 // Only the built-in databases, which need Linux, give some of the reasons.
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -243,13 +242,11 @@ pub(crate) trait DatabaseApi: Send + Sync + 'static {
     }
 
     /// Returns the names of n1, n2 and so on, or nothing if they have no other names.
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     fn node_names(&self) -> Vec<String> {
         Vec::new()
     }
 
     /// Whether `node` is spared and serves no clients, so that it does not count towards a majority.
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     fn is_auxiliary(&self, _node: Node) -> bool {
         false
     }
@@ -278,7 +275,6 @@ pub(crate) trait DatabaseApi: Send + Sync + 'static {
     }
 
     /// Returns the interval at which the admin action `race` runs beside the workload, if it does.
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     fn race_interval(&self) -> Option<Duration> {
         None
     }

@@ -135,7 +135,6 @@ impl FaultConditions {
     }
 
     /// Ends `condition` on all nodes, without a grace period.
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     pub(super) fn forget(&mut self, condition: FaultCondition) {
         self.0.retain(|(_, other), _| *other != condition);
     }

@@ -17,7 +17,6 @@ mod refusals;
 mod replicas;
 #[cfg(test)]
 mod restart_tests;
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod restarts;
 mod rules;
 #[cfg(target_os = "linux")]
@@ -79,7 +78,6 @@ struct MonitorState {
     /// Whether the cluster is starting for the first time.
     is_starting: bool,
     /// Whether a crash during a `stop` fault was reported.
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     has_crashed_during_stop: bool,
     terms: terms::TermChecker,
     #[cfg(target_os = "linux")]

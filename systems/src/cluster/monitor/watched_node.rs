@@ -56,7 +56,6 @@ pub(super) struct WatchedNode {
     /// restart it.
     pub(super) needs_restart: bool,
     /// Whether the node is a helper that has ever exited with status 0.
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     pub(super) has_completed: bool,
     /// The state of the node's restart policy, if it has one.
     pub(super) restarts: Option<Restarts>,

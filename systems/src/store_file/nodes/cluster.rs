@@ -153,6 +153,7 @@ impl StoreFileCluster {
     }
 
     /// Runs an SQL statement at a node, and returns the first value of the result.
+    #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
     pub(crate) async fn query(
         &self,
         endpoint: Endpoint,

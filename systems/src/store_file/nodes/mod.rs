@@ -16,5 +16,4 @@ mod project;
 pub(crate) mod request_stats;
 pub(crate) mod server_command;
 pub(crate) mod steps;
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 pub(crate) mod topology;

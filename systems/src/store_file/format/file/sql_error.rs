@@ -39,7 +39,6 @@ impl TryFrom<toml::Value> for SqlErrorCondition {
 
 impl SqlErrorCondition {
     /// Whether an error with one of `codes` and with `message` satisfies the condition.
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     pub(crate) fn holds(&self, codes: &[String], message: &str) -> bool {
         let is_match = |code: &String| match self.code.strip_suffix("XXX") {
             Some(class) => code.len() == 5 && code.starts_with(class),
