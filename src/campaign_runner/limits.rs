@@ -8,13 +8,17 @@ use rashomon_nemesis::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
 
 /// Returns how many live runs with this many `nodes` and `clients` fit the limit of open files.
 pub(crate) fn jobs_within_file_limit(nodes: u16, clients: u16) -> usize {
+    jobs_within(raise_open_file_limit(WANTED_OPEN_FILES), nodes, clients)
+}
+
+fn jobs_within(open_files: u64, nodes: u16, clients: u16) -> usize {
     /// The descriptors for a run's files and pipes.
     const FIXED_FILES: u64 = 64;
     let (nodes, clients) = (u64::from(nodes), u64::from(clients));
     // A link's proxy has a listener and both ends of a connection. A client has a connection or
     // the pipes of a program for each node.
     let files = FIXED_FILES + 4 * nodes * nodes + 2 * clients * nodes;
-    usize::try_from(raise_open_file_limit(WANTED_OPEN_FILES) / files).unwrap_or(usize::MAX).max(1)
+    usize::try_from(open_files / files).unwrap_or(usize::MAX).max(1)
 }
 
 /// Concurrency, stop conditions and retry policy of a campaign.
@@ -61,6 +65,23 @@ impl CampaignLimits {
             tries: 2,
             keep_valid: false,
             recovery_timeout,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_jobs_leave_room_for_what_runs_were_measured_to_use() {
+        // The nodes and clients of a run of Raft, and its peak number of descriptors.
+        for (nodes, clients, used) in [(5, 10, 161), (9, 18, 311)] {
+            for limit in [256, 1_024, 10_240] {
+                let jobs = jobs_within(limit, nodes, clients) as u64;
+                assert!(jobs == 1 || jobs * used < limit, "{jobs} jobs within {limit}");
+                assert!(jobs >= (limit / (3 * used)).max(1), "{jobs} jobs within {limit}");
+            }
         }
     }
 }

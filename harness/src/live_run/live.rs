@@ -261,15 +261,16 @@ pub(crate) async fn run_and_record(
     let is_stopped_by_violation = driver.shut_down().await;
     let CommandsOutcome { missing_evidence, warnings, caveats } =
         commands.finish(&journal, directory);
+    let stalled = delay_probe.stalls.total(Instant::now());
     if let Some(delay) = delay_probe.finish() {
         // These quantiles do not affect the verdict, so a full disk may lose them.
         let _ = delay.save(directory);
     }
     let mut data = NodeDataDirs::default();
-    let mut broken = None;
+    let mut final_finding = None;
     if let Ok(mut cluster) = Arc::try_unwrap(cluster).map(RwLock::into_inner) {
         journal.collect_from_cluster(&*cluster);
-        broken = cluster.protocol_violation();
+        final_finding = cluster.final_finding(stalled);
         data.0 = cluster.leave_data();
         // Dropping the future kills any process that is still running.
         tokio::select! {
@@ -288,10 +289,11 @@ pub(crate) async fn run_and_record(
             Err(error) => (Recovery { took_ms: None, missing: None }, Some(redacted(error))),
         };
     recovery.missing = recovery.missing.as_deref().map(redact);
-    let broken = broken.or_else(|| remarks(directory).ok()?.broken);
+    let broken = remarks(directory).ok().and_then(|remarks| remarks.broken);
     let mut final_findings: Findings = recorder.missing_evidence(plan).into();
     final_findings.extend(missing_evidence);
     control.waived.iter().for_each(|kind| final_findings.waive(*kind));
+    final_findings.extend(final_finding);
     final_findings.extend(broken.map(|why| Finding::new(FindingKind::Protocol, why)));
     final_findings
         .extend(recovery.finding().into_iter().chain(failure.as_ref().map(run_failure_finding)));

@@ -9,6 +9,7 @@ use std::{fs, io, thread};
 
 use rashomon_checker::linearizability::{Limit, Options};
 use rashomon_checker::verdict::{FindingKind, Findings, VerdictKind};
+use rashomon_nemesis::shortage::Shortage;
 use tokio::sync::{oneshot, watch};
 
 use super::client_problems::DISCARDED_OUTCOMES;
@@ -282,10 +283,15 @@ impl FinalCheck<'_> {
         let (plan, directory) = (self.plan.clone(), self.directory.clone());
         let (recovery, findings) = (self.recovery.clone(), self.findings.clone());
         let (done, is_done) = oneshot::channel::<()>();
-        let thread = thread::spawn(move || {
+        let check = move || {
             let _done = done;
             final_results(&plan, &directory, summary(), (recovery, findings), &scope)
-        });
+        };
+        // A lack of threads must not hide a violation.
+        if Shortage::probe().is_some() {
+            return check();
+        }
+        let thread = thread::spawn(check);
         let _ = is_done.await;
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }

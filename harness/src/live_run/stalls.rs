@@ -95,7 +95,7 @@ pub(super) struct StallAllowance {
     /// The total of the stalls that have been handled.
     seen: Duration,
     charged: Duration,
-    /// The last time at which a stall was seen.
+    /// The last time at which a stall was seen, or went uncounted.
     pub(super) latest: Option<Instant>,
 }
 
@@ -105,11 +105,18 @@ impl StallAllowance {
         StallAllowance { stalls: stalls.clone(), seen, charged: Duration::ZERO, latest: None }
     }
 
+    /// Starts again with the whole patience.
+    pub(super) fn renew(&mut self) {
+        self.charged = Duration::ZERO;
+    }
+
     /// Returns the time by which to postpone the deadline for the stalls since the last call.
     pub(super) fn take(&mut self, now: Instant) -> Duration {
         let stall = self.stalls.total(now).saturating_sub(self.seen);
         self.seen += stall;
-        self.latest = if stall.is_zero() { self.latest } else { Some(now) };
+        if !stall.is_zero() || self.is_used_up() {
+            self.latest = Some(now);
+        }
         if self.is_used_up() {
             return Duration::ZERO;
         }

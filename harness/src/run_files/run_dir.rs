@@ -246,7 +246,11 @@ fn is_run_name(name: &str) -> bool {
 /// Fails if the directory cannot be created.
 #[doc(hidden)]
 pub fn create_output_directory(path: &Path) -> io::Result<()> {
-    path.parent().into_iter().try_for_each(fs::create_dir_all)?;
+    match path.parent() {
+        // Later commands write there by default.
+        Some(parent) if parent.ends_with("runs") => create_output_directory(parent)?,
+        parent => parent.into_iter().try_for_each(fs::create_dir_all)?,
+    }
     match fs::create_dir(path) {
         Ok(()) => fs::write(path.join(".gitignore"), "# Created by Rashomon.\n*\n"),
         Err(_) => fs::create_dir_all(path),

@@ -681,10 +681,10 @@ pub trait Cluster: Send + Sync {
         Vec::new()
     }
 
-    /// Describes how the nodes violated their protocol, if they did. The run calls this once, before
-    /// it stops the cluster.
+    /// Returns a problem that only the whole run shows, such as too few responses. The run calls this
+    /// once, before it stops the cluster, with the time for which the machine has stalled.
     #[doc(hidden)]
-    fn protocol_violation(&self) -> Option<String> {
+    fn final_finding(&self, _stalled: Duration) -> Option<Finding> {
         None
     }
 

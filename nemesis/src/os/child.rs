@@ -21,7 +21,6 @@ use crate::os::crash_signal::CrashSignal;
 use crate::os::exchange::Exchange;
 use crate::os::guest::GuestCommand;
 use crate::os::process::Launch;
-use crate::os::shortage::Shortage;
 
 /// The isolation (network namespace and read-only file system) and the ptrace supervisor with which
 /// a node's processes start. Both are optional.
@@ -146,7 +145,7 @@ impl SpawnEnvironment {
                     Supervisor::wait_for_tracer(&mut command);
                 }
                 match self.supervisor.is_none() && self.is_container() {
-                    true => command.spawn().inspect_err(Shortage::note).map(Spawned::Joined),
+                    true => command.spawn().map(Spawned::Joined),
                     false => self.fork(command),
                 }
             };
@@ -167,11 +166,9 @@ impl SpawnEnvironment {
         if let Some(supervisor) = &self.supervisor {
             let has_image = self.host.as_ref().is_some_and(ConfinedHost::has_image);
             crate::inject::supervisor::disable_leak_detection(&mut command, !has_image);
-            let child = command.spawn().inspect_err(Shortage::note)?;
-            return Ok(Spawned::Waiting(child, supervisor.clone()));
+            return Ok(Spawned::Waiting(command.spawn()?, supervisor.clone()));
         }
-        let spawned = tokio::process::Command::from(command).kill_on_drop(true).spawn();
-        spawned.inspect_err(Shortage::note).map(Spawned::Running)
+        tokio::process::Command::from(command).kill_on_drop(true).spawn().map(Spawned::Running)
     }
 }
 

@@ -5,8 +5,6 @@ use std::io;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::{Child, Command};
 
-use super::shortage::Shortage;
-
 /// The process group that a child process leads. Dropping this kills the group.
 ///
 /// The group's id can be reused once its leader is reaped and its other processes have exited. So a
@@ -25,8 +23,7 @@ impl ProcessGroup {
     /// # Errors
     /// Fails if the program cannot be run.
     pub fn spawn(command: &mut Command) -> io::Result<(Child, ProcessGroup)> {
-        let child =
-            command.process_group(0).kill_on_drop(true).spawn().inspect_err(Shortage::note)?;
+        let child = command.process_group(0).kill_on_drop(true).spawn()?;
         let leader = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
         Ok((child, ProcessGroup::led_by(leader)))
     }

@@ -164,7 +164,7 @@ impl Row {
         Row::new(label, lines.into_iter().map(Block::line))
     }
 
-    /// Marks the row as prose: a terminal colours its label with `ink`, and wraps its value. Such a
+    /// Marks the row as prose: a terminal colours its label with `ink`, and wraps all of its value. Such a
     /// row always has a label column of the usual width.
     #[must_use]
     pub fn styled(self, ink: Ink) -> Self {

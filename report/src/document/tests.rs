@@ -52,12 +52,16 @@ fn a_row_has_its_label_before_its_first_line() {
 }
 
 #[test]
-fn only_styled_rows_are_coloured_and_wrapped() {
+fn only_styled_rows_are_coloured_and_code_is_never_wrapped() {
     let look = Look { colour: true, width: Some(14), ..Look::default() };
-    let rows = [Row::text("why", "aa bb").styled(Ink::Name), Row::text("again", "aa bb")];
+    let rows = [
+        Row::text("why", "aa bb").styled(Ink::Name),
+        Row::text("note", "aa bb"),
+        Row::new("again", [Block::preformatted("aa bb")]),
+    ];
     assert_eq!(
         to_styled(&[Block::rows(rows)], &look).into_ansi(),
-        "\u{1b}[36mwhy        \u{1b}[0maa\n           bb\nagain      aa bb\n"
+        "\u{1b}[36mwhy        \u{1b}[0maa\n           bb\nnote       aa\n           bb\nagain      aa bb\n"
     );
 }
 

@@ -12,7 +12,7 @@ use crate::terminal::{Detail, Ink, Look};
 /// Maximum width of a line that can be continued on the next, in columns.
 const MAX_WIDTH: usize = 120;
 /// A terminal that is narrower than this is taken to have this width.
-const MIN_WIDTH: usize = 60;
+pub(super) const MIN_WIDTH: usize = 60;
 /// Maximum width of a diagram, and of a sentence in a file or pipe, where sentences are not wrapped.
 const MAX_UNWRAPPED_WIDTH: usize = 160;
 /// Maximum number of lines of a wrapped sentence.

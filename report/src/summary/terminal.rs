@@ -177,7 +177,10 @@ fn entry_blocks(entries: &[&Entry], limit: Limit, look: &Look) -> Vec<Block> {
         }
         if !entry.title.is_empty() {
             let heading = brief::heading(entry, look);
-            let lines = wrap_at_spaces(&heading, look.width.unwrap_or(usize::MAX));
+            let lines = wrap_at_spaces(
+                &heading,
+                look.width.map_or(usize::MAX, |width| width.max(brief::MIN_WIDTH)),
+            );
             blocks.extend(lines.into_iter().map(Block::line));
         }
         blocks.push(brief::rows(&entry.facts, look, limit.lines));

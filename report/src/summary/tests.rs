@@ -150,7 +150,10 @@ fn a_kind_of_any_size_takes_at_most_twelve_lines() {
             let text = view_of(vec![kind_of_size(size)])
                 .to_styled(&Look { width, ..Look::default() })
                 .into_ansi();
-            let kind = text.split("\n\n").nth(1).unwrap();
+            // A terminal's heading is wrapped, and counts as one line.
+            let (heading, facts) =
+                text.split("\n\n").nth(1).unwrap().split_once("\nexample").unwrap();
+            let kind = format!("{}\nexample{facts}", heading.replace('\n', " "));
             assert!(kind.lines().count() <= 12, "{text}");
             assert!(kind.lines().all(|line| line.chars().count() <= 160), "{text}");
             for part in [", in 1 of 2 runs\n", "  <-", "not fully minimised", "finding.md"] {

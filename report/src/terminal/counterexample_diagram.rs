@@ -13,6 +13,8 @@ use crate::client_name;
 
 /// Maximum width of a diagram, in columns.
 pub(super) const MAX_DIAGRAM_WIDTH: usize = 120;
+/// The long and the short mark after the operation that cannot be linearized.
+const MARKS: [&str; 2] = ["  <- cannot be linearized", "  <-"];
 /// Maximum number of operations drawn.
 const MAX_OPERATIONS: usize = 5;
 /// Target number of rows in the diagram. Faults and leader changes fill the rows that operations do
@@ -78,7 +80,8 @@ pub(super) fn draw_within(bars: &[Bar], width: Option<usize>) -> Option<String> 
     let usual = diagram::draw(bars, MAX_DIAGRAM_WIDTH);
     let Some(width) = width else { return usual };
     let fits = |text: &String| text.lines().all(|line| line.chars().count() <= width);
-    usual.filter(fits).or_else(|| Some(draw_narrow(bars, width)).filter(fits))
+    let with_short_mark = usual.as_ref().map(|text| text.replace(MARKS[0], MARKS[1]));
+    [usual, with_short_mark, Some(draw_narrow(bars, width))].into_iter().flatten().find(fits)
 }
 
 /// Draws one short bar on each line, with its label after it. A mark loses its words if they would
@@ -98,9 +101,7 @@ fn draw_narrow(bars: &[Bar], width: usize) -> String {
         let (shape, marks): (_, &[&str]) = match bar.style {
             Style::Plain => (format!("|{}{last}", "-".repeat(inner)), &[]),
             Style::Around => (":".repeat(inner + 2), &[]),
-            Style::Unplaced => {
-                (format!("|{}{last}", "=".repeat(inner)), &["  <- cannot be linearized", "  <-"])
-            }
+            Style::Unplaced => (format!("|{}{last}", "=".repeat(inner)), &MARKS),
         };
         let shape = " ".repeat(start) + &shape;
         let line = format!("{:lane_width$}  {shape:1$} {2}", bar.lane, end + 1, bar.label);

@@ -4,13 +4,14 @@ use std::io;
 use std::path::PathBuf;
 
 use clap::Args;
+use rashomon_nemesis::shortage::Shortage;
 use rashomon_stores::node::Node;
 use rashomon_systems::builtin::node;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::cli::fail;
+use crate::cli::print_error;
 use crate::exit::Exit;
 
 /// Run one node of a built-in store until standard input ends
@@ -28,6 +29,10 @@ pub(crate) fn run(arguments: &NodeArguments) -> Exit {
     tracing_subscriber::registry().with(log.with_filter(levels)).init();
     match node::serve(&arguments.config, Node::start) {
         Ok(()) => Exit::Valid,
-        Err(error) => fail(Exit::Infrastructure, &error),
+        Err(error) => {
+            let shortage = Shortage::behind(&error).map(|shortage| shortage.to_string());
+            print_error(&error, shortage.as_deref());
+            Exit::Infrastructure
+        }
     }
 }

@@ -159,6 +159,8 @@ pub(crate) async fn run_and_save(
     directory: &RunDir,
     signals: &Signals,
 ) -> (Option<Finished>, Exit) {
+    // Start the checker's threads now, so that a later lack of threads cannot hide a violation.
+    rayon::current_num_threads();
     let tally = Arc::new(Tally::default());
     let progress = Progress::begin(plan, directory, tally.clone());
     let outcome = runner.watch(&progress, tally).run(directory).await;

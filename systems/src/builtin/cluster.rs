@@ -21,7 +21,6 @@ use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, CommandEnvironment, Leader, Membership, Survivors,
     SystemError, Unsettled,
 };
-use rashomon_nemesis::shortage::Shortage;
 use rashomon_nemesis::{
     Action, CleanupJournal, Grudge, InjectError, Injector, KeptFaults, Launch, LinkError, Links,
     Node, NodeProcess, Outcome, Part,
@@ -216,9 +215,12 @@ impl LocalCluster {
                 // files.
                 Some(_) if self.faults.injector.is_corrupted(node) => return Ok(false),
                 Some((_, status)) => {
-                    let fatal = fatal_report(&log::tail(&node_dir.join("log")));
+                    let tail = log::tail(&node_dir.join("log"));
+                    let fatal = fatal_report(&tail);
                     let logged =
                         fatal.map(|it| format!(": {}\n{}", it.line, it.excerpt.join("\n")));
+                    let last = log::lines(&tail).rfind(|line| !line.is_empty());
+                    let logged = logged.or(last.map(|line| format!(": {line}")));
                     format!("the process ended with {status}{}", logged.unwrap_or_default())
                 }
                 None if started.elapsed() > START_TIMEOUT => {
@@ -230,7 +232,6 @@ impl LocalCluster {
                 }
             };
             self.faults.monitor.forget(node);
-            let reason = Shortage::of_ports().map_or(reason, |shortage| shortage.to_string());
             return Err(SystemError::NotUp { node, reason, log: node_dir.join("log") });
         }
     }

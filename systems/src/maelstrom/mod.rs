@@ -38,7 +38,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::operation::{Operation, Outcome};
@@ -448,20 +448,7 @@ impl MaelstromCluster {
         }
         figures.extend(self.router.overload_warning());
         figures.extend(self.incidents.warnings());
-        let successes = &observations.successes;
-        // Report failed operations as a violation only if no crash or test failure explains them.
-        // If the run was stopped early, an operation may not have been tried often enough to
-        // succeed.
-        let is_within_limits = !self.incidents.has_exceeded_limit();
-        let is_unexplained = is_within_limits && !self.has_findings.load(Ordering::Relaxed);
-        let is_complete = is_unexplained && Instant::now() >= self.work_ends;
-        let broken = (self.incidents.protocol_violation())
-            .or_else(|| {
-                successes.describe_unavailability(self.availability?).filter(|_| is_within_limits)
-            })
-            .or_else(|| successes.describe_lost_echoes().filter(|_| is_unexplained))
-            .or_else(|| successes.describe_always_failed().filter(|_| is_complete));
-        Remarks { warnings: Vec::new(), figures, broken }
+        Remarks { warnings: Vec::new(), figures, broken: None }
     }
 }
 
@@ -564,8 +551,30 @@ impl Cluster for MaelstromCluster {
         findings
     }
 
-    fn protocol_violation(&self) -> Option<String> {
-        self.collect_remarks().broken
+    fn final_finding(&self, stalled: Duration) -> Option<Finding> {
+        if let Some(why) = self.incidents.protocol_violation() {
+            return Some(Finding::new(FindingKind::Protocol, why));
+        }
+        let observations = self.observations.lock().expect("the lock is not poisoned");
+        let successes = &observations.successes;
+        // Report failed operations as a violation only if no crash or test failure explains them.
+        // If the run was stopped early, an operation may not have been tried often enough to
+        // succeed.
+        let is_within_limits = !self.incidents.has_exceeded_limit();
+        let is_unexplained = is_within_limits && !self.has_findings.load(Ordering::Relaxed);
+        let is_complete = is_unexplained && Instant::now() >= self.work_ends;
+        let shortfall = (self.availability.filter(|_| is_within_limits))
+            .and_then(|required| successes.describe_unavailability(required))
+            .or_else(|| successes.describe_lost_echoes().filter(|_| is_unexplained))
+            .or_else(|| successes.describe_always_failed().filter(|_| is_complete))?;
+        // A stall can use up nearly all the time that a request has.
+        Some(match successes.has_timeouts && stalled >= self.timeout.mul_f64(0.8) {
+            true => Finding::new(
+                FindingKind::Undecided,
+                format!("the machine was busy or suspended, and {shortfall}"),
+            ),
+            false => Finding::new(FindingKind::Protocol, shortfall),
+        })
     }
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
@@ -580,7 +589,7 @@ impl Cluster for MaelstromCluster {
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             // These remarks do not affect the verdict, so a full disk may lose them.
-            let _ = Remarks { broken: None, ..self.collect_remarks() }.add_to(&self.directory);
+            let _ = self.collect_remarks().add_to(&self.directory);
             self.processes.stop(&self.router).await;
         })
     }

@@ -19,6 +19,8 @@ use super::protocol::Protocol;
 pub(super) struct SuccessCounts {
     operations: u64,
     succeeded: u64,
+    /// Whether any request got no response in time.
+    pub(super) has_timeouts: bool,
     by_function: BTreeMap<Arc<str>, OperationCounts>,
 }
 

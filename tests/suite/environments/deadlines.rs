@@ -1,6 +1,6 @@
 //! A missed deadline is a violation only if the machine gave the store time to run.
 
-use super::{HTTP, directory, run, write_store};
+use super::{CPUS, HTTP, directory, run, write_maelstrom_node, write_store};
 use crate::support::CommandOutput;
 
 /// Restarts a node that then behaves as `mode` says, in the environment `script`.
@@ -19,6 +19,7 @@ fn a_suspension_does_not_count_against_the_deadline() {
 
 #[test]
 fn a_store_that_hangs_or_spins_has_not_recovered() {
+    let _cpus = CPUS.lock();
     for (mode, script) in
         [("hang", r#""$@""#), ("hang", r#"sh suspend.sh 3 "$@""#), ("spin", r#""$@""#)]
     {
@@ -33,4 +34,17 @@ fn a_machine_that_stays_busy_leaves_a_missed_deadline_undecided() {
     let Some(run) = recover("hang", r#"sh suspend.sh mostly "$@""#, "3s") else { return };
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
     assert!(run.stdout.contains("UNKNOWN    the machine was too busy"), "{}", run.full_output());
+}
+
+#[test]
+fn a_suspension_is_no_lost_echo() {
+    let Some(dir) = directory(&[]) else { return };
+    write_maelstrom_node(&dir);
+    // The node answers nothing until the suspension is over.
+    dir.write("late.sh", "#!/bin/sh\nread -r init; { echo \"$init\"; until [ -e resume ]; do sleep 0.1; done; sleep 1; cat; } | ./m.py");
+    let script = r#"chmod +x late.sh; AFTER=invoke sh suspend.sh 6 "$@""#;
+    let run =
+        run(&dir, script, "maelstrom test -w echo --bin late.sh --node-count 1 --time-limit 9");
+    assert_eq!(run.code(), Some(3), "{}", run.full_output());
+    assert!(run.stdout.contains("busy or suspended, and every echo"), "{}", run.full_output());
 }

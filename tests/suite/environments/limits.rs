@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use super::{STORES, directory, run};
+use super::{STORES, directory, run, write_maelstrom_node};
 use crate::support::Need;
 
 #[test]
@@ -26,7 +26,8 @@ fn too_few_processes_are_named() {
     // The limit does not apply to root, and the other user may be unable to reach the build.
     fs::copy(env!("CARGO_BIN_EXE_rashomon"), dir.path().join("rashomon")).unwrap();
     fs::set_permissions(dir.path(), PermissionsExt::from_mode(0o777)).unwrap();
-    for (store, limit) in [(STORES[0].0, 1), (STORES[0].0, 4), (STORES[0].0, 8), (STORES[2].0, 24)]
+    for (store, limit) in
+        [(STORES[0].0, 1), (STORES[0].0, 4), (STORES[0].0, 8), (STORES[0].0, 14), (STORES[2].0, 24)]
     {
         let user = "setpriv --reuid 54329 --regid 54329 --clear-groups";
         let script =
@@ -50,20 +51,9 @@ fn a_violation_outranks_a_later_shortage() {
 }
 
 #[test]
-fn the_default_number_of_jobs_fits_the_hard_limit() {
-    let Some(dir) = directory(&[]) else { return };
-    let arguments = "campaign --seeds 1..2 --time-limit 1s --rate 20 --nemesis none";
-    let run = run(&dir, r#"ulimit -n 256; "$@""#, arguments);
-    assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
-    let is_lowered = std::thread::available_parallelism().unwrap().get() >= 4;
-    assert_eq!(run.stderr.contains("fewer runs at once"), is_lowered, "{}", run.full_output());
-}
-
-#[test]
 fn a_full_disk_hides_no_violation_of_a_maelstrom_node() {
     let Some(dir) = directory(&[]) else { return };
-    let node = format!("#!{}\n{}", dir.python(), include_str!("../nodes/node.py"));
-    fs::set_permissions(dir.write("m.py", node), PermissionsExt::from_mode(0o755)).unwrap();
+    write_maelstrom_node(&dir);
     let set_up = "mkdir -p runs; mount -t tmpfs -o size=128k tmpfs runs";
     for (mode, expected) in [("", 4), ("-- --broken", 1)] {
         let options = "-w echo --bin m.py --node-count 1 --time-limit 100 --rate 200";
@@ -72,4 +62,18 @@ fn a_full_disk_hides_no_violation_of_a_maelstrom_node() {
         assert_eq!(run.code(), Some(expected), "{}", run.full_output());
         assert!(run.stderr.contains("No space left"), "{}", run.full_output());
     }
+}
+
+#[test]
+fn a_violation_outranks_a_later_lack_of_processes() {
+    let Some(dir) = directory(&[Need::Root]) else { return };
+    fs::copy(env!("CARGO_BIN_EXE_rashomon"), dir.path().join("rashomon")).unwrap();
+    fs::set_permissions(dir.path(), PermissionsExt::from_mode(0o777)).unwrap();
+    let script = r#"shift; : >log; user="setpriv --reuid 54328 --regid 54328 --clear-groups"
+        $user ./rashomon "$@" 2>log & until grep -q 'a violation was found' log || ! kill -0 $!; do sleep 0.1; done
+        $user prlimit --pid $! --nproc=3; wait $!; code=$?; cat log >&2; exit $code"#;
+    let run =
+        run(&dir, script, &format!("test {} --nodes 3 --rate 50 --time-limit 3m", STORES[0].1));
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(run.stderr.contains("(`ulimit -u` is 3)"), "{}", run.full_output());
 }

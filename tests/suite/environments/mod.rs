@@ -5,8 +5,10 @@ mod deadlines;
 mod limits;
 mod variables;
 
-use std::path::Path;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
+use std::sync::Mutex;
 
 use crate::support::{CommandOutput, Need, TestDir};
 
@@ -32,7 +34,8 @@ environments! {
     suspended: Ordinary, r#"sh suspend.sh 11 "$@""#;
     programs_under_run: Ordinary, r#"private_run 'n=0; for d in $(echo "$PATH" | tr : " "); do n=$((n + 1)); ln -s "$d" /run/sw$n; p=$p:/run/sw$n; done; PATH=${p#:}' "$@""#;
     project_under_run: Ordinary, r#"private_run 'mkdir -p /run/media/disk; mount --bind . /run/media/disk; cd /run/media/disk' "$@""#;
-    #[ignore = "slow tier"] busy: Ordinary, r#"for _ in $(seq 30); do while kill -0 $$; do :; done >/dev/null 2>&1 & done; exec "$@""#;
+    #[ignore = "slow tier"] busy: Busy, r#"for _ in $(seq 30); do while kill -0 $$; do :; done >/dev/null 2>&1 & done; exec "$@""#;
+    #[ignore = "slow tier"] suspended_during_workload: Ordinary, r#"AFTER=invoke sh suspend.sh 11 "$@""#;
     #[ignore = "slow tier"] every_proxy_variable: Ordinary, r#"p=http://127.0.0.1:9; private_network env http_proxy=$p HTTPS_PROXY=$p https_proxy=$p ALL_PROXY=$p all_proxy=$p "$@""#;
     #[ignore = "slow tier"] odd_directory: Ordinary, r#"enter "a b'c\"d,e=f:é"; "$@""#;
     #[ignore = "slow tier"] deep_directory: Ordinary, r#"enter "$(seq -s / 100000 100040)"; "$@""#;
@@ -63,6 +66,8 @@ enter() { mkdir -p "$1" && cp ./*.py ./*.toml "$1" && cd "$1" || exit; }
 enum Setting {
     Ordinary,
     Terminal,
+    /// With the lock on [`CPUS`].
+    Busy,
     /// With more clients than the soft limit of open files allows.
     ManyClients,
     /// With more clients than the hard limit allows, so that no run can succeed.
@@ -85,6 +90,9 @@ const STALE: &str = "--until-violation --time-limit 2m";
 
 /// What Rashomon and etcd say about the hard limit of open files.
 const LIMIT_MESSAGES: [&str; 2] = ["(`ulimit -n` is 48)", "file descriptor limit[48]"];
+
+/// Keeps the test that makes the machine busy apart from those that need it to be calm.
+static CPUS: Mutex<()> = Mutex::new(());
 
 const HTTP: &str = r#"
 confine = true
@@ -114,6 +122,11 @@ fn write_store(dir: &TestDir, name: &str, mode: &str, access: &str) {
     dir.write(&format!("{name}.toml"), start + access);
 }
 
+fn write_maelstrom_node(dir: &TestDir) {
+    let node = format!("#!{}\n{}", dir.python(), include_str!("../nodes/node.py"));
+    fs::set_permissions(dir.write("m.py", node), PermissionsExt::from_mode(0o755)).unwrap();
+}
+
 /// Returns a command that runs `script`, with `rashomon` and its `arguments` as `"$@"`.
 fn command(script: &str, arguments: &str) -> Command {
     let mut command = Command::new("sh");
@@ -127,6 +140,7 @@ fn run(dir: &TestDir, script: &str, arguments: &str) -> CommandOutput {
 }
 
 fn test_every_store(setting: Setting, script: &str) {
+    let _cpus = (setting == Setting::Busy).then(|| CPUS.lock());
     let has_many_clients = matches!(setting, Setting::ManyClients | Setting::TooFewFiles);
     for (correct, stale) in STORES {
         let clients = match (has_many_clients, correct.contains("program")) {
@@ -164,11 +178,11 @@ fn test_every_store(setting: Setting, script: &str) {
 fn the_sandbox_shows_a_project_under_run_but_no_sockets_beside_it() {
     let Some(dir) = directory(&[]) else { return };
     let set_up = "mkdir -p /run/user/1/disk/project /run/service; mount --bind . /run/user/1/disk/project; \
-        touch /run/user/1/disk/neighbour; for s in /run/user/1/bus /run/service/socket; do \
+        mkdir -p /run/user/2/agent; ln -s .. /run/host; PATH=$PATH:/run/../usr/bin; \
+        touch /run/user/1/disk/neighbour; for s in /run/user/1/bus /run/user/2/agent/s /run/service/socket; do \
         python3 -c \"import socket; socket.socket(socket.AF_UNIX).bind(\\\"$s\\\")\"; done; \
         cd /run/user/1/disk/project";
-    let checks =
-        "test -e ../neighbour && ! test -e /run/user/1/bus && ! test -e /run/service/socket";
+    let checks = "test -e ../neighbour && ! test -e /run/user/1/bus && ! test -e /run/user/2 && ! test -e /run/host/run/service && test -L /run/host";
     for (confine, may_write) in [(false, ""), (true, "!")] {
         let start = format!(
             "start = '{checks} && {may_write} touch ../neighbour && python3 node.py {{address}} {{nodes}} {{data}}'"
@@ -177,6 +191,6 @@ fn the_sandbox_shows_a_project_under_run_but_no_sockets_beside_it() {
         let arguments = "test --store s.toml --nodes 1 --nemesis none --time-limit 1s --rate 50";
         let run = run(&dir, &format!(r#"private_run '{set_up}' "$@""#), arguments);
         assert_eq!(run.code(), Some(0), "{}", run.full_output());
-        assert!(Path::new(&dir.latest_run()).join("report.html").is_file());
+        assert!(dir.latest_run().join("report.html").is_file());
     }
 }

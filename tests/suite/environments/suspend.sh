@@ -1,6 +1,7 @@
 #!/bin/sh
 # Usage: suspend.sh SECONDS COMMAND...
-# Suspends COMMAND and its descendants as soon as its workload has ended, and then creates the file `resume`.
+# Suspends COMMAND and its descendants as soon as its workload has ended, or its history has the text $AFTER. Then
+# creates the file `resume`.
 # With the word `mostly` instead of SECONDS, they run for only a quarter of the time from then on.
 family() {
   echo "$1"
@@ -12,7 +13,9 @@ seconds=$1
 shift
 : >progress
 "$@" 2>>progress &
-until grep -q 'after the workload' progress || ! kill -0 $! 2>/dev/null; do sleep 0.02; done
+until grep -qs "${AFTER:-after the workload\|final-reads}" progress runs/latest/history.jsonl || ! kill -0 $! 2>/dev/null; do
+  sleep 0.02
+done
 processes=$(family $!)
 suspend_for() { echo "$processes" | xargs sh -c 'kill -STOP "$@"; sleep "$0"; kill -CONT "$@"' "$1" 2>/dev/null; }
 if [ "$seconds" = mostly ]; then

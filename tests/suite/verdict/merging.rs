@@ -1,7 +1,5 @@
 //! `merge` follows the same rules for the shards of every command.
 
-use std::path::Path;
-
 use super::words;
 use crate::support::TestDir;
 

@@ -334,6 +334,7 @@ impl<'a> CommandWorkload<'a> {
     /// serve, so commands that find the store unavailable are repeated for up to `timeout`.
     pub(super) async fn conclude(&mut self, journal: &FindingLog, timeout: Duration) {
         self.pool.results.window.close();
+        self.pool.stall_allowance.renew();
         let mut finally = of_kind(&self.commands, CommandKind::Finally);
         if self.pool.has_killed && !finally.is_empty() {
             self.warnings.push(warnings::skipped_finally());

@@ -88,7 +88,7 @@ pub(crate) struct CommandPool<'a> {
     running: Vec<Execution>,
     started_count: u64,
     last_poll: Instant,
-    stall_allowance: StallAllowance,
+    pub(super) stall_allowance: StallAllowance,
     log: Option<(File, u64)>,
     runner_settings: RunnerSettings,
     pub(super) results: CommandResults,

@@ -18,8 +18,8 @@ use super::kept_directories::kept_directories;
 ///
 /// `/run` gets a tmpfs because `ip netns` needs a writable `/run/netns`. The mount is shared
 /// because `ip netns exec` gives each process its own mount namespace, and unmounts must propagate
-/// to all of them. The arguments before `--` are the directories of the old `/run` that stay. The
-/// tmpfs is prepared in another place, because `mount` itself may be in one of them.
+/// to all of them. The arguments before `--` are the links and directories of the old `/run` that stay.
+/// The tmpfs is prepared in another place, because `mount` itself may be in one of them.
 ///
 /// The shell stays PID 1 and runs the binary as its child. Orphans are reparented to PID 1 and
 /// remain zombies until it reaps them, which a shell does and the binary would not.
@@ -27,7 +27,7 @@ use super::kept_directories::kept_directories;
 /// The fallback route keeps the subnets of finished runs routable. Without it, connections to them
 /// fail immediately. A client library that retries without yielding, such as ZooKeeper's, would
 /// then block the async runtime for all later runs.
-const INIT_SCRIPT: &str = r#"new=/proc/sys; mount -n -t tmpfs tmpfs $new || exit; while [ "$1" != -- ]; do mkdir -p "$new/$1" && mount -n --rbind "/run/$1" "$new/$1" || exit; shift; done; shift; mount -n --move $new /run && mount -n --make-shared /run && mkdir -p /run/netns && "$0" link set lo up && "$0" route add 10.77.0.0/16 dev lo table default && "$@"; exit $?"#;
+const INIT_SCRIPT: &str = r#"new=/proc/sys; mount -n -t tmpfs tmpfs $new || exit; while [ "$1" != -- ]; do if [ -L "/run/$1" ]; then cp -P "/run/$1" $new; else mkdir -p "$new/$1" && mount -n --rbind "/run/$1" "$new/$1"; fi || exit; shift; done; shift; mount -n --move $new /run && mount -n --make-shared /run && mkdir -p /run/netns && "$0" link set lo up && "$0" route add 10.77.0.0/16 dev lo table default && "$@"; exit $?"#;
 
 /// Returns a command that runs `program` in a new sandbox, where [`Hosts`](super::Hosts) can be
 /// opened without root. When `program` exits, all other processes in the sandbox are killed.
@@ -69,7 +69,7 @@ pub(super) fn is_inside_sandbox() -> bool {
     std::fs::read_to_string("/proc/1/cmdline").is_ok_and(|cmdline| cmdline.contains(INIT_SCRIPT))
 }
 
-/// Returns the machine's directories under `/run` that are visible in this process's sandbox.
+/// Returns the machine's links and directories under `/run` that are visible in this process's sandbox.
 pub(super) fn machine_directories_in_run() -> Vec<PathBuf> {
     let cmdline = std::fs::read("/proc/1/cmdline").unwrap_or_default();
     let words = cmdline.split(|byte| *byte == 0).map(OsStr::from_bytes);

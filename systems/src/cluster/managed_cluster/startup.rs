@@ -141,6 +141,11 @@ impl ManagedCluster {
             reason += "\n  confined nodes can write only to their own directories; a store file can \
                        add directories with `private_directories` (docs/your-store.md#confinement)";
         }
+        if quoted.contains("/run/")
+            && ["No such file", "not found"].iter().any(|it| quoted.contains(it))
+        {
+            reason += "\n  the sandbox hides most of /run; to keep a directory, add it to PATH";
+        }
         SystemError::NotUp { node, reason, log }
     }
 

@@ -145,7 +145,7 @@ pub(super) fn last_lines(text: &[u8]) -> Vec<String> {
     last
 }
 
-pub(super) fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = String> {
+pub(crate) fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = String> {
     let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end);
     let shorten = |line| String::from_utf8_lossy(line).chars().take(MAX_QUOTED_CHARS).collect();
     lines.filter(|line| !line.is_empty()).map(shorten)

@@ -116,6 +116,8 @@ impl NodeClient {
                 indeterminate(error)
             }),
             Err(reason) => {
+                let mut observations = self.observations.lock().expect("the lock is not poisoned");
+                observations.successes.has_timeouts |= reason == NoResponse::TimedOut;
                 let why = self.incidents.describe_incident(&self.address);
                 let why = why.unwrap_or_else(|| format!("no response within {:?}", self.timeout));
                 if reason == NoResponse::NotSent { Outcome::Fail(why) } else { indeterminate(why) }

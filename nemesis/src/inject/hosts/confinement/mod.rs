@@ -286,6 +286,11 @@ impl Confinement {
             let relative = directory.strip_prefix("/run").map_err(|_| {
                 io::Error::other(format!("{} is not below /run", directory.display()))
             })?;
+            if let Ok(target) = std::fs::read_link(directory) {
+                // The link exists already after a restart.
+                let _ = std::os::unix::fs::symlink(target, run.join(relative));
+                continue;
+            }
             create_directory(directory)?;
             create_directory(&run.join(relative))?;
             // A kept directory may have disks or the private copy of a project below it.
