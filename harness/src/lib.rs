@@ -37,9 +37,12 @@
 //! | `live_run`, `run_files` | the driver of a run on real processes, and the files that it stores |
 //! | `search` | many runs: campaigns, hunts, comparisons, and the grouping of their violations |
 //! | `logs`, `text` | the nodes' log lines, and formatting |
+//! | `facts` | the facts that stored runs hold only as text |
 //! | `deprecated` | the names of earlier releases |
 
 pub mod deprecated;
+#[doc(hidden)]
+pub mod facts;
 pub mod judge;
 #[cfg(test)]
 mod layers;

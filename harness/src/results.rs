@@ -9,6 +9,7 @@ use rashomon_checker::verdict::{self, FindingKind, Findings};
 pub use rashomon_checker::verdict::{Counterexample as Finding, OperationLine, VerdictKind};
 use serde::{Deserialize, Serialize};
 
+use crate::facts::{self, Note, NoteKind};
 use crate::guarantees::{self, LINEARIZABLE, Row, Status};
 use crate::judge::cause::Cause;
 use crate::plan::Plan;
@@ -20,27 +21,10 @@ use crate::text::figures::{count, many};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::results::*;
-
-/// The text at the start of the line in [`Results::figures`] that reports where the nodes' data was
-/// saved.
 #[doc(hidden)]
-pub const NODE_DATA_NOTE: &str = "the nodes' data is kept in nodes/*/data";
-
-/// The text at the start of each line in [`Results::figures`] that limits what the verdict shows.
-const WARNING_PREFIX: &str = "warning: ";
-/// The text at the start of each line in [`Results::figures`] about an ordinary limit of the verdict.
-#[doc(hidden)]
-pub const CAVEAT_PREFIX: &str = "note: ";
-/// The beginning of the line of [`Results::figures`] that lists the services of a Compose file.
-#[doc(hidden)]
-pub const SERVICES_NOTE: &str = "clients use";
-/// The beginning of the line of [`Results::figures`] that lists how all containers differ from
-/// Docker's. The short summary leaves it out, because it is the same for every run.
-#[doc(hidden)]
-pub const DIFFERENCES_NOTE: &str = "these differ from Docker";
-/// The start of the line that lists the store's random settings in a simulated run.
-#[doc(hidden)]
-pub const SETTINGS_NOTE: &str = "the seed chose these internal options:";
+pub use crate::facts::{
+    CAVEAT_PREFIX, DIFFERENCES_NOTE, NODE_DATA_NOTE, SERVICES_NOTE, SETTINGS_NOTE,
+};
 
 /// The outcome of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -170,9 +154,9 @@ impl Results {
                 finding(FindingKind::Guarantee).named(LINEARIZABLE)
             }
             _ if self.recovery.missing.is_some() => finding(FindingKind::NotRecovered),
-            // The explanation starts with the name of the violated invariant.
-            VerdictKind::Violation => finding(FindingKind::Invariant)
-                .named(self.why.split_once(':').map_or("unnamed", |it| it.0)),
+            VerdictKind::Violation => {
+                finding(FindingKind::Invariant).named(facts::invariant_name(&self.why))
+            }
         })
     }
 
@@ -258,19 +242,25 @@ impl Results {
     /// Adds a warning that limits what the verdict shows. Reports print it next to the verdict.
     #[doc(hidden)]
     pub fn add_warning(&mut self, warning: &str) {
-        self.figures.push(format!("{WARNING_PREFIX}{warning}"));
+        self.figures.push(Note { kind: NoteKind::Warning, text: warning }.to_string());
+    }
+
+    /// Returns the lines of [`figures`](Self::figures) with their kinds.
+    #[doc(hidden)]
+    pub fn notes(&self) -> impl Iterator<Item = Note<'_>> {
+        self.figures.iter().map(|line| Note::read(line))
     }
 
     /// Returns the [warnings about the verdict](Self::add_warning).
     #[doc(hidden)]
     pub fn verdict_warnings(&self) -> impl Iterator<Item = &str> {
-        self.figures.iter().filter_map(|figure| figure.strip_prefix(WARNING_PREFIX))
+        self.notes().filter(|note| note.kind == NoteKind::Warning).map(|note| note.text)
     }
 
     /// Returns the lines of [`figures`](Self::figures) that are not warnings.
     #[doc(hidden)]
     pub fn measurements(&self) -> impl Iterator<Item = &String> {
-        self.figures.iter().filter(|figure| !figure.starts_with(WARNING_PREFIX))
+        self.figures.iter().filter(|figure| Note::read(figure).kind != NoteKind::Warning)
     }
 
     /// Returns the file name of the run's history.
@@ -382,8 +372,8 @@ impl Remarks {
     /// Creates remarks that consist of [warnings about the verdict](Results::add_warning).
     #[doc(hidden)]
     pub fn of_warnings(warnings: impl IntoIterator<Item = String>) -> Self {
-        let figures = warnings.into_iter().map(|it| format!("{WARNING_PREFIX}{it}")).collect();
-        Remarks { figures, ..Remarks::default() }
+        let line = |text: String| Note { kind: NoteKind::Warning, text: &text }.to_string();
+        Remarks { figures: warnings.into_iter().map(line).collect(), ..Remarks::default() }
     }
 
     /// Adds these remarks to those that are already saved in `directory`.

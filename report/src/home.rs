@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_harness::campaign::{Ending, Part, Plan, Record, Signature, Summary, runs_of};
+use rashomon_harness::facts;
 use rashomon_harness::figures::count;
 use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_nemesis::verbs;
@@ -12,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::{sentence, short};
 use crate::document::{Block, Column, Table, Text, to_plain_text};
-use crate::wording::unclaimed;
 
 pub use crate::deprecated::home::*;
 
@@ -96,7 +96,7 @@ impl Entry {
             seed: plan.seed,
             operations: results.totals()[0],
             cause: Signature::of(results).map_or(String::new(), |kind| kind.to_string()),
-            why: unclaimed::verdict_sentence(results.verdict, &results.why).to_owned(),
+            why: facts::verdict_sentence(results.verdict, &results.why).to_owned(),
         }
     }
 

@@ -55,8 +55,15 @@ pub(crate) fn of_step(text: &str) -> Option<String> {
     } else if action.starts_with("then ") {
         words.next();
     }
-    Some(match verbs::current(words.next()?) {
-        verb @ ("admin" | "inject") => format!("{verb} {}", words.next()?),
+    match verbs::current(words.next()?) {
+        verb @ ("admin" | "inject") => Some(format!("{verb} {}", words.next()?)),
+        verb => of_verb(verb),
+    }
+}
+
+/// Returns the kind of the faults that have this `verb`, or `None` if they only end a fault.
+pub(crate) fn of_verb(verb: &str) -> Option<String> {
+    Some(match verb {
         "cut" => "partition".into(),
         "fail" => "disk-error".into(),
         "continue" => SUSPEND.into(),
@@ -74,7 +81,8 @@ pub(crate) fn of_run(faults: &[FaultSpan], until_ns: u64) -> Kinds {
 /// Returns the kind of a recorded `fault`.
 pub(crate) fn of_fault(fault: &FaultSpan) -> Option<String> {
     match fault.action() {
-        Some(action) => of_step(&action.to_string()),
+        Some(action) => of_verb(action.fault().verb()),
+        // A directive is recorded only as its step.
         None => of_step(&fault.asked),
     }
 }

@@ -5,11 +5,9 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
+use crate::facts::WarningKind::BusyMachine;
 use crate::run::run_dir::RunDir;
 use crate::text::figures::span;
-
-/// The beginning of the warning.
-const BUSY: &str = "the machine was busy, which distorts latency and availability";
 
 /// The delays from which the median, the 90th and the 99th percentile show a busy machine. The
 /// timers of an idle laptop can be 5 ms late, and a virtual machine can stall for 100 ms.
@@ -50,17 +48,12 @@ impl MachineDelay {
         ];
         let (share, delay, _) = quantiles.into_iter().find(|(_, delay, busy)| delay >= busy)?;
         Some(format!(
-            "{BUSY}: threads waited {} or more for a CPU {share} of the time, and up to {}; run \
+            "{BusyMachine}: threads waited {} or more for a CPU {share} of the time, and up to {}; run \
              fewer programs at once, or lower --rate",
             span(delay),
             span(self.max_ns),
         ))
     }
-}
-
-/// Returns whether `warning` says that the machine's own delay distorts a run's figures.
-pub(crate) fn is_about_machine_delay(warning: &str) -> bool {
-    warning.starts_with(BUSY)
 }
 
 #[cfg(test)]
@@ -82,7 +75,8 @@ mod tests {
             let warning = MachineDelay { p50_ns, p90_ns, p99_ns, max_ns }.warning();
             assert_eq!(warning.is_some(), expected.is_some(), "{delay_ms:?}: {warning:?}");
             if let Some((warning, words)) = warning.zip(expected) {
-                assert!(warning.contains(words) && is_about_machine_delay(&warning), "{warning}");
+                assert!(warning.contains(words), "{warning}");
+                assert_eq!(crate::facts::Warning::read(&warning).kind, Some(BusyMachine));
             }
         }
     }

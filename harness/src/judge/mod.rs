@@ -41,16 +41,15 @@ use crate::workload::commands::{Executions, Properties};
 use cause::{Case, Cause};
 use machine_delay::MachineDelay;
 
+#[doc(hidden)]
+pub use crate::facts::{DURING_STOP, OUTPUT_HEADING, WITH_STATUS, is_about_coverage};
 pub(crate) use caveat::matching_caveats;
 pub use caveat::{Caveat, Trigger};
 pub(crate) use coverage::error_responses_message;
 pub use coverage::{coverage, functions};
 pub use long_runs::Digest;
-pub(crate) use machine_delay::is_about_machine_delay;
 #[doc(hidden)]
-pub use violation::{DURING_STOP, FIRST_START, OUTPUT_HEADING, TERM_WENT_BACK, WITH_STATUS};
-#[doc(hidden)]
-pub use warnings::is_about_coverage;
+pub use violation::{FIRST_START, TERM_WENT_BACK};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::judge::*;

@@ -4,19 +4,17 @@
 //! stale, so other anomalies in such a run are marked as possible consequences.
 
 use std::cmp::Reverse;
-use std::sync::LazyLock;
-use std::time::Duration;
 
 use rashomon_checker::explain::Cause;
 use rashomon_checker::history::{Event, History};
 use rashomon_checker::transactions::Anomaly;
 use rashomon_checker::verdict::{Finding, FindingKind, guarantees};
-use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use super::failed_check::FailedCheck;
 use super::fault_kinds::{self, Kinds};
 use super::signature::Signature;
+use crate::facts::{self, ProcessExit};
 use crate::guarantees::{LINEARIZABLE, Row, Status};
 use crate::logs::fatal::{Fatal, is_generic};
 use crate::logs::{errors, templates};
@@ -34,35 +32,12 @@ pub(crate) mod symptoms {
 
 /// The name of the finding that a cluster did not start after a crash during its first start.
 pub const FIRST_START: &str = "first-start";
-/// The words in the description of a crash which say that a graceful stop was in progress.
-pub const DURING_STOP: &str = " while it was being stopped";
-/// Precedes the exit code in the finding of a node that exited by itself. Stored runs have only this
-/// text, so it is part of their format.
-pub const WITH_STATUS: &str = "with status ";
 /// The name of the finding that a leader's term is lower than an earlier one.
 pub const TERM_WENT_BACK: &str = "term-went-back";
-/// Precedes the output of a command in the details of a finding.
-pub const OUTPUT_HEADING: &str = "output:";
-
-/// Returns the start of the description of something that happened at `time`. Stored runs may have
-/// no other record of the time, so this is part of their format.
-pub(crate) fn at_time(time: Duration) -> String {
-    format!("at {:.1} s", time.as_secs_f64())
-}
-
-/// Returns an upper bound of the time, if `description` starts with the result of [`at_time`].
-pub(crate) fn stated_time(description: &str) -> Option<Duration> {
-    const ROUNDING_SECONDS: f64 = 0.05;
-    let seconds: f64 = description.strip_prefix("at ")?.split_once(" s")?.0.parse().ok()?;
-    Duration::try_from_secs_f64(seconds + ROUNDING_SECONDS).ok()
-}
 
 /// The guarantees, other than linearizability, that any stale read violates.
 const RECENCY_GUARANTEES: [&str; 3] = ["no-stale-reads", "regular", "safe"];
 const REPLICAS_DIFFER: &str = "replicas-differ";
-
-/// Matches the part of a crash's description that says how the process ended.
-static EXIT: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(status|signal) \d+").expect("valid"));
 
 /// How much harm a violation does. The greatest value is the most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -272,8 +247,8 @@ impl Violation {
             None => Vec::new(),
         };
         // A signal may strike long after the last error that was logged.
-        let is_own_exit = severity <= Severity::Crash
-            && [WITH_STATUS, "exit status"].iter().any(|words| finding.message.contains(words));
+        let is_own_exit =
+            severity <= Severity::Crash && ProcessExit::is_voluntary(&finding.message);
         let log = if is_own_exit && fatal.is_empty() { &finding.details[..] } else { &[] };
         Violation {
             signature: Signature::of_finding(finding),
@@ -313,7 +288,7 @@ impl Violation {
 
     /// Returns whether a node crashed while it was being stopped gracefully.
     pub(crate) fn is_during_stop(&self) -> bool {
-        self.kind == FindingKind::Crash && self.why.contains(DURING_STOP)
+        self.kind == FindingKind::Crash && facts::is_during_stop(&self.why)
     }
 
     /// Returns whether one of the user's tests, commands or assertions has failed.
@@ -367,7 +342,7 @@ impl Violation {
     /// Returns the symptom of a crash that logged no fatal line, such as `crash-signal-11`.
     pub(crate) fn exit_symptom(&self) -> Option<String> {
         let exit = self.exit().filter(|_| self.fatal.is_empty())?;
-        Some(format!("{}-{}", symptoms::CRASH, exit.replace(' ', "-")))
+        Some(format!("{}-{}", symptoms::CRASH, exit.to_string().replace(' ', "-")))
     }
 
     /// Returns what is left of the violation's identity if no log line identifies it. One bug
@@ -377,15 +352,18 @@ impl Violation {
             FindingKind::Guarantee if self.severity != Severity::DataLoss => {
                 self.signature.guarantee.clone()
             }
-            FindingKind::Crash => format!("crash {}", self.exit().unwrap_or_default()),
+            FindingKind::Crash => match self.exit() {
+                Some(exit) => format!("crash {exit}"),
+                None => "crash ".to_owned(),
+            },
             _ => self.symptom(),
         }
     }
 
     /// Returns how a crashed process ended, such as `signal 11`. Without a fatal line, only that
     /// tells a segmentation fault from a deliberate exit.
-    pub(crate) fn exit(&self) -> Option<&str> {
-        EXIT.find(&self.why).filter(|_| self.kind == FindingKind::Crash).map(|it| it.as_str())
+    pub(crate) fn exit(&self) -> Option<ProcessExit> {
+        ProcessExit::read(&self.why).filter(|_| self.kind == FindingKind::Crash)
     }
 
     /// Returns whether this violation, from a similar run, may be a recurrence of `other`. A milder

@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 use rashomon_checker::history::{History, Outcome};
 use rashomon_nemesis::{Directive, FaultPlan, FileFault, Schedule, verbs};
 
+use crate::facts::WarningKind::{
+    IneffectiveFaults, SkippedFinally, Unavailable, UnfinishedSequence, UntestedAssertions,
+};
 use crate::results::Results;
 use crate::text::figures::{count, span};
 use crate::workload::commands::Properties;
@@ -15,37 +18,15 @@ use crate::workload::commands::Properties;
 const OUTAGE_MIN_NS: f64 = 0.5e9;
 const OUTAGE_OPERATIONS: f64 = 10.0;
 
-/// Parts of the warnings in this module.
-const TESTED_LITTLE: &str = "so this run tested little";
-const NOT_TESTED: &str = "these faults never took effect, so they were not tested";
-const NO_TIME: &str = "use a longer --time-limit";
-const NEVER_HELD: &str = "never reached or never true, so not tested";
-const NO_FINALLY: &str = "the `finally_` commands did not run";
-
-/// Returns whether `warning` says only that a run tested less than its plan asked for.
-pub fn is_about_coverage(warning: &str) -> bool {
-    [TESTED_LITTLE, NOT_TESTED, NO_TIME, NEVER_HELD, NO_FINALLY]
-        .iter()
-        .any(|part| warning.contains(part))
-}
-
-/// Returns whether `warning` says only that some of a run's faults had no time or no effect.
-pub(crate) fn is_about_schedule(warning: &str) -> bool {
-    [NOT_TESTED, NO_TIME].iter().any(|part| warning.contains(part))
-}
-
-/// Returns whether `warning` says that the store was mostly unavailable.
-pub(crate) fn is_about_unavailability(warning: &str) -> bool {
-    warning.contains(TESTED_LITTLE)
-}
-
 /// Returns a warning if an assertion was never reached, or a `sometimes` was never true.
 pub(super) fn untested_assertions(properties: &Properties) -> Option<String> {
-    properties.describe_gaps().map(|gaps| format!("{NEVER_HELD}: {gaps}"))
+    properties.describe_gaps().map(|gaps| format!("{UntestedAssertions}: {gaps}"))
 }
 
 pub(crate) fn skipped_finally() -> String {
-    format!("{NO_FINALLY}, because a command was killed; use `eventually_` to check after a kill")
+    format!(
+        "{SkippedFinally}, because a command was killed; use `eventually_` to check after a kill"
+    )
 }
 
 /// Returns a warning if most of the workload's time had no successful operation, or most of its
@@ -68,13 +49,14 @@ pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option
     let operations = format!("{} of {} operations succeeded", count(ok), count(total));
     match outage.filter(|(outage, length)| 2 * outage > *length) {
         Some((outage, length)) => Some(format!(
-            "the store was mostly unavailable, {TESTED_LITTLE}: no operation succeeded \
+            "the store was mostly unavailable, {Unavailable}: no operation succeeded \
              during {} of {}, and {operations}",
             span(outage),
             span(length)
         )),
-        None => (2 * ok < total)
-            .then(|| format!("most operations failed, {TESTED_LITTLE}: {operations}")),
+        None => {
+            (2 * ok < total).then(|| format!("most operations failed, {Unavailable}: {operations}"))
+        }
     }
 }
 
@@ -141,7 +123,7 @@ pub(super) fn ineffective_faults(results: &Results) -> Option<String> {
     verbs.remove(FileFault::Save.name());
     let verbs: Vec<&str> = verbs.into_iter().collect();
     let names = verbs.join(", ");
-    (!verbs.is_empty()).then(|| format!("{NOT_TESTED}: {names}"))
+    (!verbs.is_empty()).then(|| format!("{IneffectiveFaults}: {names}"))
 }
 
 /// Returns a warning if the workload ended before the schedule's sequence did.
@@ -150,7 +132,7 @@ pub(super) fn unfinished_sequence(results: &Results) -> Option<String> {
     let schedule = results.plan.faults.explicit_schedule();
     let names = schedule.map_or(&[][..], Schedule::node_names);
     let next = Schedule::name_nodes(&verbs::to_current(&note.asked), names);
-    Some(format!("{}, starting with `{next}`; {NO_TIME}", note.sentence))
+    Some(format!("{}, starting with `{next}`; {UnfinishedSequence}", note.sentence))
 }
 
 #[cfg(test)]

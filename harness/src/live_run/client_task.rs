@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_checker::text::truncate_after;
 use rashomon_checker::verdict::{Finding, FindingKind};
@@ -13,7 +12,7 @@ use tokio::time::timeout;
 use super::client_problems::ClientProblems;
 use super::driver::{FindingLog, TaskResult};
 use super::live::{Tally, wait_until_set};
-use crate::judge::violation::at_time;
+use crate::facts::{at_time, is_mismatch};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::run::{Input, NodeNames, Worker};
 use crate::run_files::redaction::redact;
@@ -114,7 +113,7 @@ impl ClientTask {
     fn record_completion(&mut self, operation: &Operation, answer: &mut Answer) {
         // The checker reads the value in a mismatch.
         if let Outcome::Fail(why) | Outcome::Info(why) = &mut answer.outcome
-            && !why.starts_with(MISMATCH)
+            && !is_mismatch(why)
         {
             *why = redact(why);
         }

@@ -16,6 +16,7 @@ use super::client_problems::DISCARDED_OUTCOMES;
 use super::live::{self, RecordedRun, RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::monitor::{CheckerThread, LongRunSummary, final_results};
 use super::own_program::own_program_command;
+use crate::facts::{Note, NoteKind};
 use crate::judge::error_responses_message;
 use crate::judge::{EvaluationError, Judged, Scope};
 use crate::plan::{Plan, PlanFile};
@@ -203,7 +204,8 @@ impl<'a> Runner<'a> {
             notes.iter().for_each(|note| results.add_warning(note));
         }
         if results.verdict == VerdictKind::Valid {
-            let as_figure = |caveat: &String| format!("{}{caveat}", crate::results::CAVEAT_PREFIX);
+            let as_figure =
+                |caveat: &String| Note { kind: NoteKind::Caveat, text: caveat }.to_string();
             results.figures.extend(caveats.iter().map(as_figure));
         }
         let commands = plan.workload.commands().and_then(|commands| commands.list().ok());

@@ -5,6 +5,7 @@ use rashomon_nemesis::{CrashPoint, Node};
 
 use super::entry::Entry;
 use super::fault_log::{self, FaultSpan};
+use crate::facts::Observed;
 
 /// Fault kind recorded when a thread is suspended at a crash point, or when a crash point was never
 /// reached.
@@ -15,10 +16,6 @@ pub(crate) const DISK_ERROR: &str = "disk-error";
 pub(crate) const ADMIN: &str = "admin";
 /// Fault kind for a fault that a store defines.
 pub(super) const CUSTOM: &str = "custom";
-
-pub(super) const STACK_PREFIX: &str = "stack: ";
-const FRAME_SEPARATOR: &str = " < ";
-const UNKNOWN_STACK: &str = "the stack is unknown";
 
 /// A crash point that a node reached while it was armed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,24 +87,13 @@ pub(super) fn with_crash_point_fields(
     entry
 }
 
-/// Formats a stack trace as text for [`FaultSpan::observed`], so that it appears in the run's
-/// results.
-pub(super) fn describe_stack(stack: &[String]) -> String {
-    if stack.is_empty() {
-        UNKNOWN_STACK.to_owned()
-    } else {
-        format!("{STACK_PREFIX}{}", stack.join(FRAME_SEPARATOR))
-    }
-}
-
 impl FaultSpan {
     /// Returns the stack trace, innermost function first, if this fault is a thread suspended at a
     /// crash point. The result is empty if the stack is unknown.
     pub fn stack(&self) -> Option<Vec<&str>> {
-        match self.observed.strip_prefix(STACK_PREFIX) {
-            _ if self.kind != CRASH_POINT => None,
-            Some(stack) => Some(stack.split(FRAME_SEPARATOR).collect()),
-            None => (self.observed == UNKNOWN_STACK).then(Vec::new),
+        match Observed::read(&self.observed) {
+            Observed::Stack(frames) if self.kind == CRASH_POINT => Some(frames),
+            _ => None,
         }
     }
 }

@@ -17,6 +17,8 @@ use serde::{Deserialize, Serialize};
 use super::crash_points::{ADMIN, CRASH_POINT, CUSTOM, DISK_ERROR};
 use super::entry::Entry;
 use super::node_names::{NodeNames, replace_words};
+use crate::facts::Observed;
+pub use crate::facts::{DISCARDED_EARLY_DATA, DISCARDED_NOTHING};
 
 /// A fault, from injection to healing.
 ///
@@ -84,17 +86,8 @@ pub enum Impact {
     Disk,
 }
 
-/// The [observed](FaultSpan::observed) effect of a shutdown that ended without a restart.
-pub(crate) const NODES_LEFT: &str = "its nodes are no members any more";
-/// Part of the [observed](FaultSpan::observed) effect of a power loss that discarded no data.
-pub const DISCARDED_NOTHING: &str = "the power loss discarded no data";
-/// Part of the [observed](FaultSpan::observed) effect of a power loss that discarded data only
-/// because the schedule tracks the first start.
-pub const DISCARDED_EARLY_DATA: &str = "some of it had been unsynced since before the workload";
 /// The kind of the note that records the steps of a sequence that the workload had no time for.
 pub const SEQUENCE: &str = "sequence";
-/// The start of the [observed](FaultSpan::observed) effect of a sequence that did not finish.
-pub(super) const STEPS_LEFT: &str = "steps left: ";
 /// The kind of the fault that records a node whose data is damaged.
 pub(crate) const BIT_ROT: &str = "bit-rot";
 
@@ -180,7 +173,10 @@ impl FaultSpan {
     /// Returns the number of steps at the end of the sequence that did not begin, if this is the
     /// record of those steps.
     pub fn steps_left(&self) -> Option<usize> {
-        self.observed.strip_prefix(STEPS_LEFT)?.parse().ok().filter(|_| self.kind == SEQUENCE)
+        match Observed::read(&self.observed) {
+            Observed::StepsLeft(steps) if self.kind == SEQUENCE => Some(steps),
+            _ => None,
+        }
     }
 
     /// Returns `false` if this is only the note of a sequence's [remaining steps](Self::steps_left).
@@ -191,7 +187,7 @@ impl FaultSpan {
     /// Returns whether this is a power loss that is known to have discarded no data.
     pub(crate) fn discarded_nothing(&self) -> bool {
         let is_power_loss = matches!(self.action(), Some(Action::Shutdown(Shutdown::Unplug, _)));
-        is_power_loss && self.observed.contains(DISCARDED_NOTHING)
+        is_power_loss && Observed::read(&self.observed) == Observed::DiscardedNothing
     }
 
     /// Returns the node of a crash point or a disk error.

@@ -48,6 +48,7 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::{Action, KeptFaults, Node, Step};
 use serde::{Deserialize, Serialize};
 
+use crate::facts::UnsettledKind;
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::system::{Applied, Ending, Leader, Membership, Profile, Unsettled};
@@ -67,6 +68,8 @@ use recovery::{PhaseEvent, RunPhase};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::run::*;
+#[doc(hidden)]
+pub use crate::facts::{NO_LONGER_HAS, STILL_HAS_IT, reports_missing_data};
 #[doc(hidden)]
 pub use crate::live_run::own_program::own_program_command;
 #[doc(inline)]
@@ -133,23 +136,9 @@ impl Recovery {
         let missing = self.missing.as_ref()?;
         let message = format!("after every fault was healed the store did not recover: {missing}");
         let finding = Finding::new(FindingKind::NotRecovered, message);
-        let is_lost = reports_missing_data(missing) && !missing.contains(STILL_HAS_IT);
+        let is_lost = UnsettledKind::read(missing) == UnsettledKind::DataLost;
         Some(if is_lost { finding.named("data-missing") } else { finding })
     }
-}
-
-/// The words after a node's name that say that the node answers, but has lost the test's data.
-#[doc(hidden)]
-pub const NO_LONGER_HAS: &str = "no longer has";
-
-/// The words after a node's name that say that the node has the data that another node has lost.
-#[doc(hidden)]
-pub const STILL_HAS_IT: &str = "still has it";
-
-/// Returns whether `why`, the reason for a failed recovery, is that a node has lost the test's data.
-#[doc(hidden)]
-pub fn reports_missing_data(why: &str) -> bool {
-    why.split_once(' ').is_some_and(|(_node, reason)| reason.starts_with(NO_LONGER_HAS))
 }
 
 /// Identifies a timer. A run sets it with [`Effect::Wake`], and receives it back as

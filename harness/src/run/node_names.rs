@@ -15,9 +15,9 @@ use std::sync::Arc;
 use rashomon_checker::history::{History, Process, Value};
 use rashomon_nemesis::Node;
 
-use super::crash_points::STACK_PREFIX;
 use super::entry::Entry;
 use super::{FINAL_READERS, name_final_readers_with};
+use crate::facts::Observed;
 
 const LEGEND_SEPARATOR: &str = " # ";
 const AUXILIARY: &str = "auxiliary";
@@ -169,7 +169,9 @@ impl NodeNames {
             "done" if is_fault && text != &*entry.f => {
                 Some(format!("{text}{LEGEND_SEPARATOR}{}", self.legend()))
             }
-            "sentence" | "observed" if is_fault && !text.starts_with(STACK_PREFIX) => {
+            "sentence" | "observed"
+                if is_fault && !matches!(Observed::read(text), Observed::Stack(_)) =>
+            {
                 Some(self.rename_in_text(text))
             }
             "node" if &*entry.f == "leader" => Some(self.rename_in_text(text)),

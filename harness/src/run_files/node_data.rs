@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use crate::results::NODE_DATA_NOTE;
+use crate::facts::NODE_DATA_NOTE;
 use rashomon_nemesis::Node;
 
 use super::redaction::is_secret_file;

@@ -40,10 +40,10 @@ pub use crate::deprecated::hunt_page as hunt;
 
 use crate::document::escape::{escape_html, prose_html};
 use crate::document::html::with_glossary_tooltip;
-use crate::wording::unclaimed;
 use rashomon_checker::Explanation;
 use rashomon_harness::cause::Cause;
 use rashomon_harness::commands::{Properties, SELF_CHECKED};
+use rashomon_harness::facts;
 use rashomon_harness::figures;
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Row};
 use rashomon_harness::results::{Coverage, Finding, FunctionSummary, Results, VerdictKind};
@@ -131,7 +131,7 @@ impl<'a> Page<'a> {
             .map_or(self.claims_linearizability(), |row| row.guarantee == LINEARIZABLE);
         Page {
             finding: self.finding.filter(|_| is_finding_decisive),
-            why: unclaimed::verdict_sentence(self.verdict, self.why),
+            why: facts::verdict_sentence(self.verdict, self.why),
             ..self.clone()
         }
     }

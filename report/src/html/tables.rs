@@ -11,13 +11,13 @@ use super::markup::truncate_with_ellipsis;
 use crate::client_name;
 use crate::document::escape::{escape_html, prose_html};
 use crate::document::{Block, Cell, Column, Table, Text, to_html};
-use crate::terminal::details::measurement_label;
+use crate::terminal::details::{MEASURED, labelled_notes};
 use crate::wording::properties::outcome_words;
 use crate::wording::unclaimed;
 use rashomon_harness::commands::SELF_CHECKED;
 use rashomon_harness::figures::{count, instant, many, span};
 use rashomon_harness::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
-use rashomon_harness::results::{CAVEAT_PREFIX, Coverage, FunctionSummary, OperationLine, Results};
+use rashomon_harness::results::{Coverage, FunctionSummary, OperationLine, Results};
 use rashomon_harness::run::fault_log::FaultSpan;
 
 /// Maximum length of a label in a table, in characters.
@@ -62,13 +62,10 @@ pub(super) fn render_statistics(page: &Page<'_>) -> String {
     facts.extend(page.run.map(recovery_statistic));
     let warnings = page.run.into_iter().flat_map(|run| &run.warnings);
     facts.extend(warnings.map(|warning| ("documented".to_owned(), warning.clone())));
-    let figures = page.run.into_iter().flat_map(|run| run.measurements());
-    facts.extend(figures.map(|figure| {
-        (
-            measurement_label(0, figure).to_owned(),
-            figure.trim_start_matches(CAVEAT_PREFIX).to_owned(),
-        )
-    }));
+    for (label, note) in page.run.into_iter().flat_map(labelled_notes) {
+        let label = if label.is_empty() { MEASURED } else { label };
+        facts.push((label.to_owned(), note.text.to_owned()));
+    }
     let mut html = String::from("<ul class=\"facts\">");
     for (figure, rest) in facts {
         let _ = write!(

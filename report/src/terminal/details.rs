@@ -10,12 +10,10 @@ use crate::client_name;
 use crate::document::{Block, Column, Row, Table, to_plain_text};
 use crate::wording::unclaimed;
 use rashomon_checker::explain::diagram::{Bar, Style};
+use rashomon_harness::facts::{Note, NoteKind};
 use rashomon_harness::figures::{many, size};
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Status};
-use rashomon_harness::results::{
-    CAVEAT_PREFIX, Coverage, Finding, NODE_DATA_NOTE, OperationLine, Results, SERVICES_NOTE,
-    SETTINGS_NOTE, VerdictKind,
-};
+use rashomon_harness::results::{Coverage, Finding, OperationLine, Results, VerdictKind};
 use rashomon_harness::run::fault_log::{LeaderChange, MemoryUse};
 use rashomon_nemesis::verbs;
 
@@ -34,12 +32,7 @@ pub(super) fn format_details(results: &Results) -> String {
     rows.push(recovery_row(results));
     rows.push(Row::lines("memory", format_memory_use(&results.coverage.memory)));
     rows.extend(results.warnings.iter().map(|warning| Row::text("documented", warning)));
-    for (index, figure) in results.measurements().enumerate() {
-        rows.push(Row::text(
-            measurement_label(index, figure),
-            figure.trim_start_matches(CAVEAT_PREFIX),
-        ));
-    }
+    rows.extend(labelled_notes(results).map(|(label, note)| Row::text(label, note.text)));
     if let Some(signal) = &results.stopped_by {
         rows.push(Row::text("stopped", format!("early, by {signal}")));
     }
@@ -136,19 +129,27 @@ fn guarantees_row(results: &Results) -> Row {
     Row::new("guarantees", [Block::Table(table)])
 }
 
+/// The label of a figure that is of no special kind.
+pub(crate) const MEASURED: &str = "measured";
+
 /// Maximum number of faults that are listed individually.
 const MAX_FAULTS_LISTED: usize = 20;
 
-/// Returns the label to print before a measurement, which is at `index` in [`Results::figures`].
-pub(crate) fn measurement_label(index: usize, figure: &str) -> &'static str {
-    match index {
-        _ if figure.starts_with(NODE_DATA_NOTE) => "data",
-        _ if figure.starts_with(SERVICES_NOTE) => "services",
-        _ if figure.starts_with(SETTINGS_NOTE) => "settings",
-        _ if figure.starts_with(CAVEAT_PREFIX) => "note",
-        0 => "measured",
-        _ => "",
-    }
+/// Returns the label and the note of each of the run's figures, except the warnings. Only the
+/// first figure can have the general label.
+pub(crate) fn labelled_notes(results: &Results) -> impl Iterator<Item = (&'static str, Note<'_>)> {
+    let notes = results.notes().filter(|note| note.kind != NoteKind::Warning);
+    notes.enumerate().map(|(index, note)| {
+        let label = match note.kind {
+            NoteKind::NodeData => "data",
+            NoteKind::Services => "services",
+            NoteKind::Settings => "settings",
+            NoteKind::Caveat => "note",
+            _ if index == 0 => MEASURED,
+            _ => "",
+        };
+        (label, note)
+    })
 }
 
 /// Formats the kinds of fault that were injected: `cut 2 times, kill`.
@@ -171,24 +172,23 @@ fn format_fault_kinds(coverage: &Coverage) -> String {
 /// Formats the number of faults, their kinds, and how many took effect. The kinds come last only if
 /// all faults took effect, as they would otherwise read as those that did.
 pub(super) fn format_faults(coverage: &Coverage) -> String {
-    let (count, kinds) = (format_fault_count(coverage), format_fault_kinds(coverage));
-    match count.split_once(", ") {
-        None => count,
-        Some(_) if coverage.actual_faults().all(|fault| fault.took_effect) => {
-            format!("{count} ({kinds})")
+    let (faults, kinds) = (coverage.actual_faults().count(), format_fault_kinds(coverage));
+    let effect = format_effect(coverage);
+    match faults {
+        0 => "none".to_owned(),
+        _ if coverage.actual_faults().all(|fault| fault.took_effect) => {
+            format!("{faults}, {effect} ({kinds})")
         }
-        Some((faults, effect)) => format!("{faults} ({kinds}), {effect}"),
+        _ => format!("{faults} ({kinds}), {effect}"),
     }
 }
 
-/// Formats the number of faults and how many took effect: `4, all took effect`.
-fn format_fault_count(coverage: &Coverage) -> String {
-    let effective = coverage.faults.iter().filter(|fault| fault.took_effect).count();
-    match (effective, coverage.actual_faults().count()) {
-        (_, 0) => "none".to_owned(),
-        (0, faults) => format!("{faults}, none took effect"),
-        (effective, faults) if effective == faults => format!("{faults}, all took effect"),
-        (effective, faults) => format!("{faults}, {effective} took effect"),
+/// Formats how many faults took effect: `all took effect`.
+fn format_effect(coverage: &Coverage) -> String {
+    match coverage.actual_faults().filter(|fault| fault.took_effect).count() {
+        0 => "none took effect".to_owned(),
+        effective if effective == coverage.actual_faults().count() => "all took effect".to_owned(),
+        effective => format!("{effective} took effect"),
     }
 }
 
@@ -206,8 +206,10 @@ fn fault_and_election_rows(coverage: &Coverage, workload_time: Duration, noun: &
     let plural = if coverage.overlapping == 1 { "" } else { "s" };
     let overlapping = format!("; {} {noun}{plural} overlapped a fault", coverage.overlapping);
     let faults = coverage.actual_faults().count();
-    let overlapping = if faults == 0 { String::new() } else { overlapping };
-    let mut lines = vec![format_fault_count(coverage) + &overlapping];
+    let mut lines = vec![match faults {
+        0 => "none".to_owned(),
+        _ => format!("{faults}, {}{overlapping}", format_effect(coverage)),
+    }];
     // Faults that had no effect, and any beyond `MAX_FAULTS_LISTED`, appear only in the HTML
     // report.
     let shown = coverage.faults.iter().filter(|fault| fault.took_effect).take(MAX_FAULTS_LISTED);

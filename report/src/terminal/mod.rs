@@ -13,11 +13,10 @@ mod tests;
 use rashomon_checker::verdict::{Finding, FindingKind, Findings};
 use rashomon_harness::cause::Cause;
 use rashomon_harness::commands::{Properties, names_property};
+use rashomon_harness::facts::{self, NoteKind};
 use rashomon_harness::figures::{count, instant, many};
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Row, Status};
-use rashomon_harness::results::{
-    CAVEAT_PREFIX, DIFFERENCES_NOTE, Results, SETTINGS_NOTE, VerdictKind,
-};
+use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 
@@ -161,11 +160,10 @@ fn format_footer(results: &Results, look: &Look) -> Styled {
         text += look.labelled(Ink::Faint, "tested", &tested);
         text += look.labelled(Ink::Faint, "faults", &faults);
     }
-    for (index, figure) in results.measurements().enumerate() {
-        let is_detail = figure.starts_with(DIFFERENCES_NOTE) || figure.starts_with(SETTINGS_NOTE);
+    for (label, note) in details::labelled_notes(results) {
+        let is_detail = matches!(note.kind, NoteKind::Differences | NoteKind::Settings);
         if look.detail == Detail::Normal && !is_detail {
-            let label = details::measurement_label(index, figure);
-            text += look.labelled(Ink::Name, label, figure.trim_start_matches(CAVEAT_PREFIX));
+            text += look.labelled(Ink::Name, label, note.text);
         }
     }
     text + format_next_steps(results, look)
@@ -202,7 +200,7 @@ pub fn format_findings(findings: &Findings, look: &Look) -> Styled {
         quoted.push(finding.details.clone());
         let quote = |line: &String| {
             // A declaration is pasted into a file or a command, so it has no margin and is not wrapped.
-            if line.starts_with("expected_exits = ") || line.starts_with("--unavailable '") {
+            if facts::is_declaration(line) {
                 return look.labelled_command("", line);
             }
             let line = String::from_iter(line.chars().take(MAX_DETAIL_CHARS));
@@ -258,7 +256,7 @@ fn verdict_headline(results: &Results) -> String {
         (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
             final_readers::named(finding, &finding.explanation.brief())
         }
-        _ => unclaimed::verdict_sentence(results.verdict, &results.why).to_owned(),
+        _ => facts::verdict_sentence(results.verdict, &results.why).to_owned(),
     }
 }
 

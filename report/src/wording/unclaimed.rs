@@ -4,7 +4,6 @@
 //! verdict, so it must not read like a failure: the guarantee is "not met", never "violated".
 
 use rashomon_harness::guarantees::{LINEARIZABLE, Row, Status};
-use rashomon_harness::results::VerdictKind;
 
 /// Returns the result of checking a guarantee, in one or two words.
 pub(crate) fn guarantee_status(row: &Row) -> &'static str {
@@ -21,16 +20,6 @@ pub(crate) fn unmet_guarantee_note(guarantee: &str) -> String {
     let is_adjective = guarantee == LINEARIZABLE || guarantee.ends_with("serializable");
     let verb = if is_adjective { "is not" } else { "does not meet" };
     format!("the history {verb} {guarantee}, which the store does not claim")
-}
-
-/// Returns the verdict's explanation `why`, without any final remark about an anomaly that the
-/// store allows. Only results stored by earlier releases contain that remark.
-pub(crate) fn verdict_sentence(verdict: VerdictKind, why: &str) -> &str {
-    let with_guarantee = why.split_once(", as expected of this store: ").map(|(start, _)| start);
-    match with_guarantee.and_then(|start| start.rsplit_once("; not ")) {
-        Some((held, _)) if verdict == VerdictKind::Valid => held,
-        _ => why,
-    }
 }
 
 #[cfg(test)]
@@ -53,14 +42,5 @@ mod tests {
             unmet_guarantee_note("read-committed")
                 .starts_with("the history does not meet read-committed,")
         );
-    }
-
-    #[test]
-    fn allowed_anomaly_is_stripped_from_a_stored_valid_verdict() {
-        let held = "5 operations keep every guarantee: sequential";
-        let stored = format!("{held}; not linearizable, as expected of this store: a; not b");
-        assert_eq!(verdict_sentence(VerdictKind::Valid, &stored), held);
-        assert_eq!(verdict_sentence(VerdictKind::Valid, held), held);
-        assert_eq!(verdict_sentence(VerdictKind::Violation, &stored), stored);
     }
 }

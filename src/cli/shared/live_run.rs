@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
+use rashomon_harness::facts::{OUTPUT_HEADING, Warning};
 use rashomon_harness::judge::Judged;
-use rashomon_harness::judge::OUTPUT_HEADING;
 use rashomon_harness::plan::{Plan, as_given};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::live::Tally;
@@ -137,16 +137,14 @@ pub(crate) fn report_run(
 pub(crate) fn print_new_warnings(results: &Results, is_hunt: bool) {
     static PRINTED: Mutex<BTreeSet<(String, String)>> = Mutex::new(BTreeSet::new());
     let (store, seed) = (as_given(&results.plan.store), results.plan.seed);
-    let stem = |text: &str| text.split(':').next().unwrap_or(text).to_owned();
+    let without_settings = store.split(':').next().unwrap_or(store);
     let is_walk = is_hunt && !results.coverage.faults.is_empty();
-    for warning in results
-        .verdict_warnings()
-        .filter(|it| !is_walk || !rashomon_harness::judge::is_about_coverage(it))
-    {
-        // The text before the colon is the same in every run.
-        let key = (if is_hunt { stem(store) } else { store.to_owned() }, stem(warning));
+    let warnings = results.verdict_warnings().map(Warning::read);
+    for warning in warnings.filter(|warning| !is_walk || !warning.is_about_coverage()) {
+        let owner = if is_hunt { without_settings } else { store };
+        let key = (owner.to_owned(), warning.topic().to_owned());
         if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(key) {
-            print_stderr!("warning: {store}, seed {seed}: {warning}");
+            print_stderr!("warning: {store}, seed {seed}: {}", warning.text);
         }
     }
 }

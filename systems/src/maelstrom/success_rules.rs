@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rashomon_checker::consistency::MISMATCH;
+use rashomon_harness::facts::is_mismatch;
 use rashomon_harness::operation::{Operation, Outcome};
 
 use super::nodes::process_faults::Unavailable;
@@ -65,8 +65,8 @@ impl SuccessCounts {
             // A compare-and-set that finds another value or no key is not counted as a failure,
             // because a correct node returns these errors too.
             Outcome::Fail(why)
-                if &*operation.f == "cas"
-                    && (why.starts_with(MISMATCH) || why.starts_with("error 20:")) => {}
+                if &*operation.f == "cas" && (is_mismatch(why) || why.starts_with("error 20:")) => {
+            }
             Outcome::Fail(why) | Outcome::Info(why) => {
                 counts.failed += 1;
                 counts.first_error.get_or_insert_with(|| why.clone());
@@ -115,6 +115,8 @@ impl SuccessCounts {
 #[cfg(test)]
 mod tests {
     use rashomon_checker::history::Value;
+
+    use rashomon_checker::consistency::MISMATCH;
 
     use super::*;
 

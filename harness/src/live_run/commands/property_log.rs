@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 
-use crate::judge::violation::{OUTPUT_HEADING, at_time};
+use crate::facts::{OUTPUT_HEADING, at_time};
 use crate::run::nanoseconds;
 use crate::workload::commands::output::Output;
 use crate::workload::commands::{

@@ -494,7 +494,7 @@ impl FaultScheduler {
         out.requests.push_back(DirectiveRequest::Release { step: number, error: None });
         self.sequence.on_crash_point_closed(number);
         if let Some(held) = &point.held {
-            let observed = crash_points::describe_stack(&held.stack);
+            let observed = crate::facts::describe_stack(&held.stack);
             out.record(fault_log::healed(held.fault, point.suspends_or_injects_fault(), &observed));
             return self.on_crash_point_finished(
                 number,

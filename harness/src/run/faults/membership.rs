@@ -206,7 +206,7 @@ impl FaultScheduler {
             _ => false,
         };
         for OpenFault { id, took_effect, .. } in self.open.extract_if(.., is_over) {
-            out.record(fault_log::healed(id, took_effect, fault_log::NODES_LEFT));
+            out.record(fault_log::healed(id, took_effect, crate::facts::NODES_LEFT));
         }
     }
 

@@ -232,7 +232,7 @@ impl FaultScheduler {
             let steps = many(remaining.len(), "step");
             let sentence = format!("the workload ended with {steps} of the sequence left");
             let fault = self.record_directive_fault(SEQUENCE, *first, None, &sentence, out);
-            let observed = format!("{}{}", fault_log::STEPS_LEFT, remaining.len());
+            let observed = crate::facts::describe_steps_left(remaining.len());
             out.record(fault_log::healed(fault, false, &observed));
         }
     }

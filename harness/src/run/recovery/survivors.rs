@@ -13,7 +13,8 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 
 use super::{POLL_INTERVAL, RecoveryStage, RunPhase};
-use crate::run::{Effect, Query, Run, fault_log, nanoseconds, reports_missing_data};
+use crate::facts::UnsettledKind;
+use crate::run::{Effect, Query, Run, fault_log, nanoseconds};
 use crate::system::{Ending, Survivors, Unsettled};
 
 /// Time that the surviving nodes get to catch up after a violation, which covers an election.
@@ -146,7 +147,7 @@ impl Run {
     /// Ends the recovery with the cluster's reason, if that is lost data or quotes a node's log.
     pub(super) fn on_reason_for_failed_read(&mut self, settled: Result<(), Unsettled>) {
         if let Err(Unsettled { why, .. }) = settled
-            && (reports_missing_data(&why) || why.contains('\n'))
+            && UnsettledKind::read(&why) != UnsettledKind::Other
         {
             self.recovery_state().missing = Some(why);
         }

@@ -6,7 +6,7 @@ use std::num::NonZero;
 use serde::{Deserialize, Serialize};
 
 use super::{Ending, Example};
-use crate::judge::warnings::is_about_schedule;
+use crate::facts;
 use crate::search::triage::{Evidence, Run};
 
 /// Finer counts of the runs than [`Counts`](super::Counts) has, and their warnings.
@@ -66,10 +66,11 @@ impl Tally {
         }
         let mut seen = Vec::new();
         for text in evidence.map_or(&[][..], Evidence::warnings) {
+            let warning = facts::Warning::read(text);
             // A hunt gives each run more faults than it has time for.
-            let is_expected = record.cell.is_hunt() && is_about_schedule(text);
-            if !is_expected && !seen.contains(&kind_of(text)) {
-                seen.push(kind_of(text));
+            let is_expected = record.cell.is_hunt() && warning.is_about_schedule();
+            if !is_expected && !seen.contains(&warning.topic()) {
+                seen.push(warning.topic());
                 self.add_warning(Warning { text: text.clone(), seed: record.seed, runs: 1 });
             }
         }
@@ -91,20 +92,13 @@ impl Tally {
     }
 
     fn add_warning(&mut self, warning: Warning) {
-        let kind = kind_of(&warning.text);
-        match self.warnings.iter_mut().find(|listed| kind_of(&listed.text) == kind) {
+        let topic = facts::Warning::read(&warning.text).topic();
+        let is_same = |listed: &&mut Warning| facts::Warning::read(&listed.text).topic() == topic;
+        match self.warnings.iter_mut().find(is_same) {
             Some(listed) => listed.runs += warning.runs,
             None => self.warnings.push(warning),
         }
     }
-}
-
-/// Returns the part of a warning that is the same in every run: its words before the details, which
-/// start at a colon, a number or a quotation.
-fn kind_of(warning: &str) -> &str {
-    let starts_details = |character: char| matches!(character, ':' | '`' | '0'..='9');
-    let first_letter = warning.find(char::is_alphabetic).unwrap_or(0);
-    warning[first_letter..].split(starts_details).next().unwrap_or_default()
 }
 
 #[cfg(test)]

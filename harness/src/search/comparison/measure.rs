@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::consistency::{Atomicity, MISMATCH, Options, atomicity, staleness_of};
+use rashomon_checker::consistency::{Atomicity, Options, atomicity, staleness_of};
 use rashomon_checker::history::{History, Operation, Outcome};
 use rashomon_nemesis::{Action, Grudge, Node};
 
 use super::anomalies::is_acknowledged_write;
+use crate::facts::is_mismatch;
 use crate::run::fault_log::{FaultSpan, Injected};
 use crate::run::{FINAL_READERS, Recovery};
 use crate::workload::script::{Planned, Script};
@@ -277,7 +278,7 @@ fn was_served(operation: Operation<'_>) -> bool {
         Outcome::Info => false,
         Outcome::Fail => {
             let error = operation.error();
-            error.as_ref().and_then(|it| it.as_text()).is_some_and(|it| it.starts_with(MISMATCH))
+            error.as_ref().and_then(|it| it.as_text()).is_some_and(is_mismatch)
         }
     }
 }

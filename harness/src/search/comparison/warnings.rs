@@ -2,8 +2,7 @@
 
 use serde::Serialize;
 
-use crate::judge::is_about_machine_delay;
-use crate::judge::warnings::is_about_unavailability;
+use crate::facts::{self, WarningKind};
 use crate::results::Results;
 
 /// A group of a store's figures.
@@ -58,50 +57,48 @@ pub(super) fn add_warnings(
     contention: Option<&Results>,
 ) {
     let seed = measured.plan.seed;
-    for message in measured.verdict_warnings() {
-        add_warning(warnings, message, seed, false);
+    let of_run = |results| Results::verdict_warnings(results).map(facts::Warning::read);
+    for warning in of_run(measured) {
+        add_warning(warnings, warning, seed, false);
     }
-    for message in contention.into_iter().flat_map(Results::verdict_warnings) {
-        let is_repeated = measured.verdict_warnings().any(|known| stem(known) == stem(message));
+    for warning in contention.into_iter().flat_map(of_run) {
+        let is_repeated = of_run(measured).any(|known| known.repeats(warning));
         // No figure of time comes from a contention run.
-        if !is_repeated && !is_about_machine_delay(message) {
-            add_warning(warnings, message, seed, true);
+        if !is_repeated && warning.kind != Some(WarningKind::BusyMachine) {
+            add_warning(warnings, warning, seed, true);
         }
     }
 }
 
-fn add_warning(warnings: &mut Vec<Warning>, message: &str, seed: u64, under_contention: bool) {
+fn add_warning(
+    warnings: &mut Vec<Warning>,
+    warning: facts::Warning<'_>,
+    seed: u64,
+    under_contention: bool,
+) {
     let is_same = |known: &&mut Warning| {
-        known.under_contention == under_contention && stem(&known.message) == stem(message)
+        known.under_contention == under_contention
+            && facts::Warning::read(&known.message).repeats(warning)
     };
     match warnings.iter_mut().find(is_same) {
         Some(known) if known.seeds.last() == Some(&seed) => {}
         Some(known) => known.seeds.push(seed),
         None => warnings.push(Warning {
-            message: message.to_owned(),
-            affects: affected_figures(message, under_contention),
+            message: warning.text.to_owned(),
+            affects: affected_figures(warning.kind, under_contention),
             seeds: vec![seed],
             under_contention,
         }),
     }
 }
 
-/// Returns the part of a warning that is the same in every run, which omits its measurements.
-fn stem(message: &str) -> String {
-    let has_measurements = is_about_machine_delay(message) || is_about_unavailability(message);
-    let text = message.split(':').next().filter(|_| has_measurements).unwrap_or(message);
-    text.replace(|character: char| character.is_ascii_digit(), "")
-}
-
-fn affected_figures(message: &str, under_contention: bool) -> Vec<Figures> {
-    if under_contention {
-        vec![Figures::Consistency]
-    } else if is_about_machine_delay(message) {
-        vec![Figures::Availability, Figures::Latency]
-    } else if is_about_unavailability(message) {
-        vec![Figures::Consistency, Figures::Availability, Figures::Latency]
-    } else {
+fn affected_figures(kind: Option<WarningKind>, under_contention: bool) -> Vec<Figures> {
+    use Figures::{Availability, Consistency, Latency};
+    match kind {
+        _ if under_contention => vec![Consistency],
+        Some(WarningKind::BusyMachine) => vec![Availability, Latency],
+        Some(WarningKind::Unavailable) => vec![Consistency, Availability, Latency],
         // The store did not get all the operations or faults that the others got.
-        vec![Figures::Consistency, Figures::Availability]
+        _ => vec![Consistency, Availability],
     }
 }

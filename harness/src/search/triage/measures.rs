@@ -10,9 +10,10 @@ use rashomon_nemesis::{FaultKind, FaultKinds};
 use serde::{Deserialize, Serialize};
 
 use super::evidence::Evidence;
+use crate::facts::NoteKind;
 use crate::judge::fault_kinds;
 use crate::judge::warnings::Outage;
-use crate::results::{CAVEAT_PREFIX, Latency, Results};
+use crate::results::{Latency, Results};
 use crate::run::run_dir::RunDir;
 
 /// Number of warnings that are kept of a run.
@@ -78,7 +79,7 @@ impl Measures {
         let outage = history.and_then(|history| Outage::of(results, history));
         let shorten = |warning: &str| warning.chars().take(WARNING_LENGTH_MAX).collect();
         let claimed = results.guarantees.iter().filter(|row| row.given);
-        let notes = results.figures.iter().filter_map(|figure| figure.strip_prefix(CAVEAT_PREFIX));
+        let caveats = results.notes().filter(|note| note.kind == NoteKind::Caveat);
         let mut measures = Measures {
             checked: Vec::from_iter(claimed.map(|row| &*row.guarantee)).join(","),
             nodes: Some(results.plan.nodes),
@@ -86,7 +87,7 @@ impl Measures {
             latency: history.and_then(latency),
             warnings: results
                 .verdict_warnings()
-                .chain(notes)
+                .chain(caveats.map(|note| note.text))
                 .take(WARNINGS_MAX)
                 .map(shorten)
                 .collect(),
@@ -182,7 +183,7 @@ mod tests {
         let mut compared = 0;
         for seed in 0..20 {
             for step in Schedule::generate(&all, seed, Duration::from_secs(300), 5).steps() {
-                let Some(name) = fault_kinds::of_step(&step.fault.to_string()) else { continue };
+                let Some(name) = fault_kinds::of_verb(step.fault.verb()) else { continue };
                 assert_eq!(Measures::nemesis_of(&name), FaultKind::of(&step.fault), "{name}");
                 compared += 1;
             }

@@ -19,10 +19,11 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use rashomon_checker::consistency::{Guarantee, MISMATCH};
+use rashomon_harness::facts::MissingData;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::retry::Attempt;
-use rashomon_harness::run::{FINAL_READERS, STILL_HAS_IT};
+use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::system::{
     BoxFuture, Client, CommandEnvironment, Leader, Survivors, SystemError, Unsettled,
 };
@@ -528,9 +529,12 @@ impl ClusterHandle {
             statuses.iter().filter_map(|(node, status)| status.map(|status| (node, status)));
         let failures = nodes.iter().filter_map(|it| Some((it, results.get(it)?.as_ref().err()?)));
         if let Some((node, why)) = failures.min_by_key(|(_, why)| !why.is_data_missing()) {
-            return unsettled(match replicas.next().filter(|_| why.is_data_missing()) {
-                Some((other, _)) => format!("{node} {why}, but {other} {STILL_HAS_IT}"),
-                None => format!("{node} {why}"),
+            let kept_by = replicas.next().map(|(other, _)| *other);
+            return unsettled(match why {
+                NotServing::DataMissing(what) => {
+                    format!("{node} {}", MissingData { what, kept_by })
+                }
+                _ => format!("{node} {why}"),
             });
         }
         let Some((first, reference)) = replicas.next() else { return Ok(()) };

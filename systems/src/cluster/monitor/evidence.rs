@@ -4,7 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::judge::WITH_STATUS;
+use rashomon_harness::facts::ProcessExit;
 use rashomon_harness::logs::fatal::Fatal;
 use rustix::process::Signal;
 
@@ -36,10 +36,8 @@ pub(crate) fn finding_with_log(kind: FindingKind, message: &str, log: &[u8]) -> 
 
 /// Describes an exit, as in `exited with status 2`.
 pub(super) fn describe_exit(status: ExitStatus) -> String {
-    match status.code() {
-        Some(code) => format!("exited {WITH_STATUS}{code}"),
-        None => format!("crashed with {status}").replace("signal: ", "signal "),
-    }
+    let verb = if status.code().is_some() { "exited" } else { "crashed" };
+    format!("{verb} {}", ProcessExit::describe(status))
 }
 
 /// Returns the finding for an exit that no fault excuses. `log` is the end of the node's log.
@@ -53,8 +51,9 @@ pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Findin
         return Finding::new(FindingKind::RunFailed, message.replace("signal: ", "signal "))
             .with_details(log::last_lines(log));
     }
-    let exit = describe_exit(status).replace("exited", "exited unexpectedly");
-    finding_with_log(FindingKind::Crash, &format!("{node} {exit}"), log)
+    let verb = if status.code().is_some() { "exited unexpectedly" } else { "crashed" };
+    let message = format!("{node} {verb} {}", ProcessExit::describe(status));
+    finding_with_log(FindingKind::Crash, &message, log)
 }
 
 /// Returns the finding for a node whose entry point was killed because it could not leave root, if

@@ -32,6 +32,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use rashomon_checker::verdict::Finding;
+use rashomon_harness::facts::UnsettledKind;
 use rashomon_harness::system::{Leader, Unsettled};
 use rashomon_nemesis::{Action, FileFault, Node, Outcome, Shutdown};
 
@@ -379,7 +380,7 @@ impl Monitor {
     pub(crate) fn explain(&self, nodes: &BTreeSet<Node>, unsettled: Unsettled) -> Unsettled {
         let state = self.state();
         let exit = nodes.iter().find_map(|node| state.nodes.get(node)?.exit.as_ref());
-        match exit.filter(|_| !rashomon_harness::run::reports_missing_data(&unsettled.why)) {
+        match exit.filter(|_| !UnsettledKind::read(&unsettled.why).is_missing_data()) {
             Some(Finding { message, details, .. }) => {
                 let why = details.iter().fold(message.clone(), |why, line| why + "\n" + line);
                 Unsettled { why, ..unsettled }

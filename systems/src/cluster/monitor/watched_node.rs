@@ -8,7 +8,7 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::judge::DURING_STOP;
+use rashomon_harness::facts::mark_during_stop;
 use rashomon_nemesis::Node;
 use rustix::process::Signal;
 
@@ -193,13 +193,12 @@ impl WatchedNode {
         let exit = describe_exit(status);
         match finding.filter(|finding| !finding.waived) {
             Some(mut finding) => {
-                // The quoted log line comes last.
-                let end = finding.message.find(": ").unwrap_or(finding.message.len());
-                finding.message.insert_str(end, DURING_STOP);
+                mark_during_stop(&mut finding.message);
                 Some(finding)
             }
             None if is_abrupt && !rules.has_store_file => {
-                let message = format!("{node} {exit}{DURING_STOP}");
+                let mut message = format!("{node} {exit}");
+                mark_during_stop(&mut message);
                 let finding = finding_with_log(FindingKind::Crash, &message, &log);
                 Some(apply_waiver(finding, Judgement::Waived("the store may stop in this way")))
             }

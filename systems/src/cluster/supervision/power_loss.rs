@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::run::fault_log::{DISCARDED_EARLY_DATA, DISCARDED_NOTHING};
+use rashomon_harness::facts::{DISCARDED_EARLY_DATA, DISCARDED_NOTHING};
 use rashomon_harness::system::Applied;
 use rashomon_nemesis::hosts::{Hosts, WrittenFiles};
 use rashomon_nemesis::{Action, Node, Shutdown};

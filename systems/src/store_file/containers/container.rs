@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::results::DIFFERENCES_NOTE;
+use rashomon_harness::facts::DIFFERENCES_NOTE;
 use rashomon_harness::run::run_dir::is_output_directory;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::hosts::{

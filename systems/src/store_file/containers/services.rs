@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use rashomon_harness::commands::TemplateEntries;
-use rashomon_harness::results::SERVICES_NOTE;
+use rashomon_harness::facts::SERVICES_NOTE;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 

@@ -133,7 +133,7 @@ impl StepExt for Step {
             Some(Directive::Admin { .. } | Directive::Inject { .. }) => {
                 fault_kinds::of_step(&self.action())
             }
-            _ => fault_kinds::of_step(self.verb()),
+            _ => fault_kinds::of_verb(self.verb()),
         }
     }
 

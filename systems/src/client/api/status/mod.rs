@@ -4,7 +4,7 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
-use rashomon_harness::run::NO_LONGER_HAS;
+use rashomon_harness::facts::MissingData;
 
 use super::NodeStatus;
 
@@ -69,7 +69,7 @@ impl fmt::Display for NotServing {
         match self {
             NotServing::Silent(why) => write!(f, "does not answer: {why}"),
             NotServing::NotReady(why) => write!(f, "does not serve: {why}"),
-            NotServing::DataMissing(what) => write!(f, "{NO_LONGER_HAS} the {what}"),
+            NotServing::DataMissing(what) => MissingData { what, kept_by: None }.fmt(f),
         }
     }
 }

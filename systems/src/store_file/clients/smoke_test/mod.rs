@@ -15,8 +15,8 @@ mod survey;
 
 use std::time::{Duration, Instant};
 
-use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
+use rashomon_harness::facts::is_mismatch;
 use rashomon_harness::operation::{Operation, Outcome, Step, TRANSACTION, steps};
 use rashomon_harness::plan::{MissingOperation, Plan};
 use rashomon_harness::system::{Client, Cluster, SystemError};
@@ -241,9 +241,7 @@ impl SmokeTest<'_> {
         let mut rejections = 0;
         while let Err(why) = self.retry_until_definite(&cas(7, 8)).await? {
             rejections += 1;
-            // The second text is the error of the client templates.
-            let is_mismatch = why.starts_with(MISMATCH) || why == "another value";
-            if is_mismatch || self.read_until(|_| true).await? != Value::Int(7) {
+            if is_mismatch(&why) || self.read_until(|_| true).await? != Value::Int(7) {
                 return Ok(None);
             }
             if rejections == CAS_REJECTIONS {
@@ -477,7 +475,7 @@ mod tests {
         for (cas_rejections, is_missing) in [
             ((0, ""), false),
             ((CAS_REJECTIONS - 1, "no leader"), false),
-            ((u32::MAX, MISMATCH), false),
+            ((u32::MAX, rashomon_checker::consistency::MISMATCH), false),
             ((u32::MAX, "unknown operation"), true),
         ] {
             let mut client = MockClient { cas_rejections, ..MockClient::default() };
