@@ -172,8 +172,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
     Capabilities::check_together(&capabilities)?;
     let workload = common_workload(options.workload.first(), &stores, &candidates)?;
     let schedule = options.schedule.take().map(|steps| steps.for_all_stores()).transpose()?;
-    let has_contention =
-        options.workload.is_empty() && schedule.is_none() && workload == WorkloadName::default();
+    let has_contention = schedule.is_none() && workload == WorkloadName::default();
     options.workload.resize(1, workload.name.to_owned());
     let time = *options.time_limit.get_or_insert(DEFAULT_TIME_LIMIT);
     let request = options.request(&stores[0])?;
@@ -336,12 +335,12 @@ fn run_on_real_processes(
 
 /// Returns the command that repeats the comparison.
 fn reproduce_command(options: &RunOptions, resolved: &Resolved) -> String {
-    let Resolved { shared, stores, candidates, schedule, has_contention, .. } = resolved;
+    let Resolved { shared, stores, candidates, schedule, .. } = resolved;
     let SharedPlan { workload, nodes, concurrency, rate, time_limit_s, runs, seed, .. } = shared;
     let mut words = vec!["rashomon compare".to_owned()];
     words.extend(stores.iter().map(quote));
     words.extend(options.sim.then(|| "--sim".into()));
-    words.extend((!has_contention).then(|| format!("--workload {}", quote(workload))));
+    words.push(format!("--workload {}", quote(workload)));
     words.push(schedule.as_ref().map_or(format!("--nemesis {}", shared.nemesis), |schedule| {
         let steps = format!("seed {}; {}", schedule.seed(), schedule.folded_lines().join("; "));
         format!("--schedule {}", quote(steps))

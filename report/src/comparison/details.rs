@@ -1,12 +1,14 @@
 //! The details that `compare --verbose` adds: every guarantee and measurement, one column per store.
 
+use std::collections::BTreeMap;
+
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
 use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::guarantees::Status;
 
 use super::figure::add_figures;
-use super::{common_status, differing_guarantees, headline, store_row, unmet_guarantee_status};
+use super::{common_status, differing_guarantees, headline, status_words, store_row};
 use crate::document::{Block, Column, Table, to_plain_text};
 
 /// Width of the first column, which holds the row labels.
@@ -28,7 +30,7 @@ pub(super) fn format_details(comparison: &Comparison) -> String {
     let mut blocks = vec![Block::line(headline(stores)), Block::Gap];
     let guarantees = differing_guarantees(stores);
     for stores in split_by_width(stores) {
-        blocks.extend([Block::Table(table(stores, &guarantees)), Block::Gap]);
+        blocks.extend([Block::Table(table(comparison, stores, &guarantees)), Block::Gap]);
     }
     for (status, names) in guarantees_with_common_status(stores) {
         blocks.push(Block::line(format!("{status} in all stores: {}", names.join(", "))));
@@ -39,25 +41,22 @@ pub(super) fn format_details(comparison: &Comparison) -> String {
         Block::sentences(&comparison.sentences),
     ]);
     blocks.push(Block::line(format!(
-        "All stores got the same operations and faults (digest {}). Each had a pool of {} clients.",
+        "All stores got the same operations and faults (digest {}).",
         comparison.digest,
-        comparison.plan.pool(),
     )));
     to_plain_text(&blocks)
 }
 
 /// Returns the guarantees that have the same status in all stores, grouped by that status.
-fn guarantees_with_common_status(stores: &[StoreSummary]) -> Vec<(&'static str, Vec<&str>)> {
-    let [first, _, ..] = stores else { return Vec::new() };
-    let words =
-        [(Status::Held, "held"), (Status::Violated, "not met"), (Status::Unknown, "undecided")];
-    let names = |status: Status| {
-        let guarantees = first.ladder.0.iter().enumerate();
-        let shared = guarantees.filter(|(index, _)| common_status(stores, *index) == Some(status));
-        shared.map(|(_, guarantee)| &*guarantee.name).collect::<Vec<_>>()
-    };
-    let groups = words.into_iter().map(|(status, word)| (word, names(status)));
-    groups.filter(|(_, names)| !names.is_empty()).collect()
+fn guarantees_with_common_status(stores: &[StoreSummary]) -> BTreeMap<&'static str, Vec<&str>> {
+    let [first, _, ..] = stores else { return BTreeMap::new() };
+    let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (index, guarantee) in first.ladder.0.iter().enumerate() {
+        if let Some(status) = common_status(stores, index) {
+            groups.entry(status).or_default().push(&guarantee.name);
+        }
+    }
+    groups
 }
 
 /// Splits the stores into groups whose columns fit into one table.
@@ -79,7 +78,7 @@ fn column_width(store: &StoreSummary) -> usize {
     store.name.len().max(MIN_COLUMN_WIDTH) + 2
 }
 
-fn table(stores: &[StoreSummary], guarantees: &[usize]) -> Table {
+fn table(comparison: &Comparison, stores: &[StoreSummary], guarantees: &[usize]) -> Table {
     let column = |heading: &str, width: usize| Column::new(heading).fixed_width(width - 1).gap(1);
     let columns = stores.iter().map(|store| column(&store.name, column_width(store)));
     let mut table = Table::new([column("", LABEL_WIDTH)].into_iter().chain(columns));
@@ -90,7 +89,7 @@ fn table(stores: &[StoreSummary], guarantees: &[usize]) -> Table {
         row(&stores[0].ladder.0[index].name, &|store| format_status(&store.ladder.0[index]));
     }
     row("", &|_| String::new());
-    add_figures(&mut table, stores);
+    add_figures(&mut table, stores, comparison);
     table.push(store_row("PACELC", stores, |store| store.reading.pacelc()));
     table
 }
@@ -98,10 +97,11 @@ fn table(stores: &[StoreSummary], guarantees: &[usize]) -> Table {
 /// Formats a guarantee's status, with the number of runs if there are several: `held 20/20 *`.
 fn format_status(guarantee: &GuaranteeSummary) -> String {
     let mark = if guarantee.given { " *" } else { "" };
-    let (word, runs) = match guarantee.status() {
-        Status::Unknown => return format!("undecided{mark}"),
-        Status::Held => ("held", guarantee.held),
-        Status::Violated => (unmet_guarantee_status(guarantee), guarantee.violated),
+    let word = status_words(guarantee);
+    let runs = match guarantee.status() {
+        Status::Unknown => return format!("{word}{mark}"),
+        Status::Held => guarantee.held,
+        Status::Violated => guarantee.violated,
     };
     match guarantee.held + guarantee.violated + guarantee.unknown {
         1 => format!("{word}{mark}"),

@@ -1,6 +1,8 @@
 //! The figures of a comparison, which the terminal and the page share. Each has a value for all of a
 //! store's runs together, and a range over the single runs.
 
+use rashomon_harness::comparison::Comparison;
+use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::comparison::summary::{Cost, RequestStats, Staleness, StoreSummary, Totals};
 use rashomon_harness::comparison::tradeoff::{percent, writes};
 use rashomon_harness::comparison::warnings::Figures;
@@ -49,8 +51,8 @@ type Measure = dyn Fn(&Totals) -> Option<Value>;
 /// A name, and the function that selects what it names.
 type Named<From, To> = (&'static str, fn(&From) -> &To);
 
-pub(crate) const MEDIAN: Named<Latency, u64> = ("median", |times| &times.p50_ns);
-pub(crate) const P99: Named<Latency, u64> = ("p99", |times| &times.p99_ns);
+const MEDIAN: Named<Latency, u64> = ("median", |times| &times.p50_ns);
+const P99: Named<Latency, u64> = ("p99", |times| &times.p99_ns);
 const QUANTILES: [Named<Latency, u64>; 3] = [MEDIAN, P99, ("maximum", |times| &times.max_ns)];
 const PHASES: [Named<Cost, RequestStats>; 5] = [
     ("before faults", |cost| &cost.before),
@@ -59,6 +61,12 @@ const PHASES: [Named<Cost, RequestStats>; 5] = [
     ("on the majority side", |cost| &cost.majority),
     ("on the minority side", |cost| &cost.minority),
 ];
+
+/// Returns the quantiles of latency that `comparison` has measured, the median first. The tail of a
+/// simulated latency shows only the simulator's random delays.
+fn latency_quantiles(comparison: &Comparison) -> &'static [Named<Latency, u64>] {
+    if comparison.manner == Mode::Sim { &[MEDIAN] } else { &QUANTILES }
+}
 
 /// Something that is measured for each store.
 pub(crate) struct Figure {
@@ -77,11 +85,15 @@ impl Figure {
         Figure::new(label, Figures::Availability, move |totals| Value::served(requests(totals)))
     }
 
-    /// The latency before the first fault, or after the faults if none was measured before.
-    pub(crate) fn healthy_latency((label, quantile): Named<Latency, u64>) -> Self {
-        Figure::new(label, Figures::Latency, move |Totals { cost, .. }| {
-            Some(Value::time(*quantile(&cost.before.latency.or(cost.after.latency)?)))
-        })
+    /// The median and any p99 of the latency before the first fault, or after the faults if none was
+    /// measured before.
+    pub(crate) fn healthy_latencies(comparison: &Comparison) -> Vec<Self> {
+        let figure = |&(label, quantile): &Named<Latency, u64>| {
+            Figure::new(label, Figures::Latency, move |Totals { cost, .. }| {
+                Some(Value::time(*quantile(&cost.before.latency.or(cost.after.latency)?)))
+            })
+        };
+        latency_quantiles(comparison).iter().take(2).map(figure).collect()
     }
 
     fn staleness(label: &str, of: impl Fn(&Staleness) -> Option<Value> + 'static) -> Self {
@@ -89,13 +101,28 @@ impl Figure {
         Figure::new(label, Figures::Consistency, measure)
     }
 
-    pub(crate) fn stale_share(label: &str) -> Self {
-        Figure::staleness(label, |age| {
+    /// The share of stale reads among those that `reads` selects: their number, and that of all.
+    fn stale_share(label: &str, reads: fn(&Totals) -> [u64; 2]) -> Self {
+        Figure::new(label, Figures::Consistency, move |totals| {
+            let [stale, all] = reads(totals);
+            if !totals.age.is_measured() || all == 0 {
+                return None;
+            }
             // Round up, so that a rare stale read does not print as 0.0 %.
-            let number = (age.stale * 1000).div_ceil(age.reads) as f64 / 10.0;
-            let text = if age.stale == 0 { "none".into() } else { format!("{number:.1} %") };
-            Some(Value { number, text, counts: Some([age.stale, age.reads]) })
+            let number = (stale * 1000).div_ceil(all) as f64 / 10.0;
+            let text = if stale == 0 { "none".into() } else { format!("{number:.1} %") };
+            Some(Value { number, text, counts: Some([stale, all]) })
         })
+    }
+
+    pub(crate) fn stale_during_faults(label: &str) -> Self {
+        Figure::stale_share(label, |Totals { age, reads_in_calm, .. }| {
+            [age.stale - age.stale_in_calm, age.reads - reads_in_calm]
+        })
+    }
+
+    pub(crate) fn stale_outside_faults(label: &str) -> Self {
+        Figure::stale_share(label, |totals| [totals.age.stale_in_calm, totals.reads_in_calm])
     }
 
     pub(crate) fn oldest_read(label: &str) -> Self {
@@ -128,10 +155,10 @@ impl Figure {
     }
 }
 
-/// Adds a row for each figure to `table`, which has a column for each of `stores`, and a row for each
+/// Adds a row for each figure to `table`, which has a column for each of `stores` of `comparison`, and a row for each
 /// range.
-pub(crate) fn add_figures(table: &mut Table, stores: &[StoreSummary]) {
-    for figure in all_figures(stores) {
+pub(crate) fn add_figures(table: &mut Table, stores: &[StoreSummary], comparison: &Comparison) {
+    for figure in all_figures(stores, comparison) {
         table.push(store_row(&figure.label, stores, |store| {
             let counts = figure.value(store).and_then(|value| value.counts);
             let counts = counts.map(|counts| counts.map(|part| count(part as usize)).join(" of "));
@@ -146,7 +173,7 @@ pub(crate) fn add_figures(table: &mut Table, stores: &[StoreSummary]) {
 }
 
 /// Returns the figures that apply to `stores`. Each total precedes its parts.
-fn all_figures(stores: &[StoreSummary]) -> Vec<Figure> {
+fn all_figures(stores: &[StoreSummary], comparison: &Comparison) -> Vec<Figure> {
     let mut figures = vec![
         Figure::served("Availability before faults", |totals| &totals.cost.before),
         Figure::served("Availability during faults", |totals| &totals.cost.during),
@@ -177,13 +204,10 @@ fn all_figures(stores: &[StoreSummary]) -> Vec<Figure> {
         Figure::new("Longest recovery from a fault", Figures::Latency, |totals| {
             Value::worst_recovery(totals.cost.recovery, totals.cost.not_recovered)
         }),
-        Figure::new("Longest final convergence", Figures::Latency, |totals| {
-            Value::worst_recovery(totals.cost.convergence, totals.cost.not_converged)
-        }),
     ]);
     for (when, requests) in PHASES {
         if stores.iter().any(|store| requests(&store.cost).latency.is_some()) {
-            figures.extend(QUANTILES.map(|(name, quantile)| {
+            figures.extend(latency_quantiles(comparison).iter().map(|&(name, quantile)| {
                 Figure::new(&format!("Latency {when}, {name}"), Figures::Latency, move |totals| {
                     Some(Value::time(*quantile(&requests(&totals.cost).latency?)))
                 })
@@ -197,7 +221,11 @@ fn all_figures(stores: &[StoreSummary]) -> Vec<Figure> {
 }
 
 fn add_staleness(figures: &mut Vec<Figure>) {
-    figures.push(Figure::stale_share("Stale reads"));
+    figures.extend([
+        Figure::stale_share("Stale reads", |totals| [totals.age.stale, totals.age.reads]),
+        Figure::stale_during_faults("– during faults"),
+        Figure::stale_outside_faults("– outside faults"),
+    ]);
     for (index, (name, quantile)) in QUANTILES.into_iter().enumerate() {
         figures.push(Figure::staleness(&format!("All reads, time behind, {name}"), move |age| {
             Some(Value::time(*quantile(&age.behind)))

@@ -5,6 +5,7 @@ mod details;
 pub(crate) mod figure;
 mod summary;
 
+use rashomon_checker::transactions::Level;
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::anomalies::{AnomalyCount, AnomalyKind, Uncounted};
 use rashomon_harness::comparison::hierarchy::{GuaranteeSummary, Interval};
@@ -13,7 +14,7 @@ use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::comparison::tradeoff::Choice;
 use rashomon_harness::comparison::warnings::{Figures, Warning};
 use rashomon_harness::figures::{count, many};
-use rashomon_harness::guarantees::Status;
+use rashomon_harness::guarantees::{LINEARIZABLE, Status};
 use rashomon_harness::results::VerdictKind;
 
 use crate::document::Cell;
@@ -233,17 +234,36 @@ pub(crate) fn strongest_held_guarantee(store: &StoreSummary) -> Option<(usize, &
     })
 }
 
+/// Returns whether the store has several guarantees and none is the strongest, as for a queue.
+pub(crate) fn has_unranked_guarantees(store: &StoreSummary) -> bool {
+    let [first, _, ..] = &store.ladder.0[..] else { return false };
+    first.name != LINEARIZABLE && first.name.parse::<Level>().is_err()
+}
+
+/// Formats how many of the store's guarantees `is_counted` accepts: `3 of 4`.
+fn count_guarantees(store: &StoreSummary, is_counted: fn(&&GuaranteeSummary) -> bool) -> String {
+    format!("{} of {}", store.ladder.0.iter().filter(is_counted).count(), store.ladder.0.len())
+}
+
+/// Names the strongest guarantee that held in all runs, or counts them if none is the strongest.
+pub(crate) fn observed_guarantee(store: &StoreSummary) -> Option<String> {
+    let (_, strongest) = strongest_held_guarantee(store)?;
+    Some(match has_unranked_guarantees(store) {
+        true => count_guarantees(store, |guarantee| guarantee.status() == Status::Held),
+        false => strongest.name.to_string(),
+    })
+}
+
 /// Describes a store's result for the headline, such as `stayed linearizable`.
 fn headline_clause(store: &StoreSummary) -> String {
-    let held =
-        strongest_held_guarantee(store).map_or("met no guarantee".to_owned(), |(_, guarantee)| {
-            match &*guarantee.name {
-                "linearizable" | "sequential" | "serializable" | "strict-serializable" => {
-                    format!("stayed {}", guarantee.name.replace('-', " "))
-                }
-                name => format!("met {name}"),
-            }
-        });
+    let held = match observed_guarantee(store).as_deref() {
+        None => "met no guarantee".to_owned(),
+        Some(name @ ("linearizable" | "sequential" | "serializable" | "strict-serializable")) => {
+            format!("stayed {}", name.replace('-', " "))
+        }
+        Some(share) if has_unranked_guarantees(store) => format!("met {share} guarantees"),
+        Some(name) => format!("met {name}"),
+    };
     let is_violated = store.ladder.0.iter().any(|it| it.given && it.status() == Status::Violated);
     match (store.verdict, store.reading.partition) {
         (VerdictKind::Violation, _) if is_violated => "violated a guarantee".to_owned(),
@@ -255,10 +275,16 @@ fn headline_clause(store: &StoreSummary) -> String {
     }
 }
 
-/// Returns the status of a guarantee that has a counterexample: `violated` if the store claims the
-/// guarantee, and otherwise `not met`.
-pub(crate) fn unmet_guarantee_status(guarantee: &GuaranteeSummary) -> &'static str {
-    if guarantee.given { "violated" } else { "not met" }
+/// Returns the result of a guarantee over all runs, in one or two words. A guarantee with a
+/// counterexample is `violated` only if the store claims it.
+pub(crate) fn status_words(guarantee: &GuaranteeSummary) -> &'static str {
+    match guarantee.status() {
+        Status::Held => "held",
+        Status::Violated if guarantee.given => "violated",
+        Status::Violated => "not met",
+        Status::Unknown if guarantee.is_untested() => "not tested",
+        Status::Unknown => "undecided",
+    }
 }
 
 /// Returns the indices of the guarantees whose results differ between the stores. If there is only
@@ -270,15 +296,16 @@ pub(crate) fn differing_guarantees(stores: &[StoreSummary]) -> Vec<usize> {
         .collect()
 }
 
-/// Returns the status that the guarantee at `index` has in all stores. Returns `None` if the stores
-/// differ, or if some store claims the guarantee and it did not hold.
-fn common_status(stores: &[StoreSummary], index: usize) -> Option<Status> {
-    let status = stores.first()?.ladder.0[index].status();
+/// Returns the [result](status_words) that the guarantee at `index` has in all stores. Returns
+/// `None` if the stores differ, or if some store claims the guarantee and may have violated it.
+fn common_status(stores: &[StoreSummary], index: usize) -> Option<&'static str> {
+    let words = status_words(&stores.first()?.ladder.0[index]);
     let is_same = |store: &StoreSummary| {
         let guarantee = &store.ladder.0[index];
-        guarantee.status() == status && !(guarantee.given && status != Status::Held)
+        let is_in_doubt = guarantee.status() != Status::Held && !guarantee.is_untested();
+        status_words(guarantee) == words && !(guarantee.given && is_in_doubt)
     };
-    stores.iter().all(is_same).then_some(status)
+    stores.iter().all(is_same).then_some(words)
 }
 
 /// Formats a confidence interval as `5–36 %`, or as `0.03–0.36 %` if it is below one percent.

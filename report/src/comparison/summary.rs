@@ -7,11 +7,11 @@ use rashomon_harness::comparison::warnings::Figures;
 use rashomon_harness::figures::many;
 use rashomon_harness::guarantees::Status;
 
-use super::figure::{Figure, MEDIAN, P99, RANGE_NOTE, Value};
+use super::figure::{Figure, RANGE_NOTE, Value};
 use super::{
-    NO_FIGURE, WARNING_MARK, anomaly_notes, format_count_range, gentle_load_note,
-    group_store_names, has_partition_sides, join_names, marked, sticky_notes,
-    strongest_held_guarantee, warning_lines, was_staleness_measured,
+    NO_FIGURE, WARNING_MARK, anomaly_notes, count_guarantees, format_count_range, gentle_load_note,
+    group_store_names, has_partition_sides, has_unranked_guarantees, join_names, marked,
+    observed_guarantee, sticky_notes, warning_lines, was_staleness_measured,
 };
 use crate::document::{Block, Column, Row, Table, Text, to_plain_text, to_styled};
 use crate::terminal::{Ink, Look, Styled};
@@ -39,26 +39,30 @@ fn figure_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Figure>)> {
     } else {
         groups.push(("during faults", served(|all| &all.reads.during, |all| &all.writes.during)));
     }
-    groups.push(("latency", [MEDIAN, P99].map(Figure::healthy_latency).into()));
+    groups.push(("latency", Figure::healthy_latencies(comparison)));
     if was_staleness_measured(stores) {
-        let figures = vec![Figure::stale_share("share"), Figure::oldest_read("max age")];
+        let figures = vec![
+            Figure::stale_during_faults("faults"),
+            Figure::stale_outside_faults("no fault"),
+            Figure::oldest_read("max age"),
+        ];
         groups.push(("stale reads", figures));
     }
     groups
 }
 
 fn strongest_claimed(store: &StoreSummary) -> String {
+    if has_unranked_guarantees(store) {
+        return count_guarantees(store, |guarantee| guarantee.given);
+    }
     let strongest = store.ladder.0.iter().find(|guarantee| guarantee.given);
     strongest.map_or("none".into(), |guarantee| guarantee.name.to_string())
 }
 
 fn strongest_observed(store: &StoreSummary) -> String {
     let is_decided = store.ladder.0.iter().any(|guarantee| guarantee.status() != Status::Unknown);
-    let observed = match strongest_held_guarantee(store) {
-        Some((_, held)) => &*held.name,
-        None if is_decided => "none",
-        None => "undecided",
-    };
+    let missing = if is_decided { "none" } else { "undecided" };
+    let observed = observed_guarantee(store).unwrap_or(missing.to_owned());
     marked(store, Figures::Consistency, observed)
 }
 
@@ -119,9 +123,8 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> Styled {
             many(anomaly.count as usize, anomaly.kind.noun()) + &format_count_range(anomaly)
         });
         let seen = Vec::from_iter(seen).join(", ");
-        let when = if store.contention_runs.is_empty() { "" } else { " under contention" };
         if !seen.is_empty() {
-            let text = format!("{}{when}: {seen}", store.name);
+            let text = format!("{}: {seen}", store.name);
             notes.push(Row::text("anomalies", text).styled(Ink::Name));
         }
     }
@@ -150,7 +153,10 @@ fn legend(comparison: &Comparison) -> Block {
     let stores = &comparison.standings;
     let model = if comparison.manner == Mode::Sim { ", in the simulator's model" } else { "" };
     let mut rows = vec![
-        Row::text("observed", "the strongest guarantee that held in all runs"),
+        match stores.iter().any(has_unranked_guarantees) {
+            true => Row::text("observed", "the workload's guarantees that held in all runs"),
+            false => Row::text("observed", "the strongest guarantee that held in all runs"),
+        },
         match has_partition_sides(stores) {
             true => Row::text(
                 "sides",
@@ -162,7 +168,7 @@ fn legend(comparison: &Comparison) -> Block {
     ];
     rows.extend((comparison.plan.runs > 1).then(|| Row::text("from, to", RANGE_NOTE)));
     if was_staleness_measured(stores) {
-        let meaning = "reads that returned a value which had already been overwritten";
+        let meaning = "reads of an overwritten value, during faults and outside them";
         rows.push(Row::text("stale reads", meaning));
     }
     if stores.iter().any(|store| !store.warnings.is_empty()) {

@@ -1,17 +1,23 @@
 //! Counts how often each guarantee, from strongest to weakest, held over all runs of a store.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 
-use rashomon_checker::consistency::{Anomaly, Guarantee};
-use rashomon_checker::transactions;
+use rashomon_checker::consistency::{self, Anomaly, Guarantee, GuaranteeResult};
+use rashomon_checker::transactions::{self, Level};
 use rashomon_checker::verdict::Counterexample;
 use serde::{Deserialize, Serialize};
 
+use super::measured_run::options_of;
 use crate::guarantees::{Guarantees, LINEARIZABLE, OrderConstraint, Row, Status};
 use crate::isolation;
+use crate::judge::Judged;
 use crate::results::{Coverage, OperationLine, Results};
 use crate::subject::Subject;
 use crate::workload::WorkloadName;
+
+/// The doubt about a guarantee whose check gave no reason.
+const UNDECIDED: &str = "the check was undecided";
 
 /// The smallest counterexample to a guarantee.
 #[derive(Clone, Debug, Serialize)]
@@ -92,7 +98,8 @@ pub struct GuaranteeSummary {
     pub unknown: u64,
     /// Confidence interval for the share of runs that violate the guarantee.
     pub broken_rate: Option<Interval>,
-    /// The reason why the check was undecided, from the first run in which it was.
+    /// The reason why the check was undecided, from the first run in which it was. Without one, the
+    /// runs in `unknown` did not test the guarantee.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
     /// The smallest counterexample of all runs.
@@ -123,6 +130,12 @@ impl GuaranteeSummary {
             _ => Status::Unknown,
         }
     }
+
+    /// Returns whether no run exercised the guarantee, as opposed to leaving it undecided.
+    #[doc(hidden)]
+    pub fn is_untested(&self) -> bool {
+        self.status() == Status::Unknown && self.doubt.is_none()
+    }
 }
 
 /// The results of every guarantee for one store, strongest first.
@@ -137,10 +150,13 @@ impl Hierarchy {
         let entries = match workload.model.parse() {
             Ok(Subject::Transactions(_)) => {
                 let is_given = |level| given.level().is_some_and(|given| given.implies(level));
-                let entry = |level: transactions::Level| {
-                    GuaranteeSummary::new(level.to_string(), is_given(level))
-                };
-                isolation::well_known().map(entry).into()
+                let entry =
+                    |level: Level| GuaranteeSummary::new(level.to_string(), is_given(level));
+                let mut levels = isolation::well_known().to_vec();
+                levels.extend(given.level().filter(|level| !levels.contains(level)));
+                let mut entries: Vec<GuaranteeSummary> = levels.into_iter().map(entry).collect();
+                sort_levels(&mut entries);
+                entries
             }
             // For a collection such as a set or queue, the list of guarantees is filled in from the
             // first run's results.
@@ -160,18 +176,25 @@ impl Hierarchy {
 
     /// Adds the results of one run to the counts of every guarantee.
     pub fn add(&mut self, results: &Results) {
-        self.add_with_contention(results, None);
+        self.add_results(results, None, &[]);
     }
 
     /// Like [`Self::add`]. A guarantee that the `contention` run of the same seed violated counts as
     /// violated, unless that run was exempt from the claim.
-    pub(super) fn add_with_contention(&mut self, results: &Results, contention: Option<&Results>) {
+    pub(super) fn add_with_contention(&mut self, measured: &Judged, contention: Option<&Judged>) {
+        let results = contention.map(|run| &run.results);
+        self.add_results(&measured.results, results, &vacuous_guarantees(measured));
+    }
+
+    /// `vacuous` has the guarantees that linearizability implies, but that the run did not exercise.
+    fn add_results(&mut self, results: &Results, contention: Option<&Results>, vacuous: &[&str]) {
         if self.0.is_empty() {
             let entry = |row: &Row| GuaranteeSummary::new(row.guarantee.clone(), row.given);
             self.0 = results.checked_guarantees().map(entry).collect();
         }
         let strongest = results.guarantees.iter().find(|row| row.guarantee == LINEARIZABLE);
-        let is_linearizable = strongest.is_some_and(|row| row.verdict == Status::Held);
+        let is_linearizable =
+            strongest.is_some_and(|row| row.verdict == Status::Held && row.tested != Some(0));
         for entry in &mut self.0 {
             let name = entry.name.clone();
             let violation_in = |it: &&Results| {
@@ -191,7 +214,7 @@ impl Hierarchy {
                     entry.unknown += 1;
                 }
                 Some(row) => entry.record_run(row, results),
-                None if is_linearizable => entry.held += 1,
+                None if is_linearizable && !vacuous.contains(&&*name) => entry.held += 1,
                 None => entry.unknown += 1,
             }
             entry.broken_rate = Interval::of(entry.violated, entry.held + entry.violated);
@@ -204,13 +227,57 @@ impl Hierarchy {
     }
 }
 
+/// Gives all `ladders` the same guarantees in the same order, so that they form a table.
+pub(super) fn align(mut ladders: Vec<&mut Hierarchy>, workload: WorkloadName) {
+    let mut all: Vec<GuaranteeSummary> = Vec::new();
+    for entry in ladders.iter().flat_map(|ladder| &ladder.0) {
+        if all.iter().all(|known| known.name != entry.name) {
+            all.push(GuaranteeSummary::new(entry.name.clone(), false));
+        }
+    }
+    if matches!(workload.model.parse(), Ok(Subject::Transactions(_))) {
+        sort_levels(&mut all);
+    }
+    for ladder in &mut ladders {
+        ladder.0 =
+            all.iter().map(|blank| ladder.get(&blank.name).unwrap_or(blank).clone()).collect();
+    }
+}
+
+/// Sorts the `entries` of isolation levels so that each precedes the levels that it implies.
+fn sort_levels(entries: &mut Vec<GuaranteeSummary>) {
+    let level_of = |entry: &GuaranteeSummary| entry.name.parse::<Level>().ok();
+    let levels: Vec<Level> = entries.iter().filter_map(level_of).collect();
+    rashomon_checker::sort::by(entries, |entry| {
+        let is_implied = |other: &&Level| level_of(entry).is_some_and(|own| own.implies(**other));
+        Reverse(levels.iter().filter(is_implied).count())
+    });
+}
+
+/// Returns the guarantees that `run` has no result for, and that no operation could have violated,
+/// such as `no-resurrection` without a deletion.
+fn vacuous_guarantees(Judged { results, history }: &Judged) -> Vec<&'static str> {
+    if !matches!(results.plan.workload.model.parse(), Ok(Subject::Object(_))) {
+        return Vec::new();
+    }
+    let is_unchecked = |guarantee: &Guarantee| {
+        !Guarantee::hierarchy().contains(guarantee)
+            && results.guarantees.iter().all(|row| row.guarantee != guarantee.as_str())
+    };
+    let unchecked: Vec<Guarantee> = Guarantee::ALL.into_iter().filter(is_unchecked).collect();
+    let rows = consistency::check(history, &unchecked, &options_of(&results.plan));
+    let vacuous = rows.iter().filter(|row| row.finding == GuaranteeResult::Held { tested: 0 });
+    vacuous.map(|row| row.promise.as_str()).collect()
+}
+
 impl GuaranteeSummary {
     fn record_run(&mut self, row: &Row, results: &Results) {
         match row.verdict {
+            Status::Held if row.tested == Some(0) => self.unknown += 1,
             Status::Held => self.held += 1,
             Status::Unknown => {
                 self.unknown += 1;
-                self.doubt = self.doubt.take().or_else(|| row.why.clone());
+                self.doubt.get_or_insert_with(|| row.why.as_deref().unwrap_or(UNDECIDED).into());
             }
             Status::Violated => {
                 self.violated += 1;

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_checker::consistency::{Atomicity, Options, atomicity, staleness_of};
 use rashomon_checker::history::{History, Operation, Outcome};
-use rashomon_nemesis::{Action, Grudge, Node};
+use rashomon_nemesis::Node;
 
 use super::anomalies::is_acknowledged_write;
+use super::sides::{RecordedFault, side_of};
 use crate::facts::is_mismatch;
-use crate::run::fault_log::{FaultSpan, Injected};
+use crate::run::fault_log::FaultSpan;
 use crate::run::{FINAL_READERS, Recovery};
 use crate::workload::script::{Planned, Script};
 
@@ -77,8 +78,8 @@ pub struct Measures {
     /// the heal until a client of an affected node next got a response, and is `None` if no such
     /// client did. A fault after which those clients sent nothing is left out.
     pub recoveries: Vec<Option<u64>>,
-    /// Time from healing the last faults until all nodes served requests and returned the same
-    /// data, in milliseconds.
+    /// Duration of the run's recovery phase in milliseconds, or `None` if the store did not recover.
+    /// See [`Cost::convergence`](super::summary::Cost::convergence).
     pub converged_ms: Option<u64>,
     /// Number of reads whose staleness could be measured.
     pub reads: u64,
@@ -115,9 +116,7 @@ impl Measures {
         }
         for stale in measured.stale {
             let at_ns = history.operation(stale.op).call_time().unwrap_or(0);
-            let is_active =
-                |it: &FaultSpan| it.from_ns <= at_ns && it.to_ns.is_none_or(|to| at_ns < to);
-            let in_fault = measures.faults.iter().any(is_active);
+            let in_fault = is_during_fault(&measures.faults, at_ns);
             measures.stale.push(Stale {
                 at_ns,
                 behind_ns: stale.behind_ns,
@@ -128,6 +127,16 @@ impl Measures {
         measures
     }
 
+    /// Returns how many of the [`reads`](Self::reads) were invoked while no fault was active.
+    pub(super) fn reads_in_calm(&self, history: &History, options: &Options) -> u64 {
+        let faults = self.faults.clone();
+        let is_counted = move |read: &Operation<'_>| {
+            read.process() < FINAL_READERS
+                && !is_during_fault(&faults, read.call_time().unwrap_or(0))
+        };
+        staleness_of(history, options, &is_counted).reads.min(self.reads)
+    }
+
     /// Measures only the availability and latency of the requests that `is_counted` accepts.
     pub(super) fn of_requests(
         history: &History,
@@ -136,8 +145,7 @@ impl Measures {
         is_counted: impl Fn(&crate::operation::Operation) -> bool,
     ) -> Self {
         let faults = faults.iter().filter(|span| span.is_fault());
-        let faults: Vec<FaultAndAffectedNodes> =
-            faults.map(|span| FaultAndAffectedNodes::new(span, nodes)).collect();
+        let faults: Vec<RecordedFault> = faults.map(RecordedFault::new).collect();
         let mut measures = Measures {
             faults: faults.iter().map(|fault| fault.span.clone()).collect(),
             ..Measures::default()
@@ -156,14 +164,15 @@ impl Measures {
                 && is_counted(&crate::operation::Operation { f, key, value })
             {
                 let home = home_node(operation.process() % clients.max(1), nodes);
-                measures.count_operation(operation, (home, client_links), &faults);
+                measures.count_operation(operation, client_links.then_some(home), (&faults, nodes));
             }
         }
         for fault in faults.iter().filter(|fault| fault.span.took_effect) {
             let Some(healed) = fault.span.to_ns else { continue };
+            let affected = fault.affected(nodes);
             let tests_recovery = |request: &Operation<'_>| {
                 let home = home_node(request.process() % clients.max(1), nodes);
-                let is_affected = fault.affected.is_empty() || fault.affected.contains(&home);
+                let is_affected = affected.is_empty() || affected.contains(&home);
                 is_affected && request.call_time() >= Some(healed)
             };
             if working().any(|request| tests_recovery(&request)) {
@@ -181,7 +190,7 @@ impl Measures {
                 (at, at),
                 false,
                 client_links.then_some(home),
-                &faults,
+                (&faults, nodes),
             ) {
                 load.due += 1;
                 load.left_out += 1;
@@ -194,8 +203,8 @@ impl Measures {
     fn count_operation(
         &mut self,
         operation: Operation<'_>,
-        (home, has_side): (Node, bool),
-        faults: &[FaultAndAffectedNodes<'_>],
+        home: Option<Node>,
+        (faults, nodes): (&[RecordedFault<'_>], u16),
     ) {
         let at = operation.call_time().unwrap_or(0);
         let answered = was_served(operation);
@@ -204,7 +213,7 @@ impl Measures {
         let times = (at, end.unwrap_or(at));
         let is_rejected = answered && operation.outcome() == Outcome::Fail;
         if !(is_rejected && faults.iter().any(|fault| fault.overlaps(times.0, times.1))) {
-            self.phase_and_side_counters(times, answered, has_side.then_some(home), faults)
+            self.phase_and_side_counters(times, answered, home, (faults, nodes))
                 .for_each(|load| load.count_request(answered, latency));
         }
         self.beats.push((at, answered));
@@ -218,7 +227,7 @@ impl Measures {
         (at, end): (u64, u64),
         answered: bool,
         home: Option<Node>,
-        faults: &[FaultAndAffectedNodes<'_>],
+        (faults, nodes): (&[RecordedFault<'_>], u16),
     ) -> impl Iterator<Item = &mut Load> {
         // A request that is in flight when a fault is injected is exposed to that fault.
         let phase = match () {
@@ -226,18 +235,16 @@ impl Measures {
             () if faults.iter().all(|fault| at < fault.span.from_ns) => 0,
             () => 2,
         };
-        // A response that arrives after the partition has healed counts for neither side.
-        let partitions = |it: &&FaultAndAffectedNodes<'_>| {
-            it.is_partition() && it.is_active_at(at) && (!answered || it.is_active_at(end))
-        };
-        let mut closed = faults.iter().filter(partitions).peekable();
-        let is_partitioned = closed.peek().is_some();
-        let side = home
-            .filter(|_| is_partitioned)
-            .map(|home| usize::from(closed.any(|fault| fault.affected.contains(&home))));
+        // A response that arrives after the node's side has changed counts for neither side.
+        let side_at = |time| side_of(home?, faults, nodes, time);
+        let side = side_at(at).filter(|side| !answered || side_at(end) == Some(*side));
         let sides = &mut self.sides;
-        [&mut self.phases[phase]].into_iter().chain(side.map(|side| &mut sides[side]))
+        [&mut self.phases[phase]].into_iter().chain(side.map(|side| &mut sides[side as usize]))
     }
+}
+
+fn is_during_fault(faults: &[FaultSpan], at_ns: u64) -> bool {
+    faults.iter().any(|fault| fault.from_ns <= at_ns && fault.to_ns.is_none_or(|to| at_ns < to))
 }
 
 /// Returns the node that a client connects to by default.
@@ -283,90 +290,12 @@ fn was_served(operation: Operation<'_>) -> bool {
     }
 }
 
-/// A fault and the nodes that it affected: those that were down, impaired or cut off from a
-/// majority.
-struct FaultAndAffectedNodes<'a> {
-    span: &'a FaultSpan,
-    action: Option<Action>,
-    affected: BTreeSet<Node>,
-}
-
-impl<'a> FaultAndAffectedNodes<'a> {
-    fn new(span: &'a FaultSpan, nodes: u16) -> Self {
-        let action = match span.injected() {
-            Injected::Action(action) => Some(action),
-            Injected::Unscheduled { .. } => None,
-        };
-        let affected = match &action {
-            Some(Action::Link(link_fault, grudge)) if link_fault.blocks_all_messages() => {
-                minority_nodes(grudge, nodes)
-            }
-            Some(Action::Shutdown(_, nodes) | Action::Node(_, nodes)) => nodes.clone(),
-            _ => BTreeSet::new(),
-        };
-        FaultAndAffectedNodes { span, action, affected }
-    }
-
-    fn is_active_at(&self, at: u64) -> bool {
-        self.overlaps(at, at)
-    }
-
-    /// Returns whether the fault was active at some time from `from` to `until`.
-    fn overlaps(&self, from: u64, until: u64) -> bool {
-        self.span.from_ns <= until && self.span.to_ns.is_none_or(|to| from < to)
-    }
-
-    fn is_partition(&self) -> bool {
-        matches!(&self.action, Some(Action::Link(link_fault, _)) if link_fault.blocks_all_messages())
-    }
-}
-
-/// Returns the nodes that can reach fewer than a majority, counting themselves.
-fn minority_nodes(grudge: &Grudge, nodes: u16) -> BTreeSet<Node> {
-    let closed: BTreeSet<(Node, Node)> = grudge.links().collect();
-    let connected = |a: Node, b: Node| !closed.contains(&(a, b)) && !closed.contains(&(b, a));
-    let reachable = |node: Node| Node::first(nodes).filter(|other| connected(node, *other)).count();
-    Node::first(nodes).filter(|node| reachable(*node) <= usize::from(nodes) / 2).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use rashomon_checker::history::read_bytes;
 
+    use super::super::sides::tests::span;
     use super::*;
-
-    fn span(done: &str, from: u64, to: u64) -> FaultSpan {
-        FaultSpan {
-            id: 1,
-            kind: "cut".into(),
-            asked: String::new(),
-            done: done.into(),
-            sentence: String::new(),
-            from_ns: from,
-            to_ns: Some(to),
-            took_effect: true,
-            took_effect_ns: None,
-            observed: String::new(),
-        }
-    }
-
-    fn names(nodes: &BTreeSet<Node>) -> String {
-        nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
-    }
-
-    #[test]
-    fn nodes_without_a_majority_are_the_minority_side() {
-        for (done, nodes, words) in [
-            ("cut n1, n2 | n3, n4, n5", 5, "n1 n2"),
-            ("cut n1, n2 | n3, n4", 4, "n1 n2 n3 n4"),
-            // n3 is a bridge: it reaches every other node, so every node still reaches a majority.
-            ("cut n1, n2 | n4, n5", 5, ""),
-            ("cut n1 -> n2, n3", 3, "n1"),
-        ] {
-            let span = span(done, 0, 1);
-            assert_eq!(names(&FaultAndAffectedNodes::new(&span, nodes).affected), words, "{done}");
-        }
-    }
 
     /// Returns one line of a history file. Failed operations get a mismatch error.
     fn history_line(
@@ -407,11 +336,11 @@ mod tests {
     #[test]
     fn requests_that_span_a_partition_boundary_count_in_the_right_phase() {
         let span = span("cut n1 | n2, n3", 10, 20);
-        let faults = [FaultAndAffectedNodes::new(&span, 3)];
+        let faults = [RecordedFault::new(&span)];
         let counted = |during, answered| {
             let mut measures = Measures::default();
             measures
-                .phase_and_side_counters(during, answered, Some(Node(1)), &faults)
+                .phase_and_side_counters(during, answered, Some(Node(1)), (&faults, 3))
                 .for_each(|load| load.due += 1);
             (measures.phases.map(|load| load.due), measures.sides.map(|load| load.due))
         };

@@ -49,7 +49,7 @@ impl MeasuredRun {
     fn with_measurements(judged: Judged, script: &Script) -> Self {
         let Judged { results, history } = &judged;
         let plan = &results.plan;
-        let options = Options { clocks: plan.guarantees.clocks, ..Options::default() };
+        let options = options_of(plan);
         let of = (script, plan.nodes, plan.client_links);
         let measures =
             Measures::of(history, &results.coverage.faults, of, &results.recovery, &options);
@@ -62,6 +62,11 @@ impl MeasuredRun {
     pub fn waiver(plan: &Plan, profile: &Profile) -> Option<FindingKind> {
         Capabilities::of_profile(profile.clone(), plan.nodes).comparison_waiver(plan)
     }
+}
+
+/// Returns the assumptions under which the staleness of a run's reads is measured.
+pub(super) fn options_of(plan: &Plan) -> Options {
+    Options { clocks: plan.guarantees.clocks, ..Options::default() }
 }
 
 /// Returns the planned operations of a run. Without any, the script has only the number of clients.

@@ -12,6 +12,7 @@
 //! | `summary`, `totals` | the results of one store, and their figures |
 //! | `warnings` | the runs' warnings, and the figures that they affect |
 //! | `measure` | availability, latency and recovery time of one run |
+//! | `sides` | the nodes that have a majority during a partition |
 //! | `hierarchy` | how often each guarantee held |
 //! | `tradeoff` | the CAP and PACELC classification, and summary sentences |
 
@@ -21,6 +22,7 @@ pub mod hierarchy;
 pub mod measure;
 mod measured_run;
 pub mod plan;
+mod sides;
 pub mod summary;
 #[cfg(test)]
 mod test_store;
@@ -53,7 +55,7 @@ pub struct Comparison {
     pub reproduce: String,
     /// The results of each store, in command-line order.
     pub standings: Vec<StoreSummary>,
-    /// Summary sentences: one entry per store, then one about convergence.
+    /// Summary sentences: one entry per store.
     pub sentences: Vec<String>,
 }
 
@@ -66,8 +68,10 @@ impl Comparison {
         manner: plan::Mode,
         plan: plan::SharedPlan,
         reproduce: String,
-        standings: Vec<StoreSummary>,
+        mut standings: Vec<StoreSummary>,
     ) -> Self {
+        let ladders = standings.iter_mut().map(|store| &mut store.ladder).collect();
+        hierarchy::align(ladders, plan.workload);
         let sentences = tradeoff::sentences(&standings, manner);
         let (schema, digest) = (Self::SCHEMA, plan.digest());
         Comparison { schema, manner, plan, digest, reproduce, standings, sentences }

@@ -11,7 +11,7 @@ use super::anomalies::{AnomalyCount, Uncounted, add_anomalies};
 use super::hierarchy::Hierarchy;
 use super::measure::{Load, Measures};
 pub use super::measured_run::MeasuredRun;
-use super::measured_run::script_of;
+use super::measured_run::{options_of, script_of};
 use super::plan::SharedPlan;
 use super::totals::RunMeasures;
 pub use super::totals::Totals;
@@ -84,7 +84,8 @@ pub struct RequestStats {
     /// `answered / due`, or `None` if no request was scheduled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub availability: Option<f64>,
-    /// Latency of the responses, if there were any.
+    /// Latency of the responses, if there were any. In a simulation, it comes from a model of the
+    /// network and the disks, whose tail says nothing about the store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<Latency>,
 }
@@ -123,8 +124,9 @@ pub struct Cost {
     /// Number of healed faults after which clients of the affected nodes sent requests, but got no
     /// response.
     pub not_recovered: u64,
-    /// Time from healing the last faults until the final reads and the recovery check were done.
-    /// The nodes may have had the same data earlier.
+    /// Duration of the final reads and the recovery check, which follow the workload. This is not
+    /// the time that the store needs to converge: it includes Rashomon's own leadership transfers,
+    /// and the last fault may have been healed long before.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub convergence: Option<Latency>,
     /// Number of runs in which the nodes never converged on the same data.
@@ -226,7 +228,7 @@ pub struct StoreSummary {
     /// The operations that count as reads, if the store defines the workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     own_reads: Option<Vec<String>>,
-    /// The anomalies: in the contention runs, or else in the measured ones.
+    /// The anomalies in the measured runs and the contention runs together.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<AnomalyCount>,
     /// The anomalies that could not be counted in some of those runs.
@@ -320,8 +322,9 @@ impl StoreSummary {
         let MeasuredRun { judged, mut measures } = run;
         let Judged { results, history } = &judged;
         let (plan, script) = (&results.plan, script_of(&results.plan));
-        self.ladder.add_with_contention(results, contention.map(|it| &it.results));
-        add_anomalies(&mut self.anomalies, &mut self.uncounted, contention.unwrap_or(&judged));
+        self.ladder.add_with_contention(&judged, contention);
+        let runs: Vec<&Judged> = contention.into_iter().chain([&judged]).collect();
+        add_anomalies(&mut self.anomalies, &mut self.uncounted, &runs);
         add_warnings(&mut self.warnings, results, contention.map(|run| &run.results));
         // Whether a compare-and-set without a response needed a quorum is unknown.
         let has_plain_writes = history.operations().any(|it| it.f() == "write");
@@ -334,6 +337,7 @@ impl StoreSummary {
                 });
             Measures { phases: requests.phases, sides: requests.sides, ..Measures::default() }
         };
+        let reads_in_calm = measures.reads_in_calm(history, &options_of(plan));
         let timeline = Timeline {
             stale: measures.stale.iter().map(|stale| stale.at_ns).collect(),
             beats: take(&mut measures.beats),
@@ -345,7 +349,7 @@ impl StoreSummary {
         }
         self.behind_ns.extend(measures.stale.iter().map(|stale| stale.behind_ns));
         let (reads, writes) = (measure(true), measure(false));
-        self.measured.push(RunMeasures { all: measures, reads, writes, responses });
+        self.measured.push(RunMeasures { all: measures, reads, writes, responses, reads_in_calm });
         self.record_verdict(results);
         self.runs.push(RunLine::of(results));
         if let Some(Judged { results, .. }) = contention {
@@ -404,6 +408,7 @@ impl StoreSummary {
             reads: reads.clone(),
             writes: writes.clone(),
             age: age.clone(),
+            reads_in_calm: self.by_run.iter().map(|run| run.reads_in_calm).sum(),
             not_sent: self.by_run.iter().map(|run| run.not_sent).sum(),
         }
     }

@@ -14,6 +14,7 @@ pub(super) struct RunMeasures {
     pub(super) reads: Measures,
     pub(super) writes: Measures,
     pub(super) responses: usize,
+    pub(super) reads_in_calm: u64,
 }
 
 /// The figures of one or more runs.
@@ -29,6 +30,8 @@ pub struct Totals {
     pub writes: Availability,
     /// Staleness of reads.
     pub age: Staleness,
+    /// Number of the reads in `age` that were invoked while no fault was active.
+    pub reads_in_calm: u64,
     /// Number of requests of any kind that were not sent, because no client was idle.
     pub not_sent: u64,
 }
@@ -59,7 +62,9 @@ impl Totals {
         };
         let not_sent = all.iter().flat_map(|run| &run.phases).map(|load| load.left_out).sum();
         let age = staleness(&all);
-        Totals { cost, reads: availability(&reads), writes: availability(&writes), age, not_sent }
+        let reads_in_calm = runs.iter().map(|run| run.reads_in_calm).sum();
+        let (reads, writes) = (availability(&reads), availability(&writes));
+        Totals { cost, reads, writes, age, reads_in_calm, not_sent }
     }
 }
 

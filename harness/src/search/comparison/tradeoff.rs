@@ -108,24 +108,18 @@ impl Tradeoff {
     }
 }
 
-/// Returns a few summary sentences for each store, then one about convergence.
-pub fn sentences(standings: &[StoreSummary], manner: Mode) -> Vec<String> {
-    let time = if manner == Mode::Sim { " (in virtual time)" } else { "" };
-    let mut sentences: Vec<String> = standings
-        .iter()
-        .map(|it| {
-            let mut parts =
-                vec![availability_sentence(it), staleness_sentence(it), partition_sentence(it)];
-            parts.retain(|sentence| !sentence.is_empty());
-            format!("{}: {}", it.name, parts.join(" "))
-        })
-        .collect();
-    let agreed: Vec<String> = standings.iter().map(convergence_clause).collect();
-    sentences.push(format!(
-        "After all faults were healed, the replicas were found converged{time}: {}.",
-        agreed.join("; ")
-    ));
-    sentences
+/// Returns a few summary sentences for each store.
+pub fn sentences(standings: &[StoreSummary], _manner: Mode) -> Vec<String> {
+    let describe = |store: &StoreSummary| {
+        let mut parts = vec![
+            availability_sentence(store),
+            staleness_sentence(store),
+            partition_sentence(store),
+        ];
+        parts.retain(|sentence| !sentence.is_empty());
+        format!("{}: {}", store.name, parts.join(" "))
+    };
+    standings.iter().map(describe).collect()
 }
 
 fn availability_sentence(summary: &StoreSummary) -> String {
@@ -153,7 +147,10 @@ fn staleness_sentence(summary: &StoreSummary) -> String {
         _ if !age.is_measured() => String::new(),
         0 => format!("None of {reads} was stale."),
         1 => format!("One of {reads} was stale, {}.", worst()),
-        stale => format!("{} of {reads} were stale, {}.", count(stale as usize), worst()),
+        stale => {
+            let (stale, in_calm) = (count(stale as usize), count(age.stale_in_calm as usize));
+            format!("{stale} of {reads} were stale ({in_calm} outside faults), {}.", worst())
+        }
     }
 }
 
@@ -174,18 +171,6 @@ fn partition_sentence(summary: &StoreSummary) -> String {
         percent(&cost.minority),
         percent(&cost.majority),
     )
-}
-
-fn convergence_clause(summary: &StoreSummary) -> String {
-    let (name, cost) = (&summary.name, &summary.cost);
-    let runs = summary.runs.len() as u64;
-    match (&cost.convergence, cost.not_converged) {
-        (Some(took), 0) if runs == 1 => format!("{name} within {}", span(took.max_ns)),
-        (Some(took), 0) => {
-            format!("{name} within {} (median), at most {}", span(took.p50_ns), span(took.max_ns))
-        }
-        (_, never) => format!("{name} did not converge in {never} of {runs} runs"),
-    }
 }
 
 /// Formats the bounds on k-atomicity: `1`, `3–5` or `9 or more`.

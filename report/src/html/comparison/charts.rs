@@ -1,19 +1,13 @@
-//! Two charts of a comparison: the distribution of staleness, and each store's requests over time.
+//! The chart of how stale each store's reads were.
 
 use std::fmt::Write;
 
-use crate::comparison::was_staleness_measured;
 use crate::document::escape::escape_html;
-use crate::html::plots::fault_bands::fault_band;
-use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::figures::span;
-use rashomon_harness::run::fault_log::FaultSpan;
-use rashomon_nemesis::verbs;
 
 pub(super) const WIDTH: f64 = 1180.0;
 const LEFT_MARGIN: f64 = 150.0;
-const TICK_CHAR_WIDTH: f64 = 6.7;
 const RIGHT_MARGIN: f64 = 24.0;
 
 /// A chart's horizontal scale.
@@ -115,151 +109,4 @@ fn draw_staleness_curve(
         r#"<path class="curve s{index}" d="{path}"><title>{}</title></path>"#,
         escape_html(&store_summary.name)
     );
-}
-
-const ROW_HEIGHT: f64 = 58.0;
-const ROW_GAP: f64 = 10.0;
-/// Number of time buckets in each store's chart of requests.
-const TIME_BUCKETS: usize = 120;
-
-/// Draws the requests of each store's first run over time, one row per store, with the faults in
-/// the background.
-pub(super) fn draw_requests_over_time(page: &mut String, comparison: &Comparison) {
-    let summaries = &comparison.standings;
-    let lanes = summaries.len() as f64;
-    let bottom = 18.0 + lanes * (ROW_HEIGHT + ROW_GAP);
-    let height = bottom + 28.0;
-    let seconds = comparison.plan.run_length().as_secs_f64();
-    let axis = HorizontalScale { low: 0.0, high: seconds };
-    let mut svg = format!(
-        r#"<svg class="plot" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Requests over time, a lane for each store">"#
-    );
-    // All stores get the same fault schedule, but a store may skip some faults. Draw the longest
-    // list of faults.
-    let faults = summaries.iter().map(|it| &it.pace.faults).max_by_key(|faults| faults.len());
-    let mut faults = faults.into_iter().flatten().peekable();
-    while let Some(fault) = faults.next() {
-        let next = faults.peek().map_or(WIDTH, |it| axis.x_of(it.from_ns as f64 / 1e9));
-        draw_fault(&mut svg, (fault, next), &axis, bottom);
-    }
-    let max_count = summaries
-        .iter()
-        .flat_map(count_requests_per_bucket)
-        .map(|[ok, unserved]| ok + unserved)
-        .max();
-    let max_count = max_count.unwrap_or(0).max(1);
-    for (index, store_summary) in summaries.iter().enumerate() {
-        let top = 14.0 + index as f64 * (ROW_HEIGHT + ROW_GAP);
-        draw_store_row(&mut svg, store_summary, &axis, (top, max_count), seconds);
-    }
-    let tick = (seconds / 10.0).max(1.0).round();
-    let mut at = 0.0;
-    while at <= seconds {
-        let x = axis.x_of(at);
-        let _ = write!(
-            svg,
-            r#"<path class="axis" d="M{x:.1} {bottom}v4"/><text class="tick middle" x="{x:.1}" y="{:.1}">{at:.0} s</text>"#,
-            bottom + 18.0,
-        );
-        at += tick;
-    }
-    svg += "</svg>";
-    let stale_reads = match was_staleness_measured(summaries) {
-        true => {
-            "; <svg class=\"swatch\" viewBox=\"0 0 12 10\" width=\"12\" height=\"10\" aria-hidden=\"true\"><path class=\"stale\" d=\"M6 0V10\"/></svg> stale reads"
-        }
-        false => "",
-    };
-    let _ = write!(
-        page,
-        "<section><h2>Requests over time</h2><figure><div class=\"scroll\">{svg}</div><figcaption>\
-         Requests in each store's first run: <i class=\"key ok\"></i> served, <i class=\"key info\"></i> \
-         not served{stale_reads}. Hatched areas are faults.</figcaption></figure></section>"
-    );
-
-    /// Counts served and unserved requests in each time bucket.
-    fn count_requests_per_bucket(store_summary: &StoreSummary) -> Vec<[usize; 2]> {
-        let end = store_summary.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as u128 + 1;
-        let mut counts = vec![[0; 2]; TIME_BUCKETS];
-        for (at, answered) in &store_summary.pace.beats {
-            let index = (u128::from(*at) * TIME_BUCKETS as u128 / end) as usize;
-            counts[index][usize::from(!answered)] += 1;
-        }
-        counts
-    }
-
-    fn draw_store_row(
-        svg: &mut String,
-        store_summary: &StoreSummary,
-        axis: &HorizontalScale,
-        (top, max_count): (f64, usize),
-        seconds: f64,
-    ) {
-        let end =
-            store_summary.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as f64 / 1e9;
-        let bottom = top + ROW_HEIGHT;
-        let _ = write!(
-            svg,
-            r#"<text class="lane-title" x="{:.1}" y="{:.1}">{}</text><path class="axis" d="M{LEFT_MARGIN} {bottom}H{}"/>"#,
-            LEFT_MARGIN - 8.0,
-            top + ROW_HEIGHT / 2.0 + 4.0,
-            escape_html(&store_summary.name),
-            WIDTH - RIGHT_MARGIN,
-        );
-        let width = end.min(seconds) / TIME_BUCKETS as f64;
-        for (index, [ok, unserved]) in
-            count_requests_per_bucket(store_summary).into_iter().enumerate()
-        {
-            let from = axis.x_of(index as f64 * width);
-            let wide = (axis.x_of((index + 1) as f64 * width) - from - 0.8).max(0.5);
-            let mut y = bottom;
-            for (class, count) in [("ok", ok), ("info", unserved)] {
-                if count > 0 {
-                    let high = (ROW_HEIGHT - 8.0) * count as f64 / max_count as f64;
-                    y -= high;
-                    let _ = write!(
-                        svg,
-                        r#"<rect class="rate {class}" x="{from:.1}" y="{y:.1}" width="{wide:.1}" height="{high:.1}"/>"#
-                    );
-                }
-            }
-        }
-        let mut path = String::new();
-        let mut last = f64::MIN;
-        let mut stale: Vec<u64> = store_summary.pace.stale.clone();
-        stale.sort_unstable();
-        for at in stale {
-            let x = axis.x_of(at as f64 / 1e9);
-            // Draw only one mark for stale reads that are less than a pixel apart.
-            if x - last >= 1.0 {
-                last = x;
-                let _ = write!(path, "M{x:.1} {top:.1}v7");
-            }
-        }
-        if !path.is_empty() {
-            let _ = write!(svg, r#"<path class="stale" d="{path}"/>"#);
-        }
-    }
-}
-
-/// Draws a fault, with its name if that fits before `next`, where the next fault begins.
-fn draw_fault(
-    svg: &mut String,
-    (fault, next): (&FaultSpan, f64),
-    axis: &HorizontalScale,
-    bottom: f64,
-) {
-    let from = axis.x_of(fault.from_ns as f64 / 1e9);
-    let to = axis.x_of(fault.to_ns.unwrap_or(u64::MAX) as f64 / 1e9);
-    svg.push_str(&fault_band(fault, from, 0.0, (to - from).max(1.0), bottom));
-    let room = ((next - from - 6.0) / TICK_CHAR_WIDTH).max(0.0) as usize;
-    let names = [verbs::to_current(&fault.asked), verbs::current(&fault.kind).to_owned()];
-    if let Some(name) = names.iter().find(|it| it.chars().count() <= room) {
-        let _ = write!(
-            svg,
-            r#"<text class="tick" x="{:.1}" y="10">{}</text>"#,
-            from + 3.0,
-            escape_html(name)
-        );
-    }
 }

@@ -2,6 +2,7 @@
 
 mod charts;
 mod overview;
+mod requests;
 mod sections;
 
 use std::path::Path;
@@ -34,14 +35,14 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
         let word = store.verdict.as_str();
         blocks.push(Block::lead(format!("{word}: {}: {}", store.name, store.why)));
     }
+    blocks.push(chart(|page| requests::draw_requests_over_time(page, comparison)));
     blocks.extend(sections::warnings(stores));
-    blocks.push(chart(|page| overview::draw_overview(page, stores)));
+    blocks.push(chart(|page| overview::draw_overview(page, comparison)));
     blocks.extend(sections::anomalies(stores));
     blocks.extend([
         sections::guarantees(stores),
-        chart(|page| charts::draw_requests_over_time(page, comparison)),
         Block::section("Summary", [Block::sentences(&comparison.sentences)]),
-        sections::measurements(stores),
+        sections::measurements(comparison),
     ]);
     if was_staleness_measured(stores) {
         blocks.push(chart(|page| charts::draw_staleness(page, stores)));

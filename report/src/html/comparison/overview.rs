@@ -1,15 +1,19 @@
-//! The opening chart of a comparison: consistency against availability and latency.
+//! A chart of a comparison: consistency against availability and latency.
 //!
 //! Each store is a row. Rows are grouped by the strongest guarantee that held, strongest first.
 
 use std::fmt::Write;
 
+use rashomon_harness::comparison::Comparison;
+use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::comparison::warnings::Figures;
 
 use super::charts::WIDTH;
-use crate::comparison::figure::{Figure, MEDIAN, P99, RANGE_NOTE};
-use crate::comparison::{has_partition_sides, marked, strongest_held_guarantee};
+use crate::comparison::figure::{Figure, RANGE_NOTE};
+use crate::comparison::{
+    has_partition_sides, marked, observed_guarantee, strongest_held_guarantee,
+};
 use crate::document::escape::escape_html;
 use crate::html::markup::truncate_with_ellipsis;
 
@@ -26,7 +30,8 @@ const BAR_WIDTH: f64 = 290.0;
 const MAX_NAME_CHARS: usize = 28;
 
 /// Appends the chart to `page`.
-pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
+pub(super) fn draw_overview(page: &mut String, comparison: &Comparison) {
+    let stores = &comparison.standings;
     let mut rows: Vec<&StoreSummary> = stores.iter().collect();
     rashomon_checker::sort::by(&mut rows, |store| {
         strongest_held_guarantee(store).map_or(usize::MAX, |(index, _)| index)
@@ -38,18 +43,19 @@ pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
         r#"<section><figure><div class="scroll"><svg class="plot tradeoffs" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Consistency, availability and latency of each store; the figures are also in the tables below">"#
     );
     let (title, served) = availability_figures(stores);
-    let latencies = [P99, MEDIAN].map(Figure::healthy_latency);
+    let latencies = Figure::healthy_latencies(comparison);
     draw_column_heading(page, 0.0, "Consistency", &[]);
     draw_column_heading(page, STORE_X, "Store", &[]);
     draw_column_heading(page, AVAILABILITY_X, title, &served);
     draw_column_heading(page, LATENCY_X, "Latency without faults", &latencies);
 
-    let slowest = stores.iter().map(|store| highest(&latencies[0], store)).fold(1.0, f64::max);
+    let times = stores.iter().flat_map(|store| latencies.iter().map(|time| highest(time, store)));
+    let slowest = times.fold(1.0, f64::max);
     let mut previous = None;
     for (row, store) in rows.into_iter().enumerate() {
         let top = HEADER_HEIGHT + ROW_HEIGHT * row as f64;
         let baseline = top + ROW_HEIGHT / 2.0 + 4.0;
-        let level = strongest_held_guarantee(store).map_or("none shown", |(_, held)| &held.name);
+        let level = observed_guarantee(store).unwrap_or("none shown".to_owned());
         let level = marked(store, Figures::Consistency, level);
         if previous.replace(level.clone()).as_ref() != Some(&level) {
             let _ = write!(
@@ -69,6 +75,9 @@ pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
     }
     *page += "</svg></div><figcaption>Stores are grouped by the strongest guarantee that held in \
               these runs, strongest first. Availability is the share of requests served.";
+    if comparison.manner == Mode::Sim {
+        *page += " Latency is that of the simulator's model.";
+    }
     if stores.iter().any(|store| store.runs.len() > 1) {
         let _ = write!(page, " The lines range {RANGE_NOTE}.");
     }

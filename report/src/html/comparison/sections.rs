@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::anomalies::{AnomalyCount, AnomalyKind};
 use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
 use rashomon_harness::comparison::summary::StoreSummary;
@@ -13,7 +14,7 @@ use rashomon_harness::guarantees::Status;
 use crate::comparison::figure::add_figures;
 use crate::comparison::{
     WARNING_MARK, anomaly_notes, differing_guarantees, format_count_range, format_interval,
-    gentle_load_note, marked, sticky_notes, store_row, unmet_guarantee_status, warning_lines,
+    gentle_load_note, marked, status_words, sticky_notes, store_row, warning_lines,
     was_staleness_measured,
 };
 use crate::document::{Block, Cell, Column, Table, Text};
@@ -72,8 +73,8 @@ pub(super) fn anomalies(stores: &[StoreSummary]) -> Option<Block> {
     blocks.extend(notes.into_iter().map(|note| Block::note(note + ".")));
     if stores.iter().any(|store| !store.contention_runs.is_empty()) {
         blocks.push(Block::note(
-            "Counted in a separate run under contention, in which clients move between nodes and \
-             update the same few keys.",
+            "The counts include a second run under contention, in which clients move between nodes \
+             and update the same few keys.",
         ));
     }
     Some(Block::section_with_id("anomalies", "What clients noticed", blocks))
@@ -143,10 +144,10 @@ fn guarantee_cell(guarantee: &GuaranteeSummary, example_id: &str) -> Cell {
     let all = guarantee.held + guarantee.violated + guarantee.unknown;
     let (class, mut text) = match guarantee.status() {
         Status::Held => ("held", Text::from(format!("held in {}/{all} runs", guarantee.held))),
-        Status::Unknown => ("unsure", Text::from("undecided")),
+        Status::Unknown => ("unsure", Text::from(status_words(guarantee))),
         Status::Violated => {
             let class = if guarantee.given { "broken promised" } else { "broken" };
-            let status = unmet_guarantee_status(guarantee);
+            let status = status_words(guarantee);
             let words = format!("{status} in {}/{all} runs", guarantee.violated);
             (class, Text::link_to_section(example_id, words))
         }
@@ -160,9 +161,10 @@ fn guarantee_cell(guarantee: &GuaranteeSummary, example_id: &str) -> Cell {
     Cell::classed(class, text).with_tooltip(guarantee.doubt.as_deref().unwrap_or_default())
 }
 
-pub(super) fn measurements(stores: &[StoreSummary]) -> Block {
+pub(super) fn measurements(comparison: &Comparison) -> Block {
+    let stores = &comparison.standings;
     let mut table = store_table("", stores.iter().map(|store| store.name.clone()));
-    add_figures(&mut table, stores);
+    add_figures(&mut table, stores, comparison);
     table.push(store_row("Favours during a partition", stores, |store| {
         marked(store, Figures::Availability, trade_off_label(store.reading.partition))
     }));
@@ -171,8 +173,8 @@ pub(super) fn measurements(stores: &[StoreSummary]) -> Block {
     }));
     let note = Block::note(
         "Each client has a home node, and during a partition it reaches only the nodes on that \
-         side. A request is on neither side if it met another fault, or the beginning or end of a \
-         partition. During faults, compare-and-sets are left out if there are plain writes. If all \
+         side. A request is on neither side if no partition was active, if its node was down, or \
+         if the sides changed while it was in flight. During faults, compare-and-sets are left out if there are plain writes. If all \
          clients of a node were busy when a request should have been sent, the request counts as \
          not served. Each read returned one of the last k writes, and was stale by at most Δ. The \
          last two rows are derived from the rows above.",

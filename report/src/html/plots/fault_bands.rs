@@ -1,6 +1,6 @@
 //! Draws faults as background bands. Kinds of fault differ by fill pattern, not by colour.
 
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 
 use rashomon_harness::run::fault_log::FaultSpan;
 
@@ -42,8 +42,14 @@ pub(crate) fn svg_definitions() -> String {
 }
 
 /// Returns an SVG rectangle, filled with the pattern for its kind, that marks the period in which
-/// `fault` was active.
-pub(crate) fn fault_band(fault: &FaultSpan, x: f64, y: f64, width: f64, height: f64) -> String {
+/// `fault` was active. `x` and `width` are numbers of pixels, or percentages.
+pub(crate) fn fault_band<X: Display>(
+    fault: &FaultSpan,
+    x: X,
+    y: f64,
+    width: X,
+    height: f64,
+) -> String {
     let class = if fault.took_effect { "band" } else { "band missed" };
     let pattern = pattern_index(&fault.kind);
     format!(

@@ -23,6 +23,8 @@ mod tally;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use rashomon_checker::history::{History, Operation, Outcome};
 use rustc_hash::FxHashSet;
 use serde::Serialize;
@@ -44,7 +46,7 @@ pub struct AnomalyCount {
     pub kind: AnomalyKind,
     /// Number of operations, messages or leases that showed it.
     pub count: u64,
-    /// The count in each run that tested for it.
+    /// The count for each seed that tested for it, in the measured and the contention run together.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub by_run: Vec<u64>,
     /// The first occurrence.
@@ -115,43 +117,59 @@ const FINDERS: [Finder; 11] = [
     },
 ];
 
-/// Adds the anomalies of a run to `counts`, and those that it cannot show to `uncounted`.
+/// Adds the anomalies of one seed's `runs` to `counts`, and those that they cannot show to
+/// `uncounted`.
 pub(super) fn add_anomalies(
     counts: &mut Vec<AnomalyCount>,
     uncounted: &mut Vec<Uncounted>,
-    Judged { results, history }: &Judged,
+    runs: &[&Judged],
 ) {
-    let mut add_uncounted = |kind: Option<AnomalyKind>, why: String| {
-        if uncounted.iter().all(|known| known.kind != kind) {
-            uncounted.push(Uncounted { kind, why });
+    let mut gaps = Vec::new();
+    let mut totals: BTreeMap<AnomalyKind, u64> = BTreeMap::new();
+    for Judged { results, history } in runs {
+        let [operations, ..] = results.totals();
+        let tally = if history.len() < operations {
+            Err("the history was too long to keep in memory".to_owned())
+        } else {
+            find_anomalies(results.plan.workload.model, history, results.recovery.took_ms.is_some())
+        };
+        let tally = tally.unwrap_or_else(|why| {
+            gaps.push(Uncounted { kind: None, why });
+            Tally::default()
+        });
+        for (kind, why) in tally.uncounted {
+            gaps.push(Uncounted { kind: Some(kind), why: why.to_owned() });
         }
-    };
-    let [operations, ..] = results.totals();
-    if history.len() < operations {
-        return add_uncounted(None, "the history was too long to keep in memory".to_owned());
-    }
-    let has_recovered = results.recovery.took_ms.is_some();
-    let tally = match find_anomalies(results.plan.workload.model, history, has_recovered) {
-        Ok(tally) => tally,
-        Err(why) => return add_uncounted(None, why),
-    };
-    for (kind, why) in tally.uncounted {
-        add_uncounted(Some(kind), why.to_owned());
-    }
-    for (kind, found) in tally.counted {
-        let index = counts.partition_point(|entry| entry.kind < kind);
-        if counts.get(index).is_none_or(|entry| entry.kind != kind) {
-            counts
-                .insert(index, AnomalyCount { kind, count: 0, by_run: Vec::new(), example: None });
-        }
-        let entry = &mut counts[index];
-        entry.count += found.count;
-        entry.by_run.push(found.count);
-        if entry.example.is_none() && found.count > 0 {
-            let lines = found.example.iter().map(|id| OperationLine::of(history, *id));
-            entry.example = Some(example(kind, lines.collect(), results));
+        for (kind, found) in tally.counted {
+            *totals.entry(kind).or_default() += found.count;
+            let entry = entry_of(counts, kind);
+            if entry.example.is_none() && found.count > 0 {
+                let lines = found.example.iter().map(|id| OperationLine::of(history, *id));
+                entry.example = Some(example(kind, lines.collect(), results));
+            }
         }
     }
+    // One run suffices to test a kind, but any run without final reads may have lost data.
+    gaps.retain(|gap| gap.kind.is_none_or(|kind| kind.is_loss() || !totals.contains_key(&kind)));
+    for gap in gaps {
+        if uncounted.iter().all(|known| known.kind != gap.kind) {
+            uncounted.push(gap);
+        }
+    }
+    for (kind, total) in totals {
+        let entry = entry_of(counts, kind);
+        entry.count += total;
+        entry.by_run.push(total);
+    }
+}
+
+/// Returns the entry of `kind` in the sorted `counts`, which is added if it is missing.
+fn entry_of(counts: &mut Vec<AnomalyCount>, kind: AnomalyKind) -> &mut AnomalyCount {
+    let index = counts.partition_point(|entry| entry.kind < kind);
+    if counts.get(index).is_none_or(|entry| entry.kind != kind) {
+        counts.insert(index, AnomalyCount { kind, count: 0, by_run: Vec::new(), example: None });
+    }
+    &mut counts[index]
 }
 
 fn example(kind: AnomalyKind, operations: Vec<OperationLine>, results: &Results) -> Example {
