@@ -8,15 +8,15 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
 /// A set of one dimension's values, with one bit for each.
-pub(super) type Values = u128;
+pub(crate) type Values = u128;
 
 /// A set of cells: those that have one of the given values in each of the given dimensions.
-pub(super) type Pattern = Vec<(usize, Values)>;
+pub(crate) type Pattern = Vec<(usize, Values)>;
 
 /// The index of a value for each dimension.
-pub(super) type Row = Vec<usize>;
+pub(crate) type Row = Vec<usize>;
 
-pub(super) fn matches(row: &Row, pattern: &Pattern) -> bool {
+pub(crate) fn matches(row: &Row, pattern: &Pattern) -> bool {
     pattern.iter().all(|(dimension, values)| values & 1 << row[*dimension] != 0)
 }
 
@@ -28,7 +28,7 @@ pub(super) fn all_values(size: usize) -> Values {
 /// Returns rows in which each of `required` occurs with as few of `masks` as possible. `sizes` has
 /// the number of values of each dimension. Earlier patterns are packed first, so list those of the
 /// largest dimensions first.
-pub(super) fn generate(
+pub(crate) fn generate(
     sizes: &[usize],
     required: &[Pattern],
     masks: &[Pattern],

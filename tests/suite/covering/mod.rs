@@ -18,7 +18,7 @@ mod container_files;
 mod containers;
 mod dimensions;
 mod faults;
-mod generator;
+pub(crate) mod generator;
 mod oracle;
 mod reports;
 mod rules;

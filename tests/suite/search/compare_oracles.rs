@@ -106,7 +106,9 @@ fn consensus_serves_only_the_majority() {
 fn recount(dir: &TestDir, printed: &str, directories: &[&str]) -> CommandOutput {
     let script = dir.write("recount.py", include_str!("recount.py"));
     let output = dir.write("printed.txt", printed);
-    dir.spawn(Command::new("python3").arg(script).arg(output).args(directories)).finish()
+    let mut python = Command::new("python3");
+    python.arg(script).arg(env!("CARGO_BIN_EXE_rashomon")).arg(output).args(directories);
+    dir.spawn(&mut python).finish()
 }
 
 fn assert_recount_agrees(options: &str, schedule: Option<&str>) {
@@ -174,6 +176,29 @@ fn recount_agrees_with_a_live_comparison() {
 }
 
 #[test]
+#[ignore = "slow tier"]
+fn recount_agrees_with_the_template_client() {
+    let Some(dir) = TestDir::with(&[Need::Python, Need::Sandbox]) else { return };
+    let init = dir.rashomon(&["init", "store.py", "client.py"]);
+    assert_eq!(init.code(), Some(0), "{}", init.full_output());
+    let store_file = r#"
+start = "python3 store.py {address} {nodes}"
+client = "python3 client.py {address}"
+"#;
+    dir.write("program.toml", store_file);
+    // One client cannot send every request, so compare-and-sets expect values that were never
+    // written. A busy machine only leaves more requests unsent.
+    let options = "-v program.toml --nodes 1 --nemesis none --workload register:keys=1 --seed 1 \
+                   --rate 1500 --time-limit 2s --concurrency 1 --operation-timeout 10s";
+    let printed = compare(&dir, options, None);
+    let history =
+        std::fs::read_to_string(dir.path().join("runs/latest/program.toml/history.jsonl"));
+    assert!(history.expect("a history").contains("another value"), "no compare-and-set failed");
+    let run = recount(&dir, &printed, &["runs/latest"]);
+    assert_eq!(run.code(), Some(0), "{printed}\n{}", run.full_output());
+}
+
+#[test]
 fn recount_agrees_with_the_totals_and_ranges_of_several_seeds() {
     let Some(dir) = TestDir::with(&[Need::Python]) else { return };
     let options = "-v --sim --workload register --rate 60";
@@ -190,15 +215,150 @@ fn recount_agrees_with_the_totals_and_ranges_of_several_seeds() {
 #[test]
 fn recount_rejects_a_changed_figure_and_an_unknown_row() {
     let Some(dir) = TestDir::with(&[Need::Python]) else { return };
-    let printed = compare(&dir, "-v --sim --seed 1 --workload register --rate 40", None);
+    let printed =
+        compare(&dir, "-v --sim --seed 1 --workload register --rate 40 --time-limit 4s", None);
     for (old, new, complaint) in [
         (" 0.0 %", " 0.1 %", "printed 0.1 %, recounted 0.0 %"),
         ("none (0 of", "none (1 of", "raft: Stale reads"),
         ("anomalies  eventual: ", "anomalies  eventual: 1", "eventual: stale read"),
+        ("held *", "held  ", "printed held, recounted held *"),
+        ("not met", "held   ", "printed held, recounted not met"),
+        ("convergence   convergence", "convergence   sequential ", "eventual: observed"),
+        ("linearizable  linearizable", "linearizable  sequential  ", "raft: observed"),
+        ("linearizable  linearizable", "sequential    linearizable", "raft: claimed"),
+        ("held in all stores: ", "held in all stores: safe, ", "eventual: safe"),
         ("Responses per second", "Responses per minute", "no such row"),
     ] {
         let run = recount(&dir, &printed.replacen(old, new, 1), &["runs/latest"]);
         assert_eq!(run.code(), Some(1), "{new}: {printed}\n{}", run.full_output());
         assert!(run.stdout.contains(complaint), "{}", run.full_output());
+    }
+}
+
+/// The stores of the covering array. Each is compared with the first.
+const STORES: [&str; 6] =
+    ["raft", "paxos", "eventual", "eventual:r=3,w=3", "raft:isolation=snapshot", "single"];
+
+const WORKLOADS: [&str; 10] = [
+    "register",
+    "delete",
+    "set",
+    "counter",
+    "append",
+    "list-append",
+    "rw-register",
+    "write-skew",
+    "long-fork",
+    "bank",
+];
+
+/// Kinds of random fault, and schedules in which faults overlap.
+const FAULTS: [&str; 11] = [
+    "none",
+    "partition",
+    "kill",
+    "pause",
+    "link",
+    "disk",
+    "clock",
+    "at 0.3s cut n1 | n2, n3; at 0.7s cut n1 | n4; at 1.1s cut n2 | n4, n5; at 2.3s heal",
+    "at 0.3s cut n1, n2 | rest for 2s; at 0.8s kill n3 for 1s",
+    "at 0.3s cut n1 | rest for 2s; at 0.6s pause n1, n2 for 1.2s",
+    "at 0.3s cut n1, n2 | rest for 2s; at 0.8s full-disk n2, n3 for 1s",
+];
+
+/// Simulates one cell of the array, given by its indices, and returns the recount's disagreements.
+fn disagreements(dir: &TestDir, store: usize, workload: usize, fault: usize) -> Option<String> {
+    let baseline = if store == 0 { "" } else { STORES[0] };
+    let seed = 1 + workload + fault;
+    let mut options = format!(
+        "-v {baseline} {} --sim --seed {seed} --rate 60 --time-limit 3s --workload {}",
+        STORES[store], WORKLOADS[workload]
+    );
+    let mut schedule = None;
+    match FAULTS[fault] {
+        "none" => options += " --nemesis none",
+        steps if steps.starts_with("at ") => schedule = Some(steps),
+        kind => options = format!("{options} --nemesis {kind} --nemesis-interval 0.7s"),
+    }
+    let run = recount(dir, &compare(dir, &options, schedule), &["runs/latest"]);
+    if run.code() == Some(0) {
+        return None;
+    }
+    Some(format!("compare {options}, schedule {schedule:?}:\n{}", run.full_output()))
+}
+
+/// Checks the `cells`, each of which has indices into `STORES`, `WORKLOADS` and `FAULTS`.
+fn assert_recount_agrees_in(cells: impl IntoIterator<Item = [usize; 3]>) {
+    let mut failures = Vec::new();
+    for [store, workload, fault] in cells {
+        let Some(dir) = TestDir::with(&[Need::Python]) else { return };
+        failures.extend(disagreements(&dir, store, workload, fault));
+    }
+    assert!(failures.is_empty(), "{} cells disagree:\n{}", failures.len(), failures.join("\n"));
+}
+
+#[test]
+fn recount_agrees_for_each_store_workload_and_fault() {
+    assert_recount_agrees_in([
+        [2, 1, 10],
+        [3, 2, 8],
+        [2, 2, 9],
+        [1, 3, 1],
+        [5, 4, 2],
+        [4, 5, 3],
+        [0, 6, 4],
+        [0, 7, 5],
+        [0, 8, 6],
+        [4, 9, 7],
+        [0, 0, 0],
+    ]);
+}
+
+// The generator is compiled only on this platform.
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod array {
+    use super::{FAULTS, STORES, WORKLOADS, assert_recount_agrees_in};
+    use crate::covering::generator::{Pattern, generate, matches};
+
+    const STORE: usize = 0;
+    const WORKLOAD: usize = 1;
+    const FAULT: usize = 2;
+    const DIMENSIONS: [&[&str]; 3] = [&STORES, &WORKLOADS, &FAULTS];
+
+    /// Returns whether a store supports a workload or fault, which is a `value` of `dimension`.
+    fn supports(store: &str, dimension: usize, value: &str) -> bool {
+        let is_replicated_type = ["register", "delete", "set", "counter"].contains(&value);
+        match (store, dimension) {
+            ("eventual" | "eventual:r=3,w=3", WORKLOAD) => is_replicated_type,
+            ("paxos", WORKLOAD) => is_replicated_type || value == "append",
+            // A single node has no links, and all the schedules cut some.
+            ("single", FAULT) => ["none", "kill", "pause", "disk", "clock"].contains(&value),
+            _ => true,
+        }
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn recount_agrees_for_every_pair_of_store_workload_and_fault() {
+        let mut required: Vec<Pattern> = Vec::new();
+        let mut unsupported: Vec<Pattern> = Vec::new();
+        for (first, second) in [(WORKLOAD, FAULT), (STORE, FAULT), (STORE, WORKLOAD)] {
+            for (first_index, first_value) in DIMENSIONS[first].iter().enumerate() {
+                for (second_index, second_value) in DIMENSIONS[second].iter().enumerate() {
+                    let pair = vec![(first, 1 << first_index), (second, 1 << second_index)];
+                    if first != STORE || supports(first_value, second, second_value) {
+                        required.push(pair);
+                    } else {
+                        unsupported.push(pair);
+                    }
+                }
+            }
+        }
+        let sizes = DIMENSIONS.map(|values| values.len());
+        let rows = generate(&sizes, &required, &unsupported, 1);
+        assert!(required.iter().all(|pair| rows.iter().any(|row| matches(row, pair))));
+        assert!(!unsupported.iter().any(|pair| rows.iter().any(|row| matches(row, pair))));
+        assert_recount_agrees_in(rows.iter().map(|row| [row[STORE], row[WORKLOAD], row[FAULT]]));
     }
 }

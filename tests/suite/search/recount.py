@@ -1,22 +1,29 @@
-"""Recomputes the figures that `rashomon compare -v` printed for a register workload, from histories and plans alone.
+"""Recomputes the figures that `rashomon compare -v` printed, from histories and plans alone.
 
-Usage: recount.py OUTPUT DIRECTORY...
+Usage: recount.py RASHOMON OUTPUT DIRECTORY...
 
-OUTPUT is a file with the printed text. Each DIRECTORY is a comparison that saved the runs of one of its seeds. Prints
-every disagreement, and exits with 1 if there is one. An unknown row or column is a disagreement.
+RASHOMON is the binary whose `check` command decides the guarantees of each history. OUTPUT is a file with the printed
+text. Each DIRECTORY is a comparison that saved the runs of one of its seeds. Prints every disagreement, and exits with
+1 if there is one. An unknown row or column is a disagreement.
 
-Two figures are only bounded: k-atomicity, which has no simple algorithm, and the final convergence, whose probes are
-not in the history, but which lasts at least as long as the final reads. Guarantees and the PACELC class are verdicts,
-and are not recomputed.
+k-atomicity has no simple algorithm, so it is only bounded. These figures are not recounted, and are reported as
+unchecked:
+
+- the anomalies of counters, transactions and `bank`;
+- with deletes, k-atomicity, Δ-atomicity, backward reads, lost writes and lost updates;
+- the PACELC class.
+
+The sentences below the tables are ignored. Queues, logs, locks, leases, watches and siblings are not supported.
 """
 
 import json
 import re
+import subprocess
 import sys
 from bisect import bisect_left, insort
 from collections import Counter, defaultdict
 from dataclasses import dataclass
-from itertools import pairwise, permutations
+from itertools import pairwise, permutations, product
 from math import floor, inf
 from pathlib import Path
 
@@ -26,8 +33,32 @@ DASH = "\N{EN DASH}"
 UNITS = {"s": SECOND, "ms": 10**6, "µs": 10**3}
 QUANTILES = {"median": 50, "p99": 99, "maximum": 100}
 ANOMALIES = ["stale read", "missed own write", "backward read", "lost write", "lost update"]
+# The rows that may be printed for a workload for which they are not recounted.
+OTHER_ANOMALIES = ["write skew", "long fork", "wrong total"]
+UNCHECKED = {*ANOMALIES, *OTHER_ANOMALIES, "k-atomicity (writes)", "Δ-atomicity (time)", "PACELC"}
+TRANSACTIONS = {"list-append", "rw-register", "write-skew", "long-fork"}
+# The history's names of the faults that stop a node: `unplug` is a power loss.
+STOPPING = {"kill", "pause", "stop", "unplug"}
+# The faults that may or may not stop a node: a full, failing or stalled disk, and a lack of memory.
+IMPAIRING = {"fill", "balk", "stall", "squeeze"}
+# The consistency models that each model directly implies, from docs/consistency.md.
+WEAKER_MODELS = {
+    "sequential": ["causal-memory", "causal-convergence", "coherence"],
+    "causal-memory": ["pram", "causal"],
+    "causal-convergence": ["causal"],
+    "regular": ["safe"],
+}
+MODELS = {*WEAKER_MODELS, "pram", "causal", "coherence", "safe"}
+# The isolation levels of docs/transactions.md and their prefixes, from the weakest to the strongest.
+LEVELS = ["read-uncommitted", "read-committed", "read-atomic", "causal", "prefix", "snapshot-isolation", "serializable"]
+PREFIXES = ["", "session-", "strict-"]
+ISOLATION = {prefix + level: (LEVELS.index(level), PREFIXES.index(prefix)) for level in LEVELS for prefix in PREFIXES}
+# The printed outcomes of a guarantee. Of several histories, the first outcome in this list counts.
+OUTCOMES = ["not met", "undecided", "held", "not tested"]
 # The row of the second table that each column of the first repeats.
 COLUMNS = {
+    "consistency/claimed": "claimed",
+    "consistency/observed": "observed",
     "consistency/in faults": "Availability during faults",
     "during faults/reads": "Availability during faults/reads",
     "during faults/writes": "Availability during faults/writes",
@@ -37,7 +68,8 @@ COLUMNS = {
     "minority side/writes": "During faults, on the minority side/writes",
     "latency/median": "Latency before faults, median",
     "latency/p99": "Latency before faults, p99",
-    "stale reads/share": "Stale reads",
+    "stale reads/faults": "Stale reads/during faults",
+    "stale reads/no fault": "Stale reads/outside faults",
     "stale reads/max age": "max age",
 }
 
@@ -50,13 +82,18 @@ class Operation:
     key: str
     start: float
     end: float = inf
-    value: int | None = None
+    value: int | list | dict | None = None
     old: int | None = None
     process: int = -1
     node: str = ""
     outcome: str = "info"
     served: bool = False
     final: bool = False
+    # The request as the plan spells it, such as `("txn", "r", "x0")`.
+    words: tuple = ()
+
+    def is_read(self):
+        return self.f in ("read", "get") or (self.f == "txn" and not {"w", "append"} & set(self.words))
 
 
 @dataclass
@@ -67,24 +104,46 @@ class Fault:
     start: float
     end: float = inf
 
-    def is_partition(self):
-        return self.text.startswith(("cut ", "hold "))
+    def action(self):
+        return self.text.split()[0]
 
-    def minority(self, nodes):
-        """Returns the nodes that cannot exchange messages with a majority of the `nodes`, including themselves."""
-        unreachable = defaultdict(set)
+    def nodes(self):
+        return set(re.findall(r"n\d+", self.text))
+
+    def is_partition(self):
+        return self.action() in ("cut", "hold")
+
+    def links(self):
+        """Returns the pairs of nodes, in both orders, between which the fault affects at least one direction."""
+        links = set()
         for cut in self.text.split(" and "):
             groups = [re.findall(r"n\d+", group) for group in re.split(r"\||->", cut)]
             for own, other in permutations(groups, 2):
-                for node in own:
-                    unreachable[node].update(other)
-        return [node for node, others in unreachable.items() if 2 * len(others) >= nodes]
+                links.update(product(own, other))
+        return links
 
 
 @dataclass
 class Bounds:
     low: float
     high: float
+
+
+def has_majority(node, nodes, cut_links, down):
+    return 2 * sum(other not in down and (node, other) not in cut_links for other in nodes) > len(nodes)
+
+
+def request_words(f, key, value):
+    """Returns the words that identify an invocation in the plan."""
+    if f == "write" and value is None:
+        return ("delete", key)
+    if f == "txn":
+        arguments = [word for step in value for word in step]
+    elif f == "transfer":
+        arguments = [value["from"], value["to"], value["amount"]]
+    else:
+        arguments = [key, value]
+    return tuple(str(word) for word in [f, *arguments] if word is not None)
 
 
 def read_history(path):
@@ -101,13 +160,17 @@ def read_history(path):
                 faults[value["fault"]] = Fault(value["done"], time)
         elif event["type"] == "invoke":
             old, new = value if f == "cas" else (None, value)
-            pending[process] = Operation(f, event["key"], time, inf, new, old, process, event["node"], final=final)
-            operations.append(pending[process])
+            key = event.get("key")
+            op = Operation(f, key, time, inf, new, old, process, event["node"], final=final)
+            op.words = request_words(f, key, new)
+            pending[process] = op
+            operations.append(op)
         else:
             op = pending.pop(process)
             op.end, op.outcome = time, event["type"]
-            op.served = op.outcome == "ok" or event.get("error", "").startswith("mismatch")
-            if f == "read":
+            is_mismatch = op.outcome == "fail" and event.get("error", "").startswith(("mismatch", "another value"))
+            op.served = op.outcome == "ok" or (f == "cas" and is_mismatch)
+            if op.is_read():
                 op.value = value
     return operations, list(faults.values())
 
@@ -116,37 +179,76 @@ def setting(plan, name):
     return float(re.search(rf"^{name} (?:= )?(\S+)", plan, re.M)[1])
 
 
+def text_setting(plan, name):
+    return re.search(rf'^{name} = "(.*)"', plan, re.M)[1]
+
+
+def workload_of(plan):
+    return text_setting(plan, "workload").split(":")[0]
+
+
 def requests_of(plan, operations):
     """Returns an operation for each planned request, sent or not, with its client's home node as its `node`."""
     nodes, pool = int(setting(plan, "nodes")), int(setting(plan, "pool"))
     sent = defaultdict(list)
     for op in operations:
         if not op.final:
-            sent[op.process % pool % nodes, op.f, op.key, None if op.f == "read" else op.value].append(op)
+            sent[op.process % pool % nodes, op.words].append(op)
     requests = []
-    for at, client, f, key, values in reversed(re.findall(r"^at (\S+)s client (\d+) (\w+) (\w+)(.*)", plan, re.M)):
+    for at, client, text in reversed(re.findall(r"^at (\S+)s client (\d+) (.*)", plan, re.M)):
         due, home = round(float(at) * SECOND), int(client) % nodes
-        alike = sent[home, f, key, int(values.split()[-1]) if values else None]
-        op = alike.pop() if alike and alike[-1].start >= due else Operation(f, key, due, due, outcome="not sent")
+        words = tuple(text.replace(",", "").split())
+        if words[0] == "cas":
+            # The new value is unique, so the expected one is not needed.
+            words = (*words[:2], words[-1])
+        alike = sent[home, words]
+        if alike and alike[-1].start >= due:
+            op = alike.pop()
+        else:
+            op = Operation(words[0], "", due, due, outcome="not sent", words=words)
         op.node = f"n{home + 1}"
         requests.append(op)
     assert not any(sent.values()), "the history has operations that were not planned"
     return requests
 
 
-def side_of(op, faults, nodes):
-    for fault in faults:
-        is_after_healing = op.served and op.end > fault.end
-        if fault.is_partition() and fault.start <= op.start < fault.end and not is_after_healing:
-            return "the minority side" if op.node in fault.minority(nodes) else "the majority side"
+def side_at(time, node, faults, nodes):
+    """Returns the side of `node` under all faults that are active at `time`."""
+    active = [fault for fault in faults if fault.start <= time < fault.end]
+    cut_links = {link for fault in active if fault.is_partition() for link in fault.links()}
+    stopped = {name for fault in active if fault.action() in STOPPING for name in fault.nodes()}
+    impaired = {name for fault in active if fault.action() in IMPAIRING for name in fault.nodes()}
+    if not cut_links or node in stopped | impaired:
+        return "neither side"
+    if not has_majority(node, nodes, cut_links, stopped):
+        return "the minority side"
+    if has_majority(node, nodes, cut_links, stopped | impaired):
+        return "the majority side"
     return "neither side"
+
+
+def side_of(op, faults, nodes):
+    side = side_at(op.start, op.node, faults, nodes)
+    changes = [time for fault in faults for time in (fault.start, fault.end) if op.start < time < op.end]
+    if op.served and any(side_at(time, op.node, faults, nodes) != side for time in changes):
+        return "neither side"
+    return side
+
+
+def affected_nodes(fault, faults, nodes):
+    """Returns the nodes that `fault` names. Of a partition, returns only those that lacked a majority, if any did."""
+    if not fault.is_partition():
+        return fault.nodes()
+    partitions = [other for other in faults if other.is_partition() and other.start < fault.end <= other.end]
+    cut_links = {link for partition in partitions for link in partition.links()}
+    return {node for node in fault.nodes() if not has_majority(node, nodes, cut_links, set())} or fault.nodes()
 
 
 def measure_requests(samples, plan, operations, faults):
     """Adds the requests of each phase and side, and the recovery times, to `samples`."""
     requests = samples["requests"] = requests_of(plan, operations)
-    nodes, end = setting(plan, "nodes"), setting(plan, "time_limit_s") * SECOND
-    samples["seconds"] = [(end - WARM_UP) / SECOND]
+    nodes = [f"n{index + 1}" for index in range(int(setting(plan, "nodes")))]
+    samples["seconds"] = [setting(plan, "time_limit_s") - WARM_UP / SECOND]
     for op in requests:
         if all(op.end < fault.start for fault in faults):
             samples["before faults"].append(op)
@@ -157,12 +259,10 @@ def measure_requests(samples, plan, operations, faults):
             if "client_links = true" in plan:
                 samples[f"on {side_of(op, faults, nodes)}"].append(op)
     for fault in faults:
-        affected = fault.minority(nodes) or re.findall(r"n\d+", fault.text)
-        responses = [op.end for op in requests if op.served and op.node in affected and op.start >= fault.end]
-        if any(op.outcome != "not sent" and op.node in affected and op.start >= fault.end for op in requests):
-            samples["recovery"].append(min(responses, default=inf) - fault.end)
-    finals = [op for op in operations if op.final]
-    samples["final reads"] = [(max(op.end for op in finals) - finals[0].start) // 10**6 * 10**6]
+        affected = affected_nodes(fault, faults, nodes)
+        later = [op for op in requests if op.outcome != "not sent" and op.node in affected and op.start >= fault.end]
+        if later:
+            samples["recovery"].append(min((op.end for op in later if op.served), default=inf) - fault.end)
 
 
 def is_atomic(writes, reads, delta):
@@ -193,8 +293,18 @@ def is_atomic(writes, reads, delta):
     return not any(low < start and end < high for end, start in zones if start <= end for low, high in forward)
 
 
-def measure_key(samples, operations):
-    """Adds the staleness and the anomalies of one key's `operations` to `samples`."""
+def measure_staleness(samples, read, missed, faults):
+    """Adds a `read` of a register, which `missed` some acknowledged writes, to `samples`."""
+    is_during_faults = any(fault.start <= read.start < fault.end for fault in faults)
+    samples["stale during faults" if is_during_faults else "stale outside faults"].append(bool(missed))
+    samples["writes"].append(len(missed))
+    samples["time"].append(max((read.start - write.end for write in missed), default=0))
+    samples["stale read"].append(bool(missed))
+    samples["missed own write"].append(any(write.process == read.process for write in missed))
+
+
+def measure_register(samples, operations, faults):
+    """Adds the staleness and the anomalies of one register's `operations` to `samples`."""
     reads = [op for op in operations if op.f == "read" and op.outcome == "ok"]
     acknowledged = [op for op in operations if op.f != "read" and op.outcome == "ok"]
     writes = {None: Operation("write", "", -inf, -1)} | {op.value: op for op in acknowledged}
@@ -208,10 +318,7 @@ def measure_key(samples, operations):
     seen = defaultdict(set)
     for read in (read for read in reads if not read.final):
         missed = [write for write in acknowledged if write.end < read.start and is_older(read.value, write.value)]
-        samples["writes"].append(len(missed))
-        samples["time"].append(max((read.start - write.end for write in missed), default=0))
-        samples["stale read"].append(bool(missed))
-        samples["missed own write"].append(any(write.process == read.process for write in missed))
+        measure_staleness(samples, read, missed, faults)
         samples["backward read"].append(any(is_older(read.value, value) for value in seen[read.process]))
         seen[read.process].add(read.value)
     if finals := {read.value for read in reads if read.final}:
@@ -222,17 +329,109 @@ def measure_key(samples, operations):
     samples["versions"].append(len(writes))
 
 
-def measure(directory):
-    """Returns the lists of samples of the run in `directory`, by name."""
+def measure_register_with_deletes(samples, operations, faults):
+    """Adds the staleness of one register's `operations`. A read of no value is explained by the latest delete."""
+    updates = [op for op in operations if op.f != "read" and op.outcome != "fail"]
+    acknowledged = [op for op in updates if op.outcome == "ok"]
+    for read in operations:
+        if read.f == "read" and read.outcome == "ok" and not read.final:
+            sources = [op for op in updates if op.value == read.value and op.start <= read.end]
+            written = max((op.end if op.outcome == "ok" else inf for op in sources), default=-1)
+            missed = [op for op in acknowledged if written < op.start and op.end < read.start]
+            measure_staleness(samples, read, missed, faults)
+
+
+def measure_elements(samples, operations, _faults):
+    """Adds the anomalies of the `operations` on one set or list to `samples`."""
+    reads = [op for op in operations if op.is_read() and op.outcome == "ok"]
+    acknowledged = [op for op in operations if not op.is_read() and op.outcome == "ok"]
+    seen = defaultdict(set)
+    for read in (read for read in reads if not read.final):
+        elements = set(read.value or [])
+        missed = [write for write in acknowledged if write.end < read.start and write.value not in elements]
+        samples["stale read"].append(bool(missed))
+        samples["missed own write"].append(any(write.process == read.process for write in missed))
+        samples["backward read"].append(not seen[read.process] <= elements)
+        seen[read.process] |= elements
+    if finals := [read.value or [] for read in reads if read.final]:
+        samples["lost write"] += [all(write.value not in final for final in finals) for write in acknowledged]
+
+
+# The function that measures one key of a workload, and the anomalies that it counts.
+KEY_MEASURES = {
+    "register": (measure_register, ANOMALIES),
+    "delete": (measure_register_with_deletes, ["stale read", "missed own write"]),
+    "set": (measure_elements, ANOMALIES),
+    "append": (measure_elements, ANOMALIES),
+}
+
+
+def implies(stronger, weaker, workload):
+    """Returns whether one guarantee implies another, which includes itself."""
+    if stronger == weaker:
+        return True
+    if workload in TRANSACTIONS:
+        if stronger not in ISOLATION or weaker not in ISOLATION:
+            return False
+        return all(high >= low for high, low in zip(ISOLATION[stronger], ISOLATION[weaker], strict=True))
+    implied = WEAKER_MODELS.get(stronger, [])
+    return stronger == "linearizable" or any(implies(name, weaker, workload) for name in implied)
+
+
+def claims_of(plan):
+    """Returns the guarantees that the store claims for the plan's workload."""
+    claims = text_setting(plan, "guarantees").split(" by ")[0].split(", ")
+    if workload_of(plan) == "bank":
+        return ["constant-total"]
+    if workload_of(plan) in TRANSACTIONS:
+        return [claim for claim in claims if claim in ISOLATION] or ["strict-serializable"]
+    return [claim for claim in claims if claim not in ISOLATION]
+
+
+def check(binary, directory, plan):
+    """Returns the outcome of every guarantee in the run's history, according to `rashomon check`."""
+    workload = workload_of(plan)
+    if workload in TRANSACTIONS:
+        options = ["--consistency-models", ",".join(ISOLATION)]
+    else:
+        options = [] if workload == "bank" else ["--guarantees", "all"]
+    if " by hybrid clocks" in text_setting(plan, "guarantees"):
+        options += ["--clocks", "hybrid"]
+    command = [binary, "check", "--json", *options, directory / "history.jsonl"]
+    run = subprocess.run(command, capture_output=True, encoding="utf-8", check=False)
+    assert run.returncode in (0, 1, 3), run.stderr
+    outcomes = {}
+    for result in json.loads(run.stdout)["histories"][0]["guarantees"]:
+        held = "held" if result.get("tested") else "not tested"
+        outcomes[result["guarantee"]] = {"held": held, "violated": "not met", "unknown": "undecided"}[result["verdict"]]
+    # `check` decides the weaker models only for registers, but they also follow from linearizability.
+    if outcomes.get("linearizable") == "held":
+        outcomes |= {name: "held" for name in MODELS if outcomes[name] == "undecided"}
+    # A single node cannot diverge, and a guarantee that nothing could have violated is not tested.
+    if setting(plan, "nodes") == 1 and outcomes.get("convergence") == "undecided":
+        outcomes["convergence"] = "not tested"
+    return outcomes
+
+
+def measure(binary, directory):
+    """Returns the lists of samples of the run in `directory` and of its contention run, by name."""
+    plan = (directory / "plan.toml").read_text("utf-8")
     operations, faults = read_history(directory / "history.jsonl")
     samples = defaultdict(list)
-    for key in {op.key for op in operations}:
-        measure_key(samples, [op for op in operations if op.key == key])
+    if workload_of(plan) in KEY_MEASURES:
+        measure_key, _ = KEY_MEASURES[workload_of(plan)]
+        for key in {op.key for op in operations}:
+            measure_key(samples, [op for op in operations if op.key == key], faults)
+    outcomes = check(binary, directory, plan)
     if not directory.name.endswith("-contention"):
-        measure_requests(samples, (directory / "plan.toml").read_text("utf-8"), operations, faults)
+        measure_requests(samples, plan, operations, faults)
     if (contention := Path(f"{directory}-contention")).exists():
-        contended = measure(contention)
-        samples.update({name: contended[name] for name in ANOMALIES})
+        contended = measure(binary, contention)
+        for name in ANOMALIES:
+            samples[name] += contended[name]
+        for name, outcome in contended["outcomes"][0].items():
+            outcomes[name] = min(outcomes[name], outcome, key=OUTCOMES.index)
+    samples["outcomes"] = [outcomes]
     return samples
 
 
@@ -257,24 +456,19 @@ def share(part, whole, round_up=False):
     return f"{text} ({part:,} of {whole:,})"
 
 
-def figures(samples):
-    """Returns the text, or the bounds, of every figure, by the name of its row."""
-    rows = {name: f"{sum(samples[name]):,}" for name in ANOMALIES}
+def request_figures(samples):
+    """Returns the text of the figures about requests, by the name of their row."""
+    rows = {}
     sides = ["on the majority side", "on the minority side", "on neither side"]
     for group in ["before faults", "during faults", "after faults", *sides]:
         name = f"During faults, {group}" if group in sides else f"Availability {group}"
-        for suffix, functions in {"": ["read", "write", "cas"], "/reads": ["read"], "/writes": ["write"]}.items():
-            served = [op.served for op in samples[group] if op.f in functions]
+        for suffix, kinds in {"": [True, False], "/reads": [True], "/writes": [False]}.items():
+            served = [op.served for op in samples[group] if op.is_read() in kinds]
             rows[name + suffix] = share(sum(served), len(served))
         latencies = [op.end - op.start for op in samples[group] if op.served]
         for label, percent in QUANTILES.items():
             rows[f"Latency {group}, {label}"] = duration(quantile(latencies, percent))
-    for label, percent in QUANTILES.items():
-        rows[f"All reads, time behind, {label}"] = duration(quantile(samples["time"], percent))
-        rows[f"All reads, writes behind, {label}"] = f"{quantile(samples['writes'], percent):,}"
-    requests, delta = samples["requests"], max(samples["delta"])
-    # A read that missed n writes needs k > n. No read is further behind than its key's initial value.
-    k = Bounds(max(2, 1 + max(samples["writes"])), max(samples["versions"])) if delta else Bounds(1, 1)
+    requests = samples["requests"]
     never = samples["recovery"].count(inf)
     recovery = f"never ({never}\N{MULTIPLICATION SIGN})" if never else duration(max(samples["recovery"], default=None))
     rate = sum(op.served for op in requests) / sum(samples["seconds"])
@@ -283,12 +477,56 @@ def figures(samples):
         "Responses per second": f"{floor(rate + 0.5):,}",
         "Requests not sent (clients busy)": f"{sum(op.outcome == 'not sent' for op in requests):,}",
         "Longest recovery from a fault": recovery,
-        "Longest final convergence": Bounds(number(duration(max(samples["final reads"]))), inf),
-        "Stale reads": share(sum(map(bool, samples["writes"])), len(samples["writes"]), round_up=True),
-        "max age": duration(max(samples["time"]) or None),
-        "k-atomicity (writes)": k,
-        "Δ-atomicity (time)": duration(delta),
     }
+
+
+def staleness_figures(samples):
+    """Returns the text, or the bounds, of the figures about the reads of registers, by the name of their row."""
+    rows = {"max age": duration(max(samples["time"], default=0) or None)}
+    for label, percent in QUANTILES.items():
+        writes = quantile(samples["writes"], percent)
+        rows[f"All reads, time behind, {label}"] = duration(quantile(samples["time"], percent))
+        rows[f"All reads, writes behind, {label}"] = DASH if writes is None else f"{writes:,}"
+    during, outside = samples["stale during faults"], samples["stale outside faults"]
+    for suffix, stale in {"": during + outside, "/during faults": during, "/outside faults": outside}.items():
+        rows[f"Stale reads{suffix}"] = share(sum(stale), len(stale), round_up=True)
+    if samples["delta"]:
+        delta = max(samples["delta"])
+        # A read that missed n writes needs k > n. No read is further behind than its key's initial value.
+        k = Bounds(max(2, 1 + max(samples["writes"], default=0)), max(samples["versions"])) if delta else Bounds(1, 1)
+        rows |= {"k-atomicity (writes)": k, "Δ-atomicity (time)": duration(delta)}
+    return rows
+
+
+def figures(samples, workload):
+    """Returns the text, or the bounds, of every figure that is recounted for `workload`, by the name of its row."""
+    _, anomalies = KEY_MEASURES.get(workload, (None, []))
+    rows = request_figures(samples) | {name: f"{sum(samples[name]):,}" for name in anomalies}
+    return rows | staleness_figures(samples) if workload in ("register", "delete") else rows
+
+
+def strongest(names, workload):
+    """Returns the guarantees among `names` that no other one implies."""
+    return {name for name in names if not any(other != name and implies(other, name, workload) for other in names)}
+
+
+def guarantee_figures(runs, plan):
+    """Returns the acceptable texts of `claimed`, `observed` and the guarantees' rows, keyed as by `recount`."""
+    workload, claims = workload_of(plan), claims_of(plan)
+    expected, held = {}, []
+    for name in runs[0]:
+        outcomes = [run[name] for run in runs]
+        outcome = min(outcomes, key=OUTCOMES.index)
+        is_claimed = any(implies(claim, name, workload) for claim in claims)
+        text = "violated" if outcome == "not met" and is_claimed else outcome
+        count = f" {outcomes.count(outcome)}/{len(runs)}" if len(runs) > 1 and outcome != "not tested" else ""
+        expected[name, "all"] = text + count + (" *" if is_claimed else "")
+        expected[name, "shared"] = outcome
+        if outcome == "held":
+            held.append(name)
+    expected["claimed", "all"] = strongest(claims, workload)
+    expected["observed", "all"] = strongest(held, workload) or {"none"}
+    return expected
 
 
 def number(text):
@@ -297,15 +535,15 @@ def number(text):
     return float(found[1]) * UNITS.get(found[2], 1) if found else inf if text.startswith("never") else 0
 
 
-def recount(runs):
+def recount(runs, plan):
     """Returns a store's figures, keyed by row and by `all` for the pooled `runs`, or `from` or `to` for their range."""
     pooled = defaultdict(list)
     for run in runs:
         for name, values in run.items():
             pooled[name] += values
-    singles = [figures(run) for run in runs]
-    expected = {}
-    for row, figure in figures(pooled).items():
+    singles = [figures(run, workload_of(plan)) for run in runs]
+    expected = guarantee_figures(pooled["outcomes"], plan)
+    for row, figure in figures(pooled, workload_of(plan)).items():
         expected[row, "all"] = figure
         values = [single[row] for single in singles if single[row] != DASH or row == "max age"]
         for part, choose in ("from", min), ("to", max):
@@ -321,20 +559,10 @@ def cells(line):
     return {cell.start(): cell[0].replace(" !", "") for cell in re.finditer(r"\S+( \S+)*", line)}
 
 
-def printed_figures(text):
-    """Yields the store, row, part of the range and text of every printed figure."""
-    blocks = [block.splitlines() for block in text.split("\n\n")]
-    groups, headings, *lines = map(cells, next(block for block in blocks if block[1].startswith("store ")))
-    stores = []
-    for line in lines:
-        if 0 in line:
-            stores.append(line[0])
-        for position, heading in list(headings.items())[3:]:
-            column = f"{groups[max(start for start in groups if start <= position)]}/{heading}"
-            yield stores[-1], COLUMNS.get(column, column), line.get(2, "all"), line[position]
-
+def band_figures(stores, lines):
+    """Yields the figures in the `lines` of the second table, as `printed_figures` does."""
     row = ""
-    for line in next(block for block in blocks if block[-1].startswith("PACELC  "))[:-1]:
+    for line in lines:
         label, *values = cells(line).values()
         if label != "range":
             row = f"{row.split('/')[0]}/{label[2:]}" if label.startswith(DASH) else label
@@ -345,9 +573,32 @@ def printed_figures(text):
             else:
                 yield store, row, "all", value
 
+
+def printed_figures(text):
+    """Yields the store, row, part of the range and text of every printed figure."""
+    blocks = [block.splitlines() for block in text.split("\n\n")]
+    groups, headings, *lines = map(cells, next(block for block in blocks if block[1].startswith("store ")))
+    stores = []
+    for line in lines:
+        if 0 in line:
+            stores.append(line[0])
+        # The rows of a range have no consistency columns.
+        for position, heading in list(headings.items())[1 if 0 in line else 3 :]:
+            column = f"{groups[max(start for start in groups if start <= position)]}/{heading}"
+            yield stores[-1], COLUMNS.get(column, column), line.get(2, "all"), line[position]
+
+    # The second table is split into bands of a few stores. Each has a block of guarantees and one of figures.
+    for guarantees, measures in pairwise(blocks):
+        if measures[-1].startswith("PACELC  "):
+            yield from band_figures(list(cells(guarantees[0]).values()), guarantees[1:] + measures)
+
+    for outcome, names in re.findall(r"^([a-z ]+) in all stores: (.*)", text, re.M):
+        for store, name in product(stores, names.split(", ")):
+            yield store, name, "shared", outcome
+
     section = "".join(re.findall(r"^anomalies( .*\n(?: .*\n)*)", text, re.M))
     for store in stores:
-        line = "".join(re.findall(rf"^ +{re.escape(store)}(?: under contention)?: (.*)", section, re.M))
+        line = "".join(re.findall(rf"^ +{re.escape(store)}: (.*)", section, re.M))
         counts = re.findall(r"(\d[\d,]*) ([a-z ]+?)s?(?: \((\S+)(?: to (\S+))? per run\))?(?:[,;] |$)", line)
         for count, name, low, high in counts:
             yield store, name, "all", count
@@ -358,24 +609,37 @@ def printed_figures(text):
             yield store, name, "all", "0"
 
 
-def main(output, *directories):
-    runs = defaultdict(list)
+def compare(printed, figure):
+    """Returns `exact`, `bounded` or `wrong` for a `printed` figure."""
+    if isinstance(figure, Bounds):
+        return "bounded" if figure.low <= number(printed) <= figure.high else "wrong"
+    acceptable = figure if isinstance(figure, set) else {figure, figure.split(" (")[0]}
+    return "exact" if printed in acceptable else "wrong"
+
+
+def main(binary, output, *directories):
+    runs, plans = defaultdict(list), {}
     for directory in directories:
-        for plan in Path(directory).glob("*/plan.toml"):
-            if not plan.parent.name.endswith("-contention"):
-                runs[re.search(r'^store = "(.*)"', plan.read_text("utf-8"), re.M)[1]].append(measure(plan.parent))
-    expected = {store: recount(measured) for store, measured in runs.items()}
+        for path in Path(directory).glob("*/plan.toml"):
+            if not path.parent.name.endswith("-contention"):
+                plan = path.read_text("utf-8")
+                store = text_setting(plan, "store")
+                plans[store] = plan
+                runs[store].append(measure(binary, path.parent))
+    expected = {store: recount(measured, plans[store]) for store, measured in runs.items()}
     tally = Counter()
     for store, row, part, printed in printed_figures(Path(output).read_text("utf-8")):
         figure = expected[store].get((row, part), "no such row")
-        if isinstance(figure, Bounds):
-            result = "bounded" if figure.low <= number(printed) <= figure.high else "wrong"
-        else:
-            result = "exact" if printed in (figure, figure.split(" (")[0]) else "wrong"
+        is_unchecked = row in UNCHECKED and (row, part) not in expected[store]
+        result = "unchecked" if is_unchecked else compare(printed, figure)
         tally[result] += 1
         if result == "wrong":
-            print(f"{store}: {row} ({part}): printed {printed}, recounted {figure}")
-    print(f"{tally['wrong']} figures differ, {tally['exact']} agree, and {tally['bounded']} were only bounded")
+            text = " or ".join(sorted(figure)) if isinstance(figure, set) else figure
+            print(f"{store}: {row} ({part}): printed {printed}, recounted {text}")
+    print(
+        f"{tally['wrong']} figures differ, {tally['exact']} agree, {tally['bounded']} were only bounded, "
+        f"and {tally['unchecked']} were not checked"
+    )
     return 1 if tally["wrong"] else 0
 
 
