@@ -406,7 +406,7 @@ pub struct MessageLine {
     pub to: String,
     /// Whether the message was delivered.
     pub fate: DeliveryStatus,
-    /// The message's contents.
+    /// The message's contents. If there are several lines, the first is a short label.
     pub text: String,
 }
 

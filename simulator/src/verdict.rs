@@ -8,7 +8,6 @@ use std::time::SystemTime;
 
 use rashomon_checker::history::{Event, jsonl};
 use rashomon_checker::verdict::{Finding, FindingKind, Outcomes};
-use rashomon_harness::cause::Cause;
 use rashomon_harness::facts::SETTINGS_NOTE;
 use rashomon_harness::judge::{EvaluationError, Judged, Scope, judge_events};
 use rashomon_harness::plan::{Plan, PlanFile};
@@ -23,10 +22,11 @@ use super::scenario::ScenarioFile;
 use super::system::{SimError, Simulated, Stores, chosen_settings};
 use super::{RecordOptions, Recorded, Scenario, Settings, TimeRange, Tuning};
 use crate::output::labels;
-use crate::output::likely_causes::likely_causes;
 
 #[doc(hidden)]
 pub use crate::deprecated::verdict::*;
+#[doc(hidden)]
+pub use crate::world::crashes::without_environment_crashes;
 
 /// The reason why a run has no verdict.
 #[derive(Debug, thiserror::Error)]
@@ -170,21 +170,18 @@ fn check_against_plan(
     if let Some(violation) = &recorded.breach {
         let mut message = format!("{}: {}", labels::invariant(violation.invariant), violation.what);
         if let Some(cause) = &mut results.cause {
-            cause.add_invariant_violation(&message, likely_causes(violation));
+            cause.add_invariant_violation(&message, &[]);
         }
         if results.verdict != VerdictKind::Violation {
             message += "; no client observed an anomaly";
-            results.cause = Cause::suspecting(match violation.invariant {
-                // Many bugs violate read safety. Suggest these two read bugs as causes only if
-                // clients saw no anomaly that points to a more specific bug.
-                "read safety" => &["unconfirmed-read", "new-leader-read"],
-                _ => likely_causes(violation),
-            });
+            results.cause = None;
         }
         results
             .add_finding(Finding::new(FindingKind::Invariant, message).named(violation.invariant));
     }
-    Ok(CheckedRun { seed, scenario, recorded, judged })
+    let mut run = CheckedRun { seed, scenario, recorded, judged };
+    run.describe_environment();
+    Ok(run)
 }
 
 /// Writes `events` in the format of a live run's history file.

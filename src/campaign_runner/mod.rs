@@ -41,7 +41,7 @@ pub(crate) use executor::{CampaignExecutor, ShardRuns};
 pub(crate) use limits::CampaignLimits;
 pub(crate) use page::{APPLIED_ISSUES_FILE, PAGE_FILE, RunningPage, render_page, write_page};
 pub(crate) use records::record_with_verdict;
-pub(crate) use reported::find_run;
+pub(crate) use reported::{applied_issues, common_directory, find_run};
 pub(crate) use simulated::write_violation_reports;
 pub(crate) use stored::{Stored, load_hunt};
 

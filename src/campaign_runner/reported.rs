@@ -1,8 +1,8 @@
-//! Summarises a campaign or a hunt from its directories, for `report`, `runs` and `serve`.
+//! Summarises a campaign or a hunt from its directories, for `merge`, `report`, `runs` and `serve`.
 
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, Shard, Summary};
+use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, Shard, Summary, Triaged};
 use rashomon_harness::hunt::{self, SuspectedBug};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
@@ -14,16 +14,13 @@ use super::{APPLIED_ISSUES_FILE, Failure, Stored};
 use crate::output::path_stays_inside_root;
 
 impl Stored {
-    /// Like [`Stored::read`], with the known issues that were last applied in `place`. A later plan
-    /// must not hide a violation that still stands, so then the runs of earlier plans count too.
+    /// Like [`Stored::read`], for the verdict of the whole `directories`. A later plan must not hide a
+    /// violation that still stands, so then the runs of earlier plans count too.
     pub(crate) fn read_all(
         loaded: Loaded,
         directories: &[PathBuf],
-        place: &Path,
+        known: KnownIssues,
     ) -> Result<(Self, Summary), Failure> {
-        let applied = place.join(APPLIED_ISSUES_FILE);
-        let known =
-            if applied.exists() { KnownIssues::read(&applied)? } else { KnownIssues::default() };
         let mut all = loaded.clone();
         let (stored, summary) = Stored::read(loaded, directories, known.clone())?;
         for directory in directories {
@@ -49,16 +46,30 @@ impl Stored {
         place: &Path,
     ) -> SummaryView {
         let of_hunt = self.hunt_summary(summary, directories);
-        let mut triaged = self.triage(summary.clone(), Shard::WHOLE);
-        directories.iter().for_each(|path| campaign::link(&mut triaged.summary, path));
+        let triaged = self.linked_summary(summary.clone(), directories);
         let of_campaign = || campaign::view(&triaged, Some(&place.display().to_string()));
         let mut view =
             of_hunt.map_or_else(of_campaign, |found| self.hunt_view(&found, directories));
+        self.note_earlier_plans(&mut view);
+        *summary = triaged.summary;
+        view
+    }
+
+    /// Says in `view` if it includes the runs of earlier plans.
+    pub(crate) fn note_earlier_plans(&self, view: &mut SummaryView) {
         if self.has_earlier_plans {
             view.sentence += "; this includes runs that the latest command left out";
         }
-        *summary = triaged.summary;
-        view
+    }
+
+    /// Groups the violations in `summary`, and links each kind to its example in `directories`.
+    pub(crate) fn linked_summary(&self, summary: Summary, directories: &[PathBuf]) -> Triaged {
+        let mut triaged = self.triage(summary, Shard::WHOLE);
+        for kind in triaged.summary.kinds.iter_mut().filter(|kind| kind.first.run.is_none()) {
+            let example = find_run(&campaign::page_of(kind), directories);
+            kind.first.run = example.map(|path| name_of_run(&path, directories));
+        }
+        triaged
     }
 
     /// Returns the summary of the runs in `directories`, if they are a hunt.
@@ -85,6 +96,25 @@ impl Stored {
         let store = self.plan.parts.first().map_or(String::new(), |part| part.cell.system());
         rashomon_report::hunt::view(summary, &store, &|run| find_run(run, directories))
     }
+}
+
+/// Returns the known issues with which the page in `place` was last written.
+pub(crate) fn applied_issues(place: &Path) -> Result<KnownIssues, Failure> {
+    let path = place.join(APPLIED_ISSUES_FILE);
+    Ok(if path.exists() { KnownIssues::read(&path)? } else { KnownIssues::default() })
+}
+
+/// Returns the closest directory that contains all `directories`, or is the only one.
+pub(crate) fn common_directory(directories: &[PathBuf]) -> &Path {
+    let contains_all = |parent: &&Path| directories.iter().all(|path| path.starts_with(parent));
+    let first = directories.first().and_then(|path| path.ancestors().find(contains_all));
+    first.unwrap_or(Path::new(""))
+}
+
+/// Returns the name of the run at `path` in a summary of `directories`: its path from their
+/// [common directory](common_directory).
+pub(super) fn name_of_run(path: &Path, directories: &[PathBuf]) -> String {
+    path.strip_prefix(common_directory(directories)).unwrap_or(path).display().to_string()
 }
 
 /// Returns the directory of `run`, which is in one of `directories`.

@@ -10,6 +10,7 @@ use rashomon_harness::hunt::{Entry, Hunt, is_hunt};
 use rashomon_harness::triage::{KnownIssues, Line};
 
 use super::minimised::MinimisedRuns;
+use super::reported::name_of_run;
 
 /// The log of a campaign or a hunt.
 pub(crate) struct Stored {
@@ -65,14 +66,20 @@ impl Stored {
     ) -> Result<(Self, Summary), LogError> {
         let (plan, mut lines, mut uncounted) = (loaded.plan.clone(), Vec::new(), Vec::new());
         for directory in directories {
-            lines.extend(Loaded::lines(directory)?);
+            for mut line in Loaded::lines(directory)? {
+                if !is_hunt(&plan) {
+                    known.waive(&mut line, std::slice::from_ref(directory));
+                    let path = line.record.run.map(|run| directory.join(run));
+                    line.record.run = path.map(|path| name_of_run(&path, directories));
+                }
+                lines.push(line);
+            }
             uncounted.extend(EarlierRuns::read(directory)?.uncounted_violations(&plan));
         }
         let stored = if is_hunt(&plan) {
             let hunt = load_hunt(&plan, directories, known.clone())?;
             Stored::of_hunt(plan, lines, known, hunt)
         } else {
-            lines.iter_mut().for_each(|line| known.waive(line, directories));
             let minimised = MinimisedRuns::read(directories);
             Stored { minimised, ..Stored::of_campaign(plan, lines, known) }
         };

@@ -9,7 +9,7 @@ use rashomon_report::home::Campaign;
 use rashomon_report::html::comparison;
 use rashomon_report::summary::{Stage, SummaryView};
 
-use crate::campaign_runner::{Failure, Stored, render_page};
+use crate::campaign_runner::{Failure, Stored, applied_issues, render_page};
 use crate::compare::{self, stored::StoredComparison};
 
 /// The name under which a directory's page is served or exported. Its own `index.html` may be
@@ -62,7 +62,7 @@ pub(super) fn page(directory: &Path) -> Option<String> {
 fn read_campaign(directory: &Path) -> Result<(Stored, Summary, SummaryView), Failure> {
     let directories = [directory.to_owned()];
     let (stored, mut summary) =
-        Stored::read_all(Loaded::read(directory)?, &directories, directory)?;
+        Stored::read_all(Loaded::read(directory)?, &directories, applied_issues(directory)?)?;
     let view = stored.view(&mut summary, &directories, directory);
     Ok((stored, summary, view))
 }

@@ -4,6 +4,7 @@
 pub(crate) mod browser;
 pub(crate) mod certificates;
 mod prerequisites;
+mod printed_paths;
 pub(crate) mod releases;
 pub(crate) mod terminal;
 
@@ -105,7 +106,9 @@ impl TestDir {
 
     /// Runs `rashomon` and waits for it to exit.
     pub(crate) fn rashomon<A: AsRef<std::ffi::OsStr>>(&self, arguments: &[A]) -> CommandOutput {
-        self.start(arguments).finish()
+        let output = self.start(arguments).finish();
+        printed_paths::assert_all_exist(self.path(), &output);
+        output
     }
 
     /// Runs `rashomon test` on a database or a store file, whose cluster must start.

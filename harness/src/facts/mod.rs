@@ -20,8 +20,8 @@ pub use findings::{
 };
 pub(crate) use findings::{at_time, invariant_name, is_during_stop, stated_time};
 pub use notes::{
-    CAVEAT_PREFIX, DIFFERENCES_NOTE, NODE_DATA_NOTE, Note, NoteKind, SERVICES_NOTE, SETTINGS_NOTE,
-    Warning, WarningKind, is_about_coverage,
+    CAVEAT_PREFIX, CLOCKS_NOTE, DIFFERENCES_NOTE, ENVIRONMENT_NOTE, NODE_DATA_NOTE, Note, NoteKind,
+    SERVICES_NOTE, SETTINGS_NOTE, Warning, WarningKind, is_about_coverage,
 };
 pub use recovery::{MissingData, NO_LONGER_HAS, STILL_HAS_IT, UnsettledKind, reports_missing_data};
 

@@ -13,6 +13,10 @@ pub const SERVICES_NOTE: &str = "clients use";
 pub const DIFFERENCES_NOTE: &str = "these differ from Docker";
 /// The start of the text of a [`NoteKind::Settings`].
 pub const SETTINGS_NOTE: &str = "the seed chose these internal options:";
+/// The start of the text of a [`NoteKind::Environment`].
+pub const ENVIRONMENT_NOTE: &str = "these faults applied throughout the simulation:";
+/// The start of the text of a [`NoteKind::Clocks`].
+pub const CLOCKS_NOTE: &str = "the seed set the clocks ahead by these offsets:";
 
 /// The kind of a [`Note`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +33,10 @@ pub enum NoteKind {
     Differences,
     /// The store's random settings in a simulated run.
     Settings,
+    /// The faults of a simulated run's environment.
+    Environment,
+    /// The offsets of the clocks in a simulated run.
+    Clocks,
     /// Any other line.
     Measurement,
 }
@@ -55,6 +63,8 @@ impl<'a> Note<'a> {
                 (SERVICES_NOTE, NoteKind::Services),
                 (DIFFERENCES_NOTE, NoteKind::Differences),
                 (SETTINGS_NOTE, NoteKind::Settings),
+                (ENVIRONMENT_NOTE, NoteKind::Environment),
+                (CLOCKS_NOTE, NoteKind::Clocks),
             ];
             let found = starts.into_iter().find(|(start, _)| line.starts_with(start));
             (found.map_or(NoteKind::Measurement, |(_, kind)| kind), line)

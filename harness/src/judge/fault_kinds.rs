@@ -18,6 +18,8 @@ pub(crate) const KILL: &str = "kill";
 pub(crate) const POWER_LOSS: &str = "power-loss";
 /// A thread is held at a crash point, and then continues.
 pub(crate) const SUSPEND: &str = "suspend";
+/// The simulator starts the nodes' clocks at different times.
+const CLOCK_OFFSET: &str = "clock-offset";
 /// Any fault at all.
 pub(crate) const ANY: &str = "any";
 /// Any fault that changes a node's files.
@@ -44,7 +46,7 @@ const FAMILIES: [(&str, &[&str]); 9] = [
     ("cpu", &["slow-cpu"]),
 ];
 /// The kinds and events that belong to no family.
-const OTHERS: [&str; 6] = [ANY, "pause", "squeeze", SUSPEND, FAILOVER, MAJORITY_DOWN];
+const OTHERS: [&str; 7] = [ANY, "pause", "squeeze", CLOCK_OFFSET, SUSPEND, FAILOVER, MAJORITY_DOWN];
 
 /// Returns the kind of the schedule step or action `text`, or `None` if it only ends a fault.
 pub(crate) fn of_step(text: &str) -> Option<String> {
@@ -128,10 +130,12 @@ pub(crate) fn is_name(name: &str) -> bool {
     is_named("admin ") || is_named("inject ") || names().contains(verbs::current(name))
 }
 
-/// Returns every kind of fault, except admin actions, custom faults and the mere holding of a thread.
+/// Returns every kind of fault that a schedule can inject, except admin actions, custom faults and
+/// the mere holding of a thread.
 pub(crate) fn all() -> BTreeSet<&'static str> {
     let members = FAMILIES.iter().flat_map(|(_, members)| members.iter().copied());
-    let is_fault = |name: &&str| ![ANY, SUSPEND, FAILOVER, MAJORITY_DOWN].contains(name);
+    let is_fault =
+        |name: &&str| ![ANY, CLOCK_OFFSET, SUSPEND, FAILOVER, MAJORITY_DOWN].contains(name);
     members.chain(OTHERS).filter(is_fault).collect()
 }
 

@@ -27,7 +27,7 @@ pub use crate::facts::{DISCARDED_EARLY_DATA, DISCARDED_NOTHING};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FaultSpan {
-    /// The fault's ID within the run, starting at 1.
+    /// The fault's ID within the run.
     pub id: u64,
     /// The kind of fault, such as `cut`, `kill` or `pause`.
     pub kind: String,
@@ -54,8 +54,8 @@ pub struct FaultSpan {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Injected {
-    /// A fault that can be written in a schedule. The simulator's random pauses are also reported
-    /// this way.
+    /// A fault that can be written in a schedule. The simulator's random pauses and power losses
+    /// are also reported this way.
     Action(Action),
     /// Any other fault: one of the simulator's random node faults, a fault in another tool's
     /// history, a thread suspended at a crash point, an admin action or a custom fault.
@@ -413,7 +413,15 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
             }
         }
     }
-    spans.into_values().collect()
+    let mut spans: Vec<FaultSpan> = spans.into_values().collect();
+    rashomon_checker::sort::by(&mut spans, |span| span.from_ns);
+    spans
+}
+
+/// Returns the ID of the fault that `event` is about, if it is about one.
+pub fn fault_id(event: &Event) -> Option<u64> {
+    let event = events_of_process(std::slice::from_ref(event), "nemesis").next()?;
+    integer_field(&event.value, "fault")
 }
 
 /// Returns all observed leader changes, including the first election.

@@ -141,6 +141,12 @@ pub fn junit(runs: &[&Record]) -> String {
 /// Like [`junit`]. A run whose only violations are known issues is skipped. Each of the user's
 /// tests, commands and assertions that failed has a case of its own.
 pub fn junit_of_lines(runs: &[&Line]) -> String {
+    junit_with_verdict(runs, Ending::Valid, "")
+}
+
+/// Like [`junit_of_lines`]. If the `verdict` of all runs together is not VALID although no case
+/// fails, as when a shard is missing, one more case fails with the reason `why`.
+pub fn junit_with_verdict(runs: &[&Line], verdict: Ending, why: &str) -> String {
     let mut suites: BTreeMap<String, Vec<Case>> = BTreeMap::new();
     let valid = runs.iter().map(|line| &line.record).filter(|run| run.ending == Ending::Valid);
     let tested: BTreeSet<&Cell> = valid.map(|run| &run.cell).collect();
@@ -162,13 +168,10 @@ pub fn junit_of_lines(runs: &[&Line]) -> String {
                 Ending::Valid if evidence.as_ref().is_some_and(Evidence::has_known_issue) => {
                     cases::CaseOutcome::Skipped
                 }
-                Ending::Valid => cases::CaseOutcome::Valid,
-                Ending::Violation => cases::CaseOutcome::Violation,
                 Ending::Unknown if run.untested && tested.contains(&run.cell) => {
                     cases::CaseOutcome::Skipped
                 }
-                Ending::Unknown => cases::CaseOutcome::Unknown,
-                Ending::Infrastructure | Ending::Bug => cases::CaseOutcome::Error,
+                ending => case_outcome(ending),
             },
             why: why.to_owned(),
             details: match run.ending {
@@ -179,8 +182,30 @@ pub fn junit_of_lines(runs: &[&Line]) -> String {
             seconds: run.seconds,
         });
     }
+    let passes = |case: &Case| {
+        matches!(case.ending, cases::CaseOutcome::Valid | cases::CaseOutcome::Skipped)
+    };
+    if verdict != Ending::Valid && suites.values().flatten().all(passes) {
+        suites.entry("rashomon".to_owned()).or_default().push(Case {
+            name: "all runs".to_owned(),
+            ending: case_outcome(verdict),
+            why: why.to_owned(),
+            details: why.to_owned(),
+            operations: 0,
+            seconds: 0.0,
+        });
+    }
     let suites = suites.iter().map(|(name, cases)| Suite { name, cases });
     cases::junit(&suites.collect::<Vec<_>>())
+}
+
+fn case_outcome(ending: Ending) -> cases::CaseOutcome {
+    match ending {
+        Ending::Valid => cases::CaseOutcome::Valid,
+        Ending::Violation => cases::CaseOutcome::Violation,
+        Ending::Unknown => cases::CaseOutcome::Unknown,
+        Ending::Infrastructure | Ending::Bug => cases::CaseOutcome::Error,
+    }
 }
 
 /// Returns the case of `check`, one of `check_count` that failed in `run`. `place` names the run.

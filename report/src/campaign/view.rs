@@ -25,7 +25,6 @@ pub fn view(triaged: &Triaged, place: Option<&str>) -> SummaryView {
     for (index, kind) in summary.kinds.iter().enumerate() {
         view.kinds.push(kind_entry(kind, triaged.findings.get(index), place));
     }
-    tell_apart(&mut view.kinds, &triaged.findings);
     view.notes.extend(tally::error_notes(&summary.doubts, &triaged.tally));
     view.notes.extend(summary.past.iter().map(past_note));
     view.notes.extend(leftovers::notes(
@@ -95,18 +94,6 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
         facts,
         known_issue: identified.map_or(String::new(), |found| found.known_issue.clone()),
         ..Entry::titled(format!("{system}: {title}"), frequency)
-    }
-}
-
-/// Adds the faults that all runs of a kind have to its title, if another kind has the same title.
-fn tell_apart(kinds: &mut [Entry], findings: &[Identified]) {
-    let titles = Vec::from_iter(kinds.iter().map(|kind| kind.title.clone()));
-    for (kind, found) in kinds.iter_mut().zip(findings) {
-        let is_shared = titles.iter().filter(|title| **title == kind.title).count() > 1;
-        if is_shared && !found.faults.is_empty() {
-            let faults = Vec::from_iter(found.faults.iter().map(String::as_str));
-            kind.title += &format!(" with {}", faults.join(", "));
-        }
     }
 }
 

@@ -217,19 +217,29 @@ fn write_report_start(html: &mut String, page: &Page<'_>) {
     write_page_start(html, &title, page.verdict, &assets::report_script(), assets::STYLE);
 }
 
+/// Names what went wrong, given the name of an anomaly or of a violated guarantee: `lost writes` for
+/// `no-lost-writes`, and `not serializable` for `serializable`.
+pub(crate) fn what_went_wrong(name: &str, is_guarantee: bool) -> String {
+    let words = name.replace('-', " ");
+    match words.strip_prefix("no ") {
+        _ if !is_guarantee => words,
+        Some(forbidden) => forbidden.to_owned(),
+        None if name.ends_with("serializable") => format!("not {words}"),
+        None => format!("{words} violated"),
+    }
+}
+
 /// Writes the sticky header: the verdict, its cause, and the name of the run.
 fn write_header(html: &mut String, page: &Page<'_>) {
     let (_, sign) = verdict_class_and_icon(page.verdict);
     let cause = match (guarantees::first_violated(page.guarantees), page.finding) {
-        (Some(row), _) if row.guarantee != LINEARIZABLE => Some(&*row.guarantee),
-        (_, Some(finding)) => Some(finding.explanation.cause.as_str()),
+        (Some(row), _) if row.guarantee != LINEARIZABLE => Some((&*row.guarantee, true)),
+        (_, Some(finding)) => Some((finding.explanation.cause.as_str(), false)),
         _ => None,
     };
-    let cause = cause.map_or(String::new(), |cause| {
-        format!(
-            " <span class=\"cause\">{}</span>",
-            with_glossary_tooltip(&cause.replace('-', " "), cause)
-        )
+    let cause = cause.map_or(String::new(), |(cause, is_guarantee)| {
+        let words = with_glossary_tooltip(&what_went_wrong(cause, is_guarantee), cause);
+        format!(" <span class=\"cause\">{words}</span>")
     });
     let _ = write!(
         html,
@@ -518,7 +528,7 @@ fn write_details(
         );
     }
     let outcomes = (page.model != SELF_CHECKED).then(|| tables::render_outcome_table(page));
-    let faults = Some(tables::render_fault_table(page.coverage));
+    let faults = Some(tables::render_fault_table(page, operations));
     for (title, table) in [("Operations", outcomes), ("Faults", faults)] {
         let Some(table) = table else { continue };
         let _ =

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use rashomon_checker::history::Outcome;
 use rashomon_checker::verdict::Finding;
 
+use super::Operations;
 use super::Page;
 use super::counterexample::displayed_operations::DisplayedOperation;
 use super::markup::truncate_with_ellipsis;
@@ -15,6 +16,7 @@ use crate::terminal::details::{MEASURED, labelled_notes};
 use crate::wording::properties::outcome_words;
 use crate::wording::unclaimed;
 use rashomon_harness::commands::SELF_CHECKED;
+use rashomon_harness::facts::{Note, NoteKind};
 use rashomon_harness::figures::{count, instant, many, span};
 use rashomon_harness::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
 use rashomon_harness::results::{Coverage, FunctionSummary, OperationLine, Results};
@@ -62,7 +64,9 @@ pub(super) fn render_statistics(page: &Page<'_>) -> String {
     facts.extend(page.run.map(recovery_statistic));
     let warnings = page.run.into_iter().flat_map(|run| &run.warnings);
     facts.extend(warnings.map(|warning| ("documented".to_owned(), warning.clone())));
-    for (label, note) in page.run.into_iter().flat_map(labelled_notes) {
+    let notes = page.run.into_iter().flat_map(labelled_notes);
+    // The table of faults has the other notes.
+    for (label, note) in notes.filter(|(_, note)| !is_about_faults(note)) {
         let label = if label.is_empty() { MEASURED } else { label };
         facts.push((label.to_owned(), note.text.to_owned()));
     }
@@ -190,12 +194,31 @@ fn counterexample_list(row: &Row) -> Vec<Block> {
     vec![Block::list(row.operations.iter().map(describe)), cycle]
 }
 
+fn is_about_faults(note: &Note<'_>) -> bool {
+    matches!(note.kind, NoteKind::Environment | NoteKind::Clocks)
+}
+
 /// Renders the table of faults, with their effects and the leaders elected during them.
-pub(super) fn render_fault_table(coverage: &Coverage) -> String {
-    if coverage.actual_faults().next().is_none() {
-        return "<p>No faults were injected.</p>".to_owned();
+pub(super) fn render_fault_table(page: &Page<'_>, operations: &Operations) -> String {
+    let coverage = page.coverage;
+    // A simulation's history does not show what applied throughout the run.
+    let stored = page.run.is_none().then(|| operations.stored_figures()).flatten();
+    let figures = page.run.map(|run| &run.figures).or(stored.as_ref());
+    let notes: Vec<Note> = figures.into_iter().flatten().map(|line| Note::read(line)).collect();
+    let has_background = notes.iter().any(|note| note.kind == NoteKind::Environment);
+    let has_faults = coverage.actual_faults().next().is_some();
+    let mut html = match figures {
+        _ if has_faults || has_background => String::new(),
+        Some(_) => "<p>No faults were injected.</p>".to_owned(),
+        None => "<p>The history records no faults.</p>".to_owned(),
+    };
+    for note in notes.into_iter().filter(is_about_faults) {
+        let _ = write!(html, "<p>Note: {}.</p>", escape_html(note.text));
     }
-    let mut html = String::from(
+    if !has_faults {
+        return html;
+    }
+    html.push_str(
         "<table><thead><tr><th class=\"number\">From</th><th class=\"number\">To</th><th>Fault</th><th>Took effect</th>\
          <th>Observed effect</th><th>Leaders elected</th></tr></thead><tbody>",
     );

@@ -229,7 +229,7 @@ fn guarantees_are_listed_with_their_counterexamples() {
     for part in [
         "</span></td><td>yes</td><td>held</td><td>tested 12 times</td>",
         "</span></td><td>no</td><td>not met</td>",
-        "<span class=\"cause\"><span class=\"word\" tabindex=\"0\">monotonic reads<",
+        "<span class=\"cause\"><span class=\"word\" tabindex=\"0\">monotonic reads violated<",
         "<li>process ",
     ] {
         assert!(page.contains(part), "{part}");

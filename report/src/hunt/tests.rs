@@ -142,7 +142,7 @@ fn empty_sections_and_fields_are_omitted() {
     let section = between(&page, "id=\"finding-1\"", "</section>")[0];
     let labels = ["Example", "Severity", "First seen", "Schedule", "Again", "Rate"];
     assert_eq!(between(section, "<dt>", "</dt>"), labels);
-    assert!(section.contains("no faults") && !section.contains("<details"), "{section}");
+    assert!(section.contains("no scheduled faults") && !section.contains("<details"), "{section}");
     assert!(page.contains("<td>not measured</td>"), "{page}");
 }
 

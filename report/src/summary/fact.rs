@@ -100,7 +100,7 @@ impl Fact {
     /// Returns the steps of a fault schedule.
     pub(crate) fn schedule(steps: &[String], is_minimised: bool) -> Self {
         match steps {
-            [] => Fact::text("schedule", "no faults"),
+            [] => Fact::text("schedule", "no scheduled faults"),
             _ => Fact::new("schedule", Value::Steps { steps: steps.to_vec(), is_minimised }),
         }
     }

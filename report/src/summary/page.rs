@@ -54,15 +54,22 @@ impl SummaryView {
     pub fn page_with_runs(&self, runs: &Runs<'_>, stage: Stage) -> String {
         let (faults, performance) = (Faults::of(runs), Performance::of(runs));
         let grid = Grid::of(runs, &self.kinds, &performance, stage == Stage::Running);
-        let mut blocks = Vec::from_iter(stage_note(stage, runs));
-        if stage == Stage::Finished || !runs.is_empty() {
-            blocks.extend([self.lead(), key_figures(runs, &faults), self.remarks()]);
-        }
-        blocks.extend(self.kind_sections(Some(runs), stage));
         let counts = self.outcomes.as_ref().map(OutcomeGrid::fold);
         let seeds = Vec::from_iter(grid.blocks().into_iter().chain(counts));
+        let fault_blocks = faults.blocks();
+        // An empty section is left out of the page.
+        let has_section = |id: &str| match id {
+            "seeds" => !seeds.is_empty(),
+            "faults" => !fault_blocks.is_empty(),
+            _ => !performance.blocks.is_empty(),
+        };
+        let mut blocks = Vec::from_iter(stage_note(stage, runs));
+        if stage == Stage::Finished || !runs.is_empty() {
+            blocks.extend([self.lead(), key_figures(runs, &faults, &has_section), self.remarks()]);
+        }
+        blocks.extend(self.kind_sections(Some(runs), stage));
         blocks.push(Block::section_with_id("seeds", "Runs by seed", seeds));
-        blocks.push(Block::section_with_id("faults", "Faults", faults.blocks()));
+        blocks.push(Block::section_with_id("faults", "Faults", fault_blocks));
         blocks.extend(self.coverage_sections());
         let title = "Availability and latency";
         blocks.push(Block::section_with_id("performance", title, performance.blocks));
@@ -211,9 +218,12 @@ fn stage_note(stage: Stage, runs: &Runs<'_>) -> Option<Block> {
 }
 
 /// Returns a line that sums up what was tested, with links to the sections that say more.
-fn key_figures(runs: &Runs<'_>, faults: &Faults) -> Block {
+fn key_figures(runs: &Runs<'_>, faults: &Faults, has_section: &dyn Fn(&str) -> bool) -> Block {
     let figure = |label: &str, section: &str, value: String| {
-        Text::classed("", label) + " " + Text::link_to_section(section, Text::strong(value))
+        let value = Text::strong(value);
+        let value =
+            if has_section(section) { Text::link_to_section(section, value) } else { value };
+        Text::classed("", label) + " " + value
     };
     let mut items = vec![figure("Tested", "seeds", runs.subjects())];
     items.extend(first_names(runs.guarantees()).map(|names| figure("Checked", "seeds", names)));

@@ -60,6 +60,8 @@ impl Limit {
             Vec::from_iter(titled.take(MAX_HEADINGS).map(|entry| brief::heading(entry, look)));
         if others.len() > lines.len() {
             lines.push(format!("and {} more (see --verbose)", count(others.len() - lines.len())));
+        } else if !lines.is_empty() {
+            lines.push("the details are left out (see --verbose)".to_owned());
         }
         (shown.to_vec(), lines)
     }

@@ -144,6 +144,8 @@ pub(crate) fn labelled_notes(results: &Results) -> impl Iterator<Item = (&'stati
             NoteKind::NodeData => "data",
             NoteKind::Services => "services",
             NoteKind::Settings => "settings",
+            NoteKind::Environment => "background",
+            NoteKind::Clocks => "clocks",
             NoteKind::Caveat => "note",
             _ if index == 0 => MEASURED,
             _ => "",

@@ -161,7 +161,12 @@ fn format_footer(results: &Results, look: &Look) -> Styled {
         text += look.labelled(Ink::Faint, "faults", &faults);
     }
     for (label, note) in details::labelled_notes(results) {
-        let is_detail = matches!(note.kind, NoteKind::Differences | NoteKind::Settings);
+        let is_detail = match note.kind {
+            NoteKind::Differences | NoteKind::Settings | NoteKind::Clocks => true,
+            // Without this line, the summary would only say that the run had no faults.
+            NoteKind::Environment => results.coverage.actual_faults().next().is_some(),
+            _ => false,
+        };
         if look.detail == Detail::Normal && !is_detail {
             text += look.labelled(Ink::Name, label, note.text);
         }

@@ -35,6 +35,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A network fault that holds back messages and delivers them when the link is healed."
     "slow":
         "A network fault that delays every message on a link."
+    "duplicate":
+        "A network fault of the simulator that delivers a given fraction of messages twice."
     "lose":
         "A network fault that drops a given fraction of packets. TCP retransmits them, so messages \
          arrive late or the connection breaks."
@@ -69,6 +71,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "clock-jump, leap":
         "A fault that moves a node's clock forward at once, as when a virtual machine resumes. \
          Timeouts and leases on that node expire early."
+    "clock-offset, clock offsets":
+        "The simulator starts the nodes' clocks up to 1,000 s apart. This counts as a fault only for \
+         a store that orders writes by its clocks."
     "clock-drift, drift":
         "A fault that makes a node's clock run faster or slower than real time."
     "clock-strobe, strobe":
@@ -96,10 +101,10 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "rollback, save":
         "A fault that replaces a stopped node's data with an earlier copy, as when an old backup \
          is restored. The schedule step `save` makes the copy."
-    "membership":
+    "membership, add, remove, retire, transfer":
         "The kind of fault that reconfigures the cluster while it is serving: nodes are added and \
          removed, and leadership is transferred."
-    "crash point, crash points":
+    "crash point, crash points, suspend":
         "A place in a node's program at which a fault is injected: a disk call, the entry of a \
          function, or a log line. Rashomon holds the thread that reaches it and then injects the \
          fault, to hit time windows that are too short for randomly timed faults."
@@ -108,4 +113,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "admin, admin action":
         "An administrative operation that a schedule performs on a node during a run, such as \
          compacting its log. The history records it as a fault."
+    "damage":
+        "In a known issue, any fault that changes a node's files: flip, truncate, rollback or bit-rot."
+    "failover, majority-down":
+        "Events that a known issue can require besides faults: a new leader was elected, or most \
+         nodes were down at the same time."
 };

@@ -5,6 +5,7 @@
 mod collections;
 mod consistency;
 mod faults;
+mod findings;
 mod invariants;
 mod replication;
 mod runs;
@@ -15,6 +16,7 @@ mod transactions;
 use std::borrow::Cow;
 
 use rashomon_checker::transactions::{Level, Order};
+use rashomon_harness::campaign::Signature;
 use rashomon_harness::cause::suspects;
 use rashomon_harness::comparison::anomalies::AnomalyKind;
 
@@ -36,8 +38,9 @@ macro_rules! topics {
 use topics;
 
 /// The glossary entries, grouped by subject, in the order in which they are listed.
-const TOPICS_BY_SUBJECT: [&[Topic]; 7] = [
+const TOPICS_BY_SUBJECT: [&[Topic]; 8] = [
     runs::TOPICS,
+    findings::TOPICS,
     consistency::TOPICS,
     transactions::TOPICS,
     collections::TOPICS,
@@ -82,6 +85,21 @@ pub fn find(word: &str) -> Option<Topic> {
         .or_else(|| find_isolation_level(&term))
         .or_else(|| find_suspect(&term))
         .or_else(|| find_counted_anomaly(&term))
+        .or_else(|| find_invariant_by_label(&term))
+        .or_else(|| find_violated_guarantee(&term))
+}
+
+/// Looks up an invariant by the label that verdicts print for it.
+fn find_invariant_by_label(term: &str) -> Option<Topic> {
+    let has_label = |topic: &&Topic| normalise_term(Signature::invariant_label(topic.name)) == term;
+    invariants::TOPICS.iter().find(has_label).copied()
+}
+
+/// Looks up a guarantee by the words for its violation: `duplicates`, `not serializable` or
+/// `convergence violated`.
+fn find_violated_guarantee(term: &str) -> Option<Topic> {
+    let guarantee = term.strip_prefix("not-").or(term.strip_suffix("-violated"));
+    guarantee.map_or_else(|| find_entry(&format!("no-{term}")), find)
 }
 
 fn normalise_term(term: &str) -> String {

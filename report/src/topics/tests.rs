@@ -156,3 +156,64 @@ fn no_term_is_defined_twice() {
         assert!(!name.is_empty() && seen.insert(normalise_term(name)), "`{name}` is defined twice");
     }
 }
+
+/// Returns the first group of each match of `pattern` in the product's sources, outside their tests.
+fn names_in_sources(pattern: &str) -> BTreeSet<String> {
+    let pattern = regex::Regex::new(pattern).expect("a valid pattern");
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let crates = ["checker", "harness", "simulator", "stores", "systems"];
+    let mut pending: Vec<_> = crates.map(|name| root.join(name).join("src")).into();
+    let mut names = BTreeSet::new();
+    while let Some(path) = pending.pop() {
+        if path.file_stem().is_some_and(|stem| stem == "tests") {
+            continue;
+        }
+        if path.is_dir() {
+            pending.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = std::fs::read_to_string(&path).unwrap();
+            let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+            names.extend(pattern.captures_iter(product).map(|found| found[1].to_owned()));
+        }
+    }
+    names
+}
+
+#[test]
+fn every_name_that_the_sources_give_a_finding_is_defined() {
+    let findings = names_in_sources(r#"\.named\(\s*"([^"]+)""#);
+    assert!(findings.contains("replicas-differ") && findings.len() > 15, "{findings:?}");
+    assert_defined(findings);
+    let constants = names_in_sources(r#"/// The name of the finding.*\n.*: &str = "([^"]+)""#);
+    assert!(constants.contains("first-start"), "{constants:?}");
+    assert_defined(constants);
+    let invariants = names_in_sources(r#"InvariantViolation::new\(\s*"([^"]+)""#);
+    assert!(invariants.contains("sense") && invariants.len() > 15, "{invariants:?}");
+    assert_defined(invariants.iter().map(|name| Signature::invariant(name).to_string()));
+}
+
+#[test]
+fn every_heading_and_title_of_a_violation_is_defined() {
+    let levels = Level::all().map(|level| level.to_string());
+    for name in Guarantee::ALL.map(|guarantee| guarantee.to_string()).into_iter().chain(levels) {
+        let heading = crate::html::what_went_wrong(&name, true);
+        assert!(!heading.starts_with("no "), "{heading}");
+        assert!(find(&heading).is_some(), "the glossary has no entry for `{heading}`");
+        assert_defined([Signature { guarantee: name.clone(), cause: name }.to_string()]);
+    }
+    let titles = "lost writes, lost data, no recovery, replicas differ, data loss, wrong result, \
+                  outage, lost-write, not-recovered, not tested";
+    assert_defined(titles.split(", "));
+}
+
+#[test]
+fn every_kind_of_fault_that_a_summary_names_is_defined() {
+    let entry = "[[issue]]\nname = 'n'\nsymptom = 'crash'\nfaults = 'nonsense'";
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, entry).unwrap();
+    let error = rashomon_harness::triage::KnownIssues::read(file.path()).unwrap_err().to_string();
+    let listed = error.split([',', ' ']).skip_while(|word| *word != "add");
+    let kinds: Vec<&str> = listed.take_while(|word| *word != "truncate").collect();
+    assert!(kinds.contains(&"clock-offset"), "{error}");
+    assert_defined(kinds.into_iter().filter(|kind| !["", "any"].contains(kind)));
+}

@@ -1,10 +1,17 @@
-//! Counts the faults of a run's environment, which its history does not record.
+//! Reports the faults that apply throughout a run, which its history does not record.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_checker::consistency::Clocks;
+use rashomon_harness::cause::Statement;
+use rashomon_harness::facts::{CLOCKS_NOTE, ENVIRONMENT_NOTE};
 use rashomon_harness::triage::Measures;
-use rashomon_nemesis::{Action, NodeFault};
 
+use crate::Scenario;
 use crate::scenario::environment::{Chance, Environment, Latency};
 use crate::verdict::CheckedRun;
+use crate::world::initial_clock_readings;
 
 /// A latency that varies by this many nanoseconds is a fault, and not that of a quiet data centre.
 const SLOW_SPREAD: u64 = 4_000_000;
@@ -21,42 +28,70 @@ impl CheckedRun {
     /// as one fault.
     #[doc(hidden)]
     pub fn add_environment_to(&self, measures: &mut Measures) {
-        let (environment, traffic) = (&self.scenario.climate, &self.recorded.traffic);
-        let chances = [
-            ("lose", environment.loss, traffic.lost > 0),
-            ("duplicate", environment.duplication, traffic.duplicated > 0),
-            ("slow", environment.holding, traffic.held > 0),
-            ("power-loss", environment.power_loss, self.has_random_power_loss()),
-        ];
-        for (kind, chance, took_effect) in chances {
-            if chance != Chance::NEVER {
-                measures.add_fault(kind, took_effect);
-            }
-        }
-        let usual = Environment::FAULT_FREE;
-        if environment.latency.is_slow(usual.latency) || environment.uneven != usual.uneven {
-            measures.add_fault("slow", true);
-        }
-        if environment.fsync.is_slow(usual.fsync) {
-            measures.add_fault("slow-disk", true);
-        }
-        if environment.drift_ppm > 0 {
-            measures.add_fault("clock-drift", true);
+        for (kind, took_effect) in self.environment() {
+            measures.add_fault(kind, took_effect);
         }
     }
 
-    /// Returns whether nodes crashed more often than the run's other faults can explain.
-    fn has_random_power_loss(&self) -> bool {
-        let stopped_nodes = |action| match action {
-            Action::Shutdown(_, nodes)
-            | Action::Retire(nodes)
-            | Action::Node(NodeFault::Squeeze, nodes) => nodes.len() as u64,
-            _ => 0,
-        };
-        let faults = &self.judged.results.coverage.faults;
-        let scheduled: u64 =
-            faults.iter().filter_map(|fault| fault.action()).map(stopped_nodes).sum();
-        let stats = &self.recorded.hardship;
-        stats.crashes > scheduled + stats.disk_failures
+    /// Returns the kinds of fault of the environment that took effect.
+    pub(crate) fn effective_environment(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let effective = self.environment().into_iter().filter(|(_, took_effect)| *took_effect);
+        effective.map(|(kind, _)| kind).collect::<BTreeSet<_>>().into_iter()
+    }
+
+    /// Returns each fault of the environment, and whether it took effect.
+    fn environment(&self) -> Vec<(&'static str, bool)> {
+        let (environment, traffic) = (&self.scenario.climate, &self.recorded.traffic);
+        let usual = Environment::FAULT_FREE;
+        let has_slow_links =
+            environment.latency.is_slow(usual.latency) || environment.uneven != usual.uneven;
+        let faults = [
+            ("lose", environment.loss != Chance::NEVER, traffic.lost > 0),
+            ("duplicate", environment.duplication != Chance::NEVER, traffic.duplicated > 0),
+            ("slow", environment.holding != Chance::NEVER, traffic.held > 0),
+            ("slow", has_slow_links, true),
+            ("slow-disk", environment.fsync.is_slow(usual.fsync), true),
+            ("clock-drift", environment.drift_ppm > 0, true),
+            ("clock-offset", self.compares_clocks() && !self.clock_offsets().is_empty(), true),
+        ];
+        let present = faults.into_iter().filter(|(_, is_present, _)| *is_present);
+        present.map(|(kind, _, took_effect)| (kind, took_effect)).collect()
+    }
+
+    /// Returns whether the store orders writes by its clocks. To any other, an offset is no fault,
+    /// because monotonic clocks never share an epoch.
+    fn compares_clocks(&self) -> bool {
+        self.judged.results.plan.guarantees.clocks != Clocks::PERFECT
+    }
+
+    /// Returns how far each initial node's clock starts ahead of the earliest, or nothing if the
+    /// clocks agree.
+    fn clock_offsets(&self) -> Vec<Duration> {
+        let Scenario { nodes, climate, seed, .. } = &self.scenario;
+        if self.scenario.has_synchronised_clocks() || *nodes < 2 {
+            return Vec::new();
+        }
+        let readings = initial_clock_readings(*nodes, climate, *seed);
+        let earliest = readings.iter().min().copied().unwrap_or_default();
+        readings.into_iter().map(|reading| reading - earliest).collect()
+    }
+
+    /// Adds the environment's faults and the clocks' offsets to the run's results.
+    pub(crate) fn describe_environment(&mut self) {
+        let kinds: Vec<&str> = self.effective_environment().collect();
+        let (offsets, compares_clocks) = (self.clock_offsets(), self.compares_clocks());
+        let results = &mut self.judged.results;
+        if !kinds.is_empty() {
+            results.figures.push(format!("{ENVIRONMENT_NOTE} {}", kinds.join(", ")));
+        }
+        let Some(largest) = offsets.iter().max() else { return };
+        let describe =
+            |(number, offset): (u16, &Duration)| format!("n{number} {:.1} s", offset.as_secs_f64());
+        let all: Vec<String> = (1..).zip(&offsets).map(describe).collect();
+        results.figures.push(format!("{CLOCKS_NOTE} {}", all.join(", ")));
+        if let Some(cause) = results.cause.as_mut().filter(|_| compares_clocks) {
+            let text = format!("The clocks started up to {:.0} s apart.", largest.as_secs_f64());
+            cause.because.push(Statement { text, nodes: Vec::new() });
+        }
     }
 }

@@ -4,6 +4,5 @@ mod environment_faults;
 pub(crate) mod event_log;
 #[doc(hidden)]
 pub mod labels;
-pub(crate) mod likely_causes;
 pub(crate) mod recorded;
 pub(crate) mod snapshots;

@@ -31,7 +31,6 @@ use super::Scenario;
 use super::world::{
     FaultChange, FaultEvent, MessageRecorder, ObserverOptions, Response, World, WorldEvent,
 };
-use crate::Tuning;
 use crate::faults::random_faults::RandomFault;
 use crate::output::event_log::EventLog;
 use crate::output::recorded::{RecordOptions, Recorded};
@@ -106,7 +105,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         record: RecordOptions,
     ) -> Self {
         let mut world = World::new(scenario.nodes, options, scenario.climate, scenario.seed);
-        if let (_, Tuning::Default) = Tuning::split(&scenario.store) {
+        if scenario.has_synchronised_clocks() {
             world.synchronise_clocks();
         }
         world.event_log = record.story.then(EventLog::default);
@@ -179,9 +178,9 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             .map_or(Ok(()), |checkpoints| self.resume_from_checkpoint(checkpoints));
         let result = resumed.and_then(|()| self.run_phases());
         self.keep_first_violation(result);
+        self.record_crashes();
         if let Some(checkpoints) = checkpoints {
             checkpoints.times.breaches = self.breaches;
-            checkpoints.times.first_power_loss_ns = self.world.first_power_loss_ns;
         }
         let mut sightings = self.checker.as_ref().map_or_else(Vec::new, W::sightings);
         sightings.extend(self.world.stats.coverage_counters());
@@ -245,6 +244,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             {
                 return Ok(Some(why));
             }
+            self.record_crashes();
             if !self.world.fault_events.is_empty() {
                 self.record_random_faults();
             }
@@ -551,6 +551,13 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         // The event's line number in the history file.
         event.line = self.events.len() as u32 + 1;
         self.events.push(event);
+    }
+
+    /// Writes history events for the environment's crashes and the restarts after them.
+    fn record_crashes(&mut self) {
+        for entry in std::mem::take(&mut self.world.crash_entries) {
+            self.record_entry(entry);
+        }
     }
 
     /// Writes history events for the random faults that have started or ended.

@@ -44,7 +44,7 @@ pub use crate::deprecated::scenario::*;
 pub struct Scenario {
     /// The name of the store, with its settings. With the suffix `@default`, a built-in store has
     /// the other settings of a live run. Otherwise the seed chooses them, and `election` applies only
-    /// with the suffix `@random`.
+    /// with the suffix `@random`. A last suffix `@synchronised` makes the clocks agree at the start.
     pub store: String,
     /// The planted bug, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -11,6 +11,9 @@ use rashomon_systems::builtin::parse_store;
 
 use super::Scenario;
 
+/// The last suffix of a scenario's `store`, if its clocks agree at the start whatever its tuning.
+pub(crate) const SYNCHRONISED: &str = "@synchronised";
+
 /// The source of a built-in store's timeouts, quorums and limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
@@ -35,6 +38,7 @@ impl Tuning {
 
     /// Splits the `store` of a scenario into the store's name and its tuning.
     pub fn split(store: &str) -> (&str, Tuning) {
+        let store = store.strip_suffix(SYNCHRONISED).unwrap_or(store);
         let strip = |tuning: Tuning| Some((store.strip_suffix(tuning.suffix())?, tuning));
         strip(Tuning::Default).or(strip(Tuning::Random)).unwrap_or((store, Tuning::Unmarked))
     }
@@ -52,6 +56,11 @@ fn given_election(name: &str) -> Option<Election> {
 }
 
 impl Scenario {
+    /// Returns whether all clocks agree at the start.
+    pub(crate) fn has_synchronised_clocks(&self) -> bool {
+        self.store.ends_with(SYNCHRONISED) || Tuning::split(&self.store).1 == Tuning::Default
+    }
+
     /// Returns whether the seed overrides election timeouts that the store's name gives.
     #[doc(hidden)]
     pub fn ignores_election(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_checker::history::History;
-use rashomon_harness::triage::{Evidence, Measures, Simulation};
+use rashomon_harness::triage::{Evidence, Simulation};
 
 use super::checkpoints::{Checkpoints, Times};
 use crate::system::{Simulated, Stores};
@@ -39,18 +39,12 @@ impl CheckedRun {
         let results = &self.judged.results;
         let mut evidence = Evidence::of(results, history);
         let simulation = Simulation { work: self.work(), breaches: times.breaches.clone() };
-        evidence.add_simulation(simulation, &self.starts_of_environment(times), &results.why);
+        evidence.add_simulation(simulation, &self.starts_of_environment(), &results.why);
         evidence
     }
 
-    /// Returns the time from which each fault of the environment took effect, in nanoseconds. A
-    /// power loss can be rare, whereas the others apply from the start.
-    fn starts_of_environment(&self, times: &Times) -> BTreeMap<String, u64> {
-        let mut environment = Measures::default();
-        self.add_environment_to(&mut environment);
-        let effective = environment.faults.into_iter().filter(|(_, count)| count.effective > 0);
-        let mut starts = BTreeMap::from_iter(effective.map(|(kind, _)| (kind, 0)));
-        starts.extend(times.first_power_loss_ns.map(|at_ns| ("power-loss".to_owned(), at_ns)));
-        starts
+    /// Returns the faults of the environment that took effect. Each applies from time 0.
+    fn starts_of_environment(&self) -> BTreeMap<String, u64> {
+        self.effective_environment().map(|kind| (kind.to_owned(), 0)).collect()
     }
 }

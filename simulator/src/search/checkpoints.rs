@@ -52,8 +52,6 @@ struct Checkpoint {
 pub(crate) struct Times {
     /// The first violation of each invariant.
     pub(crate) breaches: Vec<Breach>,
-    /// The time of the environment's first power loss.
-    pub(crate) first_power_loss_ns: Option<u64>,
 }
 
 impl Checkpoints {

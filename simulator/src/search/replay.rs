@@ -16,6 +16,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use crate::scenario::ScenarioFile;
 use crate::search::shrink::Symptom;
 use crate::verdict::{CheckedRun, SeedError, run_scenario, write_history};
+use crate::world::crashes::without_environment_crashes;
 use crate::{RecordOptions, Scenario, Simulated};
 
 /// The search for a stored violation ends after this many seeds or `EVENTS_MAX` simulated events,
@@ -96,16 +97,11 @@ impl Stored {
         let stored = String::from_utf8_lossy(self.history.as_ref()?);
         let mut replayed = Vec::new();
         write_history(&run.recorded.events, &mut replayed).ok()?;
-        let replayed = String::from_utf8_lossy(&replayed);
-        // Ignore the finding events at the end of a stored history. Findings are compared through
-        // the run's results instead.
-        let finding = format!("\"f\":\"{}\"", Finding::FUNCTION);
-        let is_event = |line: &&str| !line.contains(&finding);
-        let (mut stored, mut replayed) =
-            (stored.lines().filter(is_event), replayed.lines().filter(is_event));
-        let pairs = std::iter::repeat_with(|| (stored.next(), replayed.next()));
-        let mut pairs = pairs.take_while(|pair| *pair != (None, None));
-        pairs.position(|(stored, replayed)| stored != replayed).map(|index| index + 1)
+        let mut earlier = Vec::new();
+        write_history(&without_environment_crashes(&run.recorded.events), &mut earlier).ok()?;
+        // Releases up to 0.5.0 did not record the environment's crashes.
+        let difference = first_different_line(&stored, &replayed)?;
+        Some(difference.max(first_different_line(&stored, &earlier)?))
     }
 
     /// Looks for the stored violation if `run` lacks it. Runs the same scenario with other seeds,
@@ -176,4 +172,18 @@ fn violation_name(results: &Results) -> Option<String> {
         None if results.recovery.missing.is_some() => Symptom::Stuck.to_string(),
         None => signature.cause,
     })
+}
+
+/// Returns the first line in which two histories differ, counted from 1.
+fn first_different_line(stored: &str, replayed: &[u8]) -> Option<usize> {
+    let replayed = String::from_utf8_lossy(replayed);
+    // Ignore the finding events at the end of a stored history. Findings are compared through
+    // the run's results instead.
+    let finding = format!("\"f\":\"{}\"", Finding::FUNCTION);
+    let is_event = |line: &&str| !line.contains(&finding);
+    let (mut stored, mut replayed) =
+        (stored.lines().filter(is_event), replayed.lines().filter(is_event));
+    let pairs = std::iter::repeat_with(|| (stored.next(), replayed.next()));
+    let mut pairs = pairs.take_while(|pair| *pair != (None, None));
+    pairs.position(|(stored, replayed)| stored != replayed).map(|index| index + 1)
 }

@@ -21,6 +21,7 @@ use super::edits::{
 };
 use crate::faults::random_faults::RandomFault;
 use crate::scenario::environment::{Chance, Environment};
+use crate::scenario::tuning::SYNCHRONISED;
 use crate::system::Simulated;
 use crate::verdict::{CheckedRun, SeedError, check_recorded, run_scenario};
 use crate::{RecordOptions, Scenario, Tuning, Values};
@@ -343,6 +344,13 @@ impl<'a> Shrinker<'a> {
             candidate.climate.every.set(fault, None);
             self.try_candidate(candidate);
         }
+        let has_offsets =
+            |run: &CheckedRun| run.effective_environment().any(|kind| kind == "clock-offset");
+        // Only the names of built-in stores take suffixes.
+        if self.system.is_selectable() && self.witness.as_ref().is_some_and(has_offsets) {
+            let store = self.best.store.clone() + SYNCHRONISED;
+            self.try_candidate(Scenario { store, ..self.best.clone() });
+        }
     }
 
     /// Tries to reset the value encoding, sessions, limits and store settings to their defaults.
@@ -353,7 +361,8 @@ impl<'a> Shrinker<'a> {
             |scenario| scenario.small_limits = false,
             |scenario| {
                 let (name, tuning) = Tuning::split(&scenario.store);
-                scenario.store = tuning.mark(name.split(':').next().unwrap_or(name));
+                let clocks = if scenario.store.ends_with(SYNCHRONISED) { SYNCHRONISED } else { "" };
+                scenario.store = tuning.mark(name.split(':').next().unwrap_or(name)) + clocks;
             },
         ];
         for change in changes {

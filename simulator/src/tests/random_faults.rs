@@ -39,7 +39,11 @@ fn random_faults_appear_in_the_history() {
         let coverage = &run.judged.results.coverage;
         for fault in &coverage.faults {
             kinds.insert(fault.kind.clone());
-            let to = fault.to_ns.expect("every fault ends");
+            // A node that finds a corrupted record after a crash never restarts.
+            let node = fault.done.rsplit(' ').next().unwrap();
+            let is_lost =
+                coverage.faults.iter().any(|other| other.done == format!("bit-rot {node}"));
+            let to = fault.to_ns.or(is_lost.then_some(fault.from_ns)).expect("every fault ends");
             assert!(to >= fault.from_ns, "seed {seed}: {fault:?}");
             assert!(to <= 8_000_000_000 || fault.kind == "bit-rot", "seed {seed}: {fault:?}");
             assert!(

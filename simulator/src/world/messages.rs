@@ -1,6 +1,7 @@
 //! Records the messages between nodes, including lost ones, so that a report can show what led to a
 //! violation.
 
+use rashomon_checker::text::truncate_with_ellipsis;
 use rashomon_harness::results::{DeliveryStatus, MessageLine};
 use rashomon_stores::replica::{NodeId, Replica};
 
@@ -17,7 +18,7 @@ pub struct TimeRange {
 }
 
 /// Maximum number of characters recorded per message.
-const MAX_MESSAGE_CHARS: usize = 120;
+const MAX_MESSAGE_CHARS: usize = 600;
 
 /// Collects the messages within a time interval.
 #[derive(Clone, Debug)]
@@ -58,7 +59,11 @@ impl<R: Replica, W> World<R, W> {
         if let Some(MessageRecorder { interval, messages }) = &mut self.message_recorder
             && (interval.from_ns..=interval.to_ns).contains(&now)
         {
-            let text: String = format!("{message:?}").chars().take(MAX_MESSAGE_CHARS).collect();
+            let contents = truncate_with_ellipsis(&format!("{message:?}"), MAX_MESSAGE_CHARS);
+            let text = match R::label(message) {
+                Some(label) => format!("{label}\n{contents}"),
+                None => contents,
+            };
             let (from, to) = (from.to_string(), to.to_string());
             messages.push(MessageLine { time_ns: now, from, to, fate: status, text });
         }

@@ -9,6 +9,7 @@
 pub(crate) mod client;
 pub(crate) mod clock;
 mod core_failures;
+pub(crate) mod crashes;
 pub(crate) mod disk;
 mod event;
 pub(crate) mod event_queue;
@@ -23,9 +24,11 @@ mod random_faults;
 
 use std::collections::VecDeque;
 
+use crashes::Crash;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::results::DeliveryStatus;
+use rashomon_harness::run::recorder::Entry;
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_nemesis::{Grudge, LinkFault, Part};
 use rashomon_stores::observe::Observer;
@@ -76,6 +79,8 @@ struct SimulatedNode<R: Replica> {
     faults: ScheduledFaults,
     /// Time at which the node restarts automatically after a random fault.
     restart_at: Option<u64>,
+    /// The crash that keeps the node down, if the environment caused it.
+    crash: Option<Crash>,
     corruption: DiskCorruption,
     /// Records the node's events and takes part in distributed snapshots, if enabled.
     observer: Option<Box<Observer<R>>>,
@@ -99,12 +104,9 @@ enum DiskCorruption {
 impl<R: Replica> SimulatedNode<R> {
     /// Creates a node that has never run.
     fn new(environment: &Environment, node_rng: &mut ChaCha8Rng) -> Self {
-        let drift = i64::from(environment.drift_ppm);
-        let offset = node_rng.random_range(0..CLOCK_OFFSET_MAX);
-        let rate = random_drift(drift, node_rng);
         SimulatedNode {
             disk: Disk::new(),
-            clock: Clock::new(offset, rate),
+            clock: random_clock(environment, node_rng),
             incarnations: 0,
             busy_until: 0,
             backlog: VecDeque::new(),
@@ -114,6 +116,7 @@ impl<R: Replica> SimulatedNode<R> {
             fsync_fails: false,
             faults: ScheduledFaults::default(),
             restart_at: None,
+            crash: None,
             corruption: DiskCorruption::Intact,
             observer: None,
             tick: None,
@@ -150,6 +153,18 @@ struct TimerState {
 /// Maximum initial offset of a node's clock, in nanoseconds. Clocks need not share an epoch.
 const CLOCK_OFFSET_MAX: u64 = 1_000_000_000_000;
 
+fn random_clock(environment: &Environment, node_rng: &mut ChaCha8Rng) -> Clock {
+    let offset = node_rng.random_range(0..CLOCK_OFFSET_MAX);
+    Clock::new(offset, random_drift(i64::from(environment.drift_ppm), node_rng))
+}
+
+/// Returns the first readings of the clocks in a [new](World::new) world, unless they are
+/// [synchronised](World::synchronise_clocks).
+pub(crate) fn initial_clock_readings(size: u16, environment: &Environment, seed: u64) -> Vec<Time> {
+    let mut node_rng = stream(seed, Stream::World);
+    (0..size).map(|_| random_clock(environment, &mut node_rng).read(0)).collect()
+}
+
 /// The simulated cluster. `W` is the payload of the driver's timers.
 #[derive(Clone, Debug)]
 pub(super) struct World<R: Replica, W> {
@@ -167,8 +182,8 @@ pub(super) struct World<R: Replica, W> {
     /// Nodes that started, not yet passed to the invariant checker.
     started: Vec<NodeId>,
     pub(super) stats: FaultStats,
-    /// The time of the environment's first power loss.
-    pub(super) first_power_loss_ns: Option<u64>,
+    /// History entries for the environment's crashes, which the driver has not yet taken.
+    pub(super) crash_entries: Vec<Entry>,
     /// Number of events processed so far.
     pub(super) events: u64,
     livelock_detector: LivelockDetector,
@@ -212,7 +227,7 @@ impl<R: Replica, W> World<R, W> {
             reads: Vec::new(),
             started: Vec::new(),
             stats: FaultStats::default(),
-            first_power_loss_ns: None,
+            crash_entries: Vec::new(),
             events: 0,
             livelock_detector: LivelockDetector::default(),
             event_log: None,
@@ -328,6 +343,7 @@ impl<R: Replica, W> World<R, W> {
         let (gate, timers, requests) = (Gate::default(), Vec::new(), Vec::new());
         node.running = Some(RunningNode { core, effects, gate, timers, requests });
         self.log(|| format!("{id} starts"));
+        self.end_crash(id);
         let incarnation = self.nodes[node_index(id)].incarnations;
         self.observe(id, |observer, now| observer.started(now, incarnation));
         self.end_random_fault(id, RandomFault::FsyncFailure);

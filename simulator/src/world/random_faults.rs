@@ -4,6 +4,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_stores::replica::{NodeId, Replica};
 
+use super::crashes::CrashCause;
 use super::{DiskCorruption, Event, World, WorldEvent, node_index};
 use crate::faults::random_faults::RandomFault;
 use crate::scenario::environment::{Chance, Environment};
@@ -198,14 +199,15 @@ impl<R: Replica, W> World<R, W> {
                 *failures += 1;
                 self.stats.writes_without_room += 1;
                 self.log(|| format!("{id} stops because its disk is full"));
+                self.crash_unscheduled(id, CrashCause::FullDisk);
             }
             None => {
                 let description = format!("an fsync of {id} fails, and it stops");
                 self.record_fault_start(id, RandomFault::FsyncFailure, self.now, None, description);
+                self.take_down(id);
             }
         }
         self.stats.disk_failures += 1;
-        self.take_down(id);
         let at = self.now + self.fault_rng.random_range(RESTART_DELAY_MAX / 30..RESTART_DELAY_MAX);
         self.nodes[node_index(id)].restart_at = Some(at);
         self.queue.push(at, Event::Restart { node: id });
@@ -219,11 +221,10 @@ impl<R: Replica, W> World<R, W> {
         let is_disabled = self.environment.power_loss == Chance::NEVER;
         if is_disabled
             || self.nodes[node_index(id)].incarnations != incarnation
-            || !self.take_down(id)
+            || !self.crash_unscheduled(id, CrashCause::PowerLoss)
         {
             return WorldEvent::Nothing;
         }
-        self.first_power_loss_ns.get_or_insert(self.now);
         let duration = DOWNTIME_MIN << self.fault_rng.random_range(0..DOWNTIME_DOUBLINGS);
         let at = self.now + self.fault_rng.random_range(DOWNTIME_MIN..=2 * duration);
         self.nodes[node_index(id)].restart_at = Some(at);

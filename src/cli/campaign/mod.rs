@@ -17,7 +17,7 @@ use rashomon_harness::campaign::{Ending, Loaded, LogError, Plan, Shard, Summary,
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
-use rashomon_harness::triage::Line;
+use rashomon_harness::triage::{KnownIssues, Line};
 use rashomon_nemesis::parse_duration;
 use rashomon_report::campaign as report;
 
@@ -171,14 +171,15 @@ pub(super) fn prepare_output_directory(
     Ok(created.map_err(failed)?.path().into())
 }
 
-/// Writes `runs` as JUnit XML to `path`, if given. Returns [`Exit::Valid`] unless that fails.
-pub(super) fn write_junit(path: Option<&Path>, runs: &[&Line]) -> Exit {
+/// Writes `runs` as JUnit XML to `path`, if given. Together they have this `verdict`, for the
+/// reason `why`. Returns [`Exit::Valid`] unless writing fails.
+pub(super) fn write_junit(path: Option<&Path>, runs: &[&Line], verdict: Ending, why: &str) -> Exit {
     let Some(path) = path else { return Exit::Valid };
     if let Some(refusal) = OutputKind::Junit.overwrite_error(path) {
         print_stderr!("error: {refusal}");
         return Exit::Usage;
     }
-    if let Err(error) = fs::write(path, report::junit_of_lines(runs)) {
+    if let Err(error) = fs::write(path, report::junit_with_verdict(runs, verdict, why)) {
         print_stderr!("error: cannot write {}: {error}", path.display());
         return Exit::Infrastructure;
     }
@@ -226,7 +227,10 @@ fn run_campaign(
     });
     // A shard has only some of the results, so the index page of a sharded campaign is written by
     // `rashomon merge`.
-    let write_page = || pages::write_index(&directory, &triaged, baseline, &stored, stage);
+    let wider =
+        with_earlier_violations(&stored, &directory, arguments.summary_options.known.issues());
+    let (on_page, its_runs) = wider.as_ref().map_or((&triaged, &stored), |(all, runs)| (all, runs));
+    let write_page = || pages::write_index(&directory, on_page, baseline, its_runs, stage);
     let page = (shard == Shard::WHOLE).then(write_page).flatten();
     if let Err(error) = &saved {
         print_error(&**error, None);
@@ -234,9 +238,17 @@ fn run_campaign(
     if signal.is_some() || saved.is_err() {
         print_stderr!("to resume, repeat the command with --out {}", quote(directory.display()));
     }
+    if on_page.summary.verdict != triaged.summary.verdict {
+        print_stderr!(
+            "warning: the directory's verdict is {}, because of earlier runs that this command left \
+             out; see `rashomon report {}`",
+            on_page.summary.verdict.as_str(),
+            quote(directory.display()),
+        );
+    }
     // Print the summary even if it could not be saved.
     let place = Place { directory: &directory, has_all_runs: shard == Shard::WHOLE, page };
-    let mut exit = arguments.summary_options.print(triaged, baseline, &stored.runs(), place);
+    let mut exit = arguments.summary_options.print(triaged, baseline, &stored, place);
     if signal.is_none() && !arguments.summary_options.known.is_given() {
         for bug in &arguments.options.bug {
             let runs =
@@ -253,11 +265,27 @@ fn run_campaign(
     Ok(signal.map_or(exit, |signal| signal.worst(exit)))
 }
 
+/// Returns the summary and the runs of all of `directory`, if runs outside the plan of `stored` have
+/// violations that still count. Any error is left for `rashomon report` to explain.
+fn with_earlier_violations(
+    stored: &Stored,
+    directory: &Path,
+    known: KnownIssues,
+) -> Option<(Triaged, Stored)> {
+    if stored.uncounted.is_empty() {
+        return None;
+    }
+    let directories = [directory.to_owned()];
+    let (all, summary) =
+        Stored::read_all(Loaded::read(directory).ok()?, &directories, known).ok()?;
+    all.has_earlier_plans.then(|| (all.linked_summary(summary, &directories), all))
+}
+
 /// Where the results of a campaign are.
 pub(super) struct Place<'a> {
     pub(super) directory: &'a Path,
-    /// Whether the summary is that of the whole directory, and not of one shard or of several
-    /// directories.
+    /// Whether the summary is that of the whole directory, and not of one shard or of
+    /// directories without a common parent.
     pub(super) has_all_runs: bool,
     /// The page, if one was written.
     pub(super) page: Option<PathBuf>,
@@ -310,11 +338,12 @@ impl SummaryOptions {
         &self,
         summary: Triaged,
         baseline: Option<&Triaged>,
-        runs: &[&Line],
+        stored: &Stored,
         place: Place<'_>,
     ) -> Exit {
         let summary = baseline.into_iter().fold(summary, Triaged::against);
         let mut view = report::view(&summary, Some(&place.directory.display().to_string()));
+        stored.note_earlier_plans(&mut view);
         view.page_path = place.page;
         if place.has_all_runs {
             output::save_entries(&mut view, place.directory, &self.known);
@@ -325,6 +354,12 @@ impl SummaryOptions {
         } else if self.markdown {
             print(&view.markdown(look().detail));
         }
-        Exit::from(summary.summary.verdict).worst(write_junit(self.junit.as_deref(), runs))
+        let verdict = summary.summary.verdict;
+        Exit::from(verdict).worst(write_junit(
+            self.junit.as_deref(),
+            &stored.runs(),
+            verdict,
+            &view.sentence,
+        ))
     }
 }

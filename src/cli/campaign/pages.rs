@@ -22,7 +22,9 @@ pub(in crate::cli) fn write_index(
     stage: Stage,
 ) -> Option<PathBuf> {
     let summary = baseline.into_iter().fold(summary.clone(), Triaged::against);
-    write_page(directory, &view(&summary, None), stored, stage)
+    let mut view = view(&summary, None);
+    stored.note_earlier_plans(&mut view);
+    write_page(directory, &view, stored, stage)
 }
 
 /// Writes the page of a campaign or hunt, and returns its path. A failure is only a warning, because

@@ -46,7 +46,12 @@ pub(in crate::cli) fn report_hunt(
     if json {
         print_json(&summary);
     }
-    Exit::from(summary.verdict).worst(write_junit(junit, &stored.runs()))
+    Exit::from(summary.verdict).worst(write_junit(
+        junit,
+        &stored.runs(),
+        summary.verdict,
+        &view.sentence,
+    ))
 }
 
 /// Writes a bug report into the directory of each finding. A failure is only a warning, because

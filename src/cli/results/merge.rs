@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, LogError, Shard, Summary};
 use rashomon_harness::shell::quote;
-use rashomon_report::campaign::link;
 use rashomon_report::summary::{Stage, SummaryView};
 
-use crate::campaign_runner::{APPLIED_ISSUES_FILE, Stored, render_page};
+use crate::campaign_runner::{
+    APPLIED_ISSUES_FILE, Stored, applied_issues, common_directory, render_page,
+};
 use crate::cli::campaign::{Place, SummaryOptions, pages};
 use crate::cli::shared::shards::{Mergeable, ShardResult, merge};
 use crate::cli::sim::shards::ShardedSeeds;
@@ -19,8 +20,8 @@ use crate::exit::Exit;
 /// Combine the results of --shard runs into one summary
 ///
 /// Reads the output directories of `campaign`, `hunt`, `sim` or `check` commands that were run with
-/// --shard. Prints one summary with one exit code, and lists any missing shards. If all shards of a
-/// campaign wrote to the same directory, also writes the campaign's index.html there.
+/// --shard. Prints one summary with one exit code, and lists any missing shards. If one DIR holds
+/// all shards of a campaign, also writes the campaign's index.html there.
 #[derive(Debug, Args)]
 pub(crate) struct MergeArguments {
     /// Output directories of the shards. Give the one directory that they shared, each shard's own
@@ -61,7 +62,7 @@ fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
         );
     }
     match (campaign, seeds, keys) {
-        (Some(campaign), ..) => print_campaign(campaign, options),
+        (Some(campaign), ..) => print_campaign(campaign, arguments),
         _ if !options.is_text_or_json_only() => {
             let problem = "--against, --known, --markdown and --junit apply only to the results of a campaign";
             Err(format!("{problem}, and {path} contains none").into())
@@ -117,10 +118,11 @@ impl Mergeable for Campaign {
 
 fn print_campaign(
     Campaign { merged, paths, earlier }: Campaign,
-    options: &SummaryOptions,
+    arguments: &MergeArguments,
 ) -> Result<Exit, Failure> {
-    let (baseline, path) = (options.baseline()?, &paths[0]);
-    let (stored, summary) = Stored::read(merged, &paths, options.known.issues())?;
+    let options = &arguments.summary_options;
+    let (baseline, path) = (options.baseline()?, common_directory(&paths));
+    let (stored, summary) = Stored::read_all(merged, &paths, options.known.issues())?;
     if earlier.iter().any(|runs| runs.build() != earlier[0].build()) {
         print_stderr!(
             "warning: different builds of rashomon ran these shards, so they may have tested different code"
@@ -135,16 +137,15 @@ fn print_campaign(
         return Ok(hunt::report_hunt(&stored, &summary, &paths, page, output));
     }
     stored.minimised.warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
-    let mut summary = stored.triage(summary, Shard::WHOLE);
-    paths.iter().for_each(|path| link(&mut summary.summary, path));
-    // The index page has relative links to the runs, so write it only if all runs are in one
-    // directory.
-    let has_all_runs = paths.len() == 1 && stored.hunt.is_none();
+    let summary = stored.linked_summary(summary, &paths);
+    // Nothing is written outside the directories that were named.
+    let is_named = |named: &PathBuf| path.starts_with(named);
+    let has_all_runs = arguments.directories.iter().any(is_named) && stored.hunt.is_none();
     let write_page =
         || pages::write_index(path, &summary, baseline.as_ref(), &stored, Stage::Finished);
     let page = has_all_runs.then(write_page).flatten();
     let place = Place { directory: path, has_all_runs, page };
-    Ok(options.print(summary, baseline.as_ref(), &stored.runs(), place))
+    Ok(options.print(summary, baseline.as_ref(), &stored, place))
 }
 
 /// The summary of a campaign, a hunt or a range of seeds, for `rashomon report`.
@@ -171,12 +172,12 @@ pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
         let place = directory.to_owned();
         return Ok(seeds.map(|(view, exit)| MergedPage { page: view.page(), view, place, exit }));
     };
-    let place = if let [only] = &paths[..] { only.clone() } else { directory.to_owned() };
+    let place = common_directory(&paths).to_owned();
     let applied = place.join(APPLIED_ISSUES_FILE);
     if applied.exists() {
         print_stderr!("note: applying the known issues in {}", applied.display());
     }
-    let (stored, mut summary) = Stored::read_all(merged, &paths, &place)?;
+    let (stored, mut summary) = Stored::read_all(merged, &paths, applied_issues(&place)?)?;
     if summary.verdict == Ending::Violation
         && !stored.has_earlier_plans
         && ended_without_violation(&place)

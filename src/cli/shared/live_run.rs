@@ -128,7 +128,8 @@ pub(crate) fn report_run(
     } else {
         print(terminal::format_run(&judged.results, &look()) + known);
     }
-    exit.worst(write_junit(output.junit.as_deref(), &[&checked.line]))
+    let record = &checked.line.record;
+    exit.worst(write_junit(output.junit.as_deref(), &[&checked.line], record.ending, &record.why))
 }
 
 /// Prints the warnings of a run whose own summary is not printed, as in a campaign. Each kind of

@@ -20,7 +20,6 @@ use rashomon_harness::campaign::Shard;
 use rashomon_harness::comparison::summary::MeasuredRun;
 use rashomon_harness::run::fault_log::SEQUENCE;
 use rashomon_harness::shell::quote;
-use rashomon_harness::triage::Measures;
 use rashomon_stores::replica::NodeId;
 
 use super::run_options::ids_of;
@@ -245,7 +244,6 @@ fn run_single_scenario(
             print(format!("\n{}", summary::describe_scenario(&run.scenario)));
         }
         print(terminal::format_run(results, &look()));
-        note_environment_faults(&run);
     }
     print_speed(run.recorded.virtual_ns, run.recorded.simulated, elapsed);
     Ok(exit)
@@ -369,21 +367,6 @@ pub(super) fn save_run(run: &mut CheckedRun, out: Option<&Path>, is_new: bool) -
         },
         |()| Exit::Valid,
     )
-}
-
-/// Names the faults of the environment if the run had no others, because its summary then says that
-/// it had none.
-fn note_environment_faults(run: &CheckedRun) {
-    let mut measures = Measures::default();
-    run.add_environment_to(&mut measures);
-    let effective = measures.faults.iter().filter(|(_, faults)| faults.effective > 0);
-    let names = Vec::from_iter(effective.map(|(name, _)| name.as_str()));
-    if run.judged.results.coverage.faults.is_empty() && !names.is_empty() {
-        status!(
-            "note: no fault was scheduled, but the environment had these: {}",
-            names.join(", ")
-        );
-    }
 }
 
 /// Prints the simulation speed. It goes to standard error so that standard output stays

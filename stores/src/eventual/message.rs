@@ -18,6 +18,24 @@ pub struct Message {
     pub body: Body,
 }
 
+impl Message {
+    /// Returns the message's kind and its most important fields.
+    pub(super) fn label(&self) -> String {
+        match &self.body {
+            Body::Store { key, .. } => format!("store {key}"),
+            Body::Stored { key, .. } => format!("stored {key}"),
+            Body::Fetch { key, .. } => format!("fetch {key}"),
+            Body::Fetched { key, .. } => format!("value of {key}"),
+            Body::Leaves(_) => "anti-entropy: Merkle leaves".to_owned(),
+            Body::Keys { .. } => "anti-entropy: key digests".to_owned(),
+            Body::Exchange { key, .. } => format!("anti-entropy: exchange {key}"),
+            Body::Dead { key, .. } => format!("ask for the tombstone of {key}"),
+            Body::IsDead { key, .. } => format!("confirm the tombstone of {key}"),
+            Body::Collect { key, .. } => format!("collect the tombstone of {key}"),
+        }
+    }
+}
+
 /// The type and payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {

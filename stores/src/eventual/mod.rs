@@ -202,6 +202,10 @@ impl Replica for Eventual {
     type Note = Note;
     type Options = Options;
 
+    fn label(message: &Message) -> Option<String> {
+        Some(message.label())
+    }
+
     fn recover(
         setup: Setup,
         options: Options,

@@ -80,6 +80,36 @@ pub struct Message {
     pub body: Body,
 }
 
+impl Message {
+    /// Returns the message's kind and its most important fields.
+    pub(super) fn label(&self) -> String {
+        let what = match &self.body {
+            Body::Prepare { .. } => "prepare",
+            Body::Promise { .. } => "promise",
+            Body::Accept { .. } => "accept",
+            Body::Accepted { .. } => "accepted",
+            Body::Conflict { .. } => "conflict on",
+            Body::TooYoung { .. } => "proposer is outdated for",
+            Body::Entrust { .. } => "forward an operation on",
+            Body::Entrusted { .. } => "reply to an operation on",
+            Body::Retire { .. } => "retire the tombstone of",
+            Body::Retired { .. } => "retired the tombstone of",
+            Body::Erase { .. } => "erase the tombstone of",
+            Body::Erased { .. } => "erased the tombstone of",
+            Body::InUse { .. } => "keep the tombstone of",
+            Body::Adopt { configuration } => {
+                return format!("configuration, epoch {}", configuration.epoch);
+            }
+            Body::Behind { epoch } => return format!("configuration request, epoch {epoch}"),
+            Body::List { epoch, .. } => return format!("list keys, epoch {epoch}"),
+            Body::Listed { epoch, .. } => return format!("list of keys, epoch {epoch}"),
+            Body::Inherit { epoch, .. } => return format!("archived sessions, epoch {epoch}"),
+            Body::Inherited { epoch } => return format!("sessions received, epoch {epoch}"),
+        };
+        format!("{what} {}, ballot {}", self.key, self.body.ballots()[0])
+    }
+}
+
 /// The type and payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {

@@ -250,6 +250,10 @@ impl Replica for Paxos {
     type Note = Note;
     type Options = Options;
 
+    fn label(message: &Message) -> Option<String> {
+        Some(message.label())
+    }
+
     fn recover(
         setup: Setup,
         options: Options,

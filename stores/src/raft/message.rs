@@ -14,6 +14,41 @@ pub struct Message {
     pub body: Body,
 }
 
+impl Message {
+    /// Returns the message's kind and its most important fields.
+    pub(super) fn label(&self) -> String {
+        let answer = |granted: &bool| if *granted { "granted" } else { "refused" };
+        let what = match &self.body {
+            Body::RequestPreVote { .. } => "pre-vote request".to_owned(),
+            Body::PreVote { granted } => format!("pre-vote {}", answer(granted)),
+            Body::RequestVote { last_index, .. } => {
+                format!("vote request with log up to {last_index}")
+            }
+            Body::Vote { granted } => format!("vote {}", answer(granted)),
+            Body::Append { entries, .. } => match &entries[..] {
+                [] => "heartbeat".to_owned(),
+                [only] => format!("append {}", only.index),
+                [first, .., last] => format!("append {}–{}", first.index, last.index),
+            },
+            Body::Appended { outcome: Outcome::Match { index }, .. } => {
+                format!("log matches up to {index}")
+            }
+            Body::Appended { outcome: Outcome::Conflict { prev_index, .. }, .. } => {
+                format!("log conflicts at {prev_index}")
+            }
+            Body::InstallSnapshot { chunk, .. } => {
+                format!("chunk of snapshot {}", chunk.last.index)
+            }
+            Body::ChunkReceived { last, .. } => {
+                format!("chunk of snapshot {} received", last.index)
+            }
+            Body::TimeoutNow => "leadership transfer".to_owned(),
+            Body::Stale => "request rejected as outdated".to_owned(),
+        };
+        format!("{what}, term {}", self.term)
+    }
+}
+
 /// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {

@@ -246,6 +246,10 @@ impl Replica for Raft {
     type Note = Note;
     type Options = Options;
 
+    fn label(message: &Message) -> Option<String> {
+        Some(message.label())
+    }
+
     fn recover(
         setup: Setup,
         options: Options,

@@ -249,6 +249,12 @@ pub trait Replica: Clone + Debug + Send + 'static {
         false
     }
 
+    /// Returns a short label for `message` in a report's diagram, such as `heartbeat, term 1`.
+    /// Without one, the diagram shows the start of the message's `Debug` text.
+    fn label(_message: &Self::Message) -> Option<String> {
+        None
+    }
+
     /// Returns `true` if the event is so frequent that a node should log it only at debug level.
     fn is_routine(_note: &Self::Note) -> bool {
         false

@@ -9,13 +9,13 @@
 //!     --concurrency 4 --rate 40 --time-limit 5s --out runs
 //! ```
 
-use std::fs;
 use std::time::Duration;
 
 use flate2::Crc;
+use rashomon_checker::history::{Event, read_file};
 use rashomon_harness::workload::WorkloadName;
 use rashomon_simulator::environment::supported_kinds;
-use rashomon_simulator::verdict::write_history;
+use rashomon_simulator::verdict::{without_environment_crashes, write_history};
 use rashomon_simulator::{Choices, RecordOptions, Scenario, Settings, Simulated, Stores};
 
 use super::{data, read};
@@ -54,8 +54,14 @@ fn digest(store: &str, workload: &str, faults: &str, seed: &str) -> String {
     };
     let scenario = Scenario::generate(seed.parse().expect("a seed"), &settings);
     let recorded = Stores.simulate(&scenario, RecordOptions::NOTHING).expect("the scenario runs");
+    digest_of_events(&recorded.events)
+}
+
+/// Returns the digest of `events` without the environment's crashes, which the releases did not record.
+fn digest_of_events(events: &[Event]) -> String {
     let mut history = Vec::new();
-    write_history(&recorded.events, &mut history).expect("writing to memory succeeds");
+    write_history(&without_environment_crashes(events), &mut history)
+        .expect("writing to memory succeeds");
     digest_of(&history)
 }
 
@@ -96,7 +102,8 @@ fn digest_of_run(options: &str) -> String {
     let run =
         dir.rashomon(&shlex::split(&format!("sim {options} --out runs")).expect("valid quotes"));
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
-    digest_of(&fs::read(dir.latest_run().join("history.jsonl")).expect("a history"))
+    let saved = read_file(&dir.latest_run().join("history.jsonl")).expect("a history");
+    digest_of_events(&saved.events)
 }
 
 /// Each line of `digests/walk.txt` has the options of a run, a colon and the digest.

@@ -2,6 +2,7 @@
 
 mod compare;
 mod compare_oracles;
+mod directories;
 mod failed_tests;
 mod findings;
 mod hunt;

@@ -173,9 +173,6 @@ impl<'a> CauseBuilder<'a> {
         now: u64,
     ) -> String {
         if leader.node == node {
-            let acknowledged = self.other.and_then(Operation::return_time);
-            self.facts.new_leader = acknowledged
-                .is_some_and(|from| self.nodes.has_election_in(Interval { from, to: now }));
             return leadership(leader, self.nodes.has_restarted_since(leader, now));
         }
         // Without terms, a leader that was interrupted may have been replaced unnoticed.
@@ -257,7 +254,7 @@ impl<'a> CauseBuilder<'a> {
     }
 
     /// Describes the last restart between the two conflicting operations, or before the only one.
-    /// Also notes the elections, membership changes and power losses of that period.
+    /// Also notes the elections and power losses of that period.
     fn describe_restarts(&mut self) {
         let Some(own) = interval_of(&self.observer) else { return };
         let other = self.other.as_ref().and_then(interval_of);
@@ -266,9 +263,9 @@ impl<'a> CauseBuilder<'a> {
             None => Interval { from: 0, to: own.to },
         };
         let restarts = self.nodes.restarts_in(within);
-        self.facts.has_restarts =
-            !self.nodes.restarts_in(Interval { from: 0, ..within }).is_empty();
-        self.facts.lost_power = self.has_lost_power(within);
+        let has_lost_power = (self.nodes.shutdowns_in(Shutdown::Unplug, within))
+            .any(|(node, at)| self.may_hold_value(&node, at));
+        self.facts.lost_power = has_lost_power;
         let Some(other) = other else {
             let last = restarts.iter().rfind(|it| it.time_ns <= own.from);
             if let Some(last) = last.filter(|_| self.facts.is_external()) {
@@ -276,8 +273,9 @@ impl<'a> CauseBuilder<'a> {
             }
             return;
         };
-        self.facts.members = self.nodes.members_changed(Interval { from: 0, ..within });
         self.facts.restarted = !restarts.is_empty();
+        self.facts.holder_restarted = (restarts.iter().flat_map(|restart| &restart.nodes))
+            .any(|node| self.may_hold_value(node, within.from));
         self.facts.elected = self.nodes.has_election_in(within);
         let is_stale = matches!(self.symptom, Symptom::Stale | Symptom::SessionAnomaly);
         if is_stale && self.facts.deposed {
@@ -285,12 +283,6 @@ impl<'a> CauseBuilder<'a> {
         }
         let gap = other.to.min(own.to)..=other.from.max(own.from);
         if let Some(last) = restarts.iter().rfind(|it| gap.contains(&it.time_ns)) {
-            let has_restarted = |operation: &Operation<'_>| {
-                let node = operation.answered_by();
-                last.nodes.iter().any(|restarted| Some(restarted.as_str()) == node)
-            };
-            self.facts.both_restarted = !self.facts.same_node
-                && self.other.iter().chain([&self.observer]).all(has_restarted);
             self.state_restart("Between the two operations", last);
         }
     }
@@ -303,15 +295,13 @@ impl<'a> CauseBuilder<'a> {
         self.state(format!("{when}, {who} {verb} {at} ({how})."), nodes.iter().map(String::as_str));
     }
 
-    /// Returns whether a node that may have held the value lost power `within` the interval: one
-    /// that served either operation, a backend, or a leader of that period.
-    fn has_lost_power(&self, within: Interval) -> bool {
+    /// Returns whether `node` may have held the value at time `at`: it served either operation, is a
+    /// backend, or was the leader.
+    fn may_hold_value(&self, node: &str, at: u64) -> bool {
         let operations = self.other.iter().chain([&self.observer]);
         let served: Vec<&str> = operations.filter_map(|it| it.answered_by()).collect();
-        self.nodes.shutdowns_in(Shutdown::Unplug, within).any(|(node, at)| {
-            let has_led = self.nodes.leader_at(at).is_some_and(|leader| leader.node == node);
-            served.is_empty() || served.contains(&&*node) || has_led || self.is_backend(&node)
-        })
+        let has_led = self.nodes.leader_at(at).is_some_and(|leader| leader.node == node);
+        served.is_empty() || served.contains(&node) || has_led || self.is_backend(node)
     }
 
     /// Describes the latest clock fault on any node. Every node's clock matters if the store orders
@@ -358,8 +348,7 @@ impl<'a> CauseBuilder<'a> {
     }
 
     fn describe_returned_value(&mut self, missed: &MissedWrite<'_>, later: &Operation<'_>) {
-        let has_diverged = later.answered_by() != self.observer.answered_by()
-            && (self.is_final_read(&self.observer) || missed.is_gap());
+        let has_diverged = later.answered_by() != self.observer.answered_by() && missed.is_gap();
         self.facts.seen_again = true;
         self.symptom = if has_diverged { Symptom::Reordered } else { Symptom::Stale };
         // If a former leader served the stale read, no further explanation is needed.

@@ -34,7 +34,6 @@ use std::borrow::Cow;
 
 use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::history::History;
-use rashomon_checker::text::truncate_with_ellipsis;
 use rashomon_checker::verdict::Counterexample;
 use serde::{Deserialize, Serialize};
 
@@ -117,7 +116,6 @@ impl Cause {
     /// Adds a violation of one of the store's internal invariants to the diagnosis. `what`
     /// describes the violation, and `suspects` names the likely bugs.
     pub fn add_invariant_violation(&mut self, what: &str, suspects: &[&str]) {
-        let what = truncate_with_ellipsis(what, 120);
         self.because.push(Statement::new(
             format!("The first internal invariant violation was: {what}."),
             [],

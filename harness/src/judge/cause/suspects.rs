@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use super::conflict::Symptom;
 use super::{MAX_SUSPECTS, Suspect};
 
-/// A built-in store. Its algorithm is known, so a bug can be suggested on weaker evidence.
+/// A built-in store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BuiltIn {
     Raft,
@@ -61,20 +61,13 @@ pub(super) struct ViolationFacts {
     /// Whether the node that returned the wrong result had not led since it started, and another
     /// node was the leader.
     pub(super) is_follower: bool,
-    /// Whether the node that returned the wrong result became leader after the conflicting
-    /// operation completed.
-    pub(super) new_leader: bool,
     /// Whether a node restarted between the two conflicting operations.
     pub(super) restarted: bool,
-    /// Whether the nodes that served the two conflicting operations were down together between them.
-    pub(super) both_restarted: bool,
-    /// Whether a node restarted at any time before the violation was observed.
-    pub(super) has_restarts: bool,
+    /// Whether one of those restarts was of a node that may have held the value.
+    pub(super) holder_restarted: bool,
     /// Whether the leader changed between the two conflicting operations.
     pub(super) elected: bool,
-    /// Whether the cluster membership changed.
-    pub(super) members: bool,
-    /// Whether a clock fault was injected.
+    /// Whether the diagnosis mentions a clock fault.
     pub(super) clocks: bool,
     /// Whether the same node served both conflicting operations.
     pub(super) same_node: bool,
@@ -202,116 +195,54 @@ pub(super) fn find_by_names(names: &[&str]) -> Vec<Suspect> {
     names.iter().filter_map(of).collect()
 }
 
-/// Returns up to [`MAX_SUSPECTS`] kinds of bug that could explain the violation, most likely first.
+/// Returns up to [`MAX_SUSPECTS`] kinds of bug for which the history has evidence, most likely first.
+/// A fault or an election near a violation is no evidence, because most runs have many.
 pub(super) fn most_likely(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
-    let Some(store) = facts.built_in else { return for_unknown_algorithm(symptom, facts) };
-    let candidates = candidates(symptom, facts).into_iter();
-    candidates.filter(|it| is_possible(it, store, facts)).take(MAX_SUSPECTS).collect()
-}
-
-/// Returns the kinds of bug that can produce `symptom`, most likely first.
-fn candidates(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
-    match symptom {
-        Symptom::Unclassified => Vec::new(),
-        Symptom::Stale if facts.transactions && !facts.deposed => {
-            vec![MISSED_CONFLICT, UNCONFIRMED_READ]
-        }
-        Symptom::Stale | Symptom::SessionAnomaly if facts.needs_agreement => {
-            let mut suspects = stale_read_suspects(facts);
-            // If no later read decides it, the value may as well have been lost.
-            if facts.has_leader && facts.both_restarted && !facts.seen_again {
-                suspects.insert(1, STATE_LOST_ON_RESTART);
-            }
-            suspects
-        }
-        Symptom::Lost | Symptom::Other if facts.needs_agreement => lost_write_suspects(facts),
-        Symptom::Reordered if facts.transactions && facts.restarted => {
-            vec![UNSYNCED_WRITE, STATE_LOST_ON_RESTART]
-        }
-        Symptom::Reordered if facts.transactions => vec![CHECK_THEN_ACT, LOG_REPAIR],
-        Symptom::Reordered if facts.has_leader && facts.members => {
-            vec![MEMBERSHIP, UNSAFE_ELECTION]
-        }
-        Symptom::Reordered if facts.has_leader => vec![UNSAFE_ELECTION, LOG_REPAIR],
-        Symptom::Reordered if facts.needs_agreement => {
-            vec![UNSAFE_PAXOS_PROPOSAL, STATE_LOST_ON_RESTART]
-        }
-        Symptom::Duplicated => vec![DUPLICATED_RETRY, LOG_REPAIR],
-        Symptom::FailedWriteVisible if facts.transactions => vec![ROLLBACK, ATOMICITY],
-        Symptom::FailedWriteVisible if facts.other_pending => vec![DIRTY_READ, FALSE_FAILURE],
-        Symptom::FailedWriteVisible => vec![FALSE_FAILURE, DIRTY_READ],
-        // The node probably lost the update when it restarted, so a bug in conflict detection is
-        // less likely.
-        Symptom::LostUpdate if facts.transactions && facts.restarted && facts.same_node => {
-            vec![UNSYNCED_WRITE, MISSED_CONFLICT]
-        }
-        Symptom::LostUpdate if facts.transactions => vec![MISSED_CONFLICT, SNAPSHOT_READ],
-        Symptom::LostUpdate if facts.has_leader => vec![CHECK_THEN_ACT, UNSAFE_ELECTION],
-        Symptom::LostUpdate => vec![UNSAFE_PAXOS_PROPOSAL, CHECK_THEN_ACT],
-        Symptom::WriteSkew => vec![READ_CONFLICTS, MISSED_CONFLICT],
-        Symptom::Torn if facts.deposed || facts.is_follower => {
-            vec![UNCONFIRMED_READ, SNAPSHOT_READ]
-        }
-        Symptom::Torn | Symptom::WrongBalance => vec![SNAPSHOT_READ, ATOMICITY],
-        Symptom::Expired => vec![EARLY_LEASE_EXPIRY],
-        Symptom::OwnWriteMissed => vec![MISSED_OWN_WRITE],
-        Symptom::Resurrected if facts.needs_agreement => vec![TOMBSTONES, UNSAFE_PAXOS_PROPOSAL],
-        Symptom::Resurrected => vec![TOMBSTONES, ANTI_ENTROPY],
-        Symptom::UnwrittenValue | Symptom::TwoOwners if facts.needs_agreement => {
-            lost_write_suspects(facts)
-        }
-        _ => weak_consistency_suspects(symptom, facts),
-    }
-}
-
-/// Returns whether the built-in `store` has the mechanism that `suspect` names, and the history
-/// shows that the mechanism was used.
-fn is_possible(suspect: &Suspect, store: BuiltIn, facts: &ViolationFacts) -> bool {
-    let conditions = [
-        (FOLLOWER_READ, facts.is_follower || facts.deposed),
-        (UNCONFIRMED_READ, facts.has_leader),
-        (UNSAFE_ELECTION, facts.has_leader),
-        (LOG_REPAIR, facts.has_leader),
-        (UNSAFE_PAXOS_PROPOSAL, store == BuiltIn::Paxos),
-        (REPLICA_READ, store != BuiltIn::Single),
-        (EARLY_ACK, store != BuiltIn::Single),
-        (WRONG_MERGE, store == BuiltIn::Eventual),
-        (ANTI_ENTROPY, store == BuiltIn::Eventual),
-        (TIMESTAMPS, store == BuiltIn::Eventual),
-        (UNSYNCED_WRITE, facts.has_restarts),
-        (STATE_LOST_ON_RESTART, facts.has_restarts),
-        (CHECK_THEN_ACT, facts.updates),
-        (TOMBSTONES, facts.deletes),
+    let is_stale = matches!(symptom, Symptom::Stale | Symptom::SessionAnomaly);
+    let is_torn = matches!(symptom, Symptom::Torn | Symptom::WrongBalance);
+    let is_failed_write = symptom == Symptom::FailedWriteVisible;
+    let is_lost_update = symptom == Symptom::LostUpdate;
+    let may_be_loss = may_be_loss(symptom, facts);
+    // Without a leader, two nodes disagreed about a value that was not lost.
+    let replica_lagged =
+        is_stale && !facts.has_leader && facts.other_node && (facts.seen_again || !facts.restarted);
+    // A node that kept running missed a write that it had acknowledged, and that appeared later.
+    let missed_own_write = symptom == Symptom::Stale
+        && facts.has_leader
+        && facts.same_node
+        && facts.seen_again
+        && !facts.restarted;
+    // A store may have neither votes nor terms, so the lost state is described in general words.
+    let what = "state that a node keeps only in memory and loses when it restarts".into();
+    let evidence = [
+        (STALE_READ_LEASE, is_stale && facts.deposed && facts.leases),
+        (UNCONFIRMED_READ, is_stale && facts.was_isolated),
+        (UNSYNCED_WRITE, may_be_loss && facts.lost_power),
+        (TOMBSTONES, symptom == Symptom::Resurrected && facts.deletes),
+        (Suspect { what, ..STATE_LOST_ON_RESTART }, may_be_loss && facts.holder_restarted),
+        (EARLY_ACK, symptom == Symptom::Lost && facts.elected || missed_own_write),
+        (
+            SESSION_LAG,
+            symptom == Symptom::SessionAnomaly && !facts.needs_agreement && facts.other_node,
+        ),
+        (REPLICA_READ, replica_lagged),
+        (FOLLOWER_READ, is_stale && facts.is_follower),
+        (DUPLICATED_RETRY, symptom == Symptom::Duplicated),
+        (ROLLBACK, is_failed_write && facts.transactions),
+        (DIRTY_READ, is_failed_write && !facts.transactions && facts.other_pending),
+        (FALSE_FAILURE, is_failed_write && !facts.transactions),
+        (READ_CONFLICTS, symptom == Symptom::WriteSkew),
+        (MISSED_CONFLICT, symptom == Symptom::WriteSkew || is_lost_update && facts.transactions),
+        (CHECK_THEN_ACT, is_lost_update && !facts.transactions && facts.updates),
+        (SNAPSHOT_READ, is_torn),
+        (ATOMICITY, is_torn),
+        (MISSED_OWN_WRITE, symptom == Symptom::OwnWriteMissed),
+        (EARLY_LEASE_EXPIRY, symptom == Symptom::Expired),
+        (ANTI_ENTROPY, symptom == Symptom::Diverged && !facts.has_leader),
+        (WRONG_MERGE, matches!(symptom, Symptom::Diverged | Symptom::Siblings)),
     ];
-    conditions.iter().all(|(it, holds)| it != suspect || *holds)
-}
-
-/// Returns the likely bugs of a store whose algorithm is unknown.
-fn for_unknown_algorithm(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
-    if facts.lost_power && may_be_loss(symptom, facts) {
-        return vec![UNSYNCED_WRITE];
-    }
-    // Only a power loss destroys unsynced writes. After a plain restart, suggest the loss of
-    // in-memory state instead.
-    let candidates = candidates(symptom, facts)
-        .into_iter()
-        .map(|it| if it == UNSYNCED_WRITE { STATE_LOST_ON_RESTART } else { it });
-    let others = match symptom {
-        Symptom::Lost => vec![EARLY_ACK, STATE_LOST_ON_RESTART],
-        _ => vec![UNCONFIRMED_READ],
-    };
-    let mut all = Vec::new();
-    for suspect in candidates.chain(others) {
-        if !all.contains(&suspect) && has_evidence_for(&suspect, symptom, facts) {
-            all.push(suspect);
-        }
-    }
-    // An external store may have neither votes nor terms, so describe the lost state in general
-    // words.
-    let what = "state that a node keeps only in memory and loses when it restarts";
-    let general =
-        |it| if it == STATE_LOST_ON_RESTART { Suspect { what: what.into(), ..it } } else { it };
-    all.into_iter().map(general).take(MAX_SUSPECTS).collect()
+    let supported = evidence.into_iter().filter(|(_, has_evidence)| *has_evidence);
+    supported.map(|(suspect, _)| suspect).take(MAX_SUSPECTS).collect()
 }
 
 /// Returns whether the loss of stored data could produce the violation.
@@ -326,97 +257,5 @@ fn may_be_loss(symptom: Symptom, facts: &ViolationFacts) -> bool {
         | Symptom::Resurrected
         | Symptom::Diverged => true,
         _ => false,
-    }
-}
-
-/// Returns whether the history has evidence for the bug `suspect` in a store whose algorithm is
-/// unknown. A bug that is not listed here is never suggested for such a store.
-fn has_evidence_for(suspect: &Suspect, symptom: Symptom, facts: &ViolationFacts) -> bool {
-    let is_stale = matches!(symptom, Symptom::Stale | Symptom::SessionAnomaly);
-    let is_conflict = matches!(symptom, Symptom::LostUpdate | Symptom::WriteSkew);
-    let is_torn = matches!(symptom, Symptom::Torn | Symptom::WrongBalance);
-    let may_be_loss = may_be_loss(symptom, facts);
-    let conditions = [
-        (STATE_LOST_ON_RESTART, may_be_loss && facts.restarted),
-        (EARLY_ACK, symptom == Symptom::Lost && facts.elected),
-        (UNSAFE_ELECTION, facts.elected && symptom == Symptom::Reordered),
-        (LOG_REPAIR, facts.elected && symptom == Symptom::Reordered),
-        (MEMBERSHIP, may_be_loss && facts.members),
-        (UNCONFIRMED_READ, is_stale && facts.was_isolated),
-        // A user's store may have a leader that its store file does not find.
-        (
-            FOLLOWER_READ,
-            is_stale
-                && (facts.is_follower
-                    || facts.built_in.is_none()
-                        && facts.has_system_name
-                        && !facts.has_leader
-                        && facts.needs_agreement
-                        && facts.other_node
-                        && !facts.restarted),
-        ),
-        (NEW_LEADER_READ, is_stale && facts.new_leader && facts.seen_again),
-        (REPLICA_READ, is_stale && facts.other_node && (facts.seen_again || !facts.restarted)),
-        (SESSION_LAG, symptom == Symptom::SessionAnomaly && facts.other_node),
-        (DUPLICATED_RETRY, symptom == Symptom::Duplicated),
-        (FALSE_FAILURE, symptom == Symptom::FailedWriteVisible),
-        (DIRTY_READ, symptom == Symptom::FailedWriteVisible && facts.other_pending),
-        (ROLLBACK, symptom == Symptom::FailedWriteVisible),
-        (CHECK_THEN_ACT, symptom == Symptom::LostUpdate && facts.updates),
-        (MISSED_CONFLICT, is_conflict),
-        (READ_CONFLICTS, symptom == Symptom::WriteSkew),
-        (SNAPSHOT_READ, is_torn),
-        (ATOMICITY, is_torn),
-        (MISSED_OWN_WRITE, symptom == Symptom::OwnWriteMissed),
-        (EARLY_LEASE_EXPIRY, symptom == Symptom::Expired),
-        (TOMBSTONES, symptom == Symptom::Resurrected && facts.deletes),
-        (TIMESTAMPS, may_be_loss && facts.clocks),
-        (WRONG_MERGE, matches!(symptom, Symptom::Diverged | Symptom::Siblings)),
-        (ANTI_ENTROPY, symptom == Symptom::Diverged && !facts.has_leader),
-    ];
-    conditions.iter().any(|(it, holds)| it == suspect && *holds)
-}
-
-/// Returns the likely bugs behind a violation of a weak guarantee, under which replicas may
-/// diverge.
-fn weak_consistency_suspects(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
-    match symptom {
-        _ if facts.clocks => vec![TIMESTAMPS, WRONG_MERGE],
-        Symptom::Lost | Symptom::Other | Symptom::Reordered if facts.restarted => {
-            vec![UNSYNCED_WRITE, STATE_LOST_ON_RESTART]
-        }
-        Symptom::SessionAnomaly | Symptom::Stale => vec![SESSION_LAG, REPLICA_READ],
-        Symptom::Diverged => vec![ANTI_ENTROPY, WRONG_MERGE],
-        _ => vec![WRONG_MERGE, ANTI_ENTROPY],
-    }
-}
-
-/// Returns the likely bugs behind a stale read.
-fn stale_read_suspects(facts: &ViolationFacts) -> Vec<Suspect> {
-    match facts {
-        ViolationFacts { has_leader: false, restarted: true, .. } => {
-            vec![REPLICA_READ, UNSYNCED_WRITE]
-        }
-        ViolationFacts { has_leader: false, .. } => vec![REPLICA_READ, UNSAFE_PAXOS_PROPOSAL],
-        ViolationFacts { leases: true, .. } => vec![STALE_READ_LEASE, UNCONFIRMED_READ],
-        ViolationFacts { same_node: true, is_follower: true, .. } => {
-            vec![FOLLOWER_READ, EARLY_ACK]
-        }
-        ViolationFacts { same_node: true, .. } => vec![EARLY_ACK, CHECK_THEN_ACT],
-        ViolationFacts { new_leader: true, .. } => vec![NEW_LEADER_READ, UNSAFE_ELECTION],
-        ViolationFacts { deposed: true, .. } => vec![UNCONFIRMED_READ, UNSAFE_ELECTION],
-        ViolationFacts { is_follower: true, .. } => vec![FOLLOWER_READ, UNCONFIRMED_READ],
-        _ => vec![UNCONFIRMED_READ, FOLLOWER_READ],
-    }
-}
-
-/// Returns the likely bugs behind the loss of an acknowledged write.
-fn lost_write_suspects(facts: &ViolationFacts) -> Vec<Suspect> {
-    match facts {
-        ViolationFacts { members: true, .. } => vec![MEMBERSHIP, UNSAFE_ELECTION],
-        ViolationFacts { restarted: true, .. } => vec![UNSYNCED_WRITE, STATE_LOST_ON_RESTART],
-        ViolationFacts { has_leader: false, .. } => vec![UNSAFE_PAXOS_PROPOSAL, EARLY_ACK],
-        ViolationFacts { elected: true, .. } => vec![EARLY_ACK, UNSAFE_ELECTION],
-        _ => vec![EARLY_ACK, DUPLICATED_RETRY],
     }
 }

@@ -119,7 +119,7 @@ fn reports_a_partitioned_former_leader() {
          since 1.50 s. n3 had led term 2 since 1.90 s. n3 had acknowledged `write 2` at \
          2.01 s."
     );
-    assert_eq!(suspect_names(&cause), ["unconfirmed-read", "election"]);
+    assert_eq!(suspect_names(&cause), ["unconfirmed-read"]);
     assert_eq!(cause.because[0].nodes, ["n2"]);
     assert!(cause.hints().contains("(as in etcd 0.4 and Consul 0.4)"), "{}", cause.hints());
 }
@@ -135,7 +135,7 @@ fn likely_bugs_depend_on_the_serving_node() {
         "{}",
         follower.explanation()
     );
-    assert_eq!(suspect_names(&follower), ["follower-read", "unconfirmed-read"]);
+    assert_eq!(suspect_names(&follower), ["follower-read"]);
     assert_eq!(suspect_names(&of("n2", "raft:reads=lease"))[0], "lease");
 }
 
@@ -227,11 +227,16 @@ fn distinguishes_lost_writes_from_stale_reads() {
         text.ends_with("The acknowledged value is lost: 1 later read did not return it either."),
         "{text}"
     );
-    assert_eq!(suspect_names(&lost), ["unsynced", "amnesia"]);
+    assert_eq!(suspect_names(&lost), ["amnesia", "early-confirmation"]);
     parts.pop();
     parts.push(operation(4, "read", "2", 2600, 2610, "n1"));
     let stale = diagnose(parts, "linearizable", "raft");
-    assert_eq!(suspect_names(&stale)[0], "new-leader-read", "{}", stale.explanation());
+    assert_eq!(
+        suspect_names(&stale),
+        [""; 0],
+        "an election is no evidence: {}",
+        stale.explanation()
+    );
 }
 
 #[test]
@@ -310,7 +315,7 @@ fn violations_of_weaker_guarantees_are_diagnosed() {
         "{}",
         cause.explanation()
     );
-    assert_eq!(suspect_names(&cause)[0], "stamps");
+    assert_eq!(suspect_names(&cause), ["session", "copy-read"], "a clock fault is no evidence");
 }
 
 /// Returns a history of a store without terms, in which n3 is paused and replaced by n1, and then
@@ -372,11 +377,12 @@ fn a_follower_read_is_suggested_only_while_another_leader_is_known() {
 }
 
 #[test]
-fn lost_state_is_suggested_if_both_nodes_were_down_and_the_value_never_returned() {
+fn lost_state_is_suggested_if_an_involved_node_restarted_and_the_value_never_returned() {
     let later_read = || operation(3, "read", "1", 3000, 3010, "n1");
     for (kill, later, is_suggested) in [
         ("kill n1, n2, n3", None, true),
         ("kill n1, n2, n3", Some(later_read()), false),
+        ("kill n1", None, true),
         ("kill n2", None, false),
     ] {
         let mut parts = vec![

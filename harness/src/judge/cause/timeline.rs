@@ -333,21 +333,6 @@ impl<'a> ClusterTimeline<'a> {
         });
         names.collect()
     }
-
-    /// Returns whether a membership change was requested or active in the interval `within`.
-    pub(super) fn members_changed(&self, within: Interval) -> bool {
-        let is_change = |action: &Action| {
-            matches!(action, Action::Add(_) | Action::Remove(_) | Action::Retire(_))
-        };
-        self.active_actions(within).any(is_change)
-    }
-
-    fn active_actions(&self, within: Interval) -> impl Iterator<Item = &Action> {
-        self.faults.iter().filter_map(move |(fault, injected)| match injected {
-            Injected::Action(action) if within.overlaps(fault) => Some(action),
-            _ => None,
-        })
-    }
 }
 
 fn period(from: u64, to: u64) -> String {

@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 
-use rashomon_checker::consistency::{self, Anomaly, Guarantee, GuaranteeResult};
+use rashomon_checker::consistency::{
+    self, Anomaly, Guarantee, GuaranteeResult, NOT_READ, NOT_READ_TWICE,
+};
 use rashomon_checker::transactions::{self, Level};
 use rashomon_checker::verdict::Counterexample;
 use serde::{Deserialize, Serialize};
@@ -235,13 +237,32 @@ pub(super) fn align(mut ladders: Vec<&mut Hierarchy>, workload: WorkloadName) {
             all.push(GuaranteeSummary::new(entry.name.clone(), false));
         }
     }
-    if matches!(workload.model.parse(), Ok(Subject::Transactions(_))) {
+    let has_levels = matches!(workload.model.parse(), Ok(Subject::Transactions(_)));
+    if has_levels {
         sort_levels(&mut all);
     }
     for ladder in &mut ladders {
-        ladder.0 =
-            all.iter().map(|blank| ladder.get(&blank.name).unwrap_or(blank).clone()).collect();
+        let complete = |blank: &GuaranteeSummary| {
+            let implied = || has_levels.then(|| implied_result(ladder, blank)).flatten();
+            ladder.get(&blank.name).cloned().or_else(implied).unwrap_or_else(|| blank.clone())
+        };
+        ladder.0 = all.iter().map(complete).collect();
     }
+}
+
+/// Returns the result of the isolation level of `blank`, which was not checked, if a stronger level
+/// held or a weaker one was violated.
+fn implied_result(ladder: &Hierarchy, blank: &GuaranteeSummary) -> Option<GuaranteeSummary> {
+    let level: Level = blank.name.parse().ok()?;
+    let levels =
+        || ladder.0.iter().filter_map(|entry| Some((entry.name.parse::<Level>().ok()?, entry)));
+    let (_, deciding) = levels().find(|(other, entry)| match entry.status() {
+        Status::Held => other.implies(level),
+        Status::Violated => level.implies(*other),
+        Status::Unknown => false,
+    })?;
+    let given = levels().any(|(other, entry)| entry.given && other.implies(level));
+    Some(GuaranteeSummary { name: blank.name.clone(), given, ..deciding.clone() })
 }
 
 /// Sorts the `entries` of isolation levels so that each precedes the levels that it implies.
@@ -266,7 +287,11 @@ fn vacuous_guarantees(Judged { results, history }: &Judged) -> Vec<&'static str>
     };
     let unchecked: Vec<Guarantee> = Guarantee::ALL.into_iter().filter(is_unchecked).collect();
     let rows = consistency::check(history, &unchecked, &options_of(&results.plan));
-    let vacuous = rows.iter().filter(|row| row.finding == GuaranteeResult::Held { tested: 0 });
+    let vacuous = rows.iter().filter(|row| match &row.finding {
+        GuaranteeResult::Held { tested } => *tested == 0,
+        GuaranteeResult::Unknown { why } => [NOT_READ, NOT_READ_TWICE].contains(&why.as_str()),
+        GuaranteeResult::Violated(_) => false,
+    });
     vacuous.map(|row| row.promise.as_str()).collect()
 }
 

@@ -169,7 +169,7 @@ impl Measures {
         }
         for fault in faults.iter().filter(|fault| fault.span.took_effect) {
             let Some(healed) = fault.span.to_ns else { continue };
-            let affected = fault.affected(nodes);
+            let affected = fault.affected(&faults, nodes);
             let tests_recovery = |request: &Operation<'_>| {
                 let home = home_node(request.process() % clients.max(1), nodes);
                 let is_affected = affected.is_empty() || affected.contains(&home);

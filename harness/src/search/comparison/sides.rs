@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_nemesis::{Action, Node, NodeFault};
+use rashomon_nemesis::{Action, Grudge, Node, NodeFault};
 
 use crate::run::fault_log::FaultSpan;
 
@@ -29,16 +29,28 @@ impl<'a> RecordedFault<'a> {
         self.span.from_ns <= until && self.span.to_ns.is_none_or(|to| from < to)
     }
 
-    /// Returns the nodes that this fault alone stops, impairs or cuts off from a majority.
-    pub(super) fn affected(&self, nodes: u16) -> BTreeSet<Node> {
+    /// Returns the links that this fault blocks, if it is a partition.
+    fn blocked_links(&self) -> Option<&Grudge> {
         match &self.action {
-            Some(Action::Shutdown(_, targets) | Action::Node(_, targets)) => targets.clone(),
-            _ => {
-                let faults = std::slice::from_ref(self);
-                let side = |node: &Node| side_of(*node, faults, nodes, self.span.from_ns);
-                Node::first(nodes).filter(|node| side(node) == Some(Side::Minority)).collect()
-            }
+            Some(Action::Link(fault, links)) if fault.blocks_all_messages() => Some(links),
+            _ => None,
         }
+    }
+
+    /// Returns the nodes that this fault names. Of a partition, returns only those that had no
+    /// majority under `all` partitions just before it was healed, if there were any.
+    pub(super) fn affected(&self, all: &[RecordedFault<'_>], nodes: u16) -> BTreeSet<Node> {
+        if let Some(Action::Shutdown(_, targets) | Action::Node(_, targets)) = &self.action {
+            return targets.clone();
+        }
+        let links = self.blocked_links().into_iter().flat_map(Grudge::links);
+        let named: BTreeSet<Node> = links.flat_map(|(from, to)| [from, to]).collect();
+        let last_moment = self.span.to_ns.unwrap_or(u64::MAX).saturating_sub(1);
+        let partitions = all.iter().filter(|fault| fault.blocked_links().is_some());
+        let side = |node: &Node| side_of(*node, partitions.clone(), nodes, last_moment);
+        let cut_off: BTreeSet<Node> =
+            named.iter().copied().filter(|node| side(node) == Some(Side::Minority)).collect();
+        if cut_off.is_empty() { named } else { cut_off }
     }
 }
 
@@ -47,13 +59,13 @@ impl<'a> RecordedFault<'a> {
 ///
 /// There is no side outside partitions, for a node that is not running, or if the answer depends on
 /// a node that a fault may have stopped, such as a full disk.
-pub(super) fn side_of(
+pub(super) fn side_of<'a, 'span: 'a>(
     home: Node,
-    faults: &[RecordedFault<'_>],
+    faults: impl IntoIterator<Item = &'a RecordedFault<'span>>,
     nodes: u16,
     at: u64,
 ) -> Option<Side> {
-    let active = faults.iter().filter(|fault| fault.overlaps(at, at));
+    let active = faults.into_iter().filter(|fault| fault.overlaps(at, at));
     let (mut cuts, mut stopped, mut impaired) = (Vec::new(), Vec::new(), Vec::new());
     for action in active.filter_map(|fault| fault.action.as_ref()) {
         match action {

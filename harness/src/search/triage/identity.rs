@@ -339,6 +339,7 @@ fn fault_noun(kind: &str) -> &str {
         "hold" => "held messages",
         "lose" => "lost messages",
         "duplicate" => "duplicated messages",
+        "clock-offset" => "clock offsets",
         "add" => "adding a node",
         "remove" => "removing a node",
         _ => kind,

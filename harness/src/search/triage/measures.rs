@@ -125,7 +125,7 @@ impl Measures {
             "pause" | "squeeze" => FaultKind::Pause,
             "slow-cpu" => FaultKind::Cpu,
             "slow" | "lose" | "duplicate" | "limit" | "reset" | "half-open" => FaultKind::Link,
-            "clock-jump" | "clock-drift" | "clock-strobe" => FaultKind::Clock,
+            "clock-jump" | "clock-drift" | "clock-strobe" | "clock-offset" => FaultKind::Clock,
             "add" | "remove" | "retire" | "transfer" => FaultKind::Membership,
             "stall" | "slow-disk" | "full-disk" | "fsync-failure" | "disk-error" | "power-loss"
             | "bit-rot" => FaultKind::Disk,

@@ -84,7 +84,7 @@ function details(state, i, act) {
 function placeInOrder({ ops, orders, timed }, i, act) {
   const order = orders.get(i);
   const say = (words) => element("p", {}, words);
-  if (!order) return [say("No order is shown for this operation: it follows its key's violation, constrains nothing, depends on equal times, or is beyond the page's limit.")];
+  if (!order) return [say("No order is shown for this operation.")];
   const step = order.stops.indexOf(i);
   if (step < 0) return [say("This order does not need the operation: every result is explained if it never took effect.")];
   const [before, after] = order.states(step).map((text) => element("code", {}, text));

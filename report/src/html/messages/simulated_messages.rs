@@ -31,7 +31,8 @@ pub(crate) fn render_simulated_messages(
         names.iter().map(|name| Participant { name: (*name).clone(), is_client: false }).collect();
     format!(
         "<section id=\"messages\"><h2>Messages between nodes</h2>\
-         <p>The last messages up to the violation. Dashed arrows were not delivered.</p>{}</section>",
+         <p>The last messages up to the violation. Dashed arrows were not delivered. Point at a row \
+         for the message's fields.</p>{}</section>",
         draw_message_diagram(&lanes, rows)
     )
 }
@@ -48,8 +49,8 @@ fn message_row(message: &MessageLine, from: usize, to: usize) -> DiagramRow {
         time: figures::instant(message.time_ns),
         class,
         mark: RowSymbol::Arrow { from, to, label: String::new(), end },
-        description: format!("{outcome}{}", message.text),
-        details: String::new(),
+        description: format!("{outcome}{}", message.text.lines().next().unwrap_or_default()),
+        details: message.text.clone(),
     }
 }
 

@@ -123,6 +123,11 @@ impl Operations {
         }
     }
 
+    /// Returns the figures in the stored results of the operations' run, if it has any.
+    pub(crate) fn stored_figures(&self) -> Option<Vec<String>> {
+        Some(Results::read(self.directory.as_ref()?).ok()??.figures)
+    }
+
     pub(crate) fn executions(&self) -> &[ExecutionBar] {
         &self.executions
     }

@@ -15,7 +15,7 @@ pub(super) mod seeds;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use rashomon_harness::campaign::{Cell, Plan, Record, Shard};
 use rashomon_harness::figures::{count, many};
@@ -30,8 +30,6 @@ pub struct Runs<'a> {
     plan: &'a Plan,
     all: Vec<Run<'a>>,
     directory: &'a Path,
-    /// The names of the subdirectories of `directory`, without symlinks.
-    kept: BTreeSet<String>,
 }
 
 /// A run, and its place in the grid of seeds.
@@ -74,17 +72,19 @@ impl<'a> Runs<'a> {
             let (row, column) = (*rows.get(&record.cell)?, record.seed.checked_sub(plan.first)?);
             Some(Run { record, evidence: evidence.as_ref(), place: Place { row, column } })
         };
-        let entries = directory.read_dir().into_iter().flatten().flatten();
-        let subdirectories =
-            entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-        let kept =
-            subdirectories.filter_map(|entry| entry.file_name().into_string().ok()).collect();
-        Runs { plan, all: lines.iter().filter_map(placed).collect(), directory, kept }
+        Runs { plan, all: lines.iter().filter_map(placed).collect(), directory }
     }
 
-    /// Returns the directory of the run called `name`, if it was kept.
+    /// Returns the directory of the run at the relative path `name`, if it was kept. The path comes
+    /// from a stored file, so it must not lead elsewhere, whether by `..` or by a symlink.
     pub(super) fn find(&self, name: &str) -> Option<PathBuf> {
-        self.kept.contains(name).then(|| self.directory.join(name))
+        let mut path = self.directory.to_owned();
+        let is_inside = Path::new(name).components().all(|component| {
+            path.push(component);
+            matches!(component, Component::Normal(_))
+                && path.symlink_metadata().is_ok_and(|found| found.is_dir())
+        });
+        (is_inside && !name.is_empty()).then_some(path)
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -197,14 +197,13 @@ impl Details {
         let record = run.record;
         // A simulated campaign saves the example of each kind of violation afterwards. The examples
         // of single shards are left out, so that the page does not depend on the sharding.
-        let is_example = |name: &String| {
-            let mut examples = kinds.iter().flat_map(|kind| &kind.run);
-            examples.any(|run| run.trim_end_matches(MinimisedRun::SUFFIX) == name)
-        };
         let saved_later = || {
-            let Record { cell, seed, .. } = record;
-            let name = || report_directory(&cell.system(), &cell.workload, &cell.faults, *seed);
-            (record.ending == Ending::Violation).then(name).filter(is_example)
+            let Record { cell, seed, .. } =
+                Some(record).filter(|run| run.ending == Ending::Violation)?;
+            let name = report_directory(&cell.system(), &cell.workload, &cell.faults, *seed);
+            let examples = kinds.iter().flat_map(|kind| &kind.run);
+            let mut whole_runs = examples.map(|run| run.trim_end_matches(MinimisedRun::SUFFIX));
+            whole_runs.find(|run| Path::new(run).ends_with(&name)).map(str::to_owned)
         };
         let has_report = |name: &String| {
             runs.find(name).is_some_and(|directory| directory.join(REPORT_FILE).is_file())

@@ -1,0 +1,68 @@
+//! Records the crashes that the environment causes, which no step of the schedule asked for.
+
+use rashomon_checker::history::Event;
+use rashomon_harness::facts::DISCARDED_NOTHING;
+use rashomon_harness::figures::many;
+use rashomon_harness::run::fault_log;
+use rashomon_stores::replica::{NodeId, Replica};
+
+use super::{World, node_index};
+
+/// The fault IDs of these crashes start above this number. They do not shift the IDs of other faults,
+/// so a history without them is that of a release that did not record them.
+const CRASH_IDS: u64 = 1_000_000_000;
+
+/// Why the environment stopped a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CrashCause {
+    PowerLoss,
+    FullDisk,
+}
+
+/// A crash after which the node has not yet restarted.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Crash {
+    fault: u64,
+    cause: CrashCause,
+    lost_batches: u64,
+}
+
+impl<R: Replica, W> World<R, W> {
+    /// Crashes a node and records that. Returns `false` if it was already down.
+    pub(super) fn crash_unscheduled(&mut self, id: NodeId, cause: CrashCause) -> bool {
+        let lost_before = self.stats.lost_batches;
+        if !self.take_down(id) {
+            return false;
+        }
+        let fault = CRASH_IDS + self.stats.crashes;
+        let lost_batches = self.stats.lost_batches - lost_before;
+        self.nodes[node_index(id)].crash = Some(Crash { fault, cause, lost_batches });
+        // Histories have the first release's name for a power loss.
+        let (kind, sentence) = match cause {
+            CrashCause::PowerLoss => ("unplug", format!("{id} lost power at a random time")),
+            CrashCause::FullDisk => ("full-disk", format!("{id} stops because its disk is full")),
+        };
+        self.crash_entries.push(fault_log::random_fault(fault, kind, id, &sentence));
+        self.crash_entries.push(fault_log::took_effect(fault));
+        true
+    }
+
+    /// Records the end of the crash of a node that is starting, if the environment caused it.
+    pub(super) fn end_crash(&mut self, id: NodeId) {
+        let Some(crash) = self.nodes[node_index(id)].crash.take() else { return };
+        let observed = match crash.lost_batches {
+            0 if crash.cause == CrashCause::PowerLoss => DISCARDED_NOTHING.to_owned(),
+            0 => "the node lost no data".to_owned(),
+            lost => format!("{} lost", many(lost as usize, "unsynced write")),
+        };
+        self.crash_entries.push(fault_log::healed(crash.fault, true, &observed));
+    }
+}
+
+/// Returns `events` as a release that did not record the environment's crashes wrote them.
+#[doc(hidden)]
+pub fn without_environment_crashes(events: &[Event]) -> Vec<Event> {
+    let is_kept = |event: &&Event| fault_log::fault_id(event).is_none_or(|id| id <= CRASH_IDS);
+    let kept = events.iter().filter(is_kept).zip(0..);
+    kept.map(|(event, index)| Event { index, ..event.clone() }).collect()
+}
