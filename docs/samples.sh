@@ -18,6 +18,8 @@ cp -RL runs/latest report
 
 "$RASHOMON" -q compare --sim --seed 1 raft eventual eventual:r=2,w=2 eventual:r=3,w=3
 cp -RL runs/latest comparison
+"$RASHOMON" -q compare --sim --seed 1
+cp -RL runs/latest two-stores
 rm -r runs
 
 "$RASHOMON" -q campaign --sim --bug amnesia --time-limit 4s --rate 50 --seeds 1..20 --out campaign || [ $? = 1 ]

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 
 use rashomon_checker::history::{Event, jsonl};
 use rashomon_checker::verdict::{Finding, FindingKind, Outcomes};
+use rashomon_harness::cause::Cause;
 use rashomon_harness::facts::SETTINGS_NOTE;
 use rashomon_harness::judge::{EvaluationError, Judged, Scope, judge_events};
 use rashomon_harness::plan::{Plan, PlanFile};
@@ -174,7 +175,8 @@ fn check_against_plan(
         }
         if results.verdict != VerdictKind::Violation {
             message += "; no client observed an anomaly";
-            results.cause = None;
+            // The finding itself says all that is known.
+            results.cause = Some(Cause::default());
         }
         results
             .add_finding(Finding::new(FindingKind::Invariant, message).named(violation.invariant));

@@ -47,7 +47,11 @@ impl Stored {
     ) -> SummaryView {
         let of_hunt = self.hunt_summary(summary, directories);
         let triaged = self.linked_summary(summary.clone(), directories);
-        let of_campaign = || campaign::view(&triaged, Some(&place.display().to_string()));
+        let of_campaign = || {
+            let mut view = campaign::view(&triaged, Some(&place.display().to_string()));
+            view.remove_dead_links(place);
+            view
+        };
         let mut view =
             of_hunt.map_or_else(of_campaign, |found| self.hunt_view(&found, directories));
         self.note_earlier_plans(&mut view);
@@ -94,7 +98,17 @@ impl Stored {
         directories: &[PathBuf],
     ) -> SummaryView {
         let store = self.plan.parts.first().map_or(String::new(), |part| part.cell.system());
-        rashomon_report::hunt::view(summary, &store, &|run| find_run(run, directories))
+        let mut view =
+            rashomon_report::hunt::view(summary, &store, &|run| find_run(run, directories));
+        // A hunt's log names each run within its own shard.
+        if directories.len() > 1 {
+            view.move_links(|file| {
+                let path =
+                    directories.iter().map(|shard| shard.join(file)).find(|path| path.exists())?;
+                Some(name_of_run(&path, directories).into())
+            });
+        }
+        view
     }
 }
 

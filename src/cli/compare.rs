@@ -172,7 +172,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
     Capabilities::check_together(&capabilities)?;
     let workload = common_workload(options.workload.first(), &stores, &candidates)?;
     let schedule = options.schedule.take().map(|steps| steps.for_all_stores()).transpose()?;
-    let has_contention = schedule.is_none() && workload == WorkloadName::default();
+    let has_contention = schedule.is_none() && workload.is_default();
     options.workload.resize(1, workload.name.to_owned());
     let time = *options.time_limit.get_or_insert(DEFAULT_TIME_LIMIT);
     let request = options.request(&stores[0])?;

@@ -91,7 +91,7 @@ impl CachedRun {
 pub struct Index {
     directory: PathBuf,
     runs: BTreeMap<String, CachedRun>,
-    campaigns: BTreeMap<String, (FileStamp, Campaign)>,
+    campaigns: BTreeMap<String, (Vec<FileStamp>, Campaign)>,
     /// The directories that directly contain runs, with their modification times and sizes at the
     /// last refresh.
     parents: Vec<(PathBuf, FileStamp)>,
@@ -184,12 +184,13 @@ impl Index {
     fn refresh_campaigns(&mut self, found: &[(String, PathBuf)]) -> bool {
         let mut has_changed = false;
         for (name, path) in found {
-            let stamp = directory_stamp(path);
-            if self.campaigns.get(name).is_some_and(|(cached, _)| *cached == stamp) {
+            let directories = || summaries::logs_in(path).into_iter().chain([path.clone()]);
+            let stamps: Vec<FileStamp> = directories().map(|path| directory_stamp(&path)).collect();
+            if self.campaigns.get(name).is_some_and(|(cached, _)| *cached == stamps) {
                 continue;
             }
-            let row = summaries::row(name, last_run_time(path), path);
-            self.campaigns.insert(name.clone(), (stamp, row));
+            let at = directories().map(|path| last_run_time(&path)).max().unwrap_or(0);
+            self.campaigns.insert(name.clone(), (stamps, summaries::row(name, at, path)));
             has_changed = true;
         }
         let before = self.campaigns.len();
@@ -260,6 +261,8 @@ impl RunDirectories {
         if summaries::is_in(directory) {
             found.campaigns.push((String::new(), directory.to_owned()));
         }
+        // Shards have no verdict of their own.
+        let shards = summaries::logs_in(directory);
         for (name, path) in subdirectories(directory) {
             if is_run(&path) {
                 found.runs.push((name, path));
@@ -269,7 +272,9 @@ impl RunDirectories {
                 let below = subdirectories(&path).into_iter().filter(|(_, path)| is_run(path));
                 found.runs.extend(below.map(|(run, path)| (format!("{name}/{run}"), path)));
                 found.parents.push(path.clone());
-                found.campaigns.push((name, path));
+                if !shards.contains(&path) {
+                    found.campaigns.push((name, path));
+                }
             }
         }
         found

@@ -1,7 +1,7 @@
 //! The row and the page of a campaign, a hunt or a comparison. They show what `rashomon report` does.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign::{Ending, Loaded, Summary};
 use rashomon_report::campaign::short;
@@ -18,7 +18,25 @@ pub(super) const PAGE_NAME: &str = "summary.html";
 
 /// Returns whether `directory` holds a campaign, a hunt or a comparison.
 pub(super) fn is_in(directory: &Path) -> bool {
-    Loaded::is_in(directory) || directory.join(compare::DATA_FILE).is_file()
+    !logs_in(directory).is_empty() || directory.join(compare::DATA_FILE).is_file()
+}
+
+/// Returns the directories with the logs of the campaign or hunt in `directory`: that directory
+/// itself, or its subdirectories if they all hold shards of one plan.
+pub(super) fn logs_in(directory: &Path) -> Vec<PathBuf> {
+    if Loaded::is_in(directory) {
+        return vec![directory.to_owned()];
+    }
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut shards: Vec<_> =
+        entries.filter(|path| !path.is_symlink() && Loaded::is_in(path)).collect();
+    shards.sort();
+    let [first, others @ ..] = &shards[..] else { return Vec::new() };
+    let is_one_plan = Loaded::plan_in(first).is_ok_and(|plan| {
+        let is_same = |other: &PathBuf| Loaded::plan_in(other).is_ok_and(|other| other == plan);
+        (2..=plan.shards as usize).contains(&shards.len()) && others.iter().all(is_same)
+    });
+    if is_one_plan { shards } else { Vec::new() }
 }
 
 /// Returns the row of `directory`, which is called `run` and last changed at `at`. If its files cannot
@@ -33,7 +51,7 @@ pub(super) fn row(run: &str, at: u64, directory: &Path) -> Campaign {
         rows: Vec::new(),
         kinds: Vec::new(),
     };
-    let row = if Loaded::is_in(directory) {
+    let row = if !logs_in(directory).is_empty() {
         read_campaign(directory).map(|(stored, summary, view)| Campaign {
             verdict: view.verdict,
             sentence: format!("{}: {}; {}", view.title, view.headline, view.sentence),
@@ -48,7 +66,7 @@ pub(super) fn row(run: &str, at: u64, directory: &Path) -> Campaign {
 
 /// Returns the page of `directory`.
 pub(super) fn page(directory: &Path) -> Option<String> {
-    if !Loaded::is_in(directory) {
+    if logs_in(directory).is_empty() {
         let page = Some(directory.join(compare::PAGE_FILE)).filter(|page| !page.is_symlink());
         let rebuilt = || StoredComparison::read(directory).ok()?.rebuild(directory).ok();
         return fs::read_to_string(page?)
@@ -60,9 +78,12 @@ pub(super) fn page(directory: &Path) -> Option<String> {
 }
 
 fn read_campaign(directory: &Path) -> Result<(Stored, Summary, SummaryView), Failure> {
-    let directories = [directory.to_owned()];
-    let (stored, mut summary) =
-        Stored::read_all(Loaded::read(directory)?, &directories, applied_issues(directory)?)?;
+    let directories = logs_in(directory);
+    let mut loaded = Loaded::read(directories.first().ok_or("the logs are gone")?)?;
+    for shard in &directories[1..] {
+        loaded.add(Loaded::read(shard)?).map_err(|plans| plans.join(" differs from "))?;
+    }
+    let (stored, mut summary) = Stored::read_all(loaded, &directories, applied_issues(directory)?)?;
     let view = stored.view(&mut summary, &directories, directory);
     Ok((stored, summary, view))
 }

@@ -15,6 +15,9 @@ const LINK_WARNINGS: [&str; 2] = ["work only from their own directory", "cannot 
 /// Panics if the `output` of a command that ran in `directory` names a result that does not exist.
 pub(super) fn assert_all_exist(directory: &Path, output: &CommandOutput) {
     let CommandOutput { stdout, stderr, .. } = output;
+    if stderr.contains("the earlier runs that passed were deleted") {
+        return;
+    }
     for line in stdout.lines().map(str::trim) {
         // A path may contain spaces, so it is the whole rest of its line.
         let after = |label: &str| line.rsplit_once(label).map(|(_, path)| path.trim());

@@ -94,6 +94,13 @@ pub(crate) fn invariant_name(why: &str) -> &str {
     why.split_once(':').map_or("unnamed", |(name, _)| name)
 }
 
+/// Returns the part of a stored anomaly's `title` that all releases share. They have written `no lost
+/// writes broken`, `no lost writes violated` and `lost writes`.
+pub(crate) fn anomaly_name(title: &str) -> &str {
+    let guarantee = title.strip_suffix(" broken").or(title.strip_suffix(" violated"));
+    guarantee.map_or(title, |name| name.strip_prefix("no ").unwrap_or(name))
+}
+
 /// Returns the verdict's explanation `why`, without any final remark about an anomaly that the
 /// store allows. Only results stored by earlier releases contain that remark.
 pub fn verdict_sentence(verdict: VerdictKind, why: &str) -> &str {

@@ -3,7 +3,8 @@
 //! [`Results::figures`](crate::results::Results::figures), a finding's message, a fault's observed
 //! effect and an operation's error are strings. Each fact that they carry has a type here, which
 //! both writes and reads its words. Those words are part of the stored format, and must not change.
-//! Other code asks the types, so any message outside this module can be reworded freely.
+//! Other code asks the types, so the messages outside this module can be reworded. Only names are
+//! still compared elsewhere, such as those of guarantees, faults and the user's failed tests.
 
 mod faults;
 mod findings;
@@ -18,7 +19,7 @@ pub use findings::{
     DURING_STOP, OUTPUT_HEADING, ProcessExit, WITH_STATUS, is_declaration, mark_during_stop,
     verdict_sentence,
 };
-pub(crate) use findings::{at_time, invariant_name, is_during_stop, stated_time};
+pub(crate) use findings::{anomaly_name, at_time, invariant_name, is_during_stop, stated_time};
 pub use notes::{
     CAVEAT_PREFIX, CLOCKS_NOTE, DIFFERENCES_NOTE, ENVIRONMENT_NOTE, NODE_DATA_NOTE, Note, NoteKind,
     SERVICES_NOTE, SETTINGS_NOTE, Warning, WarningKind, is_about_coverage,

@@ -10,7 +10,7 @@ use rashomon_nemesis::verbs;
 
 use super::outage::majority_was_down;
 use crate::results::Results;
-use crate::run::fault_log::FaultSpan;
+use crate::run::fault_log::{CRASH, FaultSpan};
 
 pub(crate) type Kinds = BTreeSet<String>;
 
@@ -83,6 +83,8 @@ pub(crate) fn of_run(faults: &[FaultSpan], until_ns: u64) -> Kinds {
 /// Returns the kind of a recorded `fault`.
 pub(crate) fn of_fault(fault: &FaultSpan) -> Option<String> {
     match fault.action() {
+        // This crash only follows from another fault.
+        None if fault.kind == CRASH => None,
         Some(action) => of_verb(action.fault().verb()),
         // A directive is recorded only as its step.
         None => of_step(&fault.asked),

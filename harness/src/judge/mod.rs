@@ -265,7 +265,10 @@ fn check_history(
     }
     let none = Outcomes::default();
     let outcomes = report.outcomes().unwrap_or(&none);
-    findings.extend(evidence::findings(plan, &history, outcomes, &figures.0.faults));
+    // A crash in the background does not show that the requested faults were tested.
+    let mut requested = figures.0.faults.clone();
+    requested.retain(|fault| !fault.is_background_crash());
+    findings.extend(evidence::findings(plan, &history, outcomes, &requested));
     Ok(assemble_results(plan, report, history, (recovery, findings), figures))
 }
 

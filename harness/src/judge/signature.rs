@@ -90,7 +90,11 @@ impl fmt::Display for Signature {
         let cause = Self::invariant_label(&self.cause).replace('-', " ");
         if self.cause == self.guarantee {
             let is_finding = FindingKind::all().any(|kind| kind.as_str() == self.cause);
-            return write!(f, "{cause}{}", if is_finding { "" } else { " violated" });
+            return match cause.strip_prefix("no ") {
+                _ if is_finding => f.write_str(&cause),
+                Some(forbidden) => f.write_str(forbidden),
+                None => write!(f, "{cause} violated"),
+            };
         }
         write!(f, "{cause} ({})", self.guarantee)
     }

@@ -88,12 +88,18 @@ pub enum Impact {
 
 /// The kind of the note that records the steps of a sequence that the workload had no time for.
 pub const SEQUENCE: &str = "sequence";
+/// The kind of the record of a simulated node that stopped for lack of memory or of a working disk.
+pub const CRASH: &str = "crash";
+/// The IDs of the crashes that the simulator causes in the background lie above this number. They do
+/// not shift other IDs, so a history without them is that of a release that did not record them.
+pub const BACKGROUND_IDS: u64 = 1_000_000_000;
 /// The kind of the fault that records a node whose data is damaged.
 pub(crate) const BIT_ROT: &str = "bit-rot";
 
 /// The kinds of fault that are recorded as the kind followed by a node, and not as an [`Action`]:
 /// the simulator's random node faults, and the faults of a [`Directive`].
-const KINDS_WITHOUT_ACTION: [(&str, Impact); 11] = [
+const KINDS_WITHOUT_ACTION: [(&str, Impact); 12] = [
+    (CRASH, Impact::Down),
     ("clock-jump", Impact::Clock),
     ("clock-strobe", Impact::Clock),
     ("slow-cpu", Impact::Slow),
@@ -144,9 +150,15 @@ impl FaultSpan {
     }
 
     /// Returns the fault that the schedule asked for, with selectors such as `leader` unresolved.
-    /// Returns `None` if the fault is [`Injected::Unscheduled`].
+    /// Returns `None` if the fault is [`Injected::Unscheduled`], or a crash in the background.
     pub fn requested_fault(&self) -> Option<Fault> {
-        self.asked.parse().ok().filter(|_| self.impact_without_action().is_none())
+        let is_requested = self.impact_without_action().is_none() && !self.is_background_crash();
+        self.asked.parse().ok().filter(|_| is_requested)
+    }
+
+    /// Returns whether this is a crash that the simulator caused without a step of the schedule.
+    pub(crate) fn is_background_crash(&self) -> bool {
+        self.id > BACKGROUND_IDS
     }
 
     /// Returns the index in [`Schedule::steps`] of the step that this fault belongs to. If several

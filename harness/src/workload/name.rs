@@ -210,6 +210,13 @@ impl WorkloadName {
         self.commands()?.as_option()
     }
 
+    /// Returns whether this is the default workload, even if it names the default `key-dist`.
+    #[doc(hidden)]
+    pub fn is_default(mut self) -> bool {
+        self.options[3].take_if(|key_dist| *key_dist != ZIPF);
+        self == WorkloadName::default()
+    }
+
     /// Returns the size to which clients pad values, in bytes, if that option is set.
     pub fn value_size(self) -> Option<usize> {
         self.options[2].map(|size| size as usize)

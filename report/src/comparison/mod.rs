@@ -171,14 +171,16 @@ pub(crate) fn was_staleness_measured(stores: &[StoreSummary]) -> bool {
     stores.iter().any(|store| store.age.is_measured())
 }
 
-/// Returns a note if a store seems stronger than it claims, and no contention run has tested that.
+/// Returns whether a store seems stronger than it claims, and no contention run has tested that.
+fn may_be_too_strong(store: &StoreSummary) -> bool {
+    !store.was_contended && strongest_held_guarantee(store).is_some_and(|(_, held)| !held.given)
+}
+
+/// Returns a note if some store [may seem stronger than it is](may_be_too_strong).
 pub(crate) fn gentle_load_note(stores: &[StoreSummary]) -> Option<&'static str> {
-    let is_doubtful = |store: &StoreSummary| {
-        !store.was_contended && strongest_held_guarantee(store).is_some_and(|it| !it.1.given)
-    };
     stores
         .iter()
-        .any(is_doubtful)
+        .any(may_be_too_strong)
         .then_some("a gentle load can miss anomalies, so `observed` may be too strong")
 }
 
@@ -256,7 +258,11 @@ pub(crate) fn observed_guarantee(store: &StoreSummary) -> Option<String> {
 
 /// Describes a store's result for the headline, such as `stayed linearizable`.
 fn headline_clause(store: &StoreSummary) -> String {
-    let held = match observed_guarantee(store).as_deref() {
+    // A headline has no room to qualify a guarantee that only a gentle load has tested.
+    let claimed = store.ladder.0.iter().find(|entry| entry.given && entry.status() == Status::Held);
+    let claimed = claimed.filter(|_| may_be_too_strong(store) && !has_unranked_guarantees(store));
+    let named = claimed.map(|entry| entry.name.to_string()).or_else(|| observed_guarantee(store));
+    let held = match named.as_deref() {
         None => "met no guarantee".to_owned(),
         Some(name @ ("linearizable" | "sequential" | "serializable" | "strict-serializable")) => {
             format!("stayed {}", name.replace('-', " "))

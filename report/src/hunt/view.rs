@@ -1,6 +1,6 @@
 //! Fills the summary of many runs from a hunt's results.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign::{Shard, Signature};
 use rashomon_harness::figures::many;
@@ -12,7 +12,7 @@ use crate::document::{Block, Column, Table, Text};
 use crate::finding::repeat_advice;
 use crate::summary::{
     BUG_REPORT_FILE, BUG_REPORT_LABEL, Entry, Fact, Link, Note, REPORT_FILE, SummaryView, Topic,
-    facts_in_full, kind_section_id, leftovers, link_into_run, tally,
+    facts_in_full, kind_section_id, leftovers, tally,
 };
 use crate::wording::properties::PropertyRow;
 
@@ -111,7 +111,8 @@ fn finding_entry(number: usize, finding: &SuspectedBug, find_run: FindRun<'_>) -
         format!("{symptom}, in {}, counting reruns", many(*runs, "run"))
     };
     let bug_report = |run| Link {
-        target: link_into_run(run, BUG_REPORT_FILE, BUG_REPORT_FILE),
+        file: Path::new(run).join(BUG_REPORT_FILE),
+        label: BUG_REPORT_FILE.to_owned(),
         path: file_path(run, BUG_REPORT_FILE, find_run),
     };
     let mut facts = vec![
@@ -149,7 +150,8 @@ fn finding_entry(number: usize, finding: &SuspectedBug, find_run: FindRun<'_>) -
 
 fn other_violations(others: &[(Signature, String)], find_run: FindRun<'_>) -> Fact {
     let link = |(other, run): &(Signature, String)| Link {
-        target: link_into_run(run, REPORT_FILE, &other.to_string()),
+        file: Path::new(run).join(REPORT_FILE),
+        label: other.to_string(),
         path: format!("{other}: {}", report_path(run, find_run)),
     };
     Fact::links("also seen", others.iter().map(link))

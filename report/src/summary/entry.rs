@@ -1,11 +1,8 @@
 //! A kind of violation or a note in a summary.
 
-use std::path::Path;
-
 use rashomon_harness::campaign::Trend;
 
 use super::Fact;
-use crate::document::Text;
 
 /// Name of the HTML report in a run's directory.
 pub(crate) const REPORT_FILE: &str = "report.html";
@@ -58,9 +55,4 @@ impl Entry {
         let separator = if self.frequency.is_empty() { "" } else { ", " };
         format!("{trend}{title}{separator}{}", self.frequency)
     }
-}
-
-/// Returns a link to `file` in the directory `run`, which is relative to the summary's directory.
-pub(crate) fn link_into_run(run: &str, file: &str, label: &str) -> Text {
-    Text::link_to_file(Path::new(run).join(file), label)
 }

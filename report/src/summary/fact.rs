@@ -1,13 +1,13 @@
 //! The labelled facts of an entry. A fact holds its whole value, and each output decides how much of
 //! it to show.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::shell::quote;
 use rashomon_harness::triage::{Association, Factor};
 
-use super::{REPORT_FILE, link_into_run};
+use super::REPORT_FILE;
 use crate::document::{Block, CodeKind, Row, Text};
 
 /// A labelled value. One without any lines is not shown.
@@ -45,8 +45,10 @@ pub(super) enum Value {
 /// A file in the directory of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
-    /// The link on a page.
-    pub(crate) target: Text,
+    /// The file's path from the summary's directory.
+    pub(crate) file: PathBuf,
+    /// The text of the link on a page.
+    pub(crate) label: String,
     /// The text in a terminal, which has the file's path.
     pub(crate) path: String,
 }
@@ -125,7 +127,8 @@ impl Fact {
     /// returns the path that a terminal prints.
     pub fn report(run: Option<&str>, report_path: &dyn Fn(&str) -> String) -> Self {
         let link = |run| Link {
-            target: link_into_run(run, REPORT_FILE, REPORT_FILE),
+            file: Path::new(run).join(REPORT_FILE),
+            label: REPORT_FILE.to_owned(),
             path: report_path(run),
         };
         Fact::links("report", run.map(link))
@@ -158,9 +161,10 @@ impl Fact {
                 [Block::code(CodeKind::Log, steps.join("\n"))].into_iter().chain(remark).collect()
             }
             Value::Command { text, .. } => vec![Block::code(CodeKind::Command, text)],
-            Value::Links(links) => {
-                links.iter().map(|link| Block::line(link.target.clone())).collect()
-            }
+            Value::Links(links) => links
+                .iter()
+                .map(|link| Block::line(Text::link_to_file(&link.file, &link.label)))
+                .collect(),
         };
         let (initial, rest) = self.label.split_at(1);
         Row::new(initial.to_uppercase() + rest, blocks)

@@ -34,7 +34,7 @@ use rashomon_harness::campaign::{Counts, Ending, Tally};
 use rashomon_harness::results::VerdictKind;
 
 pub use entry::{BUG_REPORT_FILE, Entry};
-pub(crate) use entry::{BUG_REPORT_LABEL, REPORT_FILE, link_into_run};
+pub(crate) use entry::{BUG_REPORT_LABEL, REPORT_FILE};
 pub use fact::Fact;
 pub(crate) use fact::Link;
 pub use figures::Runs;

@@ -1,7 +1,7 @@
 //! Arranges a summary as the `index.html` of its directory: whether the runs passed, what makes them
 //! fail, and what they tested. Only the grid of seeds needs a script, and nothing needs a server.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign::Ending;
 use rashomon_harness::figures::count;
@@ -14,7 +14,7 @@ use super::figures::faults::Faults;
 use super::figures::performance::Performance;
 use super::figures::seeds::Grid;
 use super::outcomes::OutcomeGrid;
-use super::{BUG_REPORT_LABEL, Entry, Fact, REPORT_FILE, SummaryView, Topic};
+use super::{Entry, Fact, REPORT_FILE, SummaryView, Topic};
 use crate::campaign::short;
 use crate::document::{Block, CodeKind, Text};
 use crate::html::excerpt::Excerpt;
@@ -43,7 +43,7 @@ impl SummaryView {
     /// directory of the runs.
     pub fn page(&self) -> String {
         let mut blocks = vec![self.lead(), self.remarks()];
-        blocks.extend(self.kind_sections(None, Stage::Finished));
+        blocks.extend(self.kind_sections(None));
         blocks.extend(self.outcomes.as_ref().map(OutcomeGrid::section));
         blocks.extend(self.coverage_sections());
         blocks.extend(self.last_sections());
@@ -52,6 +52,29 @@ impl SummaryView {
 
     /// Renders the summary of `runs` as a page, with their grid, faults and plots.
     pub fn page_with_runs(&self, runs: &Runs<'_>, stage: Stage) -> String {
+        let mut view = self.clone();
+        view.remove_dead_links(runs.directory());
+        view.render_with_runs(runs, stage)
+    }
+
+    /// Removes the links to files that are not in `directory`, the directory of the runs. A run may
+    /// have been deleted, or may have failed before it had a report.
+    pub fn remove_dead_links(&mut self, directory: &Path) {
+        self.move_links(|file| directory.join(file).is_file().then(|| file.to_owned()));
+    }
+
+    /// Replaces the file of each link with the result of `locate`, or else removes the link.
+    pub fn move_links(&mut self, locate: impl Fn(&Path) -> Option<PathBuf>) {
+        let entries =
+            self.kinds.iter_mut().chain(self.notes.iter_mut().map(|note| &mut note.entry));
+        for fact in entries.flat_map(|entry| &mut entry.facts) {
+            if let Value::Links(links) = &mut fact.value {
+                links.retain_mut(|link| locate(&link.file).map(|file| link.file = file).is_some());
+            }
+        }
+    }
+
+    fn render_with_runs(&self, runs: &Runs<'_>, stage: Stage) -> String {
         let (faults, performance) = (Faults::of(runs), Performance::of(runs));
         let grid = Grid::of(runs, &self.kinds, &performance, stage == Stage::Running);
         let counts = self.outcomes.as_ref().map(OutcomeGrid::fold);
@@ -67,7 +90,7 @@ impl SummaryView {
         if stage == Stage::Finished || !runs.is_empty() {
             blocks.extend([self.lead(), key_figures(runs, &faults, &has_section), self.remarks()]);
         }
-        blocks.extend(self.kind_sections(Some(runs), stage));
+        blocks.extend(self.kind_sections(Some(runs)));
         blocks.push(Block::section_with_id("seeds", "Runs by seed", seeds));
         blocks.push(Block::section_with_id("faults", "Faults", fault_blocks));
         blocks.extend(self.coverage_sections());
@@ -115,7 +138,7 @@ impl SummaryView {
         Block::List { items: self.topics().into_iter().map(remark).collect(), class: "remarks" }
     }
 
-    fn kind_sections(&self, runs: Option<&Runs<'_>>, stage: Stage) -> Vec<Block> {
+    fn kind_sections(&self, runs: Option<&Runs<'_>>) -> Vec<Block> {
         let mut blocks = self.overview.clone();
         if blocks.is_empty() && self.kinds.len() > 1 {
             let link = |(number, kind): (usize, &Entry)| {
@@ -130,13 +153,7 @@ impl SummaryView {
         }
         for (number, kind) in (1..).zip(&self.kinds) {
             let directory = kind.run.as_ref().and_then(|run| runs?.find(run));
-            let has_files = directory.is_some() || runs.is_none();
-            // Bug reports are written at the end.
-            let is_dead_link = |fact: &Fact| {
-                matches!(fact.value, Value::Links(_)) && !has_files
-                    || fact.label == BUG_REPORT_LABEL && stage == Stage::Running
-            };
-            let facts = Vec::from_iter(kind.facts.iter().filter(|fact| !is_dead_link(fact)));
+            let facts = Vec::from_iter(&kind.facts);
             let drawn = directory.filter(|_| number <= DRAWINGS_MAX);
             let excerpt = drawn.and_then(|directory| read_excerpt(kind, &directory));
             let mut contents = explained(&facts, excerpt);

@@ -52,10 +52,15 @@ impl CheckedRun {
             ("slow", has_slow_links, true),
             ("slow-disk", environment.fsync.is_slow(usual.fsync), true),
             ("clock-drift", environment.drift_ppm > 0, true),
-            ("clock-offset", self.compares_clocks() && !self.clock_offsets().is_empty(), true),
+            ("clock-offset", self.has_clock_offsets(), true),
         ];
         let present = faults.into_iter().filter(|(_, is_present, _)| *is_present);
         present.map(|(kind, _, took_effect)| (kind, took_effect)).collect()
+    }
+
+    /// Returns whether the clocks start apart, and that counts as a fault.
+    pub(crate) fn has_clock_offsets(&self) -> bool {
+        self.compares_clocks() && !self.clock_offsets().is_empty()
     }
 
     /// Returns whether the store orders writes by its clocks. To any other, an offset is no fault,

@@ -20,6 +20,7 @@ use crate::{FaultStats, RecordOptions, Settings, Traffic};
 use rashomon_harness::campaign::{Cell, Record, Signature, Survey};
 use rashomon_harness::guarantees::{self, Row};
 use rashomon_harness::results::VerdictKind;
+use rashomon_harness::run::fault_log::CRASH;
 use rashomon_harness::triage::Line;
 
 #[doc(hidden)]
@@ -72,7 +73,7 @@ impl Coverage {
         let [operations, ok, fail, info] = results.totals().map(|count| count as u64);
         let is = |word: VerdictKind| u64::from(results.verdict == word);
         let mut faults: BTreeMap<String, (u64, u64)> = BTreeMap::new();
-        for fault in &results.coverage.faults {
+        for fault in results.coverage.faults.iter().filter(|fault| fault.kind != CRASH) {
             let (injected, effective) = faults.entry(fault.kind.clone()).or_default();
             *injected += 1;
             *effective += u64::from(fault.took_effect);

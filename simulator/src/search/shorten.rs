@@ -107,9 +107,10 @@ pub fn shorten(
     shrinker.keep_last_faults();
     shrinker.limits.work = work / 100 * ALL_FAULTS_PERCENT;
     shrinker.remove_faults();
+    shrinker.limits.work = work / 100 * ROUNDING_PERCENT;
+    shrinker.try_timings(shrinker.with_synchronised_clocks().as_slice(), TIMINGS[2]);
     if !steps(&shrinker.best).is_empty() {
         let rounded = [100_000, 1_000].map(|unit_us| with_rounded_times(&shrinker.best, unit_us));
-        shrinker.limits.work = work / 100 * ROUNDING_PERCENT;
         shrinker.try_timings(&rounded, TIMINGS[2]);
     }
     if evidence.simulated_work().is_some_and(|own_work| work / OPERATIONS_RUNS_MIN >= own_work) {
@@ -132,7 +133,9 @@ pub fn shorten(
     let steps = with_timed_steps(&run).schedule.lines();
     let kinds = latest.borrow().fault_kinds_with(&steps);
     let environment = environment_faults(&run.scenario.climate).into_iter();
-    let environment = environment.map(|fault| format!("throughout: {}", fault.description));
+    let offsets = run.has_clock_offsets().then(|| "the clocks start apart".to_owned());
+    let environment = environment.map(|fault| fault.description).chain(offsets);
+    let environment = environment.map(|description| format!("throughout: {description}"));
     Some(Shortened {
         faults: steps.into_iter().chain(environment).collect(),
         kinds,

@@ -344,13 +344,17 @@ impl<'a> Shrinker<'a> {
             candidate.climate.every.set(fault, None);
             self.try_candidate(candidate);
         }
-        let has_offsets =
-            |run: &CheckedRun| run.effective_environment().any(|kind| kind == "clock-offset");
-        // Only the names of built-in stores take suffixes.
-        if self.system.is_selectable() && self.witness.as_ref().is_some_and(has_offsets) {
-            let store = self.best.store.clone() + SYNCHRONISED;
-            self.try_candidate(Scenario { store, ..self.best.clone() });
+        if let Some(candidate) = self.with_synchronised_clocks() {
+            self.try_candidate(candidate);
         }
+    }
+
+    /// Returns the best scenario without its clock offsets, if they count as a fault.
+    pub(super) fn with_synchronised_clocks(&self) -> Option<Scenario> {
+        // Only the names of built-in stores take suffixes.
+        let has_offsets = self.system.is_selectable() && self.witness.as_ref()?.has_clock_offsets();
+        let store = self.best.store.clone() + SYNCHRONISED;
+        has_offsets.then(|| Scenario { store, ..self.best.clone() })
     }
 
     /// Tries to reset the value encoding, sessions, limits and store settings to their defaults.

@@ -38,7 +38,7 @@ fn random_faults_appear_in_the_history() {
             run_with_faults(seed, &RandomFault::ALL.map(|random_fault| (random_fault, 3_000)));
         let coverage = &run.judged.results.coverage;
         for fault in &coverage.faults {
-            kinds.insert(fault.kind.clone());
+            kinds.extend((fault.kind != "crash").then(|| fault.kind.clone()));
             // A node that finds a corrupted record after a crash never restarts.
             let node = fault.done.rsplit(' ').next().unwrap();
             let is_lost =

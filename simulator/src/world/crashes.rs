@@ -1,22 +1,19 @@
-//! Records the crashes that the environment causes, which no step of the schedule asked for.
+//! Records the crashes that no step of the schedule asked for.
 
 use rashomon_checker::history::Event;
 use rashomon_harness::facts::DISCARDED_NOTHING;
 use rashomon_harness::figures::many;
-use rashomon_harness::run::fault_log;
+use rashomon_harness::run::fault_log::{self, BACKGROUND_IDS, CRASH};
 use rashomon_stores::replica::{NodeId, Replica};
 
 use super::{World, node_index};
-
-/// The fault IDs of these crashes start above this number. They do not shift the IDs of other faults,
-/// so a history without them is that of a release that did not record them.
-const CRASH_IDS: u64 = 1_000_000_000;
 
 /// Why the environment stopped a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CrashCause {
     PowerLoss,
-    FullDisk,
+    /// A fault has taken away memory or a working disk. Holds the reason, such as `its disk is full`.
+    NoResource(&'static str),
 }
 
 /// A crash after which the node has not yet restarted.
@@ -34,13 +31,13 @@ impl<R: Replica, W> World<R, W> {
         if !self.take_down(id) {
             return false;
         }
-        let fault = CRASH_IDS + self.stats.crashes;
+        let fault = BACKGROUND_IDS + self.stats.crashes;
         let lost_batches = self.stats.lost_batches - lost_before;
         self.nodes[node_index(id)].crash = Some(Crash { fault, cause, lost_batches });
         // Histories have the first release's name for a power loss.
         let (kind, sentence) = match cause {
             CrashCause::PowerLoss => ("unplug", format!("{id} lost power at a random time")),
-            CrashCause::FullDisk => ("full-disk", format!("{id} stops because its disk is full")),
+            CrashCause::NoResource(reason) => (CRASH, format!("{id} stops because {reason}")),
         };
         self.crash_entries.push(fault_log::random_fault(fault, kind, id, &sentence));
         self.crash_entries.push(fault_log::took_effect(fault));
@@ -62,7 +59,7 @@ impl<R: Replica, W> World<R, W> {
 /// Returns `events` as a release that did not record the environment's crashes wrote them.
 #[doc(hidden)]
 pub fn without_environment_crashes(events: &[Event]) -> Vec<Event> {
-    let is_kept = |event: &&Event| fault_log::fault_id(event).is_none_or(|id| id <= CRASH_IDS);
+    let is_kept = |event: &&Event| fault_log::fault_id(event).is_none_or(|id| id <= BACKGROUND_IDS);
     let kept = events.iter().filter(is_kept).zip(0..);
     kept.map(|(event, index)| Event { index, ..event.clone() }).collect()
 }

@@ -199,7 +199,7 @@ impl<R: Replica, W> World<R, W> {
                 *failures += 1;
                 self.stats.writes_without_room += 1;
                 self.log(|| format!("{id} stops because its disk is full"));
-                self.crash_unscheduled(id, CrashCause::FullDisk);
+                self.crash_unscheduled(id, CrashCause::NoResource("its disk is full"));
             }
             None => {
                 let description = format!("an fsync of {id} fails, and it stops");

@@ -23,6 +23,7 @@ pub(super) fn repeat_until_violation(
 ) -> Exit {
     let (mut worst, mut runs, mut valid, mut failures) = (Exit::Valid, 0, 0, 0);
     let mut previous: Option<PathBuf> = None;
+    let mut has_deleted = false;
     let mut worst_report: Option<Vec<u8>> = None;
     while runs < limit {
         runs += 1;
@@ -31,7 +32,7 @@ pub(super) fn repeat_until_violation(
         let exit = execute();
         let created: Vec<PathBuf> = directories(out).difference(&before).cloned().collect();
         // A run that cannot be deleted only takes space.
-        previous.take().into_iter().for_each(|run| _ = fs::remove_dir_all(run));
+        has_deleted |= previous.take().is_some_and(|run| fs::remove_dir_all(run).is_ok());
         // If another process has created a run meanwhile, both are kept.
         if let ([run], Exit::Valid) = (&*created, exit) {
             previous = Some(run.clone()).filter(|run| has_no_findings(run));
@@ -56,6 +57,9 @@ pub(super) fn repeat_until_violation(
         if !can_continue {
             break;
         }
+    }
+    if has_deleted {
+        print_stderr!("note: the earlier runs that passed were deleted");
     }
     match worst {
         Exit::Violation => print_stderr!("a violation occurred in run {runs} of at most {limit}"),

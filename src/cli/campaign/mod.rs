@@ -344,6 +344,7 @@ impl SummaryOptions {
         let summary = baseline.into_iter().fold(summary, Triaged::against);
         let mut view = report::view(&summary, Some(&place.directory.display().to_string()));
         stored.note_earlier_plans(&mut view);
+        view.remove_dead_links(place.directory);
         view.page_path = place.page;
         if place.has_all_runs {
             output::save_entries(&mut view, place.directory, &self.known);

@@ -122,6 +122,9 @@ fn print_campaign(
 ) -> Result<Exit, Failure> {
     let options = &arguments.summary_options;
     let (baseline, path) = (options.baseline()?, common_directory(&paths));
+    if !options.known.is_given() && path.join(APPLIED_ISSUES_FILE).exists() {
+        print_stderr!("note: without --known, the violations that were waived before count again");
+    }
     let (stored, summary) = Stored::read_all(merged, &paths, options.known.issues())?;
     if earlier.iter().any(|runs| runs.build() != earlier[0].build()) {
         print_stderr!(

@@ -276,7 +276,7 @@ pub(super) fn error_outcome(operation: &Operation, body: &Json) -> Outcome {
     let code = body["code"].as_i64();
     let text = body["text"].as_str().unwrap_or("no text");
     let why = match code {
-        Some(code) => format!("error {code}: {text}"),
+        Some(code) => error_prefix(code) + text,
         None => format!("error without a code: {text}"),
     };
     match code {
@@ -288,6 +288,11 @@ pub(super) fn error_outcome(operation: &Operation, body: &Json) -> Outcome {
         _ if operation.is_read() => Outcome::Fail(why),
         _ => Outcome::Info(why),
     }
+}
+
+/// Returns the start of the error of an operation that failed with `code`.
+pub(super) fn error_prefix(code: i64) -> String {
+    format!("error {code}: ")
 }
 
 #[cfg(test)]

@@ -65,8 +65,9 @@ impl SuccessCounts {
             // A compare-and-set that finds another value or no key is not counted as a failure,
             // because a correct node returns these errors too.
             Outcome::Fail(why)
-                if &*operation.f == "cas" && (is_mismatch(why) || why.starts_with("error 20:")) => {
-            }
+                if &*operation.f == "cas"
+                    && (is_mismatch(why)
+                        || why.starts_with(&super::protocol::error_prefix(20))) => {}
             Outcome::Fail(why) | Outcome::Info(why) => {
                 counts.failed += 1;
                 counts.first_error.get_or_insert_with(|| why.clone());

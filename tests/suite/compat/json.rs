@@ -108,7 +108,12 @@ impl Case {
         let failure = |(name, actual): (&str, Fields)| {
             let expected = pinned_fields(&RELEASES, name);
             assert!(!expected.is_empty(), "no release has fields of {name}");
-            let missing: Vec<&str> = expected.difference(&actual).map(String::as_str).collect();
+            let mut missing: Vec<&str> = expected.difference(&actual).map(String::as_str).collect();
+            // The list of likely bugs is empty if the history has no evidence for any.
+            let is_empty = |list: &str| !actual.contains(&format!("{list}.look_for[] any"));
+            missing.retain(|field| {
+                !field.split_once(".look_for[]").is_some_and(|(list, _)| is_empty(list))
+            });
             (!missing.is_empty())
                 .then(|| format!("{}\n{name} lacks:\n  {}", self.command, missing.join("\n  ")))
         };

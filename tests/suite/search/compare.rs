@@ -11,7 +11,7 @@ use crate::support::{CommandOutput, TestDir};
 const SHORT: [&str; 8] = ["--sim", "--seed", "7", "--time-limit", "8s", "--nodes", "3", "--json"];
 
 /// Naming the workload leaves out the contention runs.
-const MEASURED_ONLY: [&str; 4] = ["--runs", "4", "--workload", "register"];
+const MEASURED_ONLY: [&str; 4] = ["--runs", "4", "--workload", "register:keys=9"];
 
 fn compare(dir: &TestDir, stores: &[&str], more: &[&str]) -> CommandOutput {
     dir.rashomon(&[&["compare"], stores, &SHORT, more].concat())
@@ -215,8 +215,8 @@ fn the_warning_of_a_run_is_shown_beside_the_figures_that_it_affects() {
         let cells = row.split("  ").map(str::trim).filter(|cell| !cell.is_empty());
         Vec::from_iter(cells.enumerate().filter(|(_, cell)| cell.ends_with('!')).map(|(at, _)| at))
     };
-    // The four columns of availability, and the two of latency.
-    assert_eq!(marked_cells("raft "), [3, 4, 5, 6, 7, 8], "{}", table.stdout);
+    // The four columns of availability, and that of latency.
+    assert_eq!(marked_cells("raft "), [3, 4, 5, 6, 7], "{}", table.stdout);
     assert_eq!(marked_cells("eventual "), [0; 0], "{}", table.stdout);
     assert!(table.stdout.contains(&format!("warning    raft: {warning}\n")), "{}", table.stdout);
     let one_run = dir.rashomon(&["report", "runs/latest/raft"]);
@@ -417,10 +417,9 @@ fn the_page_is_self_contained_and_links_to_counterexamples() {
             heading.as_str().unwrap().contains("raft and single stayed linearizable"),
             "{heading}"
         );
-        let first_figure =
-            "document.querySelector('main figure svg').classList.contains('tradeoffs')";
+        let first_figure = "document.querySelector('main figure svg').classList.contains('lanes')";
         assert_eq!(browser.evaluate(first_figure), true);
-        for selector in [".tradeoffs .bar1", ".stores td.held", ".stores td.broken a"] {
+        for selector in ["#requests figcaption", ".tradeoffs .bar1"] {
             assert!(
                 browser::is_in_viewport(&mut browser, selector),
                 "{selector} is outside the viewport"
@@ -442,6 +441,11 @@ fn the_page_is_self_contained_and_links_to_counterexamples() {
     let link = browser.evaluate(link);
     let path = link.as_str().and_then(|link| link.strip_prefix("file://")).expect("a file");
     assert!(std::path::Path::new(path).is_file(), "{path}");
+    browser.set_width(390);
+    browser.show(&dir.latest_run().join("comparison.html"));
+    assert!(browser::is_in_viewport(&mut browser, "#requests .rate"), "on a phone");
+    let fits = "document.querySelector('.lanes').getBoundingClientRect().right <= innerWidth";
+    assert_eq!(browser.evaluate(fits), true);
 }
 
 #[test]
@@ -457,5 +461,24 @@ fn writes_are_lost_only_by_a_clock_fault_and_a_note_explains_the_guarantee() {
     assert!(!output("")[0].contains("lost write"));
     for text in output("at 0.1s clock-jump n1 by 5s;") {
         assert!(text.contains("no-lost-writes allows that"), "{text}");
+    }
+}
+
+#[test]
+fn naming_a_default_changes_no_figure() {
+    let table = |options: &str| {
+        let line = format!("compare eventual:r=3,w=3 --sim --seed 2 --time-limit 3s {options}");
+        let run = TestDir::new().rashomon(&Vec::from_iter(line.split_whitespace()));
+        let figures = run.stdout.lines().skip(1).filter(|line| !line.starts_with("report "));
+        Vec::from_iter(figures.map(str::to_owned))
+    };
+    let plain = table("");
+    assert!(plain.iter().any(|line| line.contains("lost update")), "{plain:?}");
+    for options in [
+        "--workload register",
+        "--workload register:key-dist=uniform",
+        "--nemesis partition --nodes 5 --concurrency 10 --rate 200 --runs 1",
+    ] {
+        assert_eq!(table(options), plain, "{options}");
     }
 }

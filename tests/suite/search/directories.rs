@@ -55,6 +55,12 @@ fn shards_in_separate_directories_keep_their_reports() {
             false => assert!(page.is_err(), "nothing is written outside the named directories"),
         }
     }
+    for parent in ["results", "."] {
+        let listed = rashomon(&dir, &format!("runs --out {parent}")).stdout;
+        let rows = Vec::from_iter(listed.lines().filter(|line| line.contains("campaign: ")));
+        let [row] = rows[..] else { panic!("{listed}") };
+        assert!(row.starts_with("VIOLATION") && row.contains(" in 12 runs"), "{row}");
+    }
 }
 
 #[test]

@@ -154,9 +154,10 @@ def read_history(path):
         if process == "monitor":
             final |= f == "final-reads"
         elif process == "nemesis":
-            if f == "heal":
+            # A crash is the effect of a fault, and not another one.
+            if f == "heal" and value["fault"] in faults:
                 faults[value["fault"]].end = time
-            elif f != "bite":
+            elif f not in ("heal", "bite", "crash"):
                 faults[value["fault"]] = Fault(value["done"], time)
         elif event["type"] == "invoke":
             old, new = value if f == "cas" else (None, value)

@@ -69,7 +69,11 @@ fn assert_like_a_fresh_directory(seed: u64, actions: usize) {
                 let (code, half) = results(&rashomon(&dir, "merge out --json"));
                 assert!(code != Some(0) || half["valid"] == fresh.1["valid"], "{context}: {half}");
                 campaign(&dir, "--shard 1/2");
-                rashomon(&dir, "merge out --json")
+                let merged = rashomon(&dir, "merge out --json");
+                assert_eq!(merged.code(), rashomon(&dir, "report out").code(), "{context}");
+                // `merge` also counts the violations of earlier plans.
+                let has_earlier = merged.stderr.contains("that the latest command left out");
+                if has_earlier { campaign(&dir, "") } else { merged }
             }
         };
         assert_eq!(results(&run), fresh, "{context}");

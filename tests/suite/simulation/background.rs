@@ -13,6 +13,8 @@ use rashomon_simulator::{RecordOptions, Settings, Simulated, Stores};
 
 use crate::support::TestDir;
 
+const SCHEDULE: &str = "at 1s full-disk n1 for 1s; at 3s squeeze n2 for 1s";
+
 /// Returns the time, in seconds, and the node of each line of `trace` that contains `words`.
 fn traced<'a>(trace: &'a str, words: &str) -> Vec<(f64, &'a str)> {
     let parse = |line: &'a str| {
@@ -47,7 +49,7 @@ fn every_crash_in_the_trace_is_a_fault_in_the_results() {
             nemesis: "kill,disk,clock".parse().unwrap(),
             bug: None,
             workload: WorkloadName::default(),
-            schedule: None,
+            schedule: (seed % 5 == 0).then(|| SCHEDULE.parse().unwrap()),
             swarm: false,
             choices: None,
             nodes: 3,
@@ -78,7 +80,7 @@ fn every_crash_in_the_trace_is_a_fault_in_the_results() {
         assert!(faults.is_sorted_by_key(|fault| fault.from_ns), "{store}, seed {seed}");
         assert!(results.notes().any(|note| note.kind == NoteKind::Clocks), "{store}, seed {seed}");
     }
-    assert_eq!(Vec::from_iter(kinds), ["fsync-failure", "full-disk", "kill", "unplug"]);
+    assert_eq!(Vec::from_iter(kinds), ["crash", "fsync-failure", "kill", "unplug"]);
 }
 
 #[test]
@@ -103,7 +105,7 @@ fn clock_offsets_are_in_the_title_the_diagnosis_and_both_pages() {
 fn the_message_diagram_labels_the_messages_of_every_built_in_protocol() {
     for (store, bug, label) in [
         ("raft", "stale-read", ", term "),
-        ("paxos", "own-copy-read", ", ballot "),
+        ("paxos", "read-not-proposed", ", ballot "),
         ("eventual", "wall-clock", ">store x"),
     ] {
         let dir = TestDir::new();
@@ -119,4 +121,13 @@ fn the_message_diagram_labels_the_messages_of_every_built_in_protocol() {
         assert!(shown.contains(label) && !shown.contains("Message {"), "{shown}");
         assert!(diagram.contains("Message {"), "the fields are shown on demand");
     }
+}
+
+#[test]
+fn a_crash_in_the_background_does_not_stand_in_for_a_scheduled_fault() {
+    let options = "sim --store raft --workload register --time-limit 3s --seed 1 --nemesis kill";
+    let schedule = ["--schedule", "at 1s cut n1 | n2 for 1ms"];
+    let run = TestDir::new().rashomon(&Vec::from_iter(options.split(' ').chain(schedule)));
+    assert!(run.stdout.contains("power-loss"), "{}", run.full_output());
+    assert_eq!(run.code(), Some(3), "{}", run.full_output());
 }

@@ -125,7 +125,7 @@ fn a_violation_is_shrunk_to_a_file_that_replays_it() {
     let short = ["--time-limit", "4s", "--rate", "40", "--bug", "stale-read"];
     let run = dir.rashomon(&[&["shrink"][..], &short, &["--out", "least.toml"]].concat());
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
-    for words in ["operations", "nothing more can be removed", "VIOLATION", "look for"] {
+    for words in ["operations", "nothing more can be removed", "VIOLATION", "read safety"] {
         assert!(run.stdout.contains(words), "{}", run.full_output());
     }
     let line = run.stdout.lines().find_map(|line| line.strip_prefix("replay      rashomon "));

@@ -144,7 +144,7 @@ impl Measures {
         (script, nodes, client_links): (&Script, u16, bool),
         is_counted: impl Fn(&crate::operation::Operation) -> bool,
     ) -> Self {
-        let faults = faults.iter().filter(|span| span.is_fault());
+        let faults = faults.iter().filter(|span| span.is_fault() && !span.is_background_crash());
         let faults: Vec<RecordedFault> = faults.map(RecordedFault::new).collect();
         let mut measures = Measures {
             faults: faults.iter().map(|fault| fault.span.clone()).collect(),

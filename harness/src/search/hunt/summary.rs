@@ -14,6 +14,7 @@ use super::state::{Entry, Hunt};
 use super::timeline::step::StepExt;
 use super::trial::Setup;
 use super::violation_group::ViolationGroup;
+use crate::facts::anomaly_name;
 use crate::search::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature, Tally};
 use crate::search::triage::{
     Association, ComparedKind, FatalLine, Leftovers, Severity, WaivedFinding, associate,
@@ -241,8 +242,7 @@ impl Hunt {
                     command: entry.record.command.clone(),
                     run: None,
                 };
-                // Runs stored by earlier releases call a violated guarantee "broken".
-                let key = (weakness.anomaly.replace(" broken", " violated"), &weakness.sources);
+                let key = (anomaly_name(&weakness.anomaly).to_owned(), &weakness.sources);
                 let listed = weaknesses.entry(key).or_insert_with(first);
                 listed.seen += 1;
                 listed.run = listed.run.take().or_else(|| entry.record.run.clone());

@@ -12,7 +12,7 @@ use rashomon_harness::comparison::warnings::Figures;
 use super::charts::WIDTH;
 use crate::comparison::figure::{Figure, RANGE_NOTE};
 use crate::comparison::{
-    has_partition_sides, marked, observed_guarantee, strongest_held_guarantee,
+    gentle_load_note, has_partition_sides, marked, observed_guarantee, strongest_held_guarantee,
 };
 use crate::document::escape::escape_html;
 use crate::html::markup::truncate_with_ellipsis;
@@ -75,6 +75,10 @@ pub(super) fn draw_overview(page: &mut String, comparison: &Comparison) {
     }
     *page += "</svg></div><figcaption>Stores are grouped by the strongest guarantee that held in \
               these runs, strongest first. Availability is the share of requests served.";
+    if gentle_load_note(stores).is_some() {
+        *page +=
+            " A gentle load can miss anomalies, so a store may not have the guarantee that held.";
+    }
     if comparison.manner == Mode::Sim {
         *page += " Latency is that of the simulator's model.";
     }

@@ -87,6 +87,10 @@ impl<'a> Runs<'a> {
         (is_inside && !name.is_empty()).then_some(path)
     }
 
+    pub(super) fn directory(&self) -> &Path {
+        self.directory
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.all.is_empty()
     }

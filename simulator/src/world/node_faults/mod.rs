@@ -8,6 +8,7 @@ use std::time::Duration;
 use rashomon_nemesis::{FileFault, KeptFaults, Node, NodeFault, Part, Percent};
 use rashomon_stores::replica::{NodeId, Replica};
 
+use super::crashes::CrashCause;
 use super::{DiskCorruption, Event, World, WorldEvent, node_index};
 use crate::faults::random_faults::RandomFault;
 use rashomon_stores::witness::InvariantViolation;
@@ -236,7 +237,7 @@ impl<R: Replica, W> World<R, W> {
         };
         self.stats.disk_failures += u64::from(part == Part::Disk);
         self.log(|| format!("{id} stops because {reason}"));
-        self.take_down(id);
+        self.crash_unscheduled(id, CrashCause::NoResource(reason));
         WorldEvent::Stopped(id)
     }
 }

@@ -87,7 +87,7 @@ fn outputs_in(project: &Path, run: &Path) -> BTreeSet<PathBuf> {
             let target = target.as_ref().unwrap_or(&path);
             if target == run || outputs.contains(&path) || is_output_directory(target) {
                 outputs.insert(path);
-            } else {
+            } else if !path.ends_with(".gitignore") {
                 has_other_entries = true;
             }
         }
