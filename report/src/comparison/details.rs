@@ -41,7 +41,7 @@ pub(super) fn format_details(comparison: &Comparison) -> String {
         Block::sentences(&comparison.sentences),
     ]);
     blocks.push(Block::line(format!(
-        "All stores got the same operations and faults (digest {}).",
+        "All stores got the same operations and fault schedule (digest {}).",
         comparison.digest,
     )));
     to_plain_text(&blocks)

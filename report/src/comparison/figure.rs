@@ -115,6 +115,10 @@ impl Figure {
         })
     }
 
+    pub(crate) fn stale_overall(label: &str) -> Self {
+        Figure::stale_share(label, |totals| [totals.age.stale, totals.age.reads])
+    }
+
     pub(crate) fn stale_during_faults(label: &str) -> Self {
         Figure::stale_share(label, |Totals { age, reads_in_calm, .. }| {
             [age.stale - age.stale_in_calm, age.reads - reads_in_calm]
@@ -222,7 +226,7 @@ fn all_figures(stores: &[StoreSummary], comparison: &Comparison) -> Vec<Figure> 
 
 fn add_staleness(figures: &mut Vec<Figure>) {
     figures.extend([
-        Figure::stale_share("Stale reads", |totals| [totals.age.stale, totals.age.reads]),
+        Figure::stale_overall("Stale reads"),
         Figure::stale_during_faults("– during faults"),
         Figure::stale_outside_faults("– outside faults"),
     ]);

@@ -184,6 +184,14 @@ pub(crate) fn gentle_load_note(stores: &[StoreSummary]) -> Option<&'static str> 
         .then_some("a gentle load can miss anomalies, so `observed` may be too strong")
 }
 
+/// Returns a note if some stores had faults and others had none, as a single node has no partitions.
+pub(crate) fn faultless_note(stores: &[StoreSummary]) -> Option<String> {
+    let faultless = stores.iter().filter(|store| store.pace.faults.is_empty());
+    let names: Vec<&str> = faultless.map(|store| store.name.as_str()).collect();
+    let note = || format!("none of the faults applied to {}", join_names(&names));
+    (1..stores.len()).contains(&names.len()).then(note)
+}
+
 /// Returns a note for each store that met a claim only while its clients stayed at one node.
 pub(crate) fn sticky_notes(stores: &[StoreSummary]) -> impl Iterator<Item = String> {
     stores.iter().filter(|store| !store.sticky_guarantees.is_empty()).map(|store| {

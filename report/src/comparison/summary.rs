@@ -9,9 +9,9 @@ use rashomon_harness::guarantees::Status;
 
 use super::figure::{Figure, RANGE_NOTE, Value};
 use super::{
-    NO_FIGURE, WARNING_MARK, anomaly_notes, count_guarantees, format_count_range, gentle_load_note,
-    group_store_names, has_partition_sides, has_unranked_guarantees, join_names, marked,
-    observed_guarantee, sticky_notes, warning_lines, was_staleness_measured,
+    NO_FIGURE, WARNING_MARK, anomaly_notes, count_guarantees, faultless_note, format_count_range,
+    gentle_load_note, group_store_names, has_partition_sides, has_unranked_guarantees, join_names,
+    marked, observed_guarantee, sticky_notes, warning_lines, was_staleness_measured,
 };
 use crate::document::{Block, Column, Row, Table, Text, to_plain_text, to_styled};
 use crate::terminal::{Ink, Look, Styled};
@@ -19,7 +19,7 @@ use crate::terminal::{Ink, Look, Styled};
 /// Width of the labels in the legend, in characters.
 const LEGEND_LABEL_WIDTH: usize = 14;
 /// Headings of the columns that are omitted, in this order, while the terminal is too narrow.
-const OPTIONAL_COLUMNS: [&str; 4] = ["p99", "max age", "claimed", "in faults"];
+const OPTIONAL_COLUMNS: [&str; 6] = ["p99", "max age", "all", "claimed", "in faults", "median"];
 
 /// Returns the table's figures, in groups under a shared heading.
 fn figure_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Figure>)> {
@@ -44,6 +44,7 @@ fn figure_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Figure>)> {
         let figures = vec![
             Figure::stale_during_faults("faults"),
             Figure::stale_outside_faults("no fault"),
+            Figure::stale_overall("all"),
             Figure::oldest_read("max age"),
         ];
         groups.push(("stale reads", figures));
@@ -134,6 +135,7 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> Styled {
         let names = join_names(&names);
         notes.push(note(&format!("not claimed and not met by {names}: {guarantees}")));
     }
+    notes.extend(faultless_note(stores).map(|text| note(&text)));
     notes.extend(sticky_notes(stores).map(|text| note(&text)));
     notes.extend(gentle_load_note(stores).map(note));
     let mut blocks = Vec::new();

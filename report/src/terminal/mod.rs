@@ -85,7 +85,7 @@ pub fn format_run(results: &Results, look: &Look) -> Styled {
             text += counterexample_and_cause(results, look, room);
         }
         _ => {
-            text += results.cause.iter().map(|cause| format_cause(cause, look)).collect::<Styled>()
+            text += results.cause.iter().map(|cause| format_cause(cause, look)).collect::<Styled>();
         }
     }
     text + format_crash_points(results, look) + footer

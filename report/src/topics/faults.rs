@@ -101,7 +101,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "rollback, save":
         "A fault that replaces a stopped node's data with an earlier copy, as when an old backup \
          is restored. The schedule step `save` makes the copy."
-    "membership, add, remove, retire, transfer":
+    "membership, add, remove, retire, transfer, leadership transfer":
         "The kind of fault that reconfigures the cluster while it is serving: nodes are added and \
          removed, and leadership is transferred."
     "crash point, crash points, suspend":
@@ -113,6 +113,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "admin, admin action":
         "An administrative operation that a schedule performs on a node during a run, such as \
          compacting its log. The history records it as a fault."
+    "walk":
+        "The default faults of a simulated campaign. They are of every kind, but keep the cluster \
+         near a bare majority that can still serve requests."
     "damage":
         "In a known issue, any fault that changes a node's files: flip, truncate, rollback or bit-rot."
     "failover, majority-down":

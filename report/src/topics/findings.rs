@@ -44,6 +44,12 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "not tested, never tested, untested":
         "No operation of the run could have violated this guarantee or shown this anomaly, so the \
          run says nothing about it. For a fault: it never took effect."
+    "association":
+        "A fault or setting with which a violation was more frequent in a campaign than chance \
+         explains. It need not be a cause."
+    "contention run":
+        "The second run of each store in a comparison. Its clients move between nodes and crowd on \
+         a few keys, to provoke anomalies."
     "superseded":
         "A run in a campaign's directory whose options, inputs or binaries have since changed. It is \
          run again, and its violation no longer counts."

@@ -199,7 +199,8 @@ fn every_heading_and_title_of_a_violation_is_defined() {
         let heading = crate::html::what_went_wrong(&name, true);
         assert!(!heading.starts_with("no "), "{heading}");
         assert!(find(&heading).is_some(), "the glossary has no entry for `{heading}`");
-        assert_defined([Signature { guarantee: name.clone(), cause: name }.to_string()]);
+        let signature = Signature { guarantee: name.clone(), cause: name };
+        assert_defined([signature.to_string()]);
     }
     let titles = "lost writes, lost data, no recovery, replicas differ, data loss, wrong result, \
                   outage, lost-write, not-recovered, not tested";
@@ -211,7 +212,7 @@ fn every_kind_of_fault_that_a_summary_names_is_defined() {
     let entry = "[[issue]]\nname = 'n'\nsymptom = 'crash'\nfaults = 'nonsense'";
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, entry).unwrap();
-    let error = rashomon_harness::triage::KnownIssues::read(file.path()).unwrap_err().to_string();
+    let error = rashomon_harness::triage::KnownIssues::read(file.path()).unwrap_err();
     let listed = error.split([',', ' ']).skip_while(|word| *word != "add");
     let kinds: Vec<&str> = listed.take_while(|word| *word != "truncate").collect();
     assert!(kinds.contains(&"clock-offset"), "{error}");

@@ -353,7 +353,7 @@ impl SummaryOptions {
         if self.json {
             print_json(&summary);
         } else if self.markdown {
-            print(&view.markdown(look().detail));
+            print(view.markdown(look().detail));
         }
         let verdict = summary.summary.verdict;
         Exit::from(verdict).worst(write_junit(

@@ -164,7 +164,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
             }
             HistoryResult::Failed(_) if is_one => {}
             entry => {
-                print(&format_results::format_table_row(entry, width, spec_arguments.certify));
+                print(format_results::format_table_row(entry, width, spec_arguments.certify));
             }
         }
         entries.push(entry);
@@ -210,7 +210,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
             document.summary(spec_arguments.certify)
         ));
     } else if !is_one {
-        print(&document.summary(spec_arguments.certify));
+        print(document.summary(spec_arguments.certify));
     }
     worst
 }

@@ -77,7 +77,7 @@ pub(crate) fn run(arguments: &SnapshotArguments) -> Exit {
             nodes: cut.parts.values().collect(),
         });
     } else {
-        print(&format_snapshot(&cut));
+        print(format_snapshot(&cut));
     }
     Exit::Valid
 }

@@ -62,7 +62,7 @@ fn write_requested_output(
     }
     if arguments.merge {
         let lines = traces.merged().into_iter().map(|event| format_event(event) + "\n");
-        print(&lines.collect::<String>());
+        print(lines.collect::<String>());
     }
     if let [one, other] = arguments.order[..] {
         let find = |name| traces.get(name).ok_or_else(|| format!("unknown event {name}"));
@@ -75,7 +75,7 @@ fn write_requested_output(
         };
         print(format!("{}\n{}\n{relation}\n", format_event(one), format_event(other)));
     } else if !arguments.merge {
-        print(&format_summary(traces, verified));
+        print(format_summary(traces, verified));
     }
     Ok(())
 }

@@ -63,7 +63,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
         if json {
             print_json(&reproduction);
         } else {
-            print(&format_summary::format_reproduction(&signature, &reproduction, &out));
+            print(format_summary::format_reproduction(&signature, &reproduction, &out));
         }
         Ok(Exit::Violation)
     };

@@ -45,7 +45,7 @@ pub(crate) fn run(arguments: &RunsArguments) -> Exit {
         return Exit::Valid;
     }
     let shown = &matching[..matching.len().min(arguments.limit)];
-    print(&table(shown, unix_seconds(SystemTime::now())));
+    print(table(shown, unix_seconds(SystemTime::now())));
     // The runs that a campaign keeps do not tell its verdict.
     for campaign in
         index.campaigns().iter().filter(|_| arguments.words.is_empty()).take(arguments.limit)

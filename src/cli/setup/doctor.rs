@@ -49,7 +49,7 @@ enum SandboxKind {
 fn print_apparmor_profile() -> Exit {
     match std::env::current_exe() {
         Ok(binary) => {
-            print(&apparmor_profile(&binary));
+            print(apparmor_profile(&binary));
             Exit::Valid
         }
         Err(error) => {

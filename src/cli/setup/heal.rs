@@ -40,7 +40,7 @@ pub(crate) fn run(arguments: &HealArguments) -> Exit {
         Ok(done) if done.is_empty() => {
             print(format!("{}: nothing to clean up\n", run.display()));
         }
-        Ok(done) => print(&describe_cleanup(&directory, &done)),
+        Ok(done) => print(describe_cleanup(&directory, &done)),
         Err(error) => {
             print_error(&error, None);
             return exit_code_for(&error);

@@ -74,9 +74,9 @@ fn print_bugs(arguments: &ListArguments) {
     if arguments.json {
         print_json(&entries().collect::<Vec<_>>());
     } else if arguments.markdown {
-        print(&table::markdown(entries()));
+        print(table::markdown(entries()));
     } else if look().detail == Detail::Verbose {
-        print(&table::catalogue(entries()));
+        print(table::catalogue(entries()));
     } else {
         print_names(&names_in_category(Category::Bugs), false);
     }
@@ -143,5 +143,5 @@ fn print_names(entries: &[(String, String)], json: bool) {
     let line = |(name, summary): &(String, String)| {
         format!("{}\n", format!("{name:width$}  {summary}").trim_end())
     };
-    print(&entries.iter().map(line).collect::<String>());
+    print(entries.iter().map(line).collect::<String>());
 }

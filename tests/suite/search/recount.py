@@ -70,6 +70,7 @@ COLUMNS = {
     "latency/p99": "Latency before faults, p99",
     "stale reads/faults": "Stale reads/during faults",
     "stale reads/no fault": "Stale reads/outside faults",
+    "stale reads/all": "Stale reads",
     "stale reads/max age": "max age",
 }
 

@@ -175,8 +175,10 @@ impl<'a> CauseBuilder<'a> {
         if leader.node == node {
             return leadership(leader, self.nodes.has_restarted_since(leader, now));
         }
-        // Without terms, a leader that was interrupted may have been replaced unnoticed.
+        // Without terms, a leader that was interrupted may have been replaced unnoticed. So may any
+        // leader during the final reads, which move the leadership faster than it is polled.
         let is_certain = next.is_none_or(|next| next.node != node)
+            && !self.is_final_read(&self.observer)
             && (leader.term > 0 || !self.nodes.was_interrupted(leader, now));
         let Some(own) = self.nodes.last_election_of(node, now) else {
             self.facts.is_follower = is_certain;

@@ -266,7 +266,7 @@ fn implied_result(ladder: &Hierarchy, blank: &GuaranteeSummary) -> Option<Guaran
 }
 
 /// Sorts the `entries` of isolation levels so that each precedes the levels that it implies.
-fn sort_levels(entries: &mut Vec<GuaranteeSummary>) {
+fn sort_levels(entries: &mut [GuaranteeSummary]) {
     let level_of = |entry: &GuaranteeSummary| entry.name.parse::<Level>().ok();
     let levels: Vec<Level> = entries.iter().filter_map(level_of).collect();
     rashomon_checker::sort::by(entries, |entry| {

@@ -19,7 +19,9 @@ use super::counterexample::{counterexample_svg, cycle};
 use super::frame::Frame;
 use super::plots::fault_bands;
 use super::tables;
-use crate::comparison::{comparison_title, format_settings, headline, was_staleness_measured};
+use crate::comparison::{
+    comparison_title, faultless_note, format_settings, headline, was_staleness_measured,
+};
 use crate::document::{Block, Column, Table, Text};
 
 /// Renders the HTML page of a comparison, with links to the runs whose directories are inside
@@ -35,6 +37,7 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
         let word = store.verdict.as_str();
         blocks.push(Block::lead(format!("{word}: {}: {}", store.name, store.why)));
     }
+    blocks.extend(faultless_note(stores).map(|note| Block::note(format!("Note: {note}."))));
     blocks.push(chart(|page| requests::draw_requests_over_time(page, comparison)));
     blocks.extend(sections::warnings(stores));
     blocks.push(chart(|page| overview::draw_overview(page, comparison)));
@@ -153,7 +156,7 @@ fn runs_section(comparison: &Comparison, place: &Path) -> Block {
             table.push([name, Text::from(run.verdict.as_str()), Text::from(&run.why)]);
         }
     }
-    let introduction = Text::from("All stores got the same operations and faults (digest ")
+    let introduction = Text::from("All stores got the same operations and fault schedule (digest ")
         + Text::code(&comparison.digest)
         + "). To repeat: "
         + Text::code(&comparison.reproduce);
@@ -162,7 +165,9 @@ fn runs_section(comparison: &Comparison, place: &Path) -> Block {
     let schedule = plan.map(|plan| Block::preformatted(plan.generate(plan.seed).1.to_string()));
     let data = Text::link_to_file("comparison.json", "comparison.json");
     let mut blocks = vec![Block::paragraph(introduction)];
-    blocks.extend(schedule);
+    if let Some(schedule) = schedule {
+        blocks.extend([schedule, Block::note("These times include one second of warm-up.")]);
+    }
     blocks.extend([Block::Table(table), Block::paragraph(Text::from("Data: ") + data + ".")]);
     Block::section("Runs", blocks)
 }
