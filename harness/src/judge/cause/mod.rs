@@ -124,7 +124,8 @@ impl Cause {
         // history, then the invariant's other bugs.
         let mut inside = suspects::find_by_names(suspects).into_iter();
         let first = inside.next();
-        let seen = std::mem::take(&mut self.look_for);
+        let mut seen = std::mem::take(&mut self.look_for);
+        seen.retain(|suspect| !suspects::is_circumstantial(suspect));
         for suspect in first.into_iter().chain(seen).chain(inside) {
             if self.look_for.len() < MAX_SUSPECTS && !self.look_for.contains(&suspect) {
                 self.look_for.push(suspect);

@@ -235,7 +235,7 @@ pub(super) fn most_likely(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspe
         (MISSED_CONFLICT, symptom == Symptom::WriteSkew || is_lost_update && facts.transactions),
         (CHECK_THEN_ACT, is_lost_update && !facts.transactions && facts.updates),
         (SNAPSHOT_READ, is_torn),
-        (ATOMICITY, is_torn),
+        (ATOMICITY, is_torn || is_failed_write && facts.transactions),
         (MISSED_OWN_WRITE, symptom == Symptom::OwnWriteMissed),
         (EARLY_LEASE_EXPIRY, symptom == Symptom::Expired),
         (ANTI_ENTROPY, symptom == Symptom::Diverged && !facts.has_leader),
@@ -243,6 +243,13 @@ pub(super) fn most_likely(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspe
     ];
     let supported = evidence.into_iter().filter(|(_, has_evidence)| *has_evidence);
     supported.map(|(suspect, _)| suspect).take(MAX_SUSPECTS).collect()
+}
+
+/// Returns whether `suspect` is only the commonest of many bugs that lose or delay a write. It is
+/// worth suggesting only while nothing is known about the store's internals.
+pub(super) fn is_circumstantial(suspect: &Suspect) -> bool {
+    let circumstantial = [UNSYNCED_WRITE, STATE_LOST_ON_RESTART, EARLY_ACK, REPLICA_READ];
+    circumstantial.iter().any(|other| other.name == suspect.name)
 }
 
 /// Returns whether the loss of stored data could produce the violation.

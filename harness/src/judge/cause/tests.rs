@@ -507,3 +507,12 @@ fn naming_the_nodes_changes_only_the_names_in_a_diagnosis() {
         }
     }
 }
+
+#[test]
+fn a_violated_invariant_replaces_circumstantial_suggestions_and_is_quoted_whole() {
+    let mut cause = Cause::suspecting(&["unsynced", "sent-again"]).unwrap();
+    let what = "x".repeat(300);
+    cause.add_invariant_violation(&what, &[]);
+    assert_eq!(suspect_names(&cause), ["sent-again"]);
+    assert!(cause.explanation().contains(&what));
+}
