@@ -204,8 +204,10 @@ pub(super) fn most_likely(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspe
     let is_lost_update = symptom == Symptom::LostUpdate;
     let may_be_loss = may_be_loss(symptom, facts);
     // Without a leader, two nodes disagreed about a value that was not lost.
-    let replica_lagged =
-        is_stale && !facts.has_leader && facts.other_node && (facts.seen_again || !facts.restarted);
+    let replica_lagged = is_stale
+        && !facts.has_leader
+        && facts.other_node
+        && (facts.seen_again || !facts.needs_agreement && !facts.restarted);
     // A node that kept running missed a write that it had acknowledged, and that appeared later.
     let missed_own_write = symptom == Symptom::Stale
         && facts.has_leader
