@@ -10,7 +10,7 @@ mod terminal_output;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use rashomon_report::terminal::Look;
 
@@ -45,9 +45,11 @@ fn assert_generated(name: &str, expected: &str) {
 
 /// Appends the help of `command` to `out`, followed by that of each of its subcommands.
 fn append_help(dir: &TestDir, command: &[&str], out: &mut String) {
-    // A fixed width, because the help would otherwise wrap to the developer's terminal.
-    let run =
-        dir.spawn(Command::new(BINARY).args(command).arg("--help").env("COLUMNS", "100")).finish();
+    // A fixed width, because the help would otherwise wrap to the developer's terminal, which
+    // the standard input also leads to.
+    let mut help = Command::new(BINARY);
+    help.args(command).arg("--help").env("COLUMNS", "100").stdin(Stdio::null());
+    let run = dir.spawn(&mut help).finish();
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let lines: Vec<&str> = run.stdout.lines().map(str::trim_end).collect();
     let title = [&["rashomon"], command].concat().join(" ");
