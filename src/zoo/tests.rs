@@ -90,7 +90,7 @@ const HARD_TO_FIND_BUGS: &[&str] = &[
 /// Planted bugs of Raft, Paxos and the eventual store that the first seeds find. The fast tier
 /// searches only for these.
 const EASIEST_BUGS: &[&str] =
-    &["follower-read", "cache-kept", "larger-set-wins", "sibling-dropped"];
+    &["follower-read", "cache-kept", "larger-set-wins", "sibling-dropped", "no-sessions"];
 
 #[test]
 #[ignore = "gate"]
@@ -113,7 +113,7 @@ fn mutants_are_caught_from_the_client_history() {
         assert!(report.operations.is_some_and(|count| count > 0), "{report:?}");
         assert!(report.replay.is_some_and(|replay| replay.contains(mutant.name)));
         let has_hints = report.cause.as_ref().is_some_and(|cause| !cause.look_for.is_empty());
-        assert!(has_hints || mutant.name != "follower-read", "{:?}", report.cause);
+        assert!(has_hints || mutant.name != "no-sessions", "{:?}", report.cause);
         (has_hints && report.named != Some(true)).then_some((mutant.name, report.cause))
     };
     let next = Mutex::new(quick.iter());
