@@ -31,6 +31,7 @@ pub struct Totals {
     /// Staleness of reads.
     pub age: Staleness,
     /// Number of the reads in `age` that were invoked while no fault was active.
+    #[serde(skip_serializing_if = "is_zero")]
     pub reads_in_calm: u64,
     /// Number of requests of any kind that were not sent, because no client was idle.
     pub not_sent: u64,
@@ -66,6 +67,11 @@ impl Totals {
         let (reads, writes) = (availability(&reads), availability(&writes));
         Totals { cost, reads, writes, age, reads_in_calm, not_sent }
     }
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 fn requests(runs: &[&Measures], load: fn(&Measures) -> &Load) -> RequestStats {
