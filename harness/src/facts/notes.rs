@@ -3,6 +3,7 @@
 use std::fmt;
 
 const WARNING_PREFIX: &str = "warning: ";
+const RESPONSE_PREFIX: &str = "response ";
 /// The start of a [`NoteKind::Caveat`].
 pub const CAVEAT_PREFIX: &str = "note: ";
 /// The start of the text of a [`NoteKind::NodeData`].
@@ -25,6 +26,8 @@ pub enum NoteKind {
     Warning,
     /// An ordinary limit of the verdict.
     Caveat,
+    /// The raw response to an operation of the counterexample.
+    Response,
     /// Where the nodes' data was saved.
     NodeData,
     /// The services of a Compose file.
@@ -46,7 +49,7 @@ pub enum NoteKind {
 pub struct Note<'a> {
     /// What the line is about.
     pub kind: NoteKind,
-    /// The text for people, without the label of a warning or a caveat.
+    /// The text for people, without the label of a warning, caveat or response.
     pub text: &'a str,
 }
 
@@ -57,6 +60,8 @@ impl<'a> Note<'a> {
             (NoteKind::Warning, text)
         } else if let Some(text) = line.strip_prefix(CAVEAT_PREFIX) {
             (NoteKind::Caveat, text)
+        } else if let Some(text) = line.strip_prefix(RESPONSE_PREFIX) {
+            (NoteKind::Response, text)
         } else {
             let starts = [
                 (NODE_DATA_NOTE, NoteKind::NodeData),
@@ -78,6 +83,7 @@ impl fmt::Display for Note<'_> {
         let label = match self.kind {
             NoteKind::Warning => WARNING_PREFIX,
             NoteKind::Caveat => CAVEAT_PREFIX,
+            NoteKind::Response => RESPONSE_PREFIX,
             _ => "",
         };
         write!(f, "{label}{}", self.text)
@@ -94,6 +100,10 @@ pub enum WarningKind {
     IneffectiveFaults,
     /// The workload ended before the schedule's sequence did.
     UnfinishedSequence,
+    /// No other node took over while a fault had taken out the leader.
+    MissedFailover,
+    /// Some keys did not accept writes again after the faults.
+    UnwritableKeys,
     /// An assertion was never reached, or a `sometimes` was never true.
     UntestedAssertions,
     /// The `finally_` commands did not run.
@@ -103,10 +113,12 @@ pub enum WarningKind {
 }
 
 impl WarningKind {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::Unavailable,
         Self::IneffectiveFaults,
         Self::UnfinishedSequence,
+        Self::MissedFailover,
+        Self::UnwritableKeys,
         Self::UntestedAssertions,
         Self::SkippedFinally,
         Self::BusyMachine,
@@ -117,6 +129,8 @@ impl WarningKind {
             Self::Unavailable => "so this run tested little",
             Self::IneffectiveFaults => "these faults never took effect, so they were not tested",
             Self::UnfinishedSequence => "use a longer --time-limit",
+            Self::MissedFailover => "failover was not tested",
+            Self::UnwritableKeys => "writes did not recover",
             Self::UntestedAssertions => "never reached or never true, so not tested",
             Self::SkippedFinally => "the `finally_` commands did not run",
             Self::BusyMachine => "the machine was busy, which distorts latency and availability",
@@ -148,12 +162,13 @@ impl<'a> Warning<'a> {
 
     /// Returns whether this says only that a run tested less than its plan asked for.
     pub fn is_about_coverage(self) -> bool {
-        self.kind.is_some_and(|kind| kind != WarningKind::BusyMachine)
+        !matches!(self.kind, None | Some(WarningKind::BusyMachine | WarningKind::UnwritableKeys))
     }
 
     /// Returns whether this says only that some of a run's faults had no time or no effect.
     pub(crate) fn is_about_schedule(self) -> bool {
-        matches!(self.kind, Some(WarningKind::IneffectiveFaults | WarningKind::UnfinishedSequence))
+        use WarningKind::{IneffectiveFaults, MissedFailover, UnfinishedSequence};
+        matches!(self.kind, Some(IneffectiveFaults | UnfinishedSequence | MissedFailover))
     }
 
     /// Returns what all warnings about the same matter share: the words of their kind, or else those
@@ -171,7 +186,9 @@ impl<'a> Warning<'a> {
     pub(crate) fn repeats(self, other: Warning<'_>) -> bool {
         let words = |text: &str| text.replace(|character: char| character.is_ascii_digit(), "");
         match self.kind {
-            Some(WarningKind::Unavailable | WarningKind::BusyMachine) => self.kind == other.kind,
+            Some(
+                WarningKind::Unavailable | WarningKind::BusyMachine | WarningKind::MissedFailover,
+            ) => self.kind == other.kind,
             _ => words(self.text) == words(other.text),
         }
     }

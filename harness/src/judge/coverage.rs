@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{History, Outcome};
-use rashomon_nemesis::{Action, Cluster, LinkFault, Node};
+use rashomon_nemesis::Cluster;
 
 use crate::operation::observes_state;
 use crate::plan::Plan;
 use crate::results::{Coverage, FunctionSummary, Latency};
 use crate::run::fault_log::{self, FaultSpan};
 use crate::run::{NodeNames, jepsen, nanoseconds};
-use crate::text::figures::{many, span};
+use crate::text::figures::many;
 use crate::workload::commands::{Execution, Executions};
 
 /// Returns the faults and leaders that a history records, and how many operations the faults overlapped.
@@ -100,33 +100,6 @@ pub(crate) fn error_responses_message(history: &History, coverage: &Coverage) ->
     Some(format!("without any fault, {count} operations ended in a response such as: {example}"))
 }
 
-/// Returns a message for the report if the leader was cut off from a majority but never replaced.
-pub(super) fn missed_failover_message(
-    nodes: u16,
-    limit: Duration,
-    coverage: &Coverage,
-) -> Option<String> {
-    let (limit, name) = (nanoseconds(limit), &coverage.leaders.first()?.node);
-    if coverage.leaders.iter().any(|leader| leader.time_ns <= limit && leader.node != *name) {
-        return None;
-    }
-    let names = coverage.node_names();
-    let leader = Node::first(nodes).find(|node| names.name_of(*node) == *name)?;
-    let counted = || Node::first(nodes).filter(|node| names.is_counted(*node));
-    let isolates = |fault: &&FaultSpan| {
-        let Some(Action::Link(LinkFault::Cut, cut)) = fault.action() else { return false };
-        let is_cut = |node: &Node| cut.contains(leader, *node) && cut.contains(*node, leader);
-        counted().filter(is_cut).count() > counted().count() / 2
-    };
-    let length =
-        |fault: &FaultSpan| fault.to_ns.unwrap_or(limit).min(limit).saturating_sub(fault.from_ns);
-    let longest = span(coverage.faults.iter().filter(isolates).map(length).max()?);
-    Some(format!(
-        "failover was not tested: the leader {name} was cut off for up to {longest}, but no other node took \
-         over; use a longer partition"
-    ))
-}
-
 /// Returns the number of `executions` during which one of the `faults` was active.
 pub(super) fn overlapping_executions(executions: &Executions, faults: &[FaultSpan]) -> usize {
     let spans = fault_intervals(faults);
@@ -211,29 +184,6 @@ pub(super) mod tests {
             "successful_reads": 0,
         });
         serde_json::from_value(coverage).unwrap()
-    }
-
-    #[test]
-    fn a_leader_that_was_cut_off_but_never_replaced_is_reported() {
-        for (fault, leaders, is_reported) in [
-            ("cut n1 | n2, n3", &[(1, "n1")][..], true),
-            ("cut n1 | n2, n3 # n1=a n2=b n3=c", &[(1, "b")], false),
-            // The leader's term is 0, as in a system without terms.
-            ("cut n1 | n2, n3", &[(0, "n1")], true),
-            ("cut n1 | n2, n3", &[(0, "n1"), (9, "n1"), (11, "n2")], true),
-            ("cut n1 | n2, n3", &[(0, "n1"), (9, "n2")], false),
-            ("cut n2 | n1, n3", &[(1, "n1")], false),
-            ("cut n1 | n2, n3", &[], false),
-            ("kill n1", &[(1, "n1")], false),
-        ] {
-            let note = missed_failover_message(
-                3,
-                Duration::from_secs(10),
-                &coverage_with_fault(fault, leaders),
-            );
-            assert_eq!(note.is_some(), is_reported, "{fault} {leaders:?}");
-            assert!(note.is_none_or(|note| note.contains("n1 was cut off for up to 8")));
-        }
     }
 
     proptest! {

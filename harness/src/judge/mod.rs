@@ -10,6 +10,7 @@ mod caveat;
 mod coverage;
 pub(crate) mod evidence;
 pub(crate) mod failed_check;
+mod failover;
 pub(crate) mod fault_kinds;
 mod long_runs;
 pub(crate) mod machine_delay;
@@ -47,6 +48,7 @@ pub(crate) use caveat::matching_caveats;
 pub use caveat::{Caveat, Trigger};
 pub(crate) use coverage::error_responses_message;
 pub use coverage::{coverage, functions};
+pub(crate) use failover::missed_failover;
 pub use long_runs::Digest;
 #[doc(hidden)]
 pub use violation::{FIRST_START, TERM_WENT_BACK};
@@ -197,8 +199,6 @@ pub fn complete(
         for warning in unavailable.into_iter().chain(untested.into_iter().flatten()) {
             results.add_warning(&warning);
         }
-        let Results { plan, coverage, figures, .. } = results;
-        figures.extend(coverage::missed_failover_message(plan.nodes, plan.time_limit(), coverage));
     }
     if let Some(warning) = MachineDelay::load(directory).and_then(|delay| delay.warning()) {
         results.add_warning(&warning);

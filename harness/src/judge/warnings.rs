@@ -4,12 +4,14 @@
 use std::collections::BTreeSet;
 
 use rashomon_checker::history::{History, Outcome};
-use rashomon_nemesis::{Directive, FaultPlan, FileFault, Schedule, verbs};
+use rashomon_nemesis::{Directive, FaultKind, FileFault, Schedule, verbs};
 
 use crate::facts::WarningKind::{
     IneffectiveFaults, SkippedFinally, Unavailable, UnfinishedSequence, UntestedAssertions,
 };
+use crate::plan::Plan;
 use crate::results::Results;
+use crate::run::fault_log::FaultSpan;
 use crate::text::figures::{count, span};
 use crate::workload::commands::Properties;
 
@@ -43,11 +45,13 @@ pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option
         false => {
             let Outage { total_ns, workload_ns } = Outage::of(results, history)?;
             let total = history.working_operations().count();
-            (total, success_times(history).len(), Some((total_ns, workload_ns)))
+            let is_expected =
+                2 * total_ns.saturating_sub(failover_time(results, history)) <= workload_ns;
+            (total, success_times(history).len(), (!is_expected).then_some((total_ns, workload_ns)))
         }
     };
     let operations = format!("{} of {} operations succeeded", count(ok), count(total));
-    match outage.filter(|(outage, length)| 2 * outage > *length) {
+    match outage {
         Some((outage, length)) => Some(format!(
             "the store was mostly unavailable, {Unavailable}: no operation succeeded \
              during {} of {}, and {operations}",
@@ -58,6 +62,22 @@ pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option
             (2 * ok < total).then(|| format!("most operations failed, {Unavailable}: {operations}"))
         }
     }
+}
+
+/// Returns the total length of the first outage of each default random fault, if the store ended it
+/// before the fault was healed. Such faults wait for that on purpose.
+fn failover_time(results: &Results, history: &History) -> u64 {
+    let mut successes = success_times(history);
+    successes.sort_unstable();
+    let shortest = shortest_outage_ns(&results.plan);
+    let failover = |fault: &FaultSpan| {
+        let first = successes.partition_point(|time| *time < fault.from_ns).saturating_sub(1);
+        let during = successes[first..].windows(2).take_while(|pair| Some(pair[1]) <= fault.to_ns);
+        during.map(|pair| pair[1] - pair[0].max(fault.from_ns)).find(|gap| *gap >= shortest)
+    };
+    let faults =
+        results.coverage.faults.iter().filter(|_| results.plan.faults.has_default_timing());
+    faults.filter_map(failover).sum()
 }
 
 /// The time of a workload during which no operation succeeded.
@@ -79,10 +99,14 @@ impl Outage {
         }
         let ends = history.working_operations().filter_map(|operation| operation.return_time());
         let workload_ns = ends.max()?.min((plan.time_limit_s * 1e9) as u64);
-        let shortest = OUTAGE_MIN_NS.max(OUTAGE_OPERATIONS * 1e9 / plan.rate) as u64;
-        let total_ns = outage_time(success_times(history), workload_ns, shortest);
+        let total_ns = outage_time(success_times(history), workload_ns, shortest_outage_ns(plan));
         Some(Outage { total_ns, workload_ns })
     }
+}
+
+/// Returns the length of the shortest outage in a run of `plan`.
+pub(super) fn shortest_outage_ns(plan: &Plan) -> u64 {
+    OUTAGE_MIN_NS.max(OUTAGE_OPERATIONS * 1e9 / plan.rate) as u64
 }
 
 /// Returns the times at which the workload's operations succeeded.
@@ -101,12 +125,12 @@ fn outage_time(mut successes: Vec<u64>, length: u64, shortest: u64) -> u64 {
     successes.windows(2).map(|pair| pair[1] - pair[0]).filter(|gap| *gap >= shortest).sum()
 }
 
-/// Returns a warning that names the requested faults of which none took effect.
+/// Returns a warning that names the requested faults of which none took effect, or even began.
 pub(super) fn ineffective_faults(results: &Results) -> Option<String> {
     let faults = &results.coverage.faults;
     let injected = faults.iter().filter_map(|it| Some((it.requested_fault()?.verb(), it)));
     let mut verbs: BTreeSet<&str> = injected.clone().map(|(verb, _)| verb).collect();
-    if let FaultPlan::Given(schedule) = &results.plan.faults {
+    if let Some(schedule) = results.plan.faults.explicit_schedule() {
         // The crash of an `at start` step is recorded only as its crash point.
         let crash_at_start =
             faults.iter().find(|fault| fault.took_effect && fault.asked.starts_with("at start "));
@@ -117,6 +141,11 @@ pub(super) fn ineffective_faults(results: &Results) -> Option<String> {
         let steps = schedule.steps().iter().enumerate();
         let scheduled = steps.filter(|(index, _)| !is_done(*index)).map(|(_, step)| &step.fault);
         verbs.extend(scheduled.filter(|fault| fault.is_injection()).map(|fault| fault.verb()));
+    } else {
+        let requested = faults.iter().filter_map(FaultSpan::requested_fault);
+        let ran: BTreeSet<FaultKind> =
+            requested.filter_map(|fault| FaultKind::of(&fault)).collect();
+        verbs.extend(results.plan.faults.kinds().0.difference(&ran).map(|kind| kind.name()));
     }
     injected.filter(|(_, fault)| fault.took_effect).for_each(|(verb, _)| _ = verbs.remove(verb));
     // Saving a copy only prepares a rollback.

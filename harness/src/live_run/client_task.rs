@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::client_problems::ClientProblems;
 use super::driver::{FindingLog, TaskResult};
+use super::final_writes::AcceptedUpdates;
 use super::live::{Tally, wait_until_set};
 use crate::facts::{at_time, is_mismatch};
 use crate::operation::{Answer, Operation, Outcome};
@@ -36,6 +37,7 @@ pub(super) struct ClientTask {
     pub(super) journal: Arc<FindingLog>,
     pub(super) problems: Arc<ClientProblems>,
     pub(super) tally: Arc<Tally>,
+    pub(super) updates: Arc<AcceptedUpdates>,
 }
 
 impl ClientTask {
@@ -82,6 +84,7 @@ impl ClientTask {
                 }
                 _ => self.record_completion(&operation, &mut answer),
             }
+            self.updates.record(self.workload, &operation, &answer.outcome);
             let has_failed = !matches!(answer.outcome, Outcome::Ok(_));
             let problems = self.take_problems();
             self.problems.add(&self.worker, problems, has_failed);

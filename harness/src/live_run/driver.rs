@@ -18,6 +18,7 @@ use super::client_problems::ClientProblems;
 use super::client_task::ClientTask;
 use super::commands::{CommandReport, DriverLink};
 use super::directive_tasks::DirectiveTasks;
+use super::final_writes::AcceptedUpdates;
 use super::live::{RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::memory::MemoryMonitor;
 use super::stalls::{PATIENCE, StallAllowance, Stalls};
@@ -35,7 +36,7 @@ use crate::run::{
 use crate::run_files::recorder::Recorder;
 use crate::run_files::redaction::redact;
 use crate::run_files::retraction::Retraction;
-use crate::system::{Applied, Cluster, Survivors, SystemError, Unsettled};
+use crate::system::{Applied, Cluster, Leader, Survivors, SystemError, Unsettled};
 use crate::workload::WorkloadName;
 
 /// Time allowed for healing and the final reads after a stop request.
@@ -47,6 +48,10 @@ const SURVIVOR_GRACE: Duration = Duration::from_secs(15);
 /// Delay before the first progress message while waiting for recovery.
 const FIRST_REPORT_DELAY: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// Time for which a step that is aimed at the leader waits to learn who leads now.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The same for any other step, whose description only mentions the leader.
+const OPTIONAL_LEADER_TIMEOUT: Duration = Duration::from_millis(30);
 
 /// Records a run's findings, such as node crashes, in the history. Also keeps them in memory, in
 /// case the history cannot be written.
@@ -157,8 +162,6 @@ pub(super) type TaskResult = Result<Input, SystemError>;
 struct QueuedClusterChange {
     effect: Effect,
     kept: KeptFaults,
-    /// Whether a thread at a crash point, or the schedule's sequence, waits for this change.
-    is_urgent: bool,
 }
 
 pub(super) struct LiveDriver {
@@ -175,14 +178,17 @@ pub(super) struct LiveDriver {
     /// Set to true to stop the client tasks.
     is_over: watch::Sender<bool>,
     client_problems: Arc<ClientProblems>,
+    pub(super) updates: Arc<AcceptedUpdates>,
     /// Operation queues, indexed by client.
     clients: Vec<mpsc::UnboundedSender<Operation>>,
     /// Queue of changes to apply to the cluster.
     commands: mpsc::UnboundedSender<QueuedClusterChange>,
     armed: DirectiveTasks,
-    /// Interrupts leader queries so that an urgent change can be applied. A node that is starting,
-    /// or whose thread is suspended at a crash point, may not respond to the query.
+    /// Interrupts leader queries so that a change can be applied. A node that is starting, cut off
+    /// or suspended at a crash point may not respond to the query.
     interrupt: Arc<Notify>,
+    /// The result of the latest leader query that has returned, if any has.
+    latest_leader: watch::Sender<Option<Option<Leader>>>,
     inputs: mpsc::UnboundedSender<TaskResult>,
     inbox: mpsc::UnboundedReceiver<TaskResult>,
     /// Pending timers, ordered by time and then by creation.
@@ -263,7 +269,9 @@ impl LiveDriver {
             client_tasks: JoinSet::new(),
             is_over: watch::Sender::new(false),
             client_problems: Arc::new(ClientProblems::new(plan, recorder.began())),
+            updates: Arc::default(),
             interrupt,
+            latest_leader: watch::Sender::new(None),
             cluster,
             journal,
             recorder,
@@ -479,6 +487,11 @@ impl LiveDriver {
         None
     }
 
+    /// Returns whether a fault has been injected, and no violation has been seen.
+    pub(super) fn has_survived_faults(&self) -> bool {
+        self.status.borrow().has_injected && !self.has_seen_violation
+    }
+
     /// Returns whether the workload was stopped early because of a violation.
     pub(super) fn is_stopped_by_violation(&self) -> bool {
         self.is_stopped_by_violation
@@ -528,6 +541,7 @@ impl LiveDriver {
             journal: self.journal.clone(),
             problems: self.client_problems.clone(),
             tally: self.tally.clone(),
+            updates: self.updates.clone(),
         };
         self.client_tasks.spawn(task.run(
             index,
@@ -563,8 +577,8 @@ impl LiveDriver {
                 });
             }
             effect => {
-                let (kept, is_urgent) = (run.kept_faults().clone(), run.is_action_urgent());
-                let _ = self.commands.send(QueuedClusterChange { effect, kept, is_urgent });
+                let kept = run.kept_faults().clone();
+                let _ = self.commands.send(QueuedClusterChange { effect, kept });
             }
         }
     }
@@ -572,7 +586,15 @@ impl LiveDriver {
     fn start_query(&mut self, query: Query, run: &Run) {
         match query {
             Query::Watch | Query::Strike => {
-                self.spawn_leader_query(query, run.unobserved_link_faults().collect());
+                let limit = match query {
+                    _ if self.latest_leader.borrow().is_none() && run.needs_leader() => {
+                        self.limits.query
+                    }
+                    Query::Strike if run.needs_leader() => LEADER_TIMEOUT,
+                    Query::Strike => OPTIONAL_LEADER_TIMEOUT,
+                    _ => self.limits.query,
+                };
+                self.spawn_leader_query(query, limit, run.unobserved_link_faults().collect());
             }
             Query::Members { order, age, .. } => {
                 let no_members = Input::Members { order, age, members: Vec::new() };
@@ -609,20 +631,21 @@ impl LiveDriver {
     }
 
     /// Asks the cluster for its leader, and which `unobserved_faults` on links have taken
-    /// effect. Repeats the query if it is interrupted.
-    fn spawn_leader_query(&mut self, query: Query, unobserved_faults: Vec<u64>) {
-        let (cluster, inputs, limit) =
-            (self.cluster.clone(), self.inputs.clone(), self.limits.query);
+    /// effect. Repeats the query if it is interrupted. After `limit`, reports the latest result.
+    fn spawn_leader_query(&mut self, query: Query, limit: Duration, unobserved_faults: Vec<u64>) {
+        let cluster = self.cluster.clone();
+        let inputs = self.inputs.clone();
         let interrupt = self.interrupt.clone();
+        let latest = self.latest_leader.clone();
         self.tasks.spawn(async move {
-            let (leader, took_effect) = loop {
+            let took_effect = loop {
                 let interrupted = interrupt.notified();
                 let cluster = cluster.read().await;
                 let status = async {
-                    let leader = cluster.leader().await;
+                    latest.send_replace(Some(cluster.leader().await));
                     match unobserved_faults.is_empty() {
-                        true => (leader, Vec::new()),
-                        false => (leader, cluster.took_effect(unobserved_faults.clone()).await),
+                        true => Vec::new(),
+                        false => cluster.took_effect(unobserved_faults.clone()).await,
                     }
                 };
                 tokio::select! {
@@ -630,6 +653,7 @@ impl LiveDriver {
                     () = interrupted => {}
                 }
             };
+            let leader = latest.borrow().flatten();
             let _ = inputs.send(Ok(Input::Leader { query, leader, took_effect }));
         });
     }
@@ -676,16 +700,14 @@ async fn apply_queued_cluster_changes(
     interrupt: Arc<Notify>,
     inputs: mpsc::UnboundedSender<TaskResult>,
 ) {
-    while let Some(QueuedClusterChange { effect, kept, is_urgent }) = commands.recv().await {
+    while let Some(QueuedClusterChange { effect, kept }) = commands.recv().await {
         let applied = match effect {
             Effect::Apply { action, fault, ends } => {
                 // Leader queries hold the cluster's read lock. Request the write lock before
                 // interrupting them, so that they cannot restart until this change has been
                 // applied.
                 let (mut cluster, ()) = tokio::join!(biased; cluster.write(), async {
-                    if is_urgent {
-                        interrupt.notify_waiters();
-                    }
+                    interrupt.notify_waiters();
                 });
                 journal.collect_from_cluster(&**cluster);
                 let apply = if kept.is_empty() {

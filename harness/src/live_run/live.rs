@@ -14,9 +14,13 @@ use tokio::task::JoinSet;
 use super::commands::{CommandPool, CommandWorkload, CommandsOutcome};
 use super::delay_probe::DelayProbe;
 use super::driver::{FindingLog, LiveDriver};
+use super::final_writes::write_keys;
 use super::timeouts::{CallTimeouts, with_timeout};
+use crate::facts::UnsettledKind;
 use crate::judge::remarks;
+use crate::logs::fatal::find_panic;
 use crate::operation::Outcome;
+use crate::plan::models::is_maelstrom;
 use crate::plan::{Capabilities, Plan};
 use crate::run::{NodeNames, Recovery, Run, fault_log};
 use crate::run_files::logs;
@@ -123,6 +127,8 @@ pub(crate) struct RunControl {
     /// Whether to stop the workload at the first violation that later events cannot undo.
     pub(crate) until_violation: bool,
     pub(crate) recovery_timeout: Option<Duration>,
+    /// Whether default random faults last until the store has failed over.
+    pub(crate) awaits_failovers: bool,
     /// Kinds of finding, such as "no fault took effect", that must not affect the verdict.
     pub(crate) waived: Vec<FindingKind>,
 }
@@ -135,6 +141,7 @@ impl Default for RunControl {
             violation: watch::channel(None).1,
             until_violation: false,
             recovery_timeout: None,
+            awaits_failovers: true,
             waived: Vec::new(),
         }
     }
@@ -209,6 +216,9 @@ pub(crate) async fn run_and_record(
     if system.rejects_repeated_orders() {
         run.expect_repeated_orders_to_fail();
     }
+    if control.awaits_failovers {
+        run.await_failovers(plan, system);
+    }
     match control.recovery_timeout {
         Some(timeout) => run.set_recovery_timeout(timeout),
         None => run.set_progress_timeout(cluster.patience()),
@@ -258,6 +268,17 @@ pub(crate) async fn run_and_record(
         let message = "the run was stopped while a command before or after the faults was running";
         journal.record_finding(Finding::new(FindingKind::Interrupted, message));
     }
+    let mut unwritable = None;
+    // Further requests would distort Maelstrom's message counts.
+    if has_recovered && driver.has_survived_faults() && !is_maelstrom(&plan.store) {
+        let report = |what: &str| watcher.say(recorder.began().elapsed(), what);
+        let limit = (control.recovery_timeout, stalls);
+        tokio::select! {
+            biased;
+            () = wait_until_set(&mut control.stop) => {}
+            warning = write_keys((&cluster, plan), &driver.updates, limit, report) => unwritable = warning,
+        }
+    }
     let is_stopped_by_violation = driver.shut_down().await;
     let CommandsOutcome { missing_evidence, warnings, caveats } =
         commands.finish(&journal, directory);
@@ -295,8 +316,8 @@ pub(crate) async fn run_and_record(
     control.waived.iter().for_each(|kind| final_findings.waive(*kind));
     final_findings.extend(final_finding);
     final_findings.extend(broken.map(|why| Finding::new(FindingKind::Protocol, why)));
-    final_findings
-        .extend(recovery.finding().into_iter().chain(failure.as_ref().map(run_failure_finding)));
+    final_findings.extend(recovery.finding().map(|finding| with_panic(finding, directory)));
+    final_findings.extend(failure.as_ref().map(run_failure_finding));
     final_findings.into_iter().for_each(|finding| journal.record_finding(finding));
     if plan.workload.is_self_checked() {
         recorder.record(fault_log::commands_marker(true));
@@ -305,7 +326,7 @@ pub(crate) async fn run_and_record(
     if let (Err(lost), None) = (recorder.finish(), &failure) {
         findings.add(run_failure_finding(failure.insert(lost.into())));
     }
-    let notes = [capabilities.notes(plan), warnings].concat();
+    let notes = [unwritable.into_iter().collect(), capabilities.notes(plan), warnings].concat();
     Ok(Some(RecordedRun {
         recovery,
         failure,
@@ -315,6 +336,24 @@ pub(crate) async fn run_and_record(
         notes,
         caveats,
     }))
+}
+
+/// Quotes a panic in the `finding` of a failed recovery, because a node can outlive its threads. The
+/// log of a node that the finding names is preferred.
+fn with_panic(mut finding: Finding, directory: &RunDir) -> Finding {
+    let mut nodes = logs::nodes(directory);
+    nodes.sort_by_key(|node| !finding.message.split([' ', ':']).any(|word| word == node));
+    let quote = |node: &String| {
+        let panic =
+            find_panic(&logs::last_lines(directory, node, 0).collect::<Vec<_>>().join("\n"))?;
+        Some([vec![format!("{node} has logged a panic:")], panic].concat())
+    };
+    if UnsettledKind::read(&finding.message) != UnsettledKind::NodeExited {
+        finding
+            .details
+            .extend(nodes.iter().find_map(quote).iter().flatten().map(|line| redact(line)));
+    }
+    finding
 }
 
 /// Adds the limit and the remedy to `error`, if a resource has run out since `start`.

@@ -19,6 +19,7 @@ mod commands;
 mod delay_probe;
 mod directive_tasks;
 mod driver;
+mod final_writes;
 pub mod live;
 mod memory;
 pub mod monitor;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io, thread};
 
+use rashomon_checker::history::Value;
 use rashomon_checker::linearizability::{Limit, Options};
 use rashomon_checker::verdict::{FindingKind, Findings, VerdictKind};
 use rashomon_nemesis::shortage::Shortage;
@@ -17,9 +18,10 @@ use super::live::{self, RecordedRun, RunControl, RunError, Tally, Watcher, wait_
 use super::monitor::{CheckerThread, LongRunSummary, final_results};
 use super::own_program::own_program_command;
 use crate::facts::{Note, NoteKind};
-use crate::judge::error_responses_message;
-use crate::judge::{EvaluationError, Judged, Scope};
+use crate::judge::{EvaluationError, Judged, Scope, error_responses_message, missed_failover};
+use crate::operation::Operation;
 use crate::plan::{Plan, PlanFile};
+use crate::results::{OperationLine, Results};
 use crate::run::Recovery;
 use crate::run_files::run_dir::RunDir;
 use crate::run_files::transcript::Transcript;
@@ -133,6 +135,14 @@ impl<'a> Runner<'a> {
         self
     }
 
+    /// Times the random faults as the run of the plan `stored` did.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn timed_like(mut self, stored: &PlanFile) -> Self {
+        self.control.awaits_failovers = stored.awaits_failovers;
+        self
+    }
+
     /// Keeps findings of these `kinds`, such as "no fault took effect", from making the verdict
     /// UNKNOWN. The history records that they were waived.
     #[must_use]
@@ -149,7 +159,9 @@ impl<'a> Runner<'a> {
     pub async fn run(self, directory: &RunDir) -> Result<Finished, RunnerError> {
         let Runner { system, plan, watcher, tally, mut control } = self;
         let plan = &plan.resolved(system).map_err(|error| RunError::System(error.into()))?;
-        let file = PlanFile::new(plan.clone(), control.recovery_timeout).with_targets_of(system);
+        let mut file =
+            PlanFile::new(plan.clone(), control.recovery_timeout).with_targets_of(system);
+        file.awaits_failovers = control.awaits_failovers && plan.faults.has_default_timing();
         let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
         let inputs = inputs::Inputs::of(system, &[plan.workload]);
         let secrets_warning = inputs.hide_inherited_secrets().err();
@@ -157,11 +169,13 @@ impl<'a> Runner<'a> {
         let inputs_warning = saved.map_err(RunnerError::Save)?;
         let (violation_sender, violation) = watch::channel(None);
         control.violation = violation.clone();
+        let transcript = Transcript::default();
+        let requests = transcript.clone();
         let checker_thread = CheckerThread::start(plan, directory, move |found| {
+            requests.keep_requests();
             _ = violation_sender.send(Some(found));
         });
         let stop = control.stop.clone();
-        let transcript = Transcript::default();
         let running = live::run_and_record(control, system, plan, directory, watcher, tally);
         let ending = transcript.enter(Box::pin(running)).await;
         let mut overwritten = redaction::overwrite_in_run(directory);
@@ -191,6 +205,7 @@ impl<'a> Runner<'a> {
             results.add_finding(proved);
         }
         if results.verdict == VerdictKind::Violation {
+            results.figures.extend(decisive_responses(results, &transcript));
             results.figures.extend(data.save_to_run_dir(directory));
             let in_data = redaction::overwrite_in_run(directory);
             overwritten = in_data.map(|files| files + overwritten.unwrap_or(0));
@@ -207,6 +222,10 @@ impl<'a> Runner<'a> {
             let as_figure =
                 |caveat: &String| Note { kind: NoteKind::Caveat, text: caveat }.to_string();
             results.figures.extend(caveats.iter().map(as_figure));
+            let tested = (&results.coverage, &judged.history);
+            if let Some(warning) = missed_failover((system, plan), tested, file.awaits_failovers) {
+                results.add_warning(&warning);
+            }
         }
         let commands = plan.workload.commands().and_then(|commands| commands.list().ok());
         let skipped_files = commands.as_deref().and_then(skipped_files_warning);
@@ -236,6 +255,24 @@ impl<'a> Runner<'a> {
         system.annotate(&mut judged);
         Ok(Finished { judged, failure })
     }
+}
+
+/// Returns a note with the raw response of the operation that fails in the counterexample, and one for
+/// the last update beside it. A store file that misreads either causes a false violation.
+fn decisive_responses(results: &Results, transcript: &Transcript) -> Vec<String> {
+    let proof = results.proof();
+    let is_stuck =
+        |line: &OperationLine| results.finding.as_ref().is_some_and(|it| it.is_stuck(line));
+    let failing = proof.iter().max_by_key(|line| (is_stuck(line), line.call));
+    let is_update = |line: &OperationLine| {
+        !results.plan.workload.is_read(&Operation::keyless(&line.f, Value::Nil))
+    };
+    let others = proof.iter().filter(|line| Some(*line) != failing && is_update(line));
+    let describe = |line: &&OperationLine| {
+        let text = format!("to {}: {}", line.label, transcript.response_to(line.from_ns?)?);
+        Some(Note { kind: NoteKind::Response, text: &text }.to_string())
+    };
+    failing.into_iter().chain(others.max_by_key(|line| line.call)).filter_map(describe).collect()
 }
 
 impl std::fmt::Debug for Runner<'_> {

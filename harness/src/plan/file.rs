@@ -31,6 +31,10 @@ pub struct PlanFile {
     /// Time allowed for the store to recover after all faults are healed, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     recovery_timeout_ms: Option<u64>,
+    /// Whether the random faults last until the store has failed over. Otherwise their times
+    /// follow from the seed alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_failovers: bool,
     /// The names of the nodes from which random faults pick, in order, if nodes have names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) fault_targets: Vec<String>,
@@ -60,7 +64,13 @@ impl PlanFile {
     pub fn new(plan: Plan, recovery_timeout: Option<Duration>) -> Self {
         let recovery_timeout_ms =
             recovery_timeout.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-        PlanFile { recovery_timeout_ms, fault_targets: Vec::new(), plan, unknown: BTreeMap::new() }
+        PlanFile {
+            recovery_timeout_ms,
+            awaits_failovers: false,
+            fault_targets: Vec::new(),
+            plan,
+            unknown: BTreeMap::new(),
+        }
     }
 
     /// Records the nodes of `system` from which random faults pick.

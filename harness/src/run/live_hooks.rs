@@ -86,8 +86,10 @@ impl Run {
         self.out.now = now;
         let ended = self.clients.on_command_completed();
         self.faults.on_operations_completed(ended, &mut self.out);
-        for (index, node) in self.living_members().into_iter().enumerate().filter(|_| has_passed) {
-            let completion = Completion { invoked_at: started, is_write: index == 0 };
+        let members = self.living_members();
+        let writer = members.iter().copied().find(|node| !self.faults.awaits_failover_from(*node));
+        for node in members.into_iter().filter(|_| has_passed) {
+            let completion = Completion { invoked_at: started, is_write: Some(node) == writer };
             self.faults.on_operation_succeeded(&completion, node, &mut self.out);
         }
         self.start_unblocked_work();
@@ -118,8 +120,13 @@ impl Run {
         self.faults.awaits_quiet_period()
     }
 
-    /// Returns whether the current action must not wait for a leader query.
-    pub(crate) fn is_action_urgent(&self) -> bool {
-        self.faults.is_action_urgent()
+    /// Returns whether the step that waits for a leader query needs its result.
+    pub(crate) fn needs_leader(&self) -> bool {
+        self.faults.needs_leader()
+    }
+
+    /// Makes the default random faults of `plan` last until `system` has failed over.
+    pub(crate) fn await_failovers(&mut self, plan: &Plan, system: &dyn System) {
+        self.faults.pace(plan, system);
     }
 }

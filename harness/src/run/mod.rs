@@ -57,7 +57,7 @@ pub use clients::Worker;
 pub use crash_points::{RecordedHit, hits, hits_in};
 use entry::Entry;
 use faults::FaultScheduler;
-pub(crate) use faults::{DirectiveReport, DirectiveRequest};
+pub(crate) use faults::{DirectiveReport, DirectiveRequest, longest_failover, lost_minority};
 pub(crate) use live_hooks::RunStatus;
 #[doc(hidden)]
 pub use node_names::NodeNames;
@@ -505,6 +505,7 @@ impl Run {
         self.faults.fire_crash_point_faults(&self.profile, &mut self.out);
         self.faults.begin_quiet_period_if_healed(self.out.now);
         self.faults.advance_sequence(&self.profile, &mut self.out);
+        self.faults.advance_paced_steps(&mut self.out);
         if self.first_operation_waits && !self.faults.is_injecting_initial_faults() {
             self.first_operation_waits = false;
             self.on_timer(Alarm::Operation);

@@ -23,6 +23,10 @@ pub const INTERVAL: Duration = Duration::from_millis(20);
 const POLLS_PER_SCAN: u32 = 10;
 /// Maximum number of bytes returned per line.
 const LINE_BYTES_MAX: usize = 2_000;
+/// Number of bytes at the end of a log that are searched for errors.
+const SEARCHED_BYTES: u64 = 8 << 20;
+/// Number of bytes of a line that are searched.
+const SEARCHED_LINE_BYTES: usize = 600;
 
 const LOG_FILE: &str = "log";
 pub(super) const TIMES_FILE: &str = "log.times";
@@ -160,6 +164,28 @@ pub fn read(
         }
     }
     Ok(lines)
+}
+
+/// Returns the lines of the log of `node` from the byte `start`, but at most its last
+/// [`SEARCHED_BYTES`] bytes. A link is not followed, because the run may come from someone else.
+pub(crate) fn last_lines(
+    run: &RunDir,
+    node: &str,
+    start: u64,
+) -> impl Iterator<Item = String> + use<> {
+    let path = run.node(node).join(LOG_FILE);
+    let open = || {
+        let length = fs::symlink_metadata(&path).ok().filter(|metadata| metadata.is_file())?.len();
+        let mut file = File::open(&path).ok()?;
+        file.seek(SeekFrom::Start(start.max(length.saturating_sub(SEARCHED_BYTES)))).ok()?;
+        Some(BufReader::new(file.take(SEARCHED_BYTES)).split(b'\n').map_while(Result::ok))
+    };
+    open().into_iter().flatten().map(|line| {
+        // A JSON record must stay whole to be parsed.
+        let limit =
+            if line.starts_with(b"{") { 16 * SEARCHED_LINE_BYTES } else { SEARCHED_LINE_BYTES };
+        String::from_utf8_lossy(line[..line.len().min(limit)].trim_ascii_end()).into_owned()
+    })
 }
 
 /// Opens a regular file. Symlinks are rejected, because one in an untrusted run directory could

@@ -17,7 +17,8 @@ use super::run_dir::RunDir;
 
 const SERVER_FILE: &str = "server.json";
 
-/// Maximum memory for a run's requests, in bytes. The oldest are dropped first.
+/// Maximum memory for a run's requests, in bytes. The oldest are dropped first. As much again is
+/// kept from before the first violation.
 const MAX_BYTES: usize = 32 << 20;
 /// Maximum number of requests that are kept for one operation, and of entries in each list of a
 /// [`Server`]. An operation keeps its last requests, because they decide its outcome.
@@ -31,7 +32,14 @@ tokio::task_local! {
     /// The transcript of the run that the current task belongs to.
     static TRANSCRIPT: Transcript;
     /// The requests of the operation or admin action that the current task is performing.
-    static SENT: Arc<Mutex<VecDeque<String>>>;
+    static SENT: Arc<Mutex<Exchange>>;
+}
+
+/// What has been sent for one operation or admin action, and the response to the last request.
+#[derive(Default)]
+struct Exchange {
+    requests: VecDeque<String>,
+    response: Option<String>,
 }
 
 /// The server under test, as saved in `server.json`.
@@ -76,6 +84,9 @@ pub struct Sent {
     pub what: String,
     /// The statements or requests, in the order in which they were sent.
     pub requests: Vec<String>,
+    /// The HTTP response to the last request, and the condition that classified it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response: Option<String>,
 }
 
 impl Sent {
@@ -87,7 +98,7 @@ impl Sent {
     }
 
     fn bytes(&self) -> usize {
-        let texts = self.requests.iter().chain([&self.what]);
+        let texts = self.requests.iter().chain([&self.what]).chain(&self.response);
         size_of::<Self>() + texts.map(|it| size_of::<String>() + it.capacity()).sum::<usize>()
     }
 }
@@ -95,12 +106,19 @@ impl Sent {
 /// Records a statement or request of the current operation or admin action.
 pub fn note(request: impl fmt::Display) {
     let _ = SENT.try_with(|sent| {
-        let mut sent = lock(sent);
-        if sent.len() == MAX_REQUESTS {
-            sent.pop_front();
+        let Exchange { requests, response } = &mut *lock(sent);
+        if requests.len() == MAX_REQUESTS {
+            requests.pop_front();
         }
-        sent.push_back(truncated(&request, MAX_REQUEST_BYTES));
+        requests.push_back(truncated(&request, MAX_REQUEST_BYTES));
+        *response = None;
     });
+}
+
+/// Records the response to the latest [request](note).
+pub fn note_response(response: impl fmt::Display) {
+    let _ =
+        SENT.try_with(|sent| lock(sent).response = Some(truncated(&response, MAX_REQUEST_BYTES)));
 }
 
 /// Records the name and version of the server, or of one of its components.
@@ -120,9 +138,9 @@ pub fn note_setup(request: impl fmt::Display) {
 
 /// Runs `future`, and records its [requests](note) as [setup](note_setup).
 pub async fn as_setup<T>(future: impl Future<Output = T>) -> T {
-    let sent = Arc::<Mutex<VecDeque<String>>>::default();
+    let sent = Arc::<Mutex<Exchange>>::default();
     let output = SENT.scope(sent.clone(), future).await;
-    lock(&sent).drain(..).for_each(note_setup);
+    lock(&sent).requests.drain(..).for_each(note_setup);
     output
 }
 
@@ -155,6 +173,8 @@ pub(crate) struct Transcript(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     server: Server,
+    /// The requests from before the first violation, which are not dropped any more.
+    kept: VecDeque<Sent>,
     sent: VecDeque<Sent>,
     /// Memory that `sent` uses.
     bytes: usize,
@@ -179,11 +199,12 @@ impl Transcript {
         what: impl fmt::Display,
         future: impl Future<Output = T>,
     ) -> T {
-        let sent = Arc::<Mutex<VecDeque<String>>>::default();
+        let sent = Arc::<Mutex<Exchange>>::default();
         let output = SENT.scope(sent.clone(), future).await;
-        let requests: Vec<String> = lock(&sent).drain(..).collect();
+        let Exchange { requests, response } = std::mem::take(&mut *lock(&sent));
         if !requests.is_empty() {
-            let sent = Sent { purpose, what: truncated(&what, MAX_REQUEST_BYTES), requests };
+            let what = truncated(&what, MAX_REQUEST_BYTES);
+            let sent = Sent { purpose, what, requests: requests.into(), response };
             let mut state = lock(&self.0);
             state.bytes += sent.bytes();
             state.sent.push_back(sent);
@@ -192,6 +213,19 @@ impl Transcript {
             }
         }
         output
+    }
+
+    /// Keeps the requests so far, however many follow. Call this once, at the first violation.
+    pub(crate) fn keep_requests(&self) {
+        let mut state = lock(&self.0);
+        state.kept = std::mem::take(&mut state.sent);
+        state.bytes = 0;
+    }
+
+    /// Returns the response to the operation that was invoked at `time`.
+    pub(crate) fn response_to(&self, time: u64) -> Option<String> {
+        let State { kept, sent, .. } = &*lock(&self.0);
+        kept.iter().chain(sent).find(|it| it.purpose == Purpose::Time(time))?.response.clone()
     }
 
     /// Writes `server.json`, unless nothing is known about the server.
@@ -205,12 +239,12 @@ impl Transcript {
 
     /// Writes `requests.jsonl`, unless no request was recorded.
     pub(crate) fn save_requests(&self, run: &RunDir) -> io::Result<()> {
-        let sent = &lock(&self.0).sent;
-        if sent.is_empty() {
+        let State { kept, sent, .. } = &*lock(&self.0);
+        if kept.is_empty() && sent.is_empty() {
             return Ok(());
         }
         let mut file = BufWriter::new(fs::File::create(run.requests())?);
-        for line in sent {
+        for line in kept.iter().chain(sent) {
             serde_json::to_writer(&mut file, line)?;
             file.write_all(b"\n")?;
         }
@@ -252,6 +286,25 @@ mod tests {
             let Purpose::Time(time) = purpose else { panic!("{purpose:?}") };
             assert_eq!(requests, [format!("BEGIN {time}"), format!("COMMIT {time}")]);
         }
+    }
+
+    #[tokio::test]
+    async fn the_response_before_a_violation_outlasts_the_limit() {
+        let transcript = Transcript::default();
+        let send = async {
+            note("GET /x");
+            note_response("503");
+            note("GET /x");
+            note_response("404");
+        };
+        transcript.record(Purpose::Time(0), "read", send).await;
+        transcript.keep_requests();
+        let long = "x".repeat(MAX_REQUEST_BYTES);
+        for time in 1..(MAX_BYTES / (MAX_REQUESTS * MAX_REQUEST_BYTES) + 10) as u64 {
+            let send = async { (0..MAX_REQUESTS).for_each(|_| note(&long)) };
+            transcript.record(Purpose::Time(time), "write", send).await;
+        }
+        assert_eq!(transcript.response_to(0).as_deref(), Some("404"));
     }
 
     #[tokio::test]

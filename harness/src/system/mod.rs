@@ -248,6 +248,13 @@ pub trait System: Send + Sync {
         Duration::from_secs(3)
     }
 
+    /// Returns whether the user has stated the [election time](Self::election_time). Otherwise a
+    /// fault waits longer than that for a failover.
+    #[doc(hidden)]
+    fn declares_election_time(&self) -> bool {
+        false
+    }
+
     /// Returns whether the system checksums its files, so that a bit flip on one node must not
     /// violate a guarantee.
     fn detects_corruption(&self) -> bool {

@@ -401,7 +401,10 @@ impl<'a> NodeSetResolver<'a> {
         if known.is_some() {
             return known;
         }
-        self.stand_in = self.stand_in.or_else(|| free.choose(self.rng).copied());
+        let is_preferred = |node: &Node| self.roles.stand_ins.contains(node);
+        let preferred: Vec<Node> = free.iter().copied().filter(is_preferred).collect();
+        let candidates = if preferred.is_empty() { free } else { &preferred };
+        self.stand_in = self.stand_in.or_else(|| candidates.choose(self.rng).copied());
         self.stand_in
     }
 

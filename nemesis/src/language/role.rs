@@ -69,6 +69,9 @@ pub struct Roles {
     pub missed_writes: BTreeMap<Node, u64>,
     /// The nodes that selectors neither count nor select, except for `rest` in a partition.
     pub spared: BTreeSet<Node>,
+    /// The nodes that are preferred in place of an unknown leader.
+    #[doc(hidden)]
+    pub stand_ins: BTreeSet<Node>,
 }
 
 #[cfg(test)]
@@ -153,7 +156,10 @@ mod tests {
             let cluster = Cluster { leader, ..Cluster::new(5) };
             let victims = BTreeSet::from_iter((seed % 2 == 0).then_some(Node(3)));
             let missed_writes = [(Node(1), 9)].into();
-            let state = (&cluster, &Roles { victims, missed_writes, spared: spared.clone() });
+            let state = (
+                &cluster,
+                &Roles { victims, missed_writes, spared: spared.clone(), ..Roles::default() },
+            );
             let followers = ("followers", if leader == Some(Node(4)) { 3 } else { 2 });
             for (word, size) in single.map(|it| (it, 1)).into_iter().chain(sizes).chain([followers])
             {

@@ -147,6 +147,7 @@ pub(crate) fn labelled_notes(results: &Results) -> impl Iterator<Item = (&'stati
             NoteKind::Environment => "background",
             NoteKind::Clocks => "clocks",
             NoteKind::Caveat => "note",
+            NoteKind::Response => "response",
             _ if index == 0 => MEASURED,
             _ => "",
         };

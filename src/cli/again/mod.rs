@@ -136,7 +136,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         let timeout = arguments.recovery.timeout.or(stored.recovery_timeout());
         let capabilities = Capabilities::of(&*store.0, Some(plan.nodes)).ok();
         let waiver = capabilities.filter(|_| is_compared).and_then(|it| it.comparison_waiver(plan));
-        let execute = || execute_plan(&*store.0, plan, &output, |runner| runner.recovery_timeout(timeout).waive(waiver));
+        let execute = || execute_plan(&*store.0, plan, &output, |runner| runner.recovery_timeout(timeout).timed_like(&stored).waive(waiver));
         arguments.repeat.map_or_else(execute, |limit| repeat_until_violation(limit, &output.out, output.junit.as_deref(), execute))
     })
 }

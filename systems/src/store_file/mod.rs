@@ -25,6 +25,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_harness::commands::Commands;
 use rashomon_harness::plan::{Hosting, MissingOperation, Plan};
+use rashomon_harness::results::Remarks;
 use rashomon_harness::run::inputs::{self, Inputs};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::redaction::redact;
@@ -355,7 +356,11 @@ impl System for StoreFileDefinition {
     }
 
     fn election_time(&self) -> Duration {
-        Duration::from_millis(self.file.election_time_ms.into())
+        Duration::from_millis(self.file.election_time_ms.unwrap_or(3_000).into())
+    }
+
+    fn declares_election_time(&self) -> bool {
+        self.file.election_time_ms.is_some()
     }
 
     fn needs_hosts(&self) -> bool {
@@ -443,9 +448,9 @@ impl System for StoreFileDefinition {
                 .map(|it| smoke_test::custom::sample_operations(plan, it))
                 .transpose()?;
             let cluster = if self.needs_hosts() {
-                start_nodes(store, plan, directory).await?
+                start_nodes(store.clone(), plan, directory).await?
             } else {
-                self.connect_external(store, plan, directory).await?
+                self.connect_external(store.clone(), plan, directory).await?
             };
             // Skip the smoke test if the schedule crashes a node during its first start. An
             // unresponsive store then indicates a bug in the store, not in the store file.
@@ -488,12 +493,20 @@ impl System for StoreFileDefinition {
                     let others =
                         smoke_test::write_at_every_node(&*cluster, &mut *client, plan).await;
                     others.map_err(|error| explain_failure(error, &*cluster, plan, directory))?;
+                    let warnings = smoke_test::read_at_every_node(&store, plan).await;
+                    let warnings = warnings
+                        .map_err(|error| explain_failure(error, &*cluster, plan, directory))?;
+                    // The remarks do not affect the verdict, so a full disk may lose them.
+                    let _ = warnings
+                        .into_iter()
+                        .try_for_each(|warning| Remarks::of_warnings([warning]).add_to(directory));
                     if plan.workload.functions.contains(&"cas") && !self.declares_cas() {
                         *self.found_missing.lock().unwrap_or_else(PoisonError::into_inner) =
                             missing;
                     }
                 }
             }
+            store.measure_client_start().await?;
             Ok(cluster)
         })
     }

@@ -16,6 +16,8 @@ mod missing_programs;
 #[cfg(target_os = "linux")]
 mod process_namespaces;
 #[cfg(target_os = "linux")]
+mod raft_stores;
+#[cfg(target_os = "linux")]
 mod restarts;
 mod retries;
 #[cfg(target_os = "linux")]

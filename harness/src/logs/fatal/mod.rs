@@ -70,6 +70,21 @@ impl Fatal {
     }
 }
 
+/// Returns the report of the first panic or uncaught exception of a thread in `log`. The process may
+/// have outlived it, and later panics are often its consequences.
+pub(crate) fn find_panic(log: &str) -> Option<Vec<String>> {
+    let lines = readable_lines(log);
+    let is_panic = |line: &&str| {
+        line.starts_with("Exception in thread ")
+            || line.contains("panic") && Shape::of(line).is_some()
+    };
+    let start = lines.iter().position(is_panic)?;
+    let near = start..lines.len().min(start + MAX_ADJACENT_GAP);
+    let report = near.into_iter().find_map(|at| Report::parse(&lines, at, Shape::of(lines[at])?));
+    let end = report.map_or(start, |report| report.line);
+    Some(quote(&lines, &[start, end].into()).into_iter().map(str::to_owned).collect())
+}
+
 /// Returns whether `line`, on its own, reports a fatal error or a runtime error.
 pub(crate) fn is_fatal_line(line: &str) -> bool {
     let line = shorten(line);

@@ -97,10 +97,6 @@ impl Directives {
         !self.actions.is_empty() || self.points.values().any(|point| point.held.is_some())
     }
 
-    pub(super) fn is_injecting_at_crash_point(&self) -> bool {
-        self.firing.is_some()
-    }
-
     /// Returns whether the crash point step `number` is healing the fault that it injected earlier.
     pub(super) fn is_healing_own_fault(&self, number: usize) -> bool {
         self.ending.contains(&number)

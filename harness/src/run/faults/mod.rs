@@ -5,6 +5,7 @@
 
 mod custom;
 mod directives;
+mod failover;
 mod membership;
 mod quiet;
 mod roles;
@@ -30,9 +31,11 @@ use crate::plan::Plan;
 use crate::system::{Applied, Leader, Profile};
 use directives::Directives;
 pub(crate) use directives::{DirectiveReport, DirectiveRequest};
+use failover::Pacing;
+pub(crate) use failover::{longest_failover, lost_minority};
 use quiet::QuietPeriod;
 use roles::RoleTracker;
-use sequence::Sequence;
+use sequence::{Sequence, depends_on_leader};
 use spacing::CrashPointTurnState;
 use stopped_nodes::StoppedNodes;
 
@@ -88,6 +91,8 @@ pub(super) struct FaultScheduler {
     custom: BTreeMap<u64, custom::CustomFault>,
     spacing_state: CrashPointTurnState,
     sequence: Sequence,
+    /// Set if the faults wait for failovers, so that the steps' times are not fixed.
+    pacing: Option<Pacing>,
     stopped: StoppedNodes,
     quiet: QuietPeriod,
     tracker: RoleTracker,
@@ -209,6 +214,7 @@ impl FaultScheduler {
             custom: BTreeMap::new(),
             spacing_state: CrashPointTurnState::Open,
             sequence: Sequence::of(&plan.faults),
+            pacing: None,
             stopped: StoppedNodes::default(),
             quiet: QuietPeriod::default(),
             tracker: RoleTracker::default(),
@@ -232,9 +238,11 @@ impl FaultScheduler {
     /// Generates only the next hour's steps, so that even a very long run starts at once.
     pub(super) fn generate_steps(&mut self, out: &mut EffectQueue) {
         let horizon = Duration::from_nanos(out.now) + GENERATION_HORIZON;
-        while let Some((number, mut step)) = self.steps.next_if(|(_, step)| step.at <= horizon) {
+        let delay = Duration::from_nanos(self.pacing.as_ref().map_or(0, |pacing| pacing.delay));
+        let is_near = |(_, step): &(usize, Step)| step.at + delay <= horizon;
+        while let Some((number, mut step)) = self.steps.next_if(is_near) {
             self.avoid_spared_nodes(&mut step.fault);
-            if !self.is_in_sequence(number) {
+            if !self.is_in_sequence(number) && self.pacing.is_none() {
                 out.set_timer(nanoseconds(step.at), Alarm::Step(number));
             }
             self.pending_steps.insert(number, step);
@@ -248,6 +256,7 @@ impl FaultScheduler {
     /// waits for that trigger.
     pub(super) fn on_step_due(&mut self, number: usize, ended: u64, out: &mut EffectQueue) {
         match self.pending_steps.get(&number).and_then(|step| step.trigger) {
+            _ if self.pacing.is_some() => self.advance_paced_steps(out),
             Some(Trigger::LeaderChange(delay)) => {
                 self.awaiting_leader.push((number, nanoseconds(delay)));
             }
@@ -277,6 +286,9 @@ impl FaultScheduler {
     ) {
         self.tracker.new_writes += u64::from(completion.is_write);
         self.sequence.on_operation_succeeded(completion, node);
+        if let Some(pacing) = &mut self.pacing {
+            pacing.on_operation_succeeded(completion, node, out.now);
+        }
         self.rest_after_crash_point(out);
     }
 
@@ -391,6 +403,9 @@ impl FaultScheduler {
         if self.last_leader.is_none_or(is_change) {
             self.last_leader = Some(leader);
             self.sequence.on_election(out);
+            if let Some(pacing) = &mut self.pacing {
+                pacing.on_election(leader.node);
+            }
             for (number, delay) in self.awaiting_leader.drain(..) {
                 out.set_timer(out.now.saturating_add(delay), Alarm::Triggered(number));
             }
@@ -529,9 +544,11 @@ impl FaultScheduler {
         }
     }
 
-    /// Returns whether a thread at a crash point, or the sequence, waits for the current action.
-    pub(super) fn is_action_urgent(&self) -> bool {
-        self.directives.is_injecting_at_crash_point() || self.sequence.is_advancing()
+    /// Returns whether the step that waits for a leader query needs its result.
+    pub(super) fn needs_leader(&self) -> bool {
+        let Some(RunningFaultCommand::QueryingLeader(number)) = self.current else { return false };
+        let fault = self.pending_steps.get(&number).map(|step| step.fault.clone());
+        fault.is_some_and(|mut fault| depends_on_leader(&mut fault, self.plan.directive(number)))
     }
 
     /// Returns the limit, if any, on which faults the step `number` heals. A crash point step heals
@@ -690,6 +707,7 @@ impl FaultScheduler {
         match self.current.take() {
             Some(RunningFaultCommand::Injecting(id, resolved)) => {
                 self.on_injected(id, &resolved, &applied, out);
+                self.await_failover(&resolved, out.now);
             }
             Some(RunningFaultCommand::Undoing(asked)) => {
                 self.on_healed(applied, asked.as_ref(), out);

@@ -62,11 +62,6 @@ impl Sequence {
         Sequence { remaining: steps.copied().collect(), ..Sequence::default() }
     }
 
-    /// Returns whether the next step begins as soon as the current action has been applied.
-    pub(super) fn is_advancing(&self) -> bool {
-        self.has_started && self.waiting.is_none() && !self.remaining.is_empty()
-    }
-
     pub(super) fn awaits_election(&self) -> bool {
         self.waiting.as_ref().is_some_and(|it| it.until == Until::Election)
     }
@@ -239,7 +234,7 @@ impl FaultScheduler {
 }
 
 /// Returns whether the nodes that a step acts on depend on which node leads.
-fn depends_on_leader(fault: &mut Fault, directive: Option<&Directive>) -> bool {
+pub(super) fn depends_on_leader(fault: &mut Fault, directive: Option<&Directive>) -> bool {
     let is_relative = |pick: &Pick| {
         *pick == Pick::Leader || matches!(Role::of(*pick), Some(Role::Follower | Role::Followers))
     };

@@ -18,7 +18,7 @@ use crate::run::{
     Alarm, DirectiveReport, DirectiveRequest, Effect, Input, Query, Recovery, Run, Verbosity,
     Worker,
 };
-use crate::system::{Applied, Ended, Leader, Membership, Profile, Survivors, Unsettled};
+use crate::system::{Applied, Ended, Leader, Membership, Profile, Survivors, System, Unsettled};
 
 /// Virtual time after which a run is considered stuck.
 const MAX_RUN_TIME: u64 = 3_600_000 * MS;
@@ -94,6 +94,14 @@ pub(super) trait ClusterBehaviour {
     /// Returns whether `node` is permanently unable to restart.
     fn is_lost(&mut self, _node: Node) -> bool {
         false
+    }
+
+    /// Observes an action that is applied to the nodes.
+    fn on_action(&mut self, _now: u64, _action: &Action) {}
+
+    /// Returns the system whose failovers the random faults wait for, if they do.
+    fn paced_system(&self) -> Option<&dyn System> {
+        None
     }
 
     /// Returns the latency of an action or a status query.
@@ -178,6 +186,9 @@ pub(super) fn drive_until(
     run.set_verbosity(Verbosity::Everything);
     run.faults.is_live = behaviour.is_live();
     run.faults.spare(behaviour.spared_nodes());
+    if let Some(system) = behaviour.paced_system() {
+        run.await_failovers(plan, system);
+    }
     if behaviour.rejects_repeated_orders() {
         run.expect_repeated_orders_to_fail();
         // Shorter than the time for which a request is retried.
@@ -409,6 +420,7 @@ impl TestDriver<'_> {
     fn apply_action(&mut self, action: &Action, ends: &[u64]) {
         assert!(!std::mem::replace(&mut self.is_acting, true), "two actions overlap");
         self.recorded.done.push((self.now, action.to_string()));
+        self.behaviour.on_action(self.now, action);
         let lost = match action {
             Action::Restart(nodes) => {
                 nodes.iter().copied().filter(|node| self.behaviour.is_lost(*node)).collect()

@@ -5,6 +5,7 @@ mod clients;
 mod crash_points;
 mod driver;
 mod evidence;
+mod failovers;
 #[cfg(target_os = "linux")]
 mod history_file;
 mod hung_calls;

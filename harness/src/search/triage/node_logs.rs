@@ -1,8 +1,7 @@
 //! Reads the nodes' logs for the lines that may identify a finding.
 
 use std::collections::{BTreeMap, HashSet};
-use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
+use std::fs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::Identity;
@@ -11,10 +10,6 @@ use crate::logs::templates::{Hash, hash_of_template, message, template};
 use crate::run::logs;
 use crate::run::run_dir::RunDir;
 
-/// Number of bytes at the end of a node's log that are read.
-const LOG_BYTES_MAX: u64 = 8 << 20;
-/// Number of bytes of a line that are used.
-const LINE_BYTES_MAX: usize = 600;
 /// Number of templates that are kept of one log.
 const TEMPLATES_MAX: usize = 2_000;
 /// Number of bytes that a [`LogWatch`] reads again, so that it sees a panic with its frames.
@@ -25,26 +20,9 @@ pub(super) fn is_warning(line: &str) -> bool {
     severity::mentions_problem(&message(line))
 }
 
-/// Returns the lines of the log of `node` from the byte `start`, but at most its last
-/// [`LOG_BYTES_MAX`] bytes. A link is not followed, because the run may come from someone else.
-fn read_lines(run: &RunDir, node: &str, start: u64) -> impl Iterator<Item = String> + use<> {
-    let path = run.node(node).join("log");
-    let open = || {
-        let length = fs::symlink_metadata(&path).ok().filter(|metadata| metadata.is_file())?.len();
-        let mut file = File::open(&path).ok()?;
-        file.seek(SeekFrom::Start(start.max(length.saturating_sub(LOG_BYTES_MAX)))).ok()?;
-        Some(BufReader::new(file.take(LOG_BYTES_MAX)).split(b'\n').map_while(Result::ok))
-    };
-    open().into_iter().flatten().map(|line| {
-        // A JSON record must stay whole to be parsed.
-        let limit = if line.starts_with(b"{") { 16 * LINE_BYTES_MAX } else { LINE_BYTES_MAX };
-        String::from_utf8_lossy(line[..line.len().min(limit)].trim_ascii_end()).into_owned()
-    })
-}
-
 /// Returns the lines of every node's log.
 pub(super) fn all_lines(run: &RunDir) -> impl Iterator<Item = String> + '_ {
-    logs::nodes(run).into_iter().flat_map(|node| read_lines(run, &node, 0))
+    logs::nodes(run).into_iter().flat_map(|node| logs::last_lines(run, &node, 0))
 }
 
 /// Returns the first line with each template in the logs of `run`. Indented lines, such as the
@@ -52,7 +30,7 @@ pub(super) fn all_lines(run: &RunDir) -> impl Iterator<Item = String> + '_ {
 pub(super) fn distinct_lines(run: &RunDir) -> Vec<(Hash, String)> {
     let (mut seen, mut distinct) = (HashSet::new(), Vec::new());
     for node in logs::nodes(run) {
-        let lines = read_lines(run, &node, 0).filter(|line| !line.starts_with([' ', '\t']));
+        let lines = logs::last_lines(run, &node, 0).filter(|line| !line.starts_with([' ', '\t']));
         let new = lines.filter_map(|line| {
             let template = template(&line);
             let is_new = !template.is_empty() && seen.insert(template.clone());
@@ -94,7 +72,7 @@ impl<'a> LogWatch<'a> {
             let length =
                 fs::metadata(run.node(&node).join("log")).map_or(0, |metadata| metadata.len());
             let read = self.lengths.insert(node.clone(), length).unwrap_or(0);
-            let lines = || read_lines(run, &node, read.saturating_sub(OVERLAP_BYTES));
+            let lines = || logs::last_lines(run, &node, read.saturating_sub(OVERLAP_BYTES));
             length != read && self.identity.appears_in(&Vec::from_iter(lines()))
         })
     }

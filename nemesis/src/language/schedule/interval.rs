@@ -204,6 +204,17 @@ impl FaultPlan {
         }
     }
 
+    /// Returns whether the faults are random and come one at a time, without a chosen interval.
+    #[doc(hidden)]
+    pub fn has_default_timing(&self) -> bool {
+        match self {
+            FaultPlan::Drawn { swarm, .. } => !swarm,
+            FaultPlan::Given(schedule) => {
+                schedule.random_faults().is_some_and(|faults| faults.interval.is_none())
+            }
+        }
+    }
+
     /// Returns the faults to which [`FaultPlan::with_disk_faults`] has limited the kind `disk`.
     #[doc(hidden)]
     pub fn disk_faults(&self) -> Option<DiskFaults> {

@@ -312,7 +312,7 @@ pub(crate) type NodeStatuses = BTreeMap<Node, Option<NodeStatus>>;
 enum StatusQuery {
     /// Waits for the [`DatabaseApi::status`] of every node.
     Current,
-    /// Like `Current`, but waits only briefly for the rest once a majority identifies the leader.
+    /// Like `Current`, but waits only briefly for the rest once a majority has answered.
     Leader,
     /// Waits for the [`DatabaseApi::final_status`] of every node.
     Final,
@@ -404,6 +404,7 @@ impl ClusterHandle {
         query: StatusQuery,
         unresponsive: &BTreeSet<Node>,
     ) -> BTreeMap<Node, StatusResult> {
+        let began = Instant::now();
         let endpoints = self.members.current();
         let queries = endpoints.iter().copied().map(|endpoint| {
             let (api, is_unresponsive) = (self.api.clone(), unresponsive.contains(&endpoint.node));
@@ -419,13 +420,16 @@ impl ClusterHandle {
         });
         let (mut queries, mut statuses) = (FuturesUnordered::from_iter(queries), BTreeMap::new());
         loop {
-            let is_enough = query == StatusQuery::Leader
-                && self.api.leads_by_majority()
-                && quorum::shows_leader(&statuses, endpoints.len());
-            let next = match is_enough {
-                true => tokio::time::timeout(quorum::GRACE_PERIOD, queries.next()).await.ok(),
-                false => Some(queries.next().await),
+            let grace = if query != StatusQuery::Leader || 2 * statuses.len() <= endpoints.len() {
+                Duration::MAX
+            } else if self.api.leads_by_majority()
+                && quorum::shows_leader(&statuses, endpoints.len())
+            {
+                quorum::GRACE_PERIOD
+            } else {
+                quorum::SLOW_NODE_PERIOD.max(began.elapsed())
             };
+            let next = tokio::time::timeout(grace, queries.next()).await.ok();
             let Some((node, status)) = next.flatten() else { break };
             statuses.insert(node, status);
         }

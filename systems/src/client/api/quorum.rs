@@ -1,4 +1,4 @@
-//! Decides when a leader query need not wait for the remaining nodes of a quorum-based database.
+//! Decides when a leader query need not wait for the remaining nodes.
 //!
 //! A node that is starting accepts connections long before it answers, and would otherwise delay
 //! every fault by the timeout of the status query.
@@ -12,6 +12,8 @@ use super::StatusResult;
 
 /// Time for which the remaining nodes may still answer once the result is known.
 pub(super) const GRACE_PERIOD: Duration = Duration::from_millis(30);
+/// Minimum time for which the remaining nodes may answer after a majority, if one of them may lead.
+pub(super) const SLOW_NODE_PERIOD: Duration = Duration::from_millis(500);
 
 /// Returns whether the `answers` so far show who leads a cluster of `nodes` nodes: a majority is in
 /// the term of a leader that has answered, or a majority does not serve.

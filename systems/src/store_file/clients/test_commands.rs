@@ -51,9 +51,7 @@ impl File {
         if !self.starts_nodes() && self.nodes.is_empty() {
             self.command_setup.is_embedded = true;
             self.start = Template::parse(EMBEDDED_START).ok();
-            if !keys.contains_key("election_time_ms") {
-                self.election_time_ms = EMBEDDED_ELECTION_TIME_MS;
-            }
+            self.election_time_ms.get_or_insert(EMBEDDED_ELECTION_TIME_MS);
         }
         let names_port = ["port", "ready", "leader"].iter().any(|key| keys.contains_key(*key))
             || self.written_roles().any(|role| role.port.is_some() || role.ready.is_some())

@@ -20,7 +20,7 @@ use super::{custom_faults, steps};
 use crate::client::api::{
     Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, StatusResult, Target,
 };
-use crate::store_file::clients::client_program::{ClientProcesses, WarmClientPool};
+use crate::store_file::clients::client_program::{ClientProcesses, StartTime, WarmClientPool};
 use crate::store_file::clients::generator;
 use crate::store_file::clients::http_client::{Http, HttpConnection};
 use crate::store_file::clients::smoke_test_filter::SmokeTestDataFilter;
@@ -47,6 +47,7 @@ pub(crate) struct StoreFileCluster {
     clients: u16,
     /// Client processes that were started before the workload.
     pool: WarmClientPool,
+    start_time: StartTime,
     /// A prefix for every key, unique to this test run. Used only with external nodes, which still
     /// hold the keys of earlier runs.
     prefix: Option<Arc<str>>,
@@ -84,6 +85,7 @@ impl StoreFileCluster {
             next_id: Arc::new(AtomicU64::new(first_id)),
             clients: plan.concurrency,
             pool: WarmClientPool::default(),
+            start_time: StartTime::default(),
             prefix: (!file.starts_nodes()).then(external::new_key_prefix),
             traffic: RequestStats::default(),
             leader_cache: LeaderCache::default(),
@@ -181,7 +183,13 @@ impl StoreFileCluster {
             hosts_file: self.hosts_file(),
         };
         let errors = self.run.path().join("clients.log");
-        ClientProcesses::new(shell, (home, endpoints), self.workload, errors, self.next_id.clone())
+        ClientProcesses::new(
+            shell,
+            (home, endpoints),
+            self.workload,
+            errors,
+            (self.next_id.clone(), self.start_time.clone()),
+        )
     }
 
     /// Runs the `setup` steps, and starts all client processes: those of the workload, one per node
@@ -201,6 +209,32 @@ impl StoreFileCluster {
             |home: &Endpoint| Ok((*home, self.start_client_processes(command, *home, endpoints)?));
         let started = homes.map(start).collect::<Result<_, SystemError>>()?;
         self.pool.warm_up_and_add(started).await;
+        Ok(())
+    }
+
+    /// Returns a connection to the nodes that serve clients, and the name under which they store
+    /// `key`, if clients send HTTP requests.
+    pub(crate) fn direct_connection(&self, key: &str) -> Option<(HttpConnection, String)> {
+        let endpoints = self
+            .endpoints
+            .get()
+            .filter(|_| self.file.client.is_none() && self.file.sql.is_none())?;
+        let serving = endpoints.iter().copied().filter(|it| self.serves_clients(it.node)).collect();
+        let connection =
+            HttpConnection::new(self.http.clone(), serving, self.workload, self.next_id.clone());
+        Some((connection, format!("{}{key}", self.prefix.as_deref().unwrap_or_default())))
+    }
+
+    /// Starts the client program once more if all its starts so far were slow, because they may
+    /// have waited for the store, which now serves.
+    pub(crate) async fn measure_client_start(&self) -> Result<(), SystemError> {
+        let (Some(command), Some(endpoints)) = (&self.file.client, self.endpoints.get()) else {
+            return Ok(());
+        };
+        let home = endpoints.iter().find(|endpoint| self.serves_clients(endpoint.node));
+        if let Some(home) = home.filter(|_| self.start_time.is_slow()) {
+            self.start_client_processes(command, *home, endpoints)?.warm_up(*home).await;
+        }
         Ok(())
     }
 

@@ -290,6 +290,9 @@ pub fn shrink(
         let exposed = Node::first(plan.nodes).filter(|node| !spared.contains(node)).collect();
         trial.timeline.steps.iter_mut().for_each(|it| it.step.fault.renumber(&exposed));
     }
+    if plan.faults.has_default_timing() {
+        trial.timeline.follow(&results.coverage);
+    }
     let (own, choices, hunt) = (trial.setup.clone(), Choices::default(), Mutex::<Hunt>::default());
     let runner = TrialRunner {
         executor,

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::judge::fault_kinds::{Kinds, POWER_LOSS};
 use crate::plan::Plan;
+use crate::results::Coverage;
 use crate::system::Unsuitable;
 use crate::text::shell::quote;
 use step::{Step, StepExt, millis};
@@ -103,6 +104,29 @@ impl Timeline {
         let mut cycles = self.steps.chunks(self.cycle?);
         let first = cycles.next().filter(|first| first.len() < self.steps.len())?;
         cycles.all(|cycle| cycle == first).then_some(first)
+    }
+
+    /// Moves random steps to the times that they had in a run, which may have waited for failovers.
+    /// If it knew no leader, the steps also get the nodes that they hit.
+    pub(crate) fn follow(&mut self, run: &Coverage) {
+        let mut faults = run.faults.iter().filter(|it| it.requested_fault().is_some()).peekable();
+        let mut healed_ns = None;
+        let mut delay = Duration::ZERO;
+        for Step { step, .. } in &mut self.steps {
+            let mut actual_ns = healed_ns.take().filter(|_| !step.fault.is_injection());
+            if let Some(fault) =
+                faults.next_if(|it| it.requested_fault().as_ref() == Some(&step.fault))
+            {
+                (actual_ns, healed_ns) = (Some(fault.from_ns), fault.to_ns);
+                if let Some(action) = fault.action().filter(|_| run.leaders.is_empty()) {
+                    step.fault = action.fault();
+                }
+            }
+            let actual = Duration::from_millis(actual_ns.unwrap_or(0) / 1_000_000);
+            delay = delay.max(actual.saturating_sub(step.at));
+            step.at += delay;
+        }
+        self.steps.retain(|line| line.at() <= self.length);
     }
 
     /// Extracts the fault schedule of `plan`. An admin action that occurs three or more times at

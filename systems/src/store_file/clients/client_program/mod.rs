@@ -32,6 +32,7 @@ use super::smoke_test::SMOKE_TEST_KEY;
 use crate::client::api::{Connection, Endpoint, Endpoints, SessionKind, TIMEOUT};
 use crate::store_file::format::template::node_placeholder_value;
 use crate::store_file::nodes::command::NodeCommandTemplate;
+pub(crate) use process::StartTime;
 use process::{ClientProcess, Failure, POSSIBLY_SHIFTED};
 
 /// The prefix of every error message that blames the user's client program rather than the store.
@@ -62,6 +63,7 @@ pub(crate) struct ClientProcesses {
     stderr_log: PathBuf,
     /// The shared counter of request ids, by which the store can deduplicate retries.
     next_id: Arc<AtomicU64>,
+    start_time: StartTime,
     request_id: u64,
     problems: Vec<ClientProblem>,
     /// Number of attempts in a row that failed for another reason than a timeout.
@@ -95,17 +97,12 @@ impl WarmClientPool {
         Some(waiting.swap_remove(index).1)
     }
 
-    /// Warms up each of the `started` processes by sending it a read and waiting for any response,
-    /// then adds it to the pool.
+    /// Warms up each of the `started` processes, and then adds it to the pool.
     pub(crate) async fn warm_up_and_add(&self, started: Vec<(Endpoint, ClientProcesses)>) {
         let mut tasks = JoinSet::new();
         for (home, mut programs) in started {
             tasks.spawn(async move {
-                let read = Operation::read("read", SMOKE_TEST_KEY.into());
-                programs.begin();
-                programs.perform(home, &read, Duration::ZERO).await;
-                // The store may not be ready yet, and the response is not used.
-                programs.problems.clear();
+                programs.warm_up(home).await;
                 (home.node, programs)
             });
         }
@@ -123,7 +120,7 @@ impl ClientProcesses {
         (home, endpoints): (Endpoint, &Endpoints),
         workload: WorkloadName,
         stderr_log: PathBuf,
-        next_id: Arc<AtomicU64>,
+        (next_id, start_time): (Arc<AtomicU64>, StartTime),
     ) -> Result<Self, SystemError> {
         let mut client = ClientProcesses {
             shell,
@@ -137,6 +134,7 @@ impl ClientProcesses {
             limit: None,
             stderr_log,
             next_id,
+            start_time,
             request_id: 0,
             problems: Vec::new(),
             consecutive_errors: 0,
@@ -150,6 +148,20 @@ impl ClientProcesses {
         })?;
         client.programs[index].process = Some(process);
         Ok(client)
+    }
+
+    /// Sends a read to the program for the node `home`, and waits for any response.
+    pub(crate) async fn warm_up(&mut self, home: Endpoint) {
+        let read = Operation::read("read", SMOKE_TEST_KEY.into());
+        self.begin();
+        self.perform(
+            home,
+            &read,
+            process::LONGEST_START.saturating_sub(self.start_time.allowance()),
+        )
+        .await;
+        // The store may not be ready yet, and the response is not used.
+        self.problems.clear();
     }
 
     /// Returns the index of the program that sends requests to `endpoint`.
@@ -166,7 +178,7 @@ impl ClientProcesses {
 
     fn start_process(&self, index: usize) -> std::io::Result<ClientProcess> {
         let command = self.shell.command(self.programs[index].endpoint, &self.endpoints);
-        ClientProcess::start(command, &self.stderr_log)
+        ClientProcess::start(command, &self.stderr_log, self.start_time.clone())
     }
 
     /// Performs a read that is not part of the workload, such as a leader query, and returns its

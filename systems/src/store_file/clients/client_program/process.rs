@@ -9,6 +9,7 @@ use std::io;
 use std::path::Path;
 use std::pin::Pin;
 use std::process::Stdio;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -25,8 +26,12 @@ use super::protocol::{ResponseHeader, excerpt};
 use crate::client::api::TIMEOUT;
 use crate::programs::message_limits;
 
-/// Extra time for a program's first response, because starting can be slow on a busy machine.
-const STARTUP_ALLOWANCE: Duration = Duration::from_secs(10);
+/// The most time that a program gets to start.
+pub(super) const LONGEST_START: Duration = Duration::from_secs(10);
+/// A start that takes longer may have waited for the store.
+const QUICK_START: Duration = Duration::from_millis(250);
+/// A restart may take this many times as long as the quickest start, because the machine is busier.
+const RESTART_FACTOR: u32 = 3;
 /// Time to wait for the response that an extra response has displaced.
 const SHIFT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time for a program to print its remaining output and exit, once its input is closed.
@@ -92,6 +97,30 @@ impl Failure {
     }
 }
 
+/// The shortest time from a start of the client program to its first response. Clones share it.
+#[derive(Clone, Default)]
+pub(crate) struct StartTime(Arc<Mutex<Option<Duration>>>);
+
+impl StartTime {
+    fn shortest(&self) -> MutexGuard<'_, Option<Duration>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn record(&self, time: Duration) {
+        let mut shortest = self.shortest();
+        *shortest = Some(shortest.map_or(time, |known| known.min(time)));
+    }
+
+    /// Returns the time after a start that does not count towards an operation's timeout.
+    pub(super) fn allowance(&self) -> Duration {
+        self.shortest().map_or(LONGEST_START, |time| (RESTART_FACTOR * time).min(LONGEST_START))
+    }
+
+    pub(crate) fn is_slow(&self) -> bool {
+        self.shortest().is_none_or(|time| time > QUICK_START)
+    }
+}
+
 /// A running client program. Dropping it kills its process group.
 pub(super) struct ClientProcess {
     _group: ProcessGroup,
@@ -100,6 +129,8 @@ pub(super) struct ClientProcess {
     input: Option<ChildStdin>,
     output: message_limits::Lines<ChildStdout>,
     errors: StandardError,
+    started: Instant,
+    start_time: StartTime,
     /// The id of the last request that got a response.
     answered: Option<u64>,
     /// The id of the last request that was sent more than once, and so does not identify a response.
@@ -114,7 +145,11 @@ pub(super) struct ClientProcess {
 
 impl ClientProcess {
     /// Starts `command`, and appends its standard error to `log`.
-    pub(super) fn start(mut command: Command, log: &Path) -> io::Result<Self> {
+    pub(super) fn start(
+        mut command: Command,
+        log: &Path,
+        start_time: StartTime,
+    ) -> io::Result<Self> {
         let (errors, error_pipe) = StandardError::capture(Some(log))?;
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(error_pipe);
         // A separate process group shields the client from Ctrl-C, because the client still has to
@@ -127,6 +162,8 @@ impl ClientProcess {
             _child: child,
             output: message_limits::lines(output),
             errors,
+            started: Instant::now(),
+            start_time,
             answered: None,
             resent: None,
             echoes_ids: false,
@@ -151,7 +188,9 @@ impl ClientProcess {
             self.resent = Some(id);
         }
         let began = Instant::now();
-        let limit = if self.answered.is_some() { timeout } else { timeout + STARTUP_ALLOWANCE };
+        let is_starting = self.answered.is_none();
+        let allowance = if is_starting { self.start_time.allowance() } else { Duration::ZERO };
+        let limit = timeout + allowance.saturating_sub(self.started.elapsed());
         let line = match tokio::time::timeout(limit, self.send_and_receive(&request)).await {
             Ok(Ok(Some(line))) => line,
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
@@ -169,6 +208,9 @@ impl ClientProcess {
                 return Err(Failure { error: TIMEOUT.into(), ..Failure::new(what, String::new()) });
             }
         };
+        if is_starting {
+            self.start_time.record(self.started.elapsed());
+        }
         let response = match parse(&line) {
             Ok(response) => response,
             // The line may be a valid response to another request.

@@ -1,5 +1,7 @@
 //! Decides the outcome of an attempt from its HTTP response, by the store file's conditions.
 
+use std::fmt;
+
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, TRANSACTION};
@@ -11,10 +13,12 @@ use reqwest::header::LOCATION;
 
 use super::super::outcome::{outcome_of_success, returns_value};
 use super::super::response::{BodyDoubt, Condition, Response};
+use super::absence::Absence;
 use crate::store_file::format::file::{File, Request};
 
 pub(super) const AMBIGUOUS_REDIRECT: &str = "a redirect left a write indeterminate";
-pub(super) const NO_LENGTH: &str = "a response had neither Content-Length nor chunked encoding";
+const NO_LENGTH: &str = "a response had neither Content-Length nor chunked encoding";
+const NO_CONDITION: &str = "no condition";
 
 /// Returns the problem of a response whose headers do not say where it ends.
 pub(super) fn missing_length() -> ClientProblem {
@@ -37,26 +41,82 @@ fn problem_of(doubt: BodyDoubt) -> ClientProblem {
     }
 }
 
+/// A condition that a response satisfies.
+#[derive(Clone, Copy)]
+struct Match<'a> {
+    list: &'static str,
+    condition: &'a Condition,
+}
+
+impl fmt::Display for Match<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}` in `{}`", self.condition.text, self.list)
+    }
+}
+
+/// The meaning of a response.
+pub(super) struct Classified {
+    pub(super) attempt: Attempt,
+    /// The condition or default rule that decided it.
+    pub(super) rule: String,
+    pub(super) problem: Option<ClientProblem>,
+}
+
+impl Classified {
+    fn by(rule: impl ToString, attempt: Attempt) -> Self {
+        Classified { attempt, rule: rule.to_string(), problem: None }
+    }
+
+    /// Returns the meaning of a `response` whose `problem` leaves the outcome unknown.
+    fn unusable(problem: ClientProblem, response: &Response) -> Self {
+        let why = format!("{} ({}): {}", problem.what, problem.detail, response.summary());
+        // A missing length is recorded when the response arrives.
+        let problem = Some(problem).filter(|problem| problem.what != NO_LENGTH);
+        Classified { problem, ..Classified::by(NO_CONDITION, Attempt::Unsure(why)) }
+    }
+
+    /// Returns the meaning of a `response` that is both a `success` and a `rejection`.
+    fn contradictory(success: Match<'_>, rejection: Match<'_>, response: &Response) -> Self {
+        let rule = format!("both {success} and {rejection}");
+        let detail = format!("{} matches {rule}; narrow one of them", response.summary());
+        let what = "a response had two contradictory meanings, and so was not used";
+        Classified {
+            attempt: Attempt::Unsure(detail.clone()),
+            rule,
+            problem: Some(ClientProblem { what, detail, effect: ProblemEffect::Harmless }),
+        }
+    }
+}
+
 /// The conditions that apply to the responses to one request.
 pub(super) struct Rules<'a> {
     pub(super) file: &'a File,
     pub(super) workload: WorkloadName,
     pub(super) request: &'a Request,
+    pub(super) absence: Absence<'a>,
 }
 
-impl Rules<'_> {
+impl<'a> Rules<'a> {
     /// Classifies `response`. `name` fills in placeholders, and `leader` is the node that a
     /// redirect points to.
-    ///
-    /// # Errors
-    /// When the outcome depends on a part of the response that cannot be used.
     pub(super) fn classify(
         &self,
         operation: &Operation,
         (response, name): (&Response, &dyn Fn(&str) -> String),
         leader: Option<Node>,
-    ) -> Result<Attempt, ClientProblem> {
-        let Rules { file, workload, request } = *self;
+    ) -> Classified {
+        let classified = self.try_classify(operation, (response, name), leader);
+        classified.unwrap_or_else(|problem| Classified::unusable(problem, response))
+    }
+
+    /// Fails if the outcome depends on a part of the response that cannot be used.
+    fn try_classify(
+        &self,
+        operation: &Operation,
+        (response, name): (&Response, &dyn Fn(&str) -> String),
+        leader: Option<Node>,
+    ) -> Result<Classified, ClientProblem> {
+        let Rules { file, workload, request, absence } = *self;
         // A server that fails after sending its headers leaves an empty body, even if it survives.
         // Such a body is no evidence that a field is absent.
         let is_blank = !response.has_length && response.body.as_str() == Some("");
@@ -65,53 +125,90 @@ impl Rules<'_> {
         let doubt = |it: &Condition| {
             it.doubt(cut.as_ref().filter(|_| it.holds(response, name)).unwrap_or(response))
         };
-        let matches_any = |lists: &[&[Condition]]| {
+        let matches = |list: &'static str, lists: &[&'a [Condition]]| {
             let conditions = || lists.iter().copied().flatten();
-            if conditions().any(|it| doubt(it).is_none() && it.holds(response, name)) {
-                return Ok(true);
+            let holding = conditions().filter(|it| doubt(it).is_none() && it.holds(response, name));
+            let found: Vec<Match> = holding.map(|condition| Match { list, condition }).collect();
+            match conditions().find_map(doubt).filter(|_| found.is_empty()) {
+                Some(doubt) => Err(problem_of(doubt)),
+                None => Ok(found),
             }
-            conditions().find_map(doubt).map_or(Ok(false), |it| Err(problem_of(it)))
         };
-        if matches_any(&[&request.info, &file.info])? {
-            return Ok(Attempt::Unsure(response.summary()));
+        let unsure = || Attempt::Unsure(response.summary());
+        let elsewhere = || Attempt::Elsewhere { leader, why: response.summary() };
+        if let Some(info) = matches("info", &[&request.info, &file.info])?.first() {
+            return Ok(Classified::by(info, unsure()));
         }
+        let redirects = matches("elsewhere", &[&request.elsewhere, &file.elsewhere]);
+        let failures = matches("fail", &[&request.fail, &file.fail]);
         let may_be_nil = workload.custom().is_some()
             || operation.is_read() && &*operation.f != TRANSACTION
             || &*operation.f == "dequeue";
-        if may_be_nil && matches_any(&[&request.nil])? {
-            return Ok(Attempt::Done(Value::Nil));
-        }
-        let elsewhere = || Attempt::Elsewhere { leader, why: response.summary() };
-        if matches_any(&[&request.elsewhere, &file.elsewhere])? {
-            return Ok(elsewhere());
-        }
-        if operation.expected_and_new().is_some() && matches_any(&[&request.fail])? {
-            return Ok(Attempt::Refused(format!("{MISMATCH}another one")));
-        }
-        if matches_any(&[&request.fail, &file.fail])? {
-            return Ok(Attempt::Refused(response.summary()));
-        }
-        let is_ok = match request.ok.as_slice() {
-            [] => (200..300).contains(&response.status),
-            conditions => matches_any(&[conditions])?,
-        };
-        match response.status {
-            _ if is_ok => self.outcome_of_success(operation, response),
-            _ if !response.headers.contains_key(LOCATION.as_str()) => {
-                Ok(Attempt::Unsure(response.summary()))
+        let nils = if may_be_nil { matches("nil", &[&request.nil])? } else { Vec::new() };
+        if let Some(nil) = nils.first() {
+            let explains = |nil: &Match, rejection: &Match| {
+                absence.explains((nil.condition, rejection.condition), (response, name))
+            };
+            let mut rejections = redirects.iter().chain(&failures).flatten();
+            let rejection = rejections.find(|it| !nils.iter().any(|nil| explains(nil, it)));
+            let Some(rejection) = rejection else {
+                return Ok(Classified::by(nil, Attempt::Done(Value::Nil)));
+            };
+            let mut classified = Classified::contradictory(*nil, *rejection, response);
+            if workload.is_read(operation) && rejection.list == "elsewhere" {
+                classified.attempt = elsewhere();
             }
-            307 | 308 => Ok(elsewhere()),
-            301 | 302 if workload.is_read(operation) => Ok(elsewhere()),
-            // Servers also send these after they have applied a write (RFC 9110, section 15.4).
-            status @ (301 | 302) => Err(ClientProblem {
-                what: AMBIGUOUS_REDIRECT,
-                detail: format!(
-                    "if status {status} means that the write had no effect, add it to `elsewhere`"
-                ),
-                effect: ProblemEffect::Harmless,
-            }),
-            _ => Ok(Attempt::Unsure(response.summary())),
+            return Ok(classified);
         }
+        let successes = matches("ok", &[&request.ok]);
+        if let Some(redirect) = redirects?.first() {
+            let mut successes = successes.iter().flatten();
+            return Ok(match successes.find(|ok| ok.condition.narrows(redirect.condition)) {
+                Some(ok) => Classified::contradictory(*ok, *redirect, response),
+                None => Classified::by(redirect, elsewhere()),
+            });
+        }
+        let is_mismatch = operation.expected_and_new().is_some()
+            && !matches("fail", &[&request.fail])?.is_empty();
+        if let Some(failure) = failures?.first() {
+            // A failure may refine a success, as a mismatch does in a successful transaction.
+            let contradicts = |ok: &&Match| {
+                ok.condition.narrows(failure.condition)
+                    || ok.condition.tests_body()
+                        && !is_mismatch
+                        && !failure.condition.narrows(ok.condition)
+            };
+            let why =
+                if is_mismatch { format!("{MISMATCH}another one") } else { response.summary() };
+            return Ok(match successes.iter().flatten().find(contradicts) {
+                Some(ok) => Classified::contradictory(*ok, *failure, response),
+                None => Classified::by(failure, Attempt::Refused(why)),
+            });
+        }
+        if let Some(ok) = successes?.first() {
+            return Ok(Classified::by(ok, self.outcome_of_success(operation, response)?));
+        }
+        let attempt = match response.status {
+            200..=299 if request.ok.is_empty() => {
+                let attempt = self.outcome_of_success(operation, response)?;
+                return Ok(Classified::by("the default `2xx` in `ok`", attempt));
+            }
+            _ if !response.headers.contains_key(LOCATION.as_str()) => unsure(),
+            307 | 308 => elsewhere(),
+            301 | 302 if workload.is_read(operation) => elsewhere(),
+            // Servers also send these after they have applied a write (RFC 9110, section 15.4).
+            status @ (301 | 302) => {
+                return Err(ClientProblem {
+                    what: AMBIGUOUS_REDIRECT,
+                    detail: format!(
+                        "if status {status} means that the write had no effect, add it to `elsewhere`"
+                    ),
+                    effect: ProblemEffect::Harmless,
+                });
+            }
+            _ => unsure(),
+        };
+        Ok(Classified::by(NO_CONDITION, attempt))
     }
 
     fn outcome_of_success(
@@ -128,10 +225,17 @@ impl Rules<'_> {
         {
             return Err(problem_of(doubt));
         }
+        let if_absent = match pointer.null_prefix(response) {
+            _ if !operation.is_read() || operation.key.is_none() => String::new(),
+            Some(path) => {
+                format!(r#"if that means an absent key, add `nil = ["{path} = null"]`; "#)
+            }
+            None => "if that means an absent key, list it in `nil`; ".to_owned(),
+        };
         let invalid = |why: &str| ClientProblem {
             what: "a successful response had no valid result",
             detail: format!(
-                "{why}, as in {}; if such a response is an error, list it in `info`",
+                "{why}, as in {}; {if_absent}if such a response is an error, list it in `info`",
                 response.summary()
             ),
             effect: ProblemEffect::Harmless,
@@ -184,8 +288,15 @@ value = "/steps"
         let file = file(STORE);
         let operation: Operation = operation.parse().expect(operation);
         let request = file.request(&operation).expect("the file defines the request");
-        let rules = Rules { file: &file, workload: WorkloadName::default(), request };
-        rules.classify(&operation, (response, &|_| String::new()), Some(Node(2)))
+        let rules = Rules {
+            file: &file,
+            workload: WorkloadName::default(),
+            request,
+            absence: Absence::Unknown,
+        };
+        rules
+            .try_classify(&operation, (response, &|_| String::new()), Some(Node(2)))
+            .map(|it| it.attempt)
     }
 
     fn classify_test_response(operation: &str, status: u16, body: &str) -> Option<Attempt> {
@@ -235,6 +346,85 @@ value = "/steps"
         assert!(matches!(full, Some(Attempt::Refused(why)) if why.contains("full")));
         let elsewhere = classify_test_response("write x 5", 503, r#"{"error":"not leader"}"#);
         assert!(matches!(elsewhere, Some(Attempt::Elsewhere { .. })));
+    }
+
+    /// Classifies the `response` to `operation` by the `lists` of its table. `absent` is the store's
+    /// response for an absent key. A response is its status, a space and its body.
+    fn classify_by(
+        lists: &str,
+        operation: &str,
+        response: &str,
+        absent: Option<&str>,
+    ) -> Classified {
+        let parse = |text: &str| Response::new(text[..3].parse().unwrap(), &text[4..]);
+        let operation: Operation = operation.parse().unwrap();
+        let table = format!("[{}]\nrequest = 'GET /'\nvalue = '/v/w'", operation.f);
+        let file = file(&format!("start = './store'\n{table}\n{}", lists.replace("; ", "\n")));
+        let sample = absent.map(parse);
+        let absence = sample.as_ref().map_or(Absence::Unknown, Absence::Like);
+        let request = file.request(&operation).unwrap();
+        let rules = Rules { file: &file, workload: WorkloadName::default(), request, absence };
+        rules.classify(&operation, (&parse(response), &|_| String::new()), None)
+    }
+
+    #[test]
+    fn a_response_is_absent_despite_a_rejection_only_if_the_overlap_is_harmless() {
+        let (null, busy) = (r#"200 {"v":null}"#, r#"200 {"e":"busy"}"#);
+        let gone = r#"200 {"e":"no key unwritten-rehearsal","id":"7f3a"}"#;
+        for (nil, rejection, response, absent, is_nil) in [
+            ("404", "4xx", "404 ", None, true),
+            ("410", "4xx", "410 ", Some("404 "), true),
+            ("/e = gone", "/e", r#"200 {"e":"gone"}"#, Some(null), true),
+            ("404", "/e", r#"404 {"e":"no x0"}"#, Some(r#"404 {"e":"no key"}"#), true),
+            ("404", "/e", r#"404 {"e":"no x0"}"#, None, true),
+            ("no /v", "4xx", "404 {}", Some("404 {}"), true),
+            ("no /v", "/e", r#"200 {"e":"no key x0","id":"09bc"}"#, Some(gone), true),
+            ("no /v", "/e", busy, Some(gone), false),
+            ("no /v", "/e", busy, Some(null), false),
+            ("no /v", "/e", busy, None, false),
+            ("no /v", "5xx", "503 {}", Some("404 {}"), false),
+            ("404", "/e = not leader", r#"404 {"e":"not leader"}"#, Some("404 "), false),
+            ("404", "/leader", r#"404 {"leader":2}"#, Some("404 {}"), false),
+        ] {
+            for list in ["fail", "elsewhere"] {
+                let lists = format!("nil = ['{nil}']; {list} = ['{rejection}']");
+                let found = classify_by(&lists, "read x0", response, absent);
+                assert_eq!(
+                    found.attempt == Attempt::Done(Value::Nil),
+                    is_nil,
+                    "{lists} {response}"
+                );
+                let both = format!("both `{nil}` in `nil` and `{rejection}` in `{list}`");
+                assert_eq!(found.problem.is_some_and(|it| it.detail.contains(&both)), !is_nil);
+            }
+        }
+    }
+
+    #[test]
+    fn an_update_has_failed_despite_a_success_only_if_the_failure_refines_it() {
+        for (operation, lists, response, has_failed) in [
+            ("write x 5", "ok = ['200']; fail = ['/e']", r#"200 {"e":1}"#, true),
+            ("write x 5", "ok = ['/ok']; fail = ['/ok/full']", r#"200 {"ok":{"full":1}}"#, true),
+            ("cas x 5 6", "ok = ['/header']; fail = ['no /done']", r#"200 {"header":1}"#, true),
+            ("write x 5", "ok = ['/ok']; fail = ['/e']", r#"200 {"ok":1,"e":1}"#, false),
+            ("write x 5", "ok = ['/done = true']; fail = ['5xx']", r#"500 {"done":true}"#, false),
+            ("write x 5", "ok = ['409']; fail = ['4xx']", "409 ", false),
+            ("cas x 5 6", "ok = ['409 /e = same']; fail = ['409']", r#"409 {"e":"same"}"#, false),
+            ("write x 5", "ok = ['503 /done']; elsewhere = ['5xx']", r#"503 {"done":1}"#, false),
+        ] {
+            let found = classify_by(lists, operation, response, None);
+            assert_eq!(matches!(found.attempt, Attempt::Refused(_)), has_failed, "{lists}");
+            assert_eq!(matches!(found.attempt, Attempt::Unsure(_)), !has_failed, "{lists}");
+            assert_eq!(found.problem.is_none(), has_failed, "{lists}");
+        }
+    }
+
+    #[test]
+    fn the_advice_for_a_read_without_a_value_works() {
+        let response = r#"200 {"v":null}"#;
+        let advice = classify_by("", "read x", response, None).problem.unwrap().detail;
+        let lists = advice.split('`').nth(1).unwrap();
+        assert_eq!(classify_by(lists, "read x", response, None).attempt, Attempt::Done(Value::Nil));
     }
 
     #[test]
@@ -293,8 +483,15 @@ value = "/steps"
             let after = &after[after.find("\n[").unwrap()..];
             let file = file(&format!("{before}{table}{request}\n{list} = ['200 no /a']{after}"));
             let request = file.request(&operation).unwrap();
-            let rules = Rules { file: &file, workload: WorkloadName::default(), request };
-            let outcome = rules.classify(&operation, (&response, &|_| String::new()), None);
+            let rules = Rules {
+                file: &file,
+                workload: WorkloadName::default(),
+                request,
+                absence: Absence::Unknown,
+            };
+            let outcome = rules
+                .try_classify(&operation, (&response, &|_| String::new()), None)
+                .map(|it| it.attempt);
             assert_eq!(outcome, Err(problem_of(BodyDoubt::MayBeCut)), "{list}");
         }
         assert_eq!(classify("write x 5", &response), Ok(Attempt::Done(Value::Int(5))));

@@ -4,13 +4,14 @@
 //! hold for every store: a request did not arrive if the connection could not be opened or its
 //! TLS handshake failed, and a redirect sends the client to another node, unless it may follow a write.
 
+mod absence;
 mod body;
 mod classify;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::consistency::MISMATCH;
@@ -41,10 +42,13 @@ use crate::client::tls_failure::{FAILED, SendError};
 use crate::programs::message_limits::MAX_MESSAGE_BYTES;
 use crate::store_file::format::file::{File, Request};
 use crate::store_file::format::template::{node_placeholder_value, operation_placeholder_value};
-use classify::Rules;
+use absence::Absence;
+use classify::{Classified, Rules};
 
 /// Timeout for connecting to a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+/// Maximum number of characters of a body that a counterexample shows.
+const MAX_SAVED_CHARS: usize = 300;
 
 /// An HTTP client that adds the store file's common headers to every request.
 #[derive(Clone)]
@@ -57,6 +61,8 @@ pub(crate) struct Http {
     handshake_timeout: Duration,
     /// Whether any node has answered. Until then, a failure may be due to the settings for TLS.
     has_answered: Arc<AtomicBool>,
+    /// The store's response for an absent key, once the smoke test has seen it.
+    absent: Arc<OnceLock<Response>>,
 }
 
 /// The reason why a request has no usable response.
@@ -100,6 +106,7 @@ impl Http {
             // An operation definitely fails if its handshake times out before the operation does.
             handshake_timeout: (operation_timeout * 3 / 4).max(CONNECT_TIMEOUT),
             has_answered: Arc::default(),
+            absent: Arc::default(),
         })
     }
 
@@ -266,6 +273,8 @@ pub(crate) struct HttpConnection {
     /// The target of the last redirect that left a write indeterminate.
     redirect: Option<Node>,
     smoke_test_response: Option<String>,
+    /// Whether a write has been sent, so that the smoke test's key is no longer absent.
+    has_written: bool,
     problems: Vec<ClientProblem>,
 }
 
@@ -286,6 +295,7 @@ impl HttpConnection {
             smoke_test_version: None,
             redirect: None,
             smoke_test_response: None,
+            has_written: false,
             problems: Vec::new(),
         }
     }
@@ -297,42 +307,19 @@ impl HttpConnection {
         timeout: Duration,
     ) -> Attempt {
         let file = Arc::clone(&self.http.file);
-        let Some(request) = file.request(operation) else {
-            return Attempt::Refused(format!("the store file has no [{}]", operation.f));
-        };
         let started = Instant::now();
         let mut version = String::new();
-        if request.uses_placeholder("version") {
+        if file.request(operation).is_some_and(|request| request.uses_placeholder("version")) {
             match self.version_to_send(endpoint, operation, timeout).await {
                 Ok(found) => version = found,
                 Err(attempt) => return attempt,
             }
         }
         let remaining = timeout.saturating_sub(started.elapsed());
-        let attempt =
-            match self.send_once(endpoint, (operation, request), &version, remaining).await {
-                Ok((response, location)) => {
-                    let name = |name: &str| {
-                        operation_placeholder_value(
-                            &endpoint,
-                            operation,
-                            (&version, self.request_id),
-                            name,
-                        )
-                    };
-                    let leader = location.and_then(|it| self.redirect_target(&it));
-                    let rules = Rules { file: &file, workload: self.workload, request };
-                    if is_smoke_test(operation) {
-                        self.smoke_test_response = Some(response.summary());
-                    }
-                    let attempt = rules.classify(operation, (&response, &name), leader);
-                    self.redirect = leader.filter(|_| {
-                        attempt.as_ref().is_err_and(|it| it.what == classify::AMBIGUOUS_REDIRECT)
-                    });
-                    attempt.unwrap_or_else(|problem| self.report(problem, &response))
-                }
-                Err(attempt) => attempt,
-            };
+        self.has_written |= !self.workload.is_read(operation);
+        let attempt = match self.send_as_known(endpoint, operation, &version, remaining).await {
+            Ok((_, attempt)) | Err(attempt) => attempt,
+        };
         if matches!(attempt, Attempt::Unsure(_)) {
             self.pending_version = Some(version);
         }
@@ -377,19 +364,12 @@ impl HttpConnection {
         let Some(request) = file.read_request() else {
             return Err(Attempt::Refused("the store file has no [read]".into()));
         };
-        let (response, _) = match self.send_once(endpoint, (&read, request), "", timeout).await {
-            Ok(received) => received,
-            Err(Attempt::Unsure(why)) => return Err(not_executed(why)),
-            Err(attempt) => return Err(attempt),
-        };
-        let name =
-            |name: &str| operation_placeholder_value(&endpoint, &read, ("", self.request_id), name);
-        let rules = Rules { file: &file, workload: WorkloadName::default(), request };
-        let attempt = rules.classify(&read, (&response, &name), None);
-        let found = match attempt.unwrap_or_else(|problem| self.report(problem, &response)) {
-            Attempt::Done(found) => found,
-            Attempt::Unsure(why) => return Err(not_executed(why)),
-            attempt => return Err(attempt),
+        let (response, found) = match self.send_as_known(endpoint, &read, "", timeout).await {
+            Ok((response, Attempt::Done(found))) => (response, found),
+            Ok((_, Attempt::Unsure(why))) | Err(Attempt::Unsure(why)) => {
+                return Err(not_executed(why));
+            }
+            Ok((_, attempt)) | Err(attempt) => return Err(attempt),
         };
         if operation.expected_and_new().is_some_and(|(old, _)| *old != found) {
             return Err(Attempt::Refused(format!("{MISMATCH}{found}")));
@@ -399,14 +379,55 @@ impl HttpConnection {
         Ok(version.unwrap_or_else(|| "0".into()))
     }
 
-    /// Records a `problem` that leaves the outcome of an attempt unknown.
-    fn report(&mut self, problem: ClientProblem, response: &Response) -> Attempt {
-        let why = format!("{} ({}): {}", problem.what, problem.detail, response.summary());
-        // A missing length is recorded when the response arrives.
-        if problem.what != classify::NO_LENGTH {
-            self.problems.push(problem);
+    /// Like [`Self::send_and_classify`], with what the smoke test has learnt about absent keys.
+    async fn send_as_known(
+        &mut self,
+        endpoint: Endpoint,
+        operation: &Operation,
+        version: &str,
+        timeout: Duration,
+    ) -> Result<(Response, Attempt), Attempt> {
+        let sample = Arc::clone(&self.http.absent);
+        let absence = match (is_smoke_test(operation), self.has_written) {
+            (true, false) => Absence::Certain,
+            (true, true) => Absence::Impossible,
+            (false, _) => sample.get().map_or(Absence::Unknown, Absence::Like),
+        };
+        let (response, classified) =
+            self.send_and_classify(endpoint, operation, (version, absence), timeout).await?;
+        Ok((response, classified.attempt))
+    }
+
+    /// Sends the request of `operation`, and returns the response with its meaning. Fails with the
+    /// outcome if there is no response.
+    async fn send_and_classify(
+        &mut self,
+        endpoint: Endpoint,
+        operation: &Operation,
+        (version, absence): (&str, Absence<'_>),
+        timeout: Duration,
+    ) -> Result<(Response, Classified), Attempt> {
+        let file = Arc::clone(&self.http.file);
+        let missing = || Attempt::Refused(format!("the store file has no [{}]", operation.f));
+        let request = file.request(operation).ok_or_else(missing)?;
+        let (response, location) =
+            self.send_once(endpoint, (operation, request), version, timeout).await?;
+        let name = |name: &str| {
+            operation_placeholder_value(&endpoint, operation, (version, self.request_id), name)
+        };
+        let leader = location.and_then(|it| self.redirect_target(&it));
+        let rules = Rules { file: &file, workload: self.workload, request, absence };
+        let mut classified = rules.classify(operation, (&response, &name), leader);
+        let excerpt = response.excerpt(MAX_SAVED_CHARS);
+        transcript::note_response(format_args!("{excerpt}, which matches {}", classified.rule));
+        if is_smoke_test(operation) {
+            self.smoke_test_response = Some(response.summary());
         }
-        Attempt::Unsure(why)
+        let problem = classified.problem.take();
+        self.redirect = leader
+            .filter(|_| problem.as_ref().is_some_and(|it| it.what == classify::AMBIGUOUS_REDIRECT));
+        self.problems.extend(problem);
+        Ok((response, classified))
     }
 
     async fn send_once(

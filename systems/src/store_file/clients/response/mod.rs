@@ -59,8 +59,13 @@ impl Response {
 
     /// Returns the status and the first 120 characters of the body, for the history.
     pub(crate) fn summary(&self) -> String {
+        self.excerpt(120)
+    }
+
+    /// Returns the status and the first `length` characters of the body, without secrets.
+    pub(crate) fn excerpt(&self, length: usize) -> String {
         let body = self.body.as_str().map_or_else(|| redact(&self.body.to_string()), redact);
-        let body: String = body.chars().take(120).collect();
+        let body: String = body.chars().take(length).collect();
         format!("{} {body}", self.status).trim_end().to_owned()
     }
 }
@@ -124,6 +129,12 @@ impl Pointer {
         self.get(response).filter(|found| !found.is_null())
     }
 
+    /// Returns the part of this location that is null in `response`, if a part is.
+    pub(crate) fn null_prefix(&self, response: &Response) -> Option<&str> {
+        let mut prefixes = self.path.match_indices('/').map(|(end, _)| &self.path[..end]);
+        prefixes.find(|prefix| response.body.pointer(prefix).is_some_and(Json::is_null))
+    }
+
     /// Returns the selected value as a string.
     pub(crate) fn text(&self, response: &Response) -> Option<String> {
         self.find(response).map(to_text)
@@ -155,6 +166,8 @@ fn to_text(json: &Json) -> String {
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub(crate) struct Condition {
+    /// The condition as the store file has it.
+    pub(crate) text: String,
     status: RangeInclusive<u16>,
     body: BodyCondition,
 }
@@ -203,7 +216,7 @@ impl Condition {
         } else {
             return Err(invalid());
         };
-        Ok(Condition { status, body })
+        Ok(Condition { text: text.to_owned(), status, body })
     }
 
     /// Returns the reason why the condition cannot be evaluated for `response`, if there is one.
@@ -219,6 +232,31 @@ impl Condition {
         }
     }
 
+    /// Whether the condition tests that a field is missing, which is true of most errors.
+    pub(crate) fn tests_absence(&self) -> bool {
+        matches!(self.body, BodyCondition::Lacks(_))
+    }
+
+    pub(crate) fn tests_body(&self) -> bool {
+        !matches!(self.body, BodyCondition::Anything)
+    }
+
+    /// Whether the condition is a special case of `other`, as `404` is of `4xx`, and `/error = gone`
+    /// of `/error`.
+    pub(crate) fn narrows(&self, other: &Condition) -> bool {
+        use BodyCondition::{Anything, Equals, Has, Passes};
+        let narrows_body = match (&self.body, &other.body) {
+            (_, Anything) => true,
+            (Has(own) | Equals(own, _) | Passes(own, _), Has(outer)) => {
+                (own.path.clone() + "/").starts_with(&(outer.path.clone() + "/"))
+            }
+            _ => false,
+        };
+        narrows_body
+            && other.status.contains(self.status.start())
+            && other.status.contains(self.status.end())
+    }
+
     /// Whether `response` satisfies the condition. `resolve` fills in placeholders.
     pub(crate) fn holds(&self, response: &Response, resolve: &dyn Fn(&str) -> String) -> bool {
         let body_matches = match &self.body {
@@ -228,9 +266,10 @@ impl Condition {
             BodyCondition::Equals(pointer, expected) => {
                 let expected = expected.fill(resolve);
                 let unquoted = expected.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
-                pointer
-                    .text(response)
-                    .is_some_and(|text| text == expected || Some(&*text) == unquoted)
+                pointer.get(response).is_some_and(|found| {
+                    let text = to_text(found);
+                    text == expected || !found.is_null() && Some(&*text) == unquoted
+                })
             }
             BodyCondition::Passes(pointer, test) => {
                 pointer.text(response).is_some_and(|text| test.accepts(&text))
@@ -280,6 +319,10 @@ mod tests {
             ("/error", true),
             ("/none", false),
             ("no /none", true),
+            ("/none = null", true),
+            (r#"/none = "null""#, false),
+            ("/missing = null", false),
+            ("/error = null", false),
             ("409 /error = exists", true),
             ("500 /error = exists", false),
             ("/error = exist", false),

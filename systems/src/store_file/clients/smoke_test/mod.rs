@@ -24,11 +24,12 @@ use rashomon_harness::workload::WorkloadName;
 
 use super::client_program::CLIENT_ERROR_PREFIX;
 use crate::client::api::TIMEOUT;
+use crate::store_file::nodes::cluster::StoreFileCluster;
 pub(crate) use survey::Survey;
 
-const RETRY_DELAY: Duration = Duration::from_millis(50);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Time that a write may take to become visible before the smoke test treats it as missing.
-const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of rejections after which the store is taken to lack compare-and-set.
 const CAS_REJECTIONS: u32 = 5;
 /// The key that the smoke test writes. No workload uses it.
@@ -72,7 +73,7 @@ pub(crate) async fn write_at_every_node(
     first: &mut dyn Client,
     plan: &Plan,
 ) -> Result<(), SystemError> {
-    if plan.nodes == 1 || first.smoke_test_response().is_none() {
+    if first.smoke_test_response().is_none() {
         return Ok(());
     }
     let mut usual_words = None;
@@ -109,6 +110,22 @@ pub(crate) async fn write_at_every_node(
         }
     }
     Ok(())
+}
+
+/// Reads the value of [`write_at_every_node`] at every node of an HTTP store. Returns warnings.
+pub(crate) async fn read_at_every_node(
+    store: &StoreFileCluster,
+    plan: &Plan,
+) -> Result<Vec<String>, SystemError> {
+    let read =
+        WriteReadCheck::of(plan.workload, 0).map(|check| check.read).filter(|it| it.key.is_some());
+    let (Some(read), Some((connection, key))) = (read, store.direct_connection(SMOKE_TEST_KEY))
+    else {
+        return Ok(Vec::new());
+    };
+    let read = Operation::read(&read.f, Value::text(key));
+    let limits = (plan.final_read_timeout(), plan.guarantees.linearizable);
+    connection.read_at_every_node(&read, limits).await.map_err(|why| setup_error(&why))
 }
 
 /// A write, a read of the same key, and the value that the read should return.
@@ -230,8 +247,10 @@ impl SmokeTest<'_> {
         if shows_write(&found) {
             return Ok(());
         }
+        let response =
+            self.client.smoke_test_response().map(|it| format!(", as in {it}")).unwrap_or_default();
         Err(setup_error(&format!(
-            "after `{write}`, reads should return {expected_value}, but return {found}"
+            "after `{write}`, reads should return {expected_value}, but return {found}{response}"
         )))
     }
 

@@ -215,9 +215,9 @@ pub(crate) struct File {
     #[serde(default)]
     pub(crate) admin: BTreeMap<String, Vec<Step>>,
     /// Time after which an unreachable leader has certainly been replaced, in milliseconds.
-    /// `rashomon hunt` scales the timing of its faults by it. Default: 3000.
-    #[serde(default = "default_election_time_ms")]
-    pub(crate) election_time_ms: u32,
+    /// Random faults wait up to twice as long for a failover, and without this field up to a minute.
+    /// `rashomon hunt` scales the timing of its faults by it, and without it by 3000.
+    pub(crate) election_time_ms: Option<u32>,
     /// Headers of every HTTP request. A request with a body also gets `Content-Type:
     /// application/json`.
     #[serde(default)]
@@ -360,10 +360,6 @@ pub(crate) enum NodeSelector {
 
 fn default_port() -> u16 {
     8080
-}
-
-fn default_election_time_ms() -> u32 {
-    3_000
 }
 
 /// Whether `name` is a valid name for an action, role, workload or fault.

@@ -1,0 +1,134 @@
+//! Warns if faults took out the leader, but no other node took over while they lasted.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_checker::history::{History, Outcome};
+use rashomon_nemesis::{Action, Node};
+
+use super::evidence::injection_end;
+use super::warnings::shortest_outage_ns;
+use crate::facts::WarningKind::MissedFailover;
+use crate::operation::Operation;
+use crate::plan::{Plan, Request};
+use crate::results::Coverage;
+use crate::run::{longest_failover, lost_minority, nanoseconds};
+use crate::system::System;
+use crate::text::figures::span;
+
+/// A fault that left a majority of the nodes running and connected. Times are in nanoseconds.
+struct Loss {
+    /// The names of the nodes that were lost.
+    nodes: BTreeSet<String>,
+    from: u64,
+    to: u64,
+    is_partition: bool,
+}
+
+impl Loss {
+    fn all(plan: &Plan, coverage: &Coverage) -> Vec<Loss> {
+        let names = coverage.node_names();
+        let members = Node::first(plan.nodes).filter(|node| names.is_counted(*node)).collect();
+        let limit = nanoseconds(plan.time_limit());
+        let losses = coverage.faults.iter().filter_map(|fault| {
+            let action = fault.action()?;
+            let lost = lost_minority(&action, &members)?;
+            Some(Loss {
+                nodes: lost.into_iter().map(|node| names.name_of(node)).collect(),
+                from: injection_end(fault),
+                to: fault.to_ns.unwrap_or(limit).min(limit),
+                is_partition: matches!(action, Action::Link(..)),
+            })
+        });
+        losses.collect()
+    }
+
+    fn length(&self) -> u64 {
+        self.to.saturating_sub(self.from)
+    }
+
+    /// Returns whether another node was elected, or `None` if the leader was not among the lost.
+    fn had_election(&self, coverage: &Coverage) -> Option<bool> {
+        let before = coverage.leaders.partition_point(|leader| leader.time_ns <= self.from);
+        let (earlier, later) = coverage.leaders.split_at(before);
+        earlier.last().filter(|leader| self.nodes.contains(&leader.node))?;
+        let mut during = later.iter().take_while(|leader| leader.time_ns <= self.to);
+        Some(during.any(|leader| !self.nodes.contains(&leader.node)))
+    }
+
+    /// Returns whether the other nodes accepted writes again, or `None` if they never stopped for
+    /// `outage_ns`. `writes` are the successful writes, in the order of their invocations.
+    fn resumed_writes(&self, writes: &[Write<'_>], outage_ns: u64) -> Option<bool> {
+        let (earlier, later) =
+            writes.split_at(writes.partition_point(|write| write.from < self.from));
+        // The history of a long run holds only its last operations.
+        earlier.first()?;
+        let is_elsewhere =
+            |write: &&Write<'_>| write.node.is_none_or(|node| !self.nodes.contains(node));
+        let during = later.iter().take_while(|write| write.from <= self.to);
+        let first = during.filter(is_elsewhere).map(|write| write.to).min().unwrap_or(u64::MAX);
+        (first.min(self.to) >= self.from + outage_ns).then_some(first <= self.to)
+    }
+}
+
+/// A successful write of the workload.
+struct Write<'a> {
+    from: u64,
+    to: u64,
+    node: Option<&'a str>,
+}
+
+fn successful_writes<'a>(plan: &Plan, history: &'a History) -> Vec<Write<'a>> {
+    let writes = history.working_operations().filter(|operation| {
+        let request = Operation::keyless(operation.f(), operation.input());
+        operation.outcome() == Outcome::Ok && !plan.workload.is_read(&request)
+    });
+    let timed = writes.filter_map(|write| {
+        Some(Write { from: write.call_time()?, to: write.return_time()?, node: write.node() })
+    });
+    timed.collect()
+}
+
+/// Returns a warning if some fault called for a failover, and none had one. `is_paced` is whether
+/// the faults waited for it.
+pub(crate) fn missed_failover(
+    (system, plan): (&dyn System, &Plan),
+    (coverage, history): (&Coverage, &History),
+    is_paced: bool,
+) -> Option<String> {
+    let has_leader = !coverage.leaders.is_empty();
+    let writes = if has_leader { Vec::new() } else { successful_writes(plan, history) };
+    let mut missed = Vec::new();
+    for loss in Loss::all(plan, coverage) {
+        let has_failed_over = match has_leader {
+            true => loss.had_election(coverage),
+            false => loss.resumed_writes(&writes, shortest_outage_ns(plan)),
+        };
+        match has_failed_over {
+            Some(true) => return None,
+            // A schedule may restart or resume a node before an election on purpose.
+            Some(false) if loss.is_partition || plan.faults.explicit_schedule().is_none() => {
+                missed.push(loss);
+            }
+            _ => {}
+        }
+    }
+    let longest = missed.into_iter().max_by_key(Loss::length)?;
+    let remedy = if plan.faults.explicit_schedule().is_some() {
+        "a longer partition".to_owned()
+    } else if !is_paced {
+        "a longer --nemesis-interval".to_owned()
+    } else if longest.length() >= nanoseconds(longest_failover(system)) {
+        "a higher `election_time_ms`".to_owned()
+    } else {
+        let limit: Duration = 3 * plan.time_limit().max(system.election_time());
+        format!("--time-limit {}s", limit.max(Request::default().time_limit).as_secs())
+    };
+    Some(format!(
+        "{MissedFailover}, and may need {remedy}: no other node {} while {} was {} for {}",
+        if has_leader { "was elected" } else { "accepted a write" },
+        Vec::from_iter(longest.nodes.iter().map(String::as_str)).join(" with "),
+        if longest.is_partition { "cut off" } else { "down" },
+        span(longest.length()),
+    ))
+}

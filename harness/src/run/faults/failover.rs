@@ -1,0 +1,209 @@
+//! Paces the default random faults of a live run, so that they last long enough for a failover.
+//!
+//! The planned times suit a store that elects a leader within a second. If a fault takes out the
+//! leader, the next step therefore waits until another node has been elected and has accepted a
+//! write, and then for half of the fault's planned length. Later steps are postponed by as much.
+//! Without a known leader, any node may be the leader, and only the write counts.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_nemesis::{Action, Node, NodeFault, Pick, Resolved};
+
+use super::FaultScheduler;
+use crate::plan::Plan;
+use crate::run::clients::Completion;
+use crate::run::{Alarm, EffectQueue, nanoseconds};
+use crate::system::System;
+
+/// The longest wait for a store that does not declare its election time.
+const LONGEST_GUESS: Duration = Duration::from_secs(60);
+/// A fault waits only while the waits without a failover have taken less than one part in this many
+/// of the run so far. A store that never fails over then still gets its other faults.
+const FUTILE_WAIT_RATIO: u64 = 4;
+
+/// Returns how long `system` may take to fail over, in a run that is long enough.
+pub(crate) fn longest_failover(system: &dyn System) -> Duration {
+    match system.declares_election_time() {
+        // A vote may be split.
+        true => 2 * system.election_time(),
+        false => system.election_time().max(LONGEST_GUESS),
+    }
+}
+
+/// Returns the nodes that `action` stops, pauses or keeps from reaching a majority, if they are a
+/// minority of `members`. The others can then elect a leader.
+pub(crate) fn lost_minority(action: &Action, members: &BTreeSet<Node>) -> Option<BTreeSet<Node>> {
+    let lost: BTreeSet<Node> = match action {
+        Action::Shutdown(_, nodes) | Action::Node(NodeFault::Pause, nodes) => nodes & members,
+        Action::Link(fault, links) if fault.blocks_all_messages() => {
+            let unreachable =
+                |node: Node| members.iter().filter(|to| links.contains(node, **to)).count();
+            members.iter().copied().filter(|node| 2 * unreachable(*node) > members.len()).collect()
+        }
+        _ => return None,
+    };
+    (!lost.is_empty() && 2 * lost.len() < members.len()).then_some(lost)
+}
+
+/// The progress through a plan of default random faults. Times are in nanoseconds.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Pacing {
+    /// The number of the step that begins next.
+    next_step: usize,
+    /// The planned time between the previous step and that one.
+    step_length: u64,
+    /// The time by which that step is postponed.
+    pub(super) delay: u64,
+    /// The latest time for which a timer was set.
+    timer: u64,
+    time_limit: u64,
+    /// The planned time by which each kind of fault has run once. No wait pushes it past the limit.
+    first_cycle_end: u64,
+    /// The longest wait for one failover.
+    timeout: u64,
+    /// The total length of the waits that ended without a failover.
+    futile: u64,
+    wait: Option<FailoverWait>,
+    /// The nodes that have acknowledged a write since the last fault began.
+    writers: BTreeSet<Node>,
+    /// The nodes that have had their turn as a fault's victim.
+    tried: BTreeSet<Node>,
+}
+
+#[derive(Clone, Debug)]
+struct FailoverWait {
+    lost: BTreeSet<Node>,
+    since: u64,
+    awaits_election: bool,
+    /// The time at which another node first acknowledged a write.
+    first_write: Option<u64>,
+}
+
+impl Pacing {
+    /// Returns the pacing of `plan` on `system`, unless the user has chosen the faults' times.
+    pub(super) fn of(plan: &Plan, system: &dyn System) -> Option<Self> {
+        if !plan.faults.has_default_timing() {
+            return None;
+        }
+        // The first fault of each kind has two steps.
+        let first_cycle = plan.faults.steps().take(2 * plan.faults.kinds().0.len());
+        let (_, last_step) = first_cycle.last()?;
+        let limit = plan.time_limit();
+        let election = Some(system.election_time()).filter(|time| *time <= limit * 3 / 4);
+        let timeout = longest_failover(system).min(limit / 2).max(election.unwrap_or_default());
+        Some(Pacing {
+            time_limit: nanoseconds(limit),
+            first_cycle_end: nanoseconds(last_step.at),
+            timeout: nanoseconds(timeout),
+            ..Pacing::default()
+        })
+    }
+
+    pub(super) fn on_election(&mut self, leader: Node) {
+        if let Some(wait) = &mut self.wait {
+            wait.awaits_election &= wait.lost.contains(&leader);
+        }
+    }
+
+    pub(super) fn on_operation_succeeded(&mut self, completion: &Completion, node: Node, now: u64) {
+        if !completion.is_write {
+            return;
+        }
+        self.writers.insert(node);
+        if let Some(wait) = self.wait.as_mut().filter(|wait| !wait.awaits_election)
+            && completion.invoked_at >= wait.since
+            && !wait.lost.contains(&node)
+        {
+            wait.first_write.get_or_insert(now);
+        }
+    }
+
+    /// Returns the nodes that may stand in for an unknown leader: those that acknowledge writes, in
+    /// turns.
+    fn stand_ins(&mut self) -> BTreeSet<Node> {
+        if self.writers.is_subset(&self.tried) {
+            self.tried.clear();
+        }
+        &self.writers - &self.tried
+    }
+
+    /// Returns the time of the next step, which was planned for the time `planned`.
+    fn time_of_next_step(&self, planned: u64) -> u64 {
+        let due = planned + self.delay;
+        let Some(wait) = &self.wait else { return due };
+        let end = match wait.first_write {
+            Some(time) => time + self.step_length / 2,
+            None => wait.since + self.timeout,
+        };
+        let reserved = self.first_cycle_end.saturating_sub(planned);
+        end.min(self.time_limit.saturating_sub(reserved)).max(due)
+    }
+}
+
+impl FaultScheduler {
+    /// Begins the next paced step if it is due, or else sets a timer for it.
+    #[inline]
+    pub(in crate::run) fn advance_paced_steps(&mut self, out: &mut EffectQueue) {
+        let is_ready = self.is_idle() && !self.is_over;
+        let Some(pacing) = self.pacing.as_mut().filter(|_| is_ready) else { return };
+        let number = pacing.next_step;
+        let Some(step) = self.pending_steps.get(&number) else { return };
+        let planned = nanoseconds(step.at);
+        let due = pacing.time_of_next_step(planned);
+        if out.now < due {
+            if std::mem::replace(&mut pacing.timer, due) != due {
+                out.set_timer(due, Alarm::Step(number));
+            }
+            return;
+        }
+        let following = self.pending_steps.get(&(number + 1));
+        let length = following.map_or(0, |next| nanoseconds(next.at) - planned);
+        if step.fault.is_injection() && out.now + length / 2 > pacing.time_limit {
+            return;
+        }
+        if let Some(wait) = pacing.wait.take().filter(|wait| wait.first_write.is_none()) {
+            pacing.futile += out.now.saturating_sub(wait.since);
+        }
+        pacing.next_step += 1;
+        pacing.step_length = length;
+        pacing.delay = out.now - planned;
+        if step.fault.is_injection() {
+            self.tracker.roles.stand_ins = pacing.stand_ins();
+        }
+        self.queue_step(number, out);
+    }
+
+    /// Begins to wait for a failover, if the fault just injected may have taken out the leader.
+    pub(super) fn await_failover(&mut self, resolved: &Resolved, now: u64) {
+        let Some(pacing) = &mut self.pacing else { return };
+        pacing.writers.clear();
+        let members = &self.cluster.nodes - &self.tracker.roles.spared;
+        let Some(lost) = lost_minority(&resolved.action, &members) else { return };
+        pacing.tried.extend(&lost);
+        // Rolling restarts and crash loops name their nodes, and are meant to be quick.
+        let is_named = |pick: &Pick| matches!(pick, Pick::Node(_));
+        let names_nodes =
+            resolved.asked.clone().sets_mut().iter().any(|set| set.0.iter().any(is_named));
+        let may_hit_leader = resolved.leader.is_none_or(|leader| lost.contains(&leader));
+        if may_hit_leader && !names_nodes && FUTILE_WAIT_RATIO * pacing.futile <= now {
+            pacing.wait = Some(FailoverWait {
+                lost,
+                since: now,
+                awaits_election: resolved.leader.is_some(),
+                first_write: None,
+            });
+        }
+    }
+
+    /// Returns whether the run waits for the other nodes to replace `node`.
+    pub(in crate::run) fn awaits_failover_from(&self, node: Node) -> bool {
+        let wait = self.pacing.as_ref().and_then(|pacing| pacing.wait.as_ref());
+        wait.is_some_and(|wait| wait.lost.contains(&node))
+    }
+
+    /// Makes the faults of `plan` last until `system` has failed over.
+    pub(in crate::run) fn pace(&mut self, plan: &Plan, system: &dyn System) {
+        self.pacing = Pacing::of(plan, system);
+    }
+}
