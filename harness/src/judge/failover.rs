@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_checker::history::{History, Outcome};
-use rashomon_nemesis::{Action, Node};
+use rashomon_nemesis::{Action, FaultKind, Node};
 
 use super::evidence::injection_end;
 use super::warnings::shortest_outage_ns;
+use crate::facts::NoteKind;
 use crate::facts::WarningKind::MissedFailover;
 use crate::operation::Operation;
 use crate::plan::{Plan, Request};
@@ -15,6 +16,12 @@ use crate::results::Coverage;
 use crate::run::{longest_failover, lost_minority, nanoseconds};
 use crate::system::System;
 use crate::text::figures::span;
+
+/// Returns the nodes that count towards a majority.
+fn counted_nodes(plan: &Plan, coverage: &Coverage) -> BTreeSet<Node> {
+    let names = coverage.node_names();
+    Node::first(plan.nodes).filter(|node| names.is_counted(*node)).collect()
+}
 
 /// A fault that left a majority of the nodes running and connected. Times are in nanoseconds.
 struct Loss {
@@ -28,7 +35,7 @@ struct Loss {
 impl Loss {
     fn all(plan: &Plan, coverage: &Coverage) -> Vec<Loss> {
         let names = coverage.node_names();
-        let members = Node::first(plan.nodes).filter(|node| names.is_counted(*node)).collect();
+        let members = counted_nodes(plan, coverage);
         let limit = nanoseconds(plan.time_limit());
         let losses = coverage.faults.iter().filter_map(|fault| {
             let action = fault.action()?;
@@ -45,6 +52,17 @@ impl Loss {
 
     fn length(&self) -> u64 {
         self.to.saturating_sub(self.from)
+    }
+
+    /// Says that no other node took over.
+    fn describe(&self, has_leader: bool) -> String {
+        format!(
+            "no other node {} while {} was {} for {}",
+            if has_leader { "was elected" } else { "accepted a write" },
+            self.nodes.iter().cloned().collect::<Vec<_>>().join(" with "),
+            if self.is_partition { "cut off" } else { "down" },
+            span(self.length()),
+        )
     }
 
     /// Returns whether another node was elected, or `None` if the leader was not among the lost.
@@ -89,17 +107,18 @@ fn successful_writes<'a>(plan: &Plan, history: &'a History) -> Vec<Write<'a>> {
     timed.collect()
 }
 
-/// Returns a warning if some fault called for a failover, and none had one. `is_paced` is whether
-/// the faults waited for it.
+/// Returns a note if the faults should have tested a failover, and the run saw none. `is_paced` is
+/// whether they waited for it.
 pub(crate) fn missed_failover(
     (system, plan): (&dyn System, &Plan),
     (coverage, history): (&Coverage, &History),
     is_paced: bool,
-) -> Option<String> {
+) -> Option<(NoteKind, String)> {
     let has_leader = !coverage.leaders.is_empty();
     let writes = if has_leader { Vec::new() } else { successful_writes(plan, history) };
+    let losses = Loss::all(plan, coverage);
     let mut missed = Vec::new();
-    for loss in Loss::all(plan, coverage) {
+    for loss in &losses {
         let has_failed_over = match has_leader {
             true => loss.had_election(coverage),
             false => loss.resumed_writes(&writes, shortest_outage_ns(plan)),
@@ -113,22 +132,43 @@ pub(crate) fn missed_failover(
             _ => {}
         }
     }
-    let longest = missed.into_iter().max_by_key(Loss::length)?;
-    let remedy = if plan.faults.explicit_schedule().is_some() {
-        "a longer partition".to_owned()
-    } else if !is_paced {
-        "a longer --nemesis-interval".to_owned()
-    } else if longest.length() >= nanoseconds(longest_failover(system)) {
-        "a higher `election_time_ms`".to_owned()
-    } else {
-        let limit: Duration = 3 * plan.time_limit().max(system.election_time());
-        format!("--time-limit {}s", limit.max(Request::default().time_limit).as_secs())
+    let limit: Duration = 3 * plan.time_limit().max(system.election_time());
+    let longer_run =
+        format!("--time-limit {}s", limit.max(Request::default().time_limit).as_secs());
+    let warning = |remedy: &str, why: &str| {
+        Some((NoteKind::Warning, format!("{MissedFailover}, and may need {remedy}: {why}")))
     };
-    Some(format!(
-        "{MissedFailover}, and may need {remedy}: no other node {} while {} was {} for {}",
-        if has_leader { "was elected" } else { "accepted a write" },
-        Vec::from_iter(longest.nodes.iter().map(String::as_str)).join(" with "),
-        if longest.is_partition { "cut off" } else { "down" },
-        span(longest.length()),
-    ))
+    if let Some(longest) = missed.into_iter().max_by_key(|loss| loss.length()) {
+        let remedy = if plan.faults.explicit_schedule().is_some() {
+            "a longer partition"
+        } else if !is_paced {
+            "a longer --nemesis-interval"
+        } else if longest.length() >= nanoseconds(longest_failover(system)) {
+            "a higher `election_time_ms`"
+        } else {
+            &longer_run
+        };
+        return warning(remedy, &longest.describe(has_leader));
+    }
+    let kinds = plan.faults.kinds().0;
+    let mut members =
+        counted_nodes(plan, coverage).into_iter().map(|node| coverage.node_names().name_of(node));
+    if !is_paced
+        || members.len() < 3
+        || kinds.is_disjoint(&[FaultKind::Partition, FaultKind::Kill].into())
+    {
+        None
+    } else if has_leader {
+        warning(&longer_run, "no fault took out the leader and left a majority")
+    } else if !system.may_hide_leader() {
+        None
+    } else if writes.is_empty() || !plan.guarantees.linearizable {
+        // Such a store may acknowledge writes without a leader.
+        let why = "no leader is known, and no fault was seen to stop the other nodes' writes";
+        Some((NoteKind::Caveat, format!("{MissedFailover}, or went unseen: {why}")))
+    } else {
+        let spared = members.find(|node| losses.iter().all(|loss| !loss.nodes.contains(node)))?;
+        let why = format!("no leader is known, and no fault took out {spared} and left a majority");
+        warning(&format!("`[leader]` or {longer_run}"), &why)
+    }
 }

@@ -8,6 +8,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
+use rashomon_checker::linearizability::Options;
+use rashomon_checker::verdict::{Findings, VerdictKind};
 use rustc_hash::FxHashMap;
 
 use super::driver::SharedCluster;
@@ -15,9 +17,11 @@ use super::stalls::{StallAllowance, Stalls};
 use super::timeouts::CallTimeouts;
 use crate::facts::WarningKind::UnwritableKeys;
 use crate::facts::is_mismatch;
+use crate::judge::{Scope, judge_file};
 use crate::operation::{Operation, Outcome, Step, TRANSACTION};
 use crate::plan::Plan;
-use crate::run::FINAL_READERS;
+use crate::run::run_dir::RunDir;
+use crate::run::{FINAL_READERS, Recovery};
 use crate::run_files::redaction::redact;
 use crate::system::Client;
 use crate::text::figures::many;
@@ -25,6 +29,8 @@ use crate::workload::WorkloadName;
 
 /// Time for which the keys may reject writes, unless the user has set a recovery timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit of the check that precedes the final writes.
+const QUICK_CHECK_TIME: Duration = Duration::from_secs(1);
 /// Maximum number of keys that get a final write.
 const MAX_KEYS: usize = 1_000;
 /// Maximum number of keys that the warning names.
@@ -106,10 +112,24 @@ fn rejection(outcome: &Outcome) -> Option<&str> {
     }
 }
 
+/// Returns whether a quick check finds a violation in the history so far. The nodes' data is then
+/// evidence, which final writes must not change. A long history has only its check during the run.
+async fn has_violation(plan: &Plan, directory: &RunDir) -> bool {
+    let (plan, directory) = (plan.clone(), directory.clone());
+    let check = move || {
+        let scope = Scope { all: false, limits: Options::within(QUICK_CHECK_TIME) };
+        let end = (Recovery { took_ms: Some(0), missing: None }, Findings::default());
+        !plan.is_long()
+            && judge_file(&plan, &directory, end, &scope)
+                .is_ok_and(|it| it.results.verdict == VerdictKind::Violation)
+    };
+    tokio::task::spawn_blocking(check).await.unwrap_or(false)
+}
+
 /// Writes to each key until it accepts an update, for at most `timeout`. Calls `report` if that
 /// needs a second attempt. Returns a warning about the keys that accepted none.
 pub(super) async fn write_keys(
-    (cluster, plan): (&SharedCluster, &Plan),
+    (cluster, plan, directory): (&SharedCluster, &Plan, &RunDir),
     updates: &AcceptedUpdates,
     (timeout, stalls): (Option<Duration>, &Stalls),
     report: impl Fn(&str),
@@ -117,21 +137,26 @@ pub(super) async fn write_keys(
     let timeout = timeout.unwrap_or(DEFAULT_TIMEOUT);
     let hard_timeout = plan.final_read_timeout() + CallTimeouts::default().operation;
     let mut pending = updates.take(plan.workload);
+    if pending.is_empty() || has_violation(plan, directory).await {
+        return None;
+    }
     let mut rejected: BTreeMap<Value, String> = BTreeMap::new();
+    let mut untried = 0;
     let mut clients: Vec<Box<dyn Client>> = Vec::new();
     let mut allowance = StallAllowance::new(stalls, Instant::now());
     let mut deadline = Instant::now() + timeout;
-    // These process IDs belong to neither the workload nor the final reads.
-    let mut processes = (0..FINAL_READERS).rev();
+    // These clients are treated like the final readers, who use only the first of these process IDs.
+    let mut processes = (FINAL_READERS..2 * FINAL_READERS).rev();
     for round in 0.. {
         let home = round % usize::from(plan.nodes);
-        if !pending.is_empty() && home == clients.len() {
+        if home == clients.len() {
             clients.push(cluster.read().await.client(home as u16, processes.next()?).ok()?);
         }
         for (key, kinds) in std::mem::take(&mut pending) {
             deadline += allowance.take(Instant::now());
             if Instant::now() >= deadline {
-                break;
+                untried += usize::from(round == 0);
+                continue;
             }
             let update = &kinds[round / usize::from(plan.nodes) % kinds.len()];
             let answer = tokio::time::timeout(hard_timeout, clients[home].perform(update)).await;
@@ -143,7 +168,7 @@ pub(super) async fn write_keys(
                 pending.push_back((key, kinds));
             }
         }
-        if rejected.is_empty() || Instant::now() >= deadline {
+        if pending.is_empty() || Instant::now() >= deadline {
             break;
         }
         if round == 1 {
@@ -155,13 +180,16 @@ pub(super) async fn write_keys(
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
-    let (_, answer) = rejected.first_key_value()?;
+    let untried =
+        (untried > 0).then(|| format!("{} had no time for a final write", many(untried, "key")));
+    let Some((_, answer)) = rejected.first_key_value() else { return untried };
     let names: Vec<String> = rejected.keys().take(MAX_NAMED_KEYS).map(Value::name).collect();
     let more = if rejected.len() > names.len() { ", …" } else { "" };
     Some(format!(
-        "{UnwritableKeys}: {} ({}{more}) accepted writes earlier, but none within {:.0} s after the final reads; {answer}",
+        "{UnwritableKeys}: {} ({}{more}) accepted writes earlier, but none within {:.0} s after the final reads; {answer}{}",
         many(rejected.len(), "key"),
         names.join(", "),
         timeout.as_secs_f64(),
+        untried.map(|text| format!("; {text}")).unwrap_or_default(),
     ))
 }

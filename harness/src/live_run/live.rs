@@ -276,7 +276,7 @@ pub(crate) async fn run_and_record(
         tokio::select! {
             biased;
             () = wait_until_set(&mut control.stop) => {}
-            warning = write_keys((&cluster, plan), &driver.updates, limit, report) => unwritable = warning,
+            warning = write_keys((&cluster, plan, directory), &driver.updates, limit, report) => unwritable = warning,
         }
     }
     let is_stopped_by_violation = driver.shut_down().await;

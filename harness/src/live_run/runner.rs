@@ -223,9 +223,10 @@ impl<'a> Runner<'a> {
                 |caveat: &String| Note { kind: NoteKind::Caveat, text: caveat }.to_string();
             results.figures.extend(caveats.iter().map(as_figure));
             let tested = (&results.coverage, &judged.history);
-            if let Some(warning) = missed_failover((system, plan), tested, file.awaits_failovers) {
-                results.add_warning(&warning);
-            }
+            let missed = missed_failover((system, plan), tested, file.awaits_failovers);
+            results
+                .figures
+                .extend(missed.map(|(kind, text)| Note { kind, text: &text }.to_string()));
         }
         let commands = plan.workload.commands().and_then(|commands| commands.list().ok());
         let skipped_files = commands.as_deref().and_then(skipped_files_warning);

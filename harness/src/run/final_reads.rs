@@ -107,7 +107,9 @@ impl FinalReads {
         let per_node = answers.iter().enumerate().map(|(index, (node, value))| {
             let value = value.to_string();
             let shown = match difference(&base, &value) {
-                None if index > 0 && value == base => "the same".to_owned(),
+                None if index > 0 && value == base => {
+                    format!("the same as {}", names.name_of(answers[0].0))
+                }
                 None if value.len() > MAX_VALUE_CHARS => {
                     format!("{}…", value.chars().take(MAX_VALUE_CHARS).collect::<String>())
                 }
@@ -181,7 +183,10 @@ mod tests {
         }
         let why = finals.end_round(&NodeNames::default()).expect("the nodes disagree").why;
         assert!(why.starts_with("the nodes do not agree on y: n1 has [0 1 2 "), "{why}");
-        assert!(why.ends_with("…; n2 has the same; n3 has the same with 30, without 31"), "{why}");
+        assert!(
+            why.ends_with("…; n2 has the same as n1; n3 has the same with 30, without 31"),
+            "{why}"
+        );
     }
 
     #[test]

@@ -255,6 +255,13 @@ pub trait System: Send + Sync {
         false
     }
 
+    /// Returns whether the system may have a leader although its [profile](Self::profile) has none,
+    /// because the user has not described it.
+    #[doc(hidden)]
+    fn may_hide_leader(&self) -> bool {
+        false
+    }
+
     /// Returns whether the system checksums its files, so that a bit flip on one node must not
     /// violate a guarantee.
     fn detects_corruption(&self) -> bool {

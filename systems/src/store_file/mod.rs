@@ -363,6 +363,10 @@ impl System for StoreFileDefinition {
         self.file.election_time_ms.is_some()
     }
 
+    fn may_hide_leader(&self) -> bool {
+        true
+    }
+
     fn needs_hosts(&self) -> bool {
         self.file.starts_nodes()
     }
@@ -490,12 +494,13 @@ impl System for StoreFileDefinition {
                     );
                     let missing = result
                         .map_err(|error| explain_failure(error, &*cluster, plan, directory))?;
-                    let others =
+                    let explain = |error| explain_failure(error, &*cluster, plan, directory);
+                    let writes =
                         smoke_test::write_at_every_node(&*cluster, &mut *client, plan).await;
-                    others.map_err(|error| explain_failure(error, &*cluster, plan, directory))?;
-                    let warnings = smoke_test::read_at_every_node(&store, plan).await;
-                    let warnings = warnings
-                        .map_err(|error| explain_failure(error, &*cluster, plan, directory))?;
+                    let mut warnings = writes.map_err(explain)?;
+                    warnings.extend(
+                        smoke_test::read_at_every_node(&store, plan).await.map_err(explain)?,
+                    );
                     // The remarks do not affect the verdict, so a full disk may lose them.
                     let _ = warnings
                         .into_iter()

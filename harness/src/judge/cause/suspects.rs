@@ -241,7 +241,10 @@ pub(super) fn most_likely(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspe
         (MISSED_OWN_WRITE, symptom == Symptom::OwnWriteMissed),
         (EARLY_LEASE_EXPIRY, symptom == Symptom::Expired),
         (ANTI_ENTROPY, symptom == Symptom::Diverged && !facts.has_leader),
-        (WRONG_MERGE, matches!(symptom, Symptom::Diverged | Symptom::Siblings)),
+        (
+            WRONG_MERGE,
+            symptom == Symptom::Diverged && !facts.has_leader || symptom == Symptom::Siblings,
+        ),
     ];
     let supported = evidence.into_iter().filter(|(_, has_evidence)| *has_evidence);
     supported.map(|(suspect, _)| suspect).take(MAX_SUSPECTS).collect()

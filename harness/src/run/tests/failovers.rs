@@ -36,6 +36,10 @@ impl System for Store {
         self.0.is_some()
     }
 
+    fn may_hide_leader(&self) -> bool {
+        true
+    }
+
     fn start<'a>(
         &'a self,
         _: &'a Plan,
@@ -119,7 +123,10 @@ fn run(plan: &Plan, cluster: &mut ElectingCluster) -> (Vec<FaultSpan>, Option<St
         judge_events(plan, &run.events, run.recovery.clone(), &Scope::simulated(false)).unwrap();
     let store = cluster.store.unwrap_or(Store(None));
     let tested = (&judged.results.coverage, &judged.history);
-    (run.faults(), missed_failover((&store, plan), tested, cluster.store.is_some()))
+    (
+        run.faults(),
+        missed_failover((&store, plan), tested, cluster.store.is_some()).map(|(_, text)| text),
+    )
 }
 
 fn seconds_of(fault: &FaultSpan) -> f64 {
@@ -135,21 +142,12 @@ fn every_store_fails_over_or_the_run_says_that_it_did_not() {
                 let (faults, warning) = run(&random_plan(kinds, seed, 20), &mut cluster);
                 let case =
                     format!("{kinds}, {election_ms} ms, seed {seed}: {warning:?} {faults:#?}");
+                assert!(cluster.failovers > 0 || warning.is_some(), "{case}");
                 if reports_leader {
                     assert_eq!(cluster.failovers > 0, election_ms <= 9_000, "{case}");
                     assert_eq!(warning.is_some(), cluster.failovers == 0, "{case}");
-                } else if warning.is_some() {
-                    assert_eq!(cluster.failovers, 0, "{case}");
-                } else {
-                    let hit_leader = faults
-                        .iter()
-                        .any(|fault| fault.done.ends_with(" n2") && seconds_of(fault) > 4.0);
-                    assert!(cluster.failovers > 0 || !hit_leader, "{case}");
                 }
-                assert!(
-                    warning.is_none_or(|text| text.contains("need --time-limit 60s:")),
-                    "{case}"
-                );
+                assert!(warning.is_none_or(|text| text.contains("--time-limit 60s:")), "{case}");
                 assert!(faults.len() >= if cluster.failovers == 0 { 3 } else { 2 }, "{case}");
             }
         }
@@ -163,6 +161,21 @@ fn the_suggested_time_limit_is_enough_and_nodes_take_turns_as_the_unknown_leader
         let (faults, warning) = run(&random_plan("partition", seed, 60), &mut cluster);
         assert!(cluster.failovers > 0 && warning.is_none(), "seed {seed}: {faults:#?}");
     }
+}
+
+#[test]
+fn a_run_without_a_known_leader_says_what_it_could_not_see() {
+    for seed in 0..12 {
+        let (_, warning) =
+            run(&random_plan("kill", seed, 5), &mut ElectingCluster::new(u64::MAX, false));
+        assert!(warning.is_some(), "seed {seed}");
+    }
+    let plan = Plan {
+        guarantees: "no-values-from-nowhere".parse().unwrap(),
+        ..random_plan("partition", 1, 20)
+    };
+    let (_, note) = run(&plan, &mut ElectingCluster::new(0, false));
+    assert!(note.unwrap().starts_with("failover was not tested, or went unseen"));
 }
 
 #[test]
@@ -225,7 +238,7 @@ fn chosen_times_and_the_times_of_stored_plans_stay() {
             (&judged.results.coverage, &judged.history),
             is_paced,
         );
-        assert!(warning.unwrap().contains(remedy));
+        assert!(warning.unwrap().1.contains(remedy));
     }
 }
 

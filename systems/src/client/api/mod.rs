@@ -545,15 +545,16 @@ impl ClusterHandle {
         match replicas
             .find(|(_, status)| (status.term, status.index) != (reference.term, reference.index))
         {
-            Some((node, other)) => {
-                let values = match reference.term == other.term {
-                    true => format!("log positions {} and {}", reference.index, other.index),
-                    false => format!("terms {} and {}", reference.term, other.term),
-                };
-                unsettled(format!(
-                    "{first} and {node} have not applied the same entries ({values})"
-                ))
-            }
+            Some((node, other)) => unsettled(match reference.term == other.term {
+                true => format!(
+                    "{first} and {node} have not applied the same entries (log positions {} and {})",
+                    reference.index, other.index
+                ),
+                false => format!(
+                    "{first} and {node} are in different terms ({} and {})",
+                    reference.term, other.term
+                ),
+            }),
             None if lacks_leader => unsettled("no node is the leader".into()),
             None => Ok(()),
         }

@@ -109,6 +109,29 @@ fn a_key_that_stays_locked_gives_a_warning_and_one_that_is_released_does_not() {
 }
 
 #[test]
+fn final_writes_leave_the_evidence_of_a_loss_alone() {
+    let top = "guarantees = 'no-lost-writes'";
+    let Some(dir) = store("amnesia", top, "nil = ['/Ok/entry = null']") else { return };
+    let run = test(&dir, "--nodes 1 --time-limit 2s --workload append", Some("at 1.9s kill n1"));
+    assert_shows(&run, 1, &["data is kept"]);
+    let data = std::fs::read_to_string(dir.latest_run().join("nodes/n1/data/log")).unwrap();
+    assert!(data.contains("x0") && !data.contains("2000000011"), "{data}");
+}
+
+#[test]
+fn a_client_program_that_starts_slowly_after_the_faults_accuses_no_store() {
+    let python = TestDir::with(&[Need::Python]).map(|dir| dir.python()).unwrap_or_default();
+    let top = format!(
+        "client = 'if [ -e slow ]; then sleep 4; fi; exec {python} client.py {{address}}'\n[admin]\nslow = [{{ run = 'touch slow' }}]"
+    );
+    let Some(dir) = store("plain", &top, "") else { return };
+    let options = "--nodes 1 --time-limit 2s --recovery-timeout 2s";
+    let run = test(&dir, options, Some("at 0.5s admin slow on n1; at 1s kill n1 for 100ms"));
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(!run.stdout.contains("did not recover"), "{}", run.stdout);
+}
+
+#[test]
 fn the_panic_of_a_node_that_stays_up_is_quoted() {
     let Some(dir) = store("panic", "fail = ['/Err']", "nil = ['/Ok/entry = null']") else { return };
     let run = test(&dir, "--nodes 1 --nemesis none --time-limit 2s --recovery-timeout 1s", None);

@@ -250,7 +250,10 @@ impl ClientProcesses {
         };
         let request = (self.request_id, self.request(operation));
         transcript::note(format_args!("to the client program: {}", request.1));
-        let response = process.exchange(request, timeout, parse).await;
+        // A start can be slower after faults, which must not keep the store from recovering.
+        let is_final = self.client_number >= FINAL_READERS;
+        let allowance = if is_final { process::LONGEST_START } else { self.start_time.allowance() };
+        let response = process.exchange(request, (timeout, allowance), parse).await;
         if !response.as_ref().is_err_and(|it| it.effect == ProblemEffect::Harmless) {
             self.unverified_ends -= unverified;
         }

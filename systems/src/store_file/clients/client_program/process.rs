@@ -172,12 +172,13 @@ impl ClientProcess {
         })
     }
 
-    /// Sends a `request` with its `id`, and returns the response as interpreted by `parse`. After a
+    /// Sends a `request` with its `id`, and returns the response as interpreted by `parse`. The
+    /// first `start_allowance` of the program's life does not count towards `timeout`. After a
     /// failure, the process must not be used again.
     pub(super) async fn exchange<T>(
         &mut self,
         (id, request): (u64, Json),
-        timeout: Duration,
+        (timeout, start_allowance): (Duration, Duration),
         parse: impl FnOnce(&str) -> Result<T, String>,
     ) -> Result<T, Failure> {
         if let Some(line) = self.unsolicited_line() {
@@ -189,7 +190,7 @@ impl ClientProcess {
         }
         let began = Instant::now();
         let is_starting = self.answered.is_none();
-        let allowance = if is_starting { self.start_time.allowance() } else { Duration::ZERO };
+        let allowance = if is_starting { start_allowance } else { Duration::ZERO };
         let limit = timeout + allowance.saturating_sub(self.started.elapsed());
         let line = match tokio::time::timeout(limit, self.send_and_receive(&request)).await {
             Ok(Ok(Some(line))) => line,

@@ -136,6 +136,11 @@ impl<'a> Rules<'a> {
         };
         let unsure = || Attempt::Unsure(response.summary());
         let elsewhere = || Attempt::Elsewhere { leader, why: response.summary() };
+        let contradictory = |success: Match, rejection: Match| {
+            let classified = Classified::contradictory(success, rejection, response);
+            let may_resend = workload.is_read(operation) && rejection.list == "elsewhere";
+            if may_resend { Classified { attempt: elsewhere(), ..classified } } else { classified }
+        };
         if let Some(info) = matches("info", &[&request.info, &file.info])?.first() {
             return Ok(Classified::by(info, unsure()));
         }
@@ -154,35 +159,37 @@ impl<'a> Rules<'a> {
             let Some(rejection) = rejection else {
                 return Ok(Classified::by(nil, Attempt::Done(Value::Nil)));
             };
-            let mut classified = Classified::contradictory(*nil, *rejection, response);
-            if workload.is_read(operation) && rejection.list == "elsewhere" {
-                classified.attempt = elsewhere();
+            let mut classified = contradictory(*nil, *rejection);
+            // This may be how the store reports lost data.
+            if let (Some(problem), Absence::Unknown) = (&mut classified.problem, absence) {
+                problem.effect = ProblemEffect::Inconclusive;
             }
             return Ok(classified);
         }
         let successes = matches("ok", &[&request.ok]);
-        if let Some(redirect) = redirects?.first() {
-            let mut successes = successes.iter().flatten();
-            return Ok(match successes.find(|ok| ok.condition.narrows(redirect.condition)) {
-                Some(ok) => Classified::contradictory(*ok, *redirect, response),
-                None => Classified::by(redirect, elsewhere()),
-            });
-        }
-        let is_mismatch = operation.expected_and_new().is_some()
-            && !matches("fail", &[&request.fail])?.is_empty();
-        if let Some(failure) = failures?.first() {
-            // A failure may refine a success, as a mismatch does in a successful transaction.
-            let contradicts = |ok: &&Match| {
-                ok.condition.narrows(failure.condition)
-                    || ok.condition.tests_body()
-                        && !is_mismatch
-                        && !failure.condition.narrows(ok.condition)
-            };
+        let mut is_mismatch = false;
+        let rejection = if let Some(redirect) = redirects?.first() {
+            Some((*redirect, elsewhere()))
+        } else if let Some(failure) = failures?.first() {
+            is_mismatch = operation.expected_and_new().is_some()
+                && !matches("fail", &[&request.fail])?.is_empty();
             let why =
                 if is_mismatch { format!("{MISMATCH}another one") } else { response.summary() };
+            Some((*failure, Attempt::Refused(why)))
+        } else {
+            None
+        };
+        if let Some((rejection, attempt)) = rejection {
+            // A rejection may refine a success, as a mismatch does in a successful transaction.
+            let contradicts = |ok: &&Match| {
+                ok.condition.narrows(rejection.condition)
+                    || ok.condition.tests_body()
+                        && !is_mismatch
+                        && !rejection.condition.narrows(ok.condition)
+            };
             return Ok(match successes.iter().flatten().find(contradicts) {
-                Some(ok) => Classified::contradictory(*ok, *failure, response),
-                None => Classified::by(failure, Attempt::Refused(why)),
+                Some(ok) => contradictory(*ok, rejection),
+                None => Classified::by(rejection, attempt),
             });
         }
         if let Some(ok) = successes?.first() {
@@ -382,6 +389,8 @@ value = "/steps"
             ("no /v", "/e", busy, Some(gone), false),
             ("no /v", "/e", busy, Some(null), false),
             ("no /v", "/e", busy, None, false),
+            ("/v = null", "/e", r#"200 {"v":null,"e":"busy"}"#, None, false),
+            ("/v = null", "/e", r#"200 {"v":null,"e":"busy"}"#, Some(null), false),
             ("no /v", "5xx", "503 {}", Some("404 {}"), false),
             ("404", "/e = not leader", r#"404 {"e":"not leader"}"#, Some("404 "), false),
             ("404", "/leader", r#"404 {"leader":2}"#, Some("404 {}"), false),
@@ -393,6 +402,11 @@ value = "/steps"
                     found.attempt == Attempt::Done(Value::Nil),
                     is_nil,
                     "{lists} {response}"
+                );
+                let effect = found.problem.as_ref().map(|problem| problem.effect);
+                assert_eq!(
+                    effect == Some(ProblemEffect::Inconclusive),
+                    !is_nil && absent.is_none()
                 );
                 let both = format!("both `{nil}` in `nil` and `{rejection}` in `{list}`");
                 assert_eq!(found.problem.is_some_and(|it| it.detail.contains(&both)), !is_nil);
@@ -408,6 +422,7 @@ value = "/steps"
             ("cas x 5 6", "ok = ['/header']; fail = ['no /done']", r#"200 {"header":1}"#, true),
             ("write x 5", "ok = ['/ok']; fail = ['/e']", r#"200 {"ok":1,"e":1}"#, false),
             ("write x 5", "ok = ['/done = true']; fail = ['5xx']", r#"500 {"done":true}"#, false),
+            ("write x 5", "ok = ['/done']; elsewhere = ['/at']", r#"200 {"done":1,"at":2}"#, false),
             ("write x 5", "ok = ['409']; fail = ['4xx']", "409 ", false),
             ("cas x 5 6", "ok = ['409 /e = same']; fail = ['409']", r#"409 {"e":"same"}"#, false),
             ("write x 5", "ok = ['503 /done']; elsewhere = ['5xx']", r#"503 {"done":1}"#, false),

@@ -232,9 +232,12 @@ impl Condition {
         }
     }
 
-    /// Whether the condition tests that a field is missing, which is true of most errors.
+    /// Whether the condition tests that a field is missing or null, which is true of most errors.
     pub(crate) fn tests_absence(&self) -> bool {
-        matches!(self.body, BodyCondition::Lacks(_))
+        match &self.body {
+            BodyCondition::Equals(_, expected) => expected.fill(|_| String::new()) == "null",
+            body => matches!(body, BodyCondition::Lacks(_)),
+        }
     }
 
     pub(crate) fn tests_body(&self) -> bool {

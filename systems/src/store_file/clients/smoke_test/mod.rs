@@ -30,6 +30,8 @@ pub(crate) use survey::Survey;
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Time that a write may take to become visible before the smoke test treats it as missing.
 pub(super) const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time that the other nodes get to accept a write, once the first has.
+const JOINING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of rejections after which the store is taken to lack compare-and-set.
 const CAS_REJECTIONS: u32 = 5;
 /// The key that the smoke test writes. No workload uses it.
@@ -68,14 +70,17 @@ pub(crate) async fn run(
 
 /// Writes at every node of an HTTP store, after [`run`] with the client `first`. A write that is
 /// acknowledged in other words than at the first node, and has no effect, was really rejected.
+/// Returns a warning for each node that does not seem to have joined the cluster.
 pub(crate) async fn write_at_every_node(
     cluster: &dyn Cluster,
     first: &mut dyn Client,
     plan: &Plan,
-) -> Result<(), SystemError> {
+) -> Result<Vec<String>, SystemError> {
+    let mut warnings = Vec::new();
     if first.smoke_test_response().is_none() {
-        return Ok(());
+        return Ok(warnings);
     }
+    let joining_deadline = Instant::now() + JOINING_TIMEOUT;
     let mut usual_words = None;
     for number in 0..plan.nodes {
         let Some(WriteReadCheck { write, read, .. }) =
@@ -85,7 +90,17 @@ pub(crate) async fn write_at_every_node(
         };
         let mut client = cluster.client(number, 0)?;
         let before = first.perform(&read).await.outcome;
-        let answer = client.perform(&write).await;
+        let mut answer = client.perform(&write).await;
+        while matches!(answer.outcome, Outcome::Info(_)) && Instant::now() < joining_deadline {
+            tokio::time::sleep(RETRY_DELAY).await;
+            answer = client.perform(&write).await;
+        }
+        if let Outcome::Info(why) = &answer.outcome {
+            warnings.push(format!(
+                "{} accepted no write before the run: {why}; if the cluster had not formed, wait for that with `ready` or `setup`, and if that is a rejection, list it in `elsewhere`",
+                answer.node
+            ));
+        }
         let (Outcome::Ok(_), Some(response)) = (answer.outcome, client.smoke_test_response())
         else {
             continue;
@@ -109,7 +124,7 @@ pub(crate) async fn write_at_every_node(
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }
-    Ok(())
+    Ok(warnings)
 }
 
 /// Reads the value of [`write_at_every_node`] at every node of an HTTP store. Returns warnings.
