@@ -67,8 +67,10 @@ impl MissingOperation {
 struct Machine {
     /// Whether volumes can be mounted, which needs root, e2fsprogs and loop devices.
     has_volumes: bool,
-    /// Whether processes can be traced and their clocks changed, which needs x86-64.
+    /// Whether processes can be traced, which needs x86-64 or ARM64.
     can_trace: bool,
+    /// Whether the clocks of processes can be changed, which needs x86-64.
+    can_change_clocks: bool,
     lacks_link_tools: bool,
 }
 
@@ -134,7 +136,8 @@ impl Capabilities {
             machine: Machine {
                 has_volumes: rashomon_nemesis::can_mount_volumes(),
                 // This crate's tests only plan runs, and expect the same plans on every machine.
-                can_trace: cfg!(any(target_arch = "x86_64", test)),
+                can_trace: cfg!(any(target_arch = "x86_64", target_arch = "aarch64", test)),
+                can_change_clocks: cfg!(any(target_arch = "x86_64", test)),
                 lacks_link_tools: rashomon_nemesis::lacks_link_tools(),
             },
             admin_actions: Vec::new(),
@@ -211,10 +214,10 @@ impl Capabilities {
             (Fault::Shutdown(Shutdown::Unplug, _), Hosting::Sandbox)
                 if !machine.has_volumes && !machine.can_trace =>
             {
-                "supports this fault only as root with e2fsprogs, or on x86-64"
+                "supports this fault only as root with e2fsprogs, or on x86-64 and ARM64"
             }
             (Fault::Node(NodeFault::Leap(_) | NodeFault::Drift(_), _), Hosting::Sandbox)
-                if !machine.can_trace =>
+                if !machine.can_change_clocks =>
             {
                 "supports this fault only on x86-64"
             }
@@ -270,7 +273,7 @@ impl Capabilities {
         let name = &self.name;
         if schedule.needs_supervisor() && !self.can_trace() {
             return Err(Unsuitable(match self.hosting {
-                Hosting::Sandbox => "--schedule: crash points work only on x86-64".into(),
+                Hosting::Sandbox => "--schedule: crash points work only on x86-64 and ARM64".into(),
                 _ => format!(
                     "--schedule: crash points need each node to run on a separate host, and the \
                      nodes of {name} do not; use a database, or a store file that starts its nodes"
@@ -429,8 +432,12 @@ mod tests {
             survives_disk_loss: false,
             trusts_clocks: false,
         };
-        let machine =
-            Machine { has_volumes: machine.0, can_trace: machine.1, lacks_link_tools: false };
+        let machine = Machine {
+            has_volumes: machine.0,
+            can_trace: machine.1,
+            can_change_clocks: machine.1,
+            lacks_link_tools: false,
+        };
         Capabilities { hosting, machine, ..Capabilities::of_profile(profile, nodes) }
     }
 

@@ -1,5 +1,7 @@
 //! Starts, inspects and cleans up processes and other resources of the operating system.
 
+#[cfg(target_os = "linux")]
+pub(crate) mod architecture;
 pub(crate) mod child;
 pub(crate) mod crash_signal;
 pub(crate) mod exchange;

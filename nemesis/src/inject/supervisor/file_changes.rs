@@ -19,9 +19,6 @@ use super::syscalls::{FileEffect, FileSyscall, read_word};
 use crate::inject::durable::DurableCopy;
 use crate::os::mappings::shared_mappings;
 
-/// The size of a page of memory on x86-64.
-const PAGE_SIZE: u64 = 4096;
-
 /// A call that changes a file, and has not returned yet.
 #[derive(Debug)]
 pub(super) struct InFlightFileChange {
@@ -65,7 +62,9 @@ pub(super) fn on_syscall_entry(
         }
         FileEffect::SyncMappings => {
             // A gap between mappings gives `ENOMEM`, but the call still syncs them.
-            if first % PAGE_SIZE == 0 && third as i32 & !libc::MS_INVALIDATE == libc::MS_SYNC {
+            if first % procfs::page_size() == 0
+                && third as i32 & !libc::MS_INVALIDATE == libc::MS_SYNC
+            {
                 let ranges = mapped_ranges(copy, thread, call);
                 copy.on_msync(ranges);
             }

@@ -3,7 +3,8 @@
 //!
 //! A seccomp filter stops a thread at each system call that changes a file. Functions get
 //! breakpoints, which are removed when they are first reached, so each costs one stop. Functions in
-//! shared libraries and in code compiled at run time cannot be crash points. Needs Linux on x86-64.
+//! shared libraries and in code compiled at run time cannot be crash points. Needs Linux on x86-64
+//! or, without breakpoints, on ARM64.
 
 mod armed_points;
 mod demangle;
@@ -38,6 +39,7 @@ use crate::inject::durable::DurableCopy;
 use crate::inject::hosts::ContainerFiles;
 use crate::language::fault::crash_point::{CrashPoint, Hit, SeenPoint};
 use crate::language::nodes::Node;
+use crate::os::architecture;
 use crate::os::process::Launch;
 use armed_points::ArmedPoints;
 use process_image::ProcessImage;
@@ -160,10 +162,10 @@ impl Supervisor {
     /// points or power loss are enabled.
     ///
     /// # Errors
-    /// Fails on CPUs other than x86-64, or if the data or log directory cannot be found.
+    /// Fails on CPUs other than x86-64 and ARM64, or if the data or log directory cannot be found.
     pub fn new(node: Node, launch: &Launch) -> io::Result<Self> {
-        if !cfg!(target_arch = "x86_64") {
-            let error = "crash points, and power loss without root, need an x86-64 processor";
+        if !architecture::IS_SUPPORTED {
+            let error = "crash points, and power loss without root, need x86-64 or ARM64";
             return Err(io::Error::new(io::ErrorKind::Unsupported, error));
         }
         std::fs::create_dir_all(&launch.data)?;
@@ -284,6 +286,9 @@ impl Supervisor {
     pub fn arm(&self, point: &CrashPoint, hits: UnboundedSender<Hit>) -> Result<(), String> {
         let mut state = self.state();
         let anchor = point.anchor();
+        if matches!(anchor, CrashPoint::Function(_)) && !architecture::HAS_BREAKPOINTS {
+            return Err("a function can be a crash point only on x86-64; use a system call".into());
+        }
         if let CrashPoint::Function(name) | CrashPoint::Call { within: Some(name), .. } = anchor {
             let lacks_function = |program: &Arc<SymbolTable>| program.named(name).next().is_none();
             // An unknown function can be reported only after the cluster has started, because until

@@ -9,8 +9,6 @@ use std::fs;
 
 use super::ptrace::{self, Registers, Tid};
 
-/// The number of the system call `kill`.
-pub(super) const KILL: u32 = 62;
 pub(super) const CRASH_SIGNALS: [i32; 5] =
     [libc::SIGABRT, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGSEGV];
 
@@ -18,7 +16,7 @@ pub(super) const CRASH_SIGNALS: [i32; 5] =
 /// that the thread does not block. The seccomp filter traps `kill` only for [`CRASH_SIGNALS`].
 pub(super) fn redirect(thread: Tid, registers: Registers) -> Option<()> {
     let [target, signal, ..] = registers.arguments().map(|it| it as i32);
-    if registers.syscall_number() != u64::from(KILL) {
+    if registers.syscall_number() != libc::SYS_kill {
         return None;
     }
     let status = fs::read_to_string(format!("/proc/{thread}/status")).ok()?;

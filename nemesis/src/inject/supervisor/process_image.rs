@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::ptrace::{Registers, Tid};
 use super::symbols::{Function, SymbolTable};
 use crate::language::fault::crash_point::CrashPoint;
+use crate::os::architecture::HAS_BREAKPOINTS;
 
 /// The instruction `int3`.
 const BREAKPOINT: u8 = 0xcc;
@@ -77,6 +78,9 @@ impl ProcessImage {
 
     /// Sets a breakpoint at the start of each of `functions`. The process need not be stopped.
     fn set_breakpoints<'a>(&self, functions: impl Iterator<Item = &'a Function>) {
+        if !HAS_BREAKPOINTS {
+            return;
+        }
         let mut addresses =
             Vec::from_iter(functions.map(|function| function.start.wrapping_add(self.bias)));
         addresses.sort_unstable();
@@ -105,6 +109,7 @@ impl ProcessImage {
         thread: Tid,
         registers: &mut Registers,
     ) -> Option<&Function> {
+        HAS_BREAKPOINTS.then_some(())?;
         let address = registers.instruction_pointer().wrapping_sub(1);
         let start = address.wrapping_sub(self.bias);
         let function = self.symbols.containing(start)?;
@@ -127,8 +132,9 @@ impl ProcessImage {
             let words = u128::from_le_bytes(*bytes);
             Some((words as u64, (words >> 64) as u64))
         };
-        // A function without a frame has its return address on top of the stack.
-        let caller = read(registers.stack_pointer()).map(|(address, _)| address.wrapping_sub(1));
+        // A function without a frame has its return address in a register or on top of the stack.
+        let caller = registers.link_register().or_else(|| Some(read(registers.stack_pointer())?.0));
+        let caller = caller.map(|address| address.wrapping_sub(1));
         let mut addresses: Vec<u64> =
             [registers.instruction_pointer()].into_iter().chain(caller).collect();
         let (mut frame, mut floor) = (registers.frame_pointer(), registers.stack_pointer());

@@ -2,8 +2,7 @@
 //! of the supervisor is in this module.
 //!
 //! Every function passes the kernel either no pointer, or one to a local buffer of the size that
-//! the call writes. The layout of [`Registers`] is that of x86-64, and
-//! [`Supervisor::new`](super::Supervisor::new) rejects other CPUs.
+//! the call writes.
 
 #![allow(unsafe_code)]
 
@@ -13,15 +12,18 @@ use std::process::Command;
 
 use libc::{c_long, sock_filter, sock_fprog};
 
+use crate::os::architecture::REGISTERS;
+
 /// The id of a thread.
 pub(super) type Tid = i32;
 
 const PTRACE_CONT: c_long = 7;
-const PTRACE_GETREGS: c_long = 12;
-const PTRACE_SETREGS: c_long = 13;
 const PTRACE_SYSCALL: c_long = 24;
+const PTRACE_GETREGSET: c_long = 0x4204;
+const PTRACE_SETREGSET: c_long = 0x4205;
 const PTRACE_SEIZE: c_long = 0x4206;
 const PTRACE_LISTEN: c_long = 0x4208;
+const GENERAL_REGISTERS: usize = libc::NT_PRSTATUS as usize;
 
 /// # Safety
 /// `data` must be a plain number, or point to as much memory as `request` reads or writes.
@@ -77,69 +79,78 @@ pub(super) fn signal_thread(process: Tid, thread: Tid, signal: i32) -> io::Resul
     }
 }
 
-/// The registers of a stopped thread, in the order of `user_regs_struct`.
+/// Copies the register `set` of `thread` from or to `values`, as `request` says.
+fn transfer_registers<T>(request: c_long, thread: Tid, set: usize, values: &mut [T]) -> Option<()> {
+    let mut buffer =
+        libc::iovec { iov_base: values.as_mut_ptr().cast(), iov_len: size_of_val(values) };
+    // SAFETY: the kernel reads or writes at most `iov_len` bytes, and all callers pass integers.
+    let result = unsafe { libc::syscall(libc::SYS_ptrace, request, thread, set, &raw mut buffer) };
+    (result == 0).then_some(())
+}
+
+/// The general registers of a stopped thread.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Registers([u64; 27]);
+pub(super) struct Registers([u64; REGISTERS.count]);
 
 impl Registers {
-    const RBP_INDEX: usize = 4;
-    const RAX_INDEX: usize = 10;
-    const ORIG_RAX_INDEX: usize = 15;
-    const RIP_INDEX: usize = 16;
-    const RSP_INDEX: usize = 19;
-
     /// Reads the registers of a stopped thread. Returns `None` if the thread was killed.
     pub(super) fn of(thread: Tid) -> Option<Self> {
-        let mut registers = [0_u64; 27];
-        // SAFETY: the kernel writes one `user_regs_struct`, which has 27 words.
-        unsafe { ptrace(PTRACE_GETREGS, thread, registers.as_mut_ptr() as usize) }.ok()?;
+        let mut registers = [0; REGISTERS.count];
+        transfer_registers(PTRACE_GETREGSET, thread, GENERAL_REGISTERS, &mut registers)?;
         Some(Registers(registers))
     }
 
-    fn write_to_thread(&self, thread: Tid) {
-        // SAFETY: the kernel reads one `user_regs_struct`.
-        let _ = unsafe { ptrace(PTRACE_SETREGS, thread, self.0.as_ptr() as usize) };
+    fn write_to_thread(mut self, thread: Tid) {
+        transfer_registers(PTRACE_SETREGSET, thread, GENERAL_REGISTERS, &mut self.0);
     }
 
-    pub(super) fn syscall_number(&self) -> u64 {
-        self.0[Self::ORIG_RAX_INDEX]
+    pub(super) fn syscall_number(&self) -> c_long {
+        self.0[REGISTERS.syscall_number] as c_long
     }
 
-    /// Returns the six arguments of the system call.
+    /// Returns the six arguments of a system call that has not returned.
     pub(super) fn arguments(&self) -> [u64; 6] {
-        [14, 13, 12, 7, 9, 8].map(|index| self.0[index])
+        REGISTERS.arguments.map(|index| self.0[index])
     }
 
     /// Returns the result of a system call that has returned, or its error number.
     pub(super) fn syscall_result(&self) -> Result<u64, i32> {
-        match self.0[Self::RAX_INDEX].cast_signed() {
+        match self.0[REGISTERS.result].cast_signed() {
             error @ ..0 => Err(error.wrapping_neg() as i32),
             result => Ok(result.cast_unsigned()),
         }
     }
 
     pub(super) fn instruction_pointer(&self) -> u64 {
-        self.0[Self::RIP_INDEX]
+        self.0[REGISTERS.instruction_pointer]
     }
 
     pub(super) fn stack_pointer(&self) -> u64 {
-        self.0[Self::RSP_INDEX]
+        self.0[REGISTERS.stack_pointer]
     }
 
     pub(super) fn frame_pointer(&self) -> u64 {
-        self.0[Self::RBP_INDEX]
+        self.0[REGISTERS.frame_pointer]
+    }
+
+    /// Returns the current function's return address, if the architecture has a register for that.
+    pub(super) fn link_register(&self) -> Option<u64> {
+        REGISTERS.link_register.map(|index| self.0[index])
     }
 
     /// Makes the thread continue at `address`.
     pub(super) fn set_instruction_pointer(&mut self, thread: Tid, address: u64) {
-        self.0[Self::RIP_INDEX] = address;
+        self.0[REGISTERS.instruction_pointer] = address;
         self.write_to_thread(thread);
     }
 
     /// Skips the system call that the thread is about to make, which then returns `errno`.
     pub(super) fn fail_syscall(mut self, thread: Tid, errno: i32) {
-        (self.0[Self::ORIG_RAX_INDEX], self.0[Self::RAX_INDEX]) =
-            (u64::MAX, (-i64::from(errno)).cast_unsigned());
+        match REGISTERS.syscall_number_set {
+            Some(set) => _ = transfer_registers(PTRACE_SETREGSET, thread, set, &mut [-1_i32]),
+            None => self.0[REGISTERS.syscall_number] = u64::MAX,
+        }
+        self.0[REGISTERS.result] = (-i64::from(errno)).cast_unsigned();
         self.write_to_thread(thread);
     }
 }

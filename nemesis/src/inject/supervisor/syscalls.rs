@@ -1,4 +1,4 @@
-//! The x86-64 system calls that change files: the seccomp filter that traps them, and the decoding
+//! The system calls that change files: the seccomp filter that traps them, and the decoding
 //! of their arguments.
 
 use std::fs::{self, File};
@@ -6,10 +6,11 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use libc::sock_filter;
+use libc::{c_long, sock_filter};
 
-use super::own_signals::{CRASH_SIGNALS, KILL};
+use super::own_signals::CRASH_SIGNALS;
 use super::ptrace::{Registers, Tid};
+use crate::os::architecture::{self, AUDIT_NUMBER};
 
 /// How a system call identifies its file, with the index of the relevant argument.
 #[derive(Clone, Copy, Debug)]
@@ -54,74 +55,75 @@ pub(super) enum FileEffect {
 
 /// A traced system call: its number, the name by which crash points refer to it (if any), how it
 /// identifies its file, and its effect on that file.
-struct TracedSyscall(u32, Option<&'static str>, FileArgument, FileEffect);
+struct TracedSyscall(c_long, Option<&'static str>, FileArgument, FileEffect);
 
 /// The only directory below `/dev` that holds ordinary files.
 pub(super) const SHARED_MEMORY: &str = "/dev/shm";
 
 /// The number of `openat2`, whose flags are in memory, where the seccomp filter cannot read them.
-const OPENAT2: u32 = 437;
+const OPENAT2: c_long = libc::SYS_openat2;
 
 const SYSCALLS: [TracedSyscall; 33] = {
     use FileArgument::{At, Descriptor, Path};
     [
-        TracedSyscall(1, Some("write"), Descriptor(0), FileEffect::Write),
-        TracedSyscall(18, Some("write"), Descriptor(0), FileEffect::WriteAt), // pwrite64
-        TracedSyscall(20, Some("write"), Descriptor(0), FileEffect::Write),   // writev
-        TracedSyscall(296, Some("write"), Descriptor(0), FileEffect::WriteAt), // pwritev
-        TracedSyscall(328, Some("write"), Descriptor(0), FileEffect::WriteWithFlags), // pwritev2
-        TracedSyscall(40, Some("write"), Descriptor(0), FileEffect::Copy),    // sendfile
-        TracedSyscall(275, Some("write"), Descriptor(2), FileEffect::CopyTo), // splice
-        TracedSyscall(326, Some("write"), Descriptor(2), FileEffect::CopyTo), // copy_file_range
-        TracedSyscall(74, Some("fsync"), Descriptor(0), FileEffect::Sync),
-        TracedSyscall(75, Some("fdatasync"), Descriptor(0), FileEffect::Sync),
-        TracedSyscall(26, Some("msync"), FileArgument::None, FileEffect::SyncMappings),
-        TracedSyscall(162, None, FileArgument::None, FileEffect::SyncAll), // sync
-        TracedSyscall(306, None, Descriptor(0), FileEffect::SyncAll),      // syncfs
-        TracedSyscall(76, Some("truncate"), Path(0), FileEffect::Truncate),
-        TracedSyscall(77, Some("truncate"), Descriptor(0), FileEffect::Truncate), // ftruncate
-        TracedSyscall(285, Some("fallocate"), Descriptor(0), FileEffect::Allocate),
-        TracedSyscall(2, Some("create"), Path(0), FileEffect::Open(1)), // open
-        TracedSyscall(257, Some("create"), At(0), FileEffect::Open(2)), // openat
+        TracedSyscall(libc::SYS_write, Some("write"), Descriptor(0), FileEffect::Write),
+        TracedSyscall(libc::SYS_pwrite64, Some("write"), Descriptor(0), FileEffect::WriteAt),
+        TracedSyscall(libc::SYS_writev, Some("write"), Descriptor(0), FileEffect::Write),
+        TracedSyscall(libc::SYS_pwritev, Some("write"), Descriptor(0), FileEffect::WriteAt),
+        TracedSyscall(libc::SYS_pwritev2, Some("write"), Descriptor(0), FileEffect::WriteWithFlags),
+        TracedSyscall(architecture::SYS_SENDFILE, Some("write"), Descriptor(0), FileEffect::Copy),
+        TracedSyscall(libc::SYS_splice, Some("write"), Descriptor(2), FileEffect::CopyTo),
+        TracedSyscall(libc::SYS_copy_file_range, Some("write"), Descriptor(2), FileEffect::CopyTo),
+        TracedSyscall(libc::SYS_fsync, Some("fsync"), Descriptor(0), FileEffect::Sync),
+        TracedSyscall(libc::SYS_fdatasync, Some("fdatasync"), Descriptor(0), FileEffect::Sync),
+        TracedSyscall(libc::SYS_msync, Some("msync"), FileArgument::None, FileEffect::SyncMappings),
+        TracedSyscall(libc::SYS_sync, None, FileArgument::None, FileEffect::SyncAll),
+        TracedSyscall(libc::SYS_syncfs, None, Descriptor(0), FileEffect::SyncAll),
+        TracedSyscall(libc::SYS_truncate, Some("truncate"), Path(0), FileEffect::Truncate),
+        TracedSyscall(libc::SYS_ftruncate, Some("truncate"), Descriptor(0), FileEffect::Truncate),
+        TracedSyscall(libc::SYS_fallocate, Some("fallocate"), Descriptor(0), FileEffect::Allocate),
+        TracedSyscall(architecture::SYS_OPEN, Some("create"), Path(0), FileEffect::Open(1)),
+        TracedSyscall(libc::SYS_openat, Some("create"), At(0), FileEffect::Open(2)),
         TracedSyscall(OPENAT2, Some("create"), At(0), FileEffect::Open(2)),
-        TracedSyscall(85, Some("create"), Path(0), FileEffect::Create), // creat
-        TracedSyscall(9, None, Descriptor(4), FileEffect::Map),         // mmap
-        TracedSyscall(10, None, FileArgument::None, FileEffect::Protect), // mprotect
-        TracedSyscall(329, None, FileArgument::None, FileEffect::Protect), // pkey_mprotect
-        TracedSyscall(82, Some("rename"), Path(1), FileEffect::None),
-        TracedSyscall(264, Some("rename"), At(2), FileEffect::None), // renameat
-        TracedSyscall(316, Some("rename"), At(2), FileEffect::None), // renameat2
-        TracedSyscall(87, Some("unlink"), Path(0), FileEffect::None),
-        TracedSyscall(84, Some("unlink"), Path(0), FileEffect::None), // rmdir
-        TracedSyscall(263, Some("unlink"), At(0), FileEffect::None),  // unlinkat
-        TracedSyscall(83, Some("mkdir"), Path(0), FileEffect::None),
-        TracedSyscall(258, Some("mkdir"), At(0), FileEffect::None), // mkdirat
-        TracedSyscall(86, Some("create"), Path(1), FileEffect::None), // link
-        TracedSyscall(265, None, At(2), FileEffect::None),          // linkat
+        TracedSyscall(architecture::SYS_CREAT, Some("create"), Path(0), FileEffect::Create),
+        TracedSyscall(libc::SYS_mmap, None, Descriptor(4), FileEffect::Map),
+        TracedSyscall(libc::SYS_mprotect, None, FileArgument::None, FileEffect::Protect),
+        TracedSyscall(libc::SYS_pkey_mprotect, None, FileArgument::None, FileEffect::Protect),
+        TracedSyscall(architecture::SYS_RENAME, Some("rename"), Path(1), FileEffect::None),
+        TracedSyscall(architecture::SYS_RENAMEAT, Some("rename"), At(2), FileEffect::None),
+        TracedSyscall(libc::SYS_renameat2, Some("rename"), At(2), FileEffect::None),
+        TracedSyscall(architecture::SYS_UNLINK, Some("unlink"), Path(0), FileEffect::None),
+        TracedSyscall(architecture::SYS_RMDIR, Some("unlink"), Path(0), FileEffect::None),
+        TracedSyscall(libc::SYS_unlinkat, Some("unlink"), At(0), FileEffect::None),
+        TracedSyscall(architecture::SYS_MKDIR, Some("mkdir"), Path(0), FileEffect::None),
+        TracedSyscall(libc::SYS_mkdirat, Some("mkdir"), At(0), FileEffect::None),
+        TracedSyscall(architecture::SYS_LINK, Some("create"), Path(1), FileEffect::None),
+        TracedSyscall(libc::SYS_linkat, None, At(2), FileEffect::None),
     ]
 };
 
 /// The system calls that set up asynchronous I/O. Asynchronous writes would bypass the tracer, so
 /// it makes these calls fail with `ENOSYS` unless they are allowed. Most programs then fall back to
 /// ordinary calls.
-const ASYNC_IO_SYSCALLS: [(u32, &str); 2] = [(206, "io_setup"), (425, "io_uring_setup")];
+const ASYNC_IO_SYSCALLS: [(c_long, &str); 2] =
+    [(libc::SYS_io_setup, "io_setup"), (libc::SYS_io_uring_setup, "io_uring_setup")];
 
 /// Returns the name of the call that a stopped thread is about to make, if it must be refused.
 pub(super) fn async_io_call(registers: &Registers) -> Option<&'static str> {
-    let is_made = |call: &(u32, _)| u64::from(call.0) == registers.syscall_number();
+    let is_made = |call: &(c_long, _)| call.0 == registers.syscall_number();
     ASYNC_IO_SYSCALLS.into_iter().find(is_made).map(|(_, name)| name)
 }
 
 /// Returns the seccomp filter that stops a thread at [`SYSCALLS`] and [`ASYNC_IO_SYSCALLS`], and
 /// when it sends one of the [`CRASH_SIGNALS`].
 pub(super) fn seccomp_filter() -> Vec<sock_filter> {
-    const X86_64: u32 = 0xc000_003e;
     let instruction = |code: u32, k: u32, jt, jf| sock_filter { code: code as u16, jt, jf, k };
     let load = |offset| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset, 0, 0);
     let skip_unless = |test: u32, k, count| instruction(libc::BPF_JMP | test, k, 0, count);
     let result = |action| instruction(libc::BPF_RET, action, 0, 0);
     let allow = result(libc::SECCOMP_RET_ALLOW);
-    let mut filter = vec![load(4), instruction(libc::BPF_JMP | libc::BPF_JEQ, X86_64, 1, 0), allow];
+    let mut filter =
+        vec![load(4), instruction(libc::BPF_JMP | libc::BPF_JEQ, AUDIT_NUMBER, 1, 0), allow];
     filter.push(load(0));
     for TracedSyscall(number, _, _, effect) in &SYSCALLS {
         // The call is trapped only if each listed argument has one of the given bits set.
@@ -138,14 +140,15 @@ pub(super) fn seccomp_filter() -> Vec<sock_filter> {
             let test = skip_unless(libc::BPF_JSET, bits.cast_unsigned(), body.len() as u8 - 1);
             body.splice(..0, [load(16 + 8 * argument as u32), test]);
         }
-        filter.push(skip_unless(libc::BPF_JEQ, *number, body.len() as u8));
+        filter.push(skip_unless(libc::BPF_JEQ, *number as u32, body.len() as u8));
         filter.extend(body);
     }
     for (number, _) in ASYNC_IO_SYSCALLS {
-        filter.push(skip_unless(libc::BPF_JEQ, number, 1));
+        filter.push(skip_unless(libc::BPF_JEQ, number as u32, 1));
         filter.push(result(libc::SECCOMP_RET_TRACE));
     }
-    filter.extend([skip_unless(libc::BPF_JEQ, KILL, 1 + 2 * CRASH_SIGNALS.len() as u8), load(24)]);
+    let kill = libc::SYS_kill as u32;
+    filter.extend([skip_unless(libc::BPF_JEQ, kill, 1 + 2 * CRASH_SIGNALS.len() as u8), load(24)]);
     for signal in CRASH_SIGNALS {
         filter.push(skip_unless(libc::BPF_JEQ, signal.cast_unsigned(), 1));
         filter.push(result(libc::SECCOMP_RET_TRACE));
@@ -176,9 +179,9 @@ impl FileSyscall {
         (output, log): (&Path, &Path),
     ) -> Option<Self> {
         let TracedSyscall(_, name, target, effect) =
-            SYSCALLS.iter().find(|kind| u64::from(kind.0) == registers.syscall_number())?;
+            SYSCALLS.iter().find(|kind| kind.0 == registers.syscall_number())?;
         let mut arguments = registers.arguments();
-        if registers.syscall_number() == u64::from(OPENAT2) {
+        if registers.syscall_number() == OPENAT2 {
             let changes_file = |flags: &u64| *flags as i32 & (libc::O_CREAT | libc::O_TRUNC) != 0;
             arguments[2] = read_word(thread, arguments[2]).filter(changes_file)?;
         }
@@ -240,7 +243,7 @@ impl FileSyscall {
     pub(super) fn written_bytes(&self, thread: Tid, registers: &Registers) -> Vec<u8> {
         const MAX_BYTES: u64 = 16 << 10;
         let [_, address, count, ..] = self.arguments;
-        if registers.syscall_number() == 1 {
+        if registers.syscall_number() == libc::SYS_write {
             return read_memory(thread, address, count.min(MAX_BYTES));
         }
         let vectors = read_memory(thread, address, 16 * count.min(16));

@@ -47,11 +47,11 @@ impl NodeSupervisors {
             has_crash_points: plan.faults.needs_supervisor(),
             lists_functions: plan.faults.lists_crash_points(),
             has_power_loss: plan.faults.has_power_loss(),
-            // Power losses can be simulated only on x86-64. On other CPU architectures, they are
-            // skipped with a message.
+            // Power losses can be simulated only on x86-64 and ARM64. Elsewhere, they are skipped
+            // with a message.
             models_power_loss: plan.faults.has_power_loss()
                 && !has_disks
-                && cfg!(target_arch = "x86_64"),
+                && cfg!(any(target_arch = "x86_64", target_arch = "aarch64")),
             tracks_first_start: plan.faults.tracks_first_start(),
             allows_async_io: plan.faults.allows_async_io(),
             has_commands: plan.workload.commands().is_some(),

@@ -36,7 +36,7 @@ impl Omission {
     pub(super) fn of_untraced_nodes() -> Self {
         Omission::new(
             "the nodes cannot be traced",
-            "use a database or a store file that starts its nodes, on x86-64",
+            "use a database or a store file that starts its nodes, on x86-64 or ARM64",
         )
     }
 

@@ -44,10 +44,8 @@ pub(super) const USER_SYSCALLS: [libc::c_long; 3] =
     [libc::SYS_setuid, libc::SYS_setreuid, libc::SYS_setresuid];
 /// The system calls that change the owner of a file or the groups of a process.
 const OWNER_AND_GROUP_SYSCALLS: &[libc::c_long] = &[
-    #[cfg(target_arch = "x86_64")]
-    libc::SYS_chown,
-    #[cfg(target_arch = "x86_64")]
-    libc::SYS_lchown,
+    crate::os::architecture::SYS_CHOWN,
+    crate::os::architecture::SYS_LCHOWN,
     libc::SYS_fchown,
     libc::SYS_fchownat,
     libc::SYS_setgroups,
