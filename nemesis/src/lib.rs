@@ -86,9 +86,8 @@ pub use self::{
     os::exchange::{ChangeNotifier, Exchange, Outbox, QuietRequest, Tail},
     os::guest::{Guest, GuestCommand},
     os::memory::cpu_time_of,
-    os::namespace::is_real_root,
     os::process_group::ProcessGroup,
-    os::tool::{Tool, can_mount_volumes, lacks_link_tools},
+    os::tool::{Tool, can_mount_volumes, is_real_root, lacks_link_tools, lacks_namespaces},
     os::{proxy_variables, runner, shortage},
     random::disk_faults::DiskFaults,
 };

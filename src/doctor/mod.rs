@@ -28,9 +28,12 @@ use serde::{Deserialize, Serialize};
 pub(crate) use scratch_dir::heal_abandoned;
 pub(crate) use user_namespaces::apparmor_profile;
 #[cfg(target_os = "linux")]
-pub(crate) use user_namespaces::sandbox_requirement;
+pub(crate) use {network_probes::describe_protection, user_namespaces::check_namespaces};
 
 pub use crate::deprecated::renamed::doctor::*;
+
+/// The label of the report about what only namespaces allow. It is present only if they are missing.
+pub(crate) const MOUNTS: &str = "images, Compose files, host names";
 
 /// The reason that a fault does not work.
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -50,8 +53,8 @@ pub enum Area {
     Processes,
     /// Clock and disk faults for built-in stores.
     Nodes,
-    /// Network faults for any store, using one network namespace per node in an unprivileged
-    /// sandbox.
+    /// Network faults for any store, in an unprivileged sandbox. Each node has a network namespace,
+    /// or else a loopback address.
     Hosts,
     /// Like [`Area::Hosts`], but with root privileges.
     HostsAsRoot,
@@ -69,10 +72,10 @@ impl Area {
             Area::Links => "network faults for built-in stores (TCP proxies)",
             Area::Processes => "process faults for any store",
             Area::Nodes => "clock and disk faults for built-in stores",
-            Area::Hosts => "network faults for any store (network namespaces, without root)",
+            Area::Hosts => "network faults for any store (without root)",
             Area::HostsAsRoot => "network faults for any store (network namespaces, as root)",
             Area::Clocks => "clock faults for any store",
-            Area::Disks => "faults of real disks (on x86-64, `power-loss` works without them)",
+            Area::Disks => "faults of real disks (`power-loss` works without them)",
         }
     }
 }

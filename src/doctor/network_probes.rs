@@ -3,17 +3,17 @@
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rashomon_nemesis::hosts::{
-    CommandHost, Hosts, HostsError, PublishedPort, privileged_sandbox, sandbox,
+    CommandHost, Hosts, HostsError, Protection, PublishedPort, has_namespaces, privileged_sandbox,
+    sandbox, sandbox_without_namespaces,
 };
 use rashomon_nemesis::{Action, CleanupJournal, Identity, Node};
 
-use super::{Area, Failure, ProbeReport, ProbeResult, fail, sandbox_requirement};
+use super::{Area, Failure, MOUNTS, ProbeReport, ProbeResult, check_namespaces, fail};
 
 const N1: Node = Node(1);
 const N2: Node = Node(2);
@@ -40,7 +40,18 @@ pub(super) async fn run_probes(
         Ok(program) => program,
         Err(error) => return vec![ProbeReport::of(Area::Hosts, "all", Err(error.into()))],
     };
-    let mut findings = probe_in(Area::Hosts, "hosts", rootless_sandbox(&program).await).await;
+    let mut findings = Vec::new();
+    if let Err(remedy) = check_namespaces(sandbox) {
+        let (command, _guard) = match sandbox_without_namespaces(&program) {
+            Ok((command, guard)) => (Ok(command), Some(guard)),
+            Err(error) => (fail(format!("{remedy}; and without namespaces: {error}")), None),
+        };
+        findings.extend(probe_in(Area::Hosts, "hosts", command).await);
+        findings.push(ProbeReport::of(Area::Hosts, MOUNTS, fail(remedy)));
+    } else {
+        findings
+            .extend(probe_in(Area::Hosts, "hosts", sandbox(&program).map_err(Into::into)).await);
+    }
     if !stop.load(Ordering::Relaxed) {
         let as_root = match root {
             // Root uses a sandbox too, so that the probes leave nothing behind and do not touch the
@@ -90,24 +101,23 @@ async fn wait_for_stop(stop: &AtomicBool) {
     }
 }
 
-async fn rootless_sandbox(program: &Path) -> Result<Command, Failure> {
-    let result = tokio::process::Command::from(sandbox(Path::new("true"))?).output().await?;
-    if result.status.success() {
-        return Ok(sandbox(program)?);
+/// Returns what a node that is confined without namespaces can still do to the machine's files.
+pub(crate) fn describe_protection(protection: Protection) -> &'static str {
+    match protection {
+        Protection::None => "Without Landlock, they can change your files",
+        Protection::ExceptTruncation => {
+            "Confined nodes can still truncate your files, and change their modes and times"
+        }
+        Protection::Contents => "Confined nodes can still change the modes and times of your files",
     }
-    fail(format!(
-        "no sandbox could be created: {}; {}",
-        error_output(&result),
-        sandbox_requirement()
-    ))
 }
 
-fn error_output(output: &Output) -> String {
+pub(super) fn error_output(output: &Output) -> String {
     let stderr = String::from_utf8_lossy(&output.stderr).trim().replace('\n', "; ");
     if stderr.is_empty() { format!("the process ended with {}", output.status) } else { stderr }
 }
 
-/// Probes every network fault. Must run with permission to create network namespaces.
+/// Probes the network faults. Must run in a sandbox.
 pub(super) async fn probe_all(area: Area) -> Vec<ProbeReport> {
     let mut hosts = match Hosts::open([N1, N2]).await {
         Ok(hosts) => hosts,
@@ -119,8 +129,22 @@ pub(super) async fn probe_all(area: Area) -> Vec<ProbeReport> {
             return vec![ProbeReport::of(area, "all", fail(format!("{error}; {needs}")))];
         }
     };
-    let addresses = format!("two hosts, {} and {}", hosts.address(N1), hosts.address(N2));
+    let kind = if has_namespaces() { "network namespaces" } else { "loopback addresses" };
+    let addresses = format!("two {kind}, {} and {}", hosts.address(N1), hosts.address(N2));
     let mut findings = vec![ProbeReport::of(area, "a network for each node", Ok(addresses))];
+    if !has_namespaces() {
+        // The proxies do not delay datagrams, with which the other faults are observed.
+        let probes = PROBES.into_iter().filter(|(fault, ..)| !["slow", "hold"].contains(fault));
+        for (fault, line, _, probe) in probes {
+            let result = inject_and_observe(&mut hosts, line, probe).await;
+            findings.push(ProbeReport::of(area, fault, result));
+        }
+        let protection = Protection::of_machine();
+        let said = describe_protection(protection).to_owned();
+        let result = if protection == Protection::None { fail(said) } else { Ok(said) };
+        findings.push(ProbeReport::of(area, "confine", result));
+        return findings;
+    }
     for (fault, line, kernel, probe) in PROBES {
         let result = inject_and_observe(&mut hosts, line, probe).await;
         findings.push(ProbeReport::of(area, fault, with_requirement(result, kernel)));
@@ -145,12 +169,12 @@ async fn open_command_host(hosts: &Hosts) -> ProbeResult {
 }
 
 /// A function that checks the effect of a fault, using sockets at both ends of a link.
-type FaultObserver = fn(&mut LinkEndpoints) -> ProbeResult;
+type FaultObserver = fn(&mut LinkEndpoints, &Hosts) -> ProbeResult;
 
 /// For each fault: its name, its schedule step, the kernel features it needs, and the function that
 /// observes it.
 const PROBES: [(&str, &str, &str, FaultObserver); 7] = [
-    ("cut", "cut n1 -> n2", "nftables for bridges (NF_TABLES_BRIDGE)", observe_cut),
+    ("cut", "cut n1 -> n2", "NF_TABLES_NETDEV and NETFILTER_INGRESS", observe_cut),
     (
         "lose",
         "lose n1 -> n2 at 50%",
@@ -169,12 +193,12 @@ async fn inject_and_observe(hosts: &mut Hosts, line: &str, probe: FaultObserver)
     let Action::Link(fault, links) = line.parse()? else { return fail("not a network fault") };
     let injected = hosts.inject(fault, &links).await;
     let observed = match injected {
-        Ok(()) => probe(&mut endpoints),
+        Ok(()) => probe(&mut endpoints, hosts),
         Err(error) => Err(error.into()),
     };
     hosts.heal().await?;
     let observed = observed?;
-    if endpoints.count_delivered(1, ARRIVAL_TIMEOUT, false)? == 0 {
+    if endpoints.count_delivered(hosts, 1, ARRIVAL_TIMEOUT, false)? == 0 {
         return fail(format!("{observed}; but no packet arrived after the fault was healed"));
     }
     Ok(observed)
@@ -199,6 +223,9 @@ impl LinkEndpoints {
         for end in [&stream, &accepted] {
             end.set_read_timeout(Some(ARRIVAL_TIMEOUT))?;
         }
+        // Once a byte has arrived, a proxy between the ends has set up the connection too.
+        (&stream).write_all(b"?")?;
+        (&accepted).read_exact(&mut [0])?;
         Ok(LinkEndpoints { near: bind(N1)??, far: bind(N2)??, stream, accepted })
     }
 
@@ -206,6 +233,7 @@ impl LinkEndpoints {
     /// number that arrive.
     fn count_delivered(
         &self,
+        hosts: &Hosts,
         count: u32,
         timeout: Duration,
         reverse: bool,
@@ -213,9 +241,8 @@ impl LinkEndpoints {
         let (from, to) = if reverse { (&self.far, &self.near) } else { (&self.near, &self.far) };
         let (target, mut arrived) = (to.local_addr()?, 0);
         to.set_read_timeout(Some(timeout))?;
-        for _ in 0..count {
-            from.send_to(b"?", target)?;
-        }
+        let send = || (0..count).try_for_each(|_| from.send_to(b"?", target).map(drop));
+        hosts.within(if reverse { N2 } else { N1 }, send)??;
         while arrived < count && to.recv(&mut [0]).is_ok() {
             arrived += 1;
         }
@@ -223,10 +250,10 @@ impl LinkEndpoints {
     }
 }
 
-fn observe_cut(endpoints: &mut LinkEndpoints) -> ProbeResult {
+fn observe_cut(endpoints: &mut LinkEndpoints, hosts: &Hosts) -> ProbeResult {
     let (forward, reverse) = (
-        endpoints.count_delivered(10, SILENCE_TIMEOUT, false)?,
-        endpoints.count_delivered(10, ARRIVAL_TIMEOUT, true)?,
+        endpoints.count_delivered(hosts, 10, SILENCE_TIMEOUT, false)?,
+        endpoints.count_delivered(hosts, 10, ARRIVAL_TIMEOUT, true)?,
     );
     match (forward, reverse) {
         (0, 10) => {
@@ -236,15 +263,15 @@ fn observe_cut(endpoints: &mut LinkEndpoints) -> ProbeResult {
     }
 }
 
-fn observe_packet_loss(endpoints: &mut LinkEndpoints) -> ProbeResult {
-    let lost = 100 - endpoints.count_delivered(100, SILENCE_TIMEOUT, false)?;
+fn observe_packet_loss(endpoints: &mut LinkEndpoints, hosts: &Hosts) -> ProbeResult {
+    let lost = 100 - endpoints.count_delivered(hosts, 100, SILENCE_TIMEOUT, false)?;
     match lost {
         1..100 => Ok(format!("{lost} of 100 packets were dropped (target: 50%)")),
         _ => fail(format!("{lost} of 100 packets were dropped (target: 50%)")),
     }
 }
 
-fn observe_half_open(endpoints: &mut LinkEndpoints) -> ProbeResult {
+fn observe_half_open(endpoints: &mut LinkEndpoints, _: &Hosts) -> ProbeResult {
     let gone = endpoints.accepted.read(&mut [0]).is_err();
     endpoints.stream.write_all(b"?")?;
     endpoints.stream.set_read_timeout(Some(SILENCE_TIMEOUT))?;
@@ -259,11 +286,11 @@ fn observe_half_open(endpoints: &mut LinkEndpoints) -> ProbeResult {
     }
 }
 
-fn observe_delay(endpoints: &mut LinkEndpoints) -> ProbeResult {
+fn observe_delay(endpoints: &mut LinkEndpoints, hosts: &Hosts) -> ProbeResult {
     let mut times = Vec::new();
     for _ in 0..5 {
         let start = Instant::now();
-        if endpoints.count_delivered(1, ARRIVAL_TIMEOUT, false)? == 0 {
+        if endpoints.count_delivered(hosts, 1, ARRIVAL_TIMEOUT, false)? == 0 {
             return fail("a packet was dropped instead of delayed");
         }
         times.push(start.elapsed());
@@ -274,14 +301,14 @@ fn observe_delay(endpoints: &mut LinkEndpoints) -> ProbeResult {
     if ms >= 40.0 { Ok(observed) } else { fail(observed) }
 }
 
-fn observe_hold(endpoints: &mut LinkEndpoints) -> ProbeResult {
-    match endpoints.count_delivered(1, SILENCE_TIMEOUT, false)? {
+fn observe_hold(endpoints: &mut LinkEndpoints, hosts: &Hosts) -> ProbeResult {
+    match endpoints.count_delivered(hosts, 1, SILENCE_TIMEOUT, false)? {
         0 => Ok("a packet was held, and delivery resumed after healing".to_owned()),
         _ => fail("a packet was delivered instead of held"),
     }
 }
 
-fn observe_bandwidth_limit(endpoints: &mut LinkEndpoints) -> ProbeResult {
+fn observe_bandwidth_limit(endpoints: &mut LinkEndpoints, _: &Hosts) -> ProbeResult {
     let start = Instant::now();
     let mut received = vec![0; 100_000];
     let LinkEndpoints { stream, accepted, .. } = endpoints;
@@ -296,7 +323,7 @@ fn observe_bandwidth_limit(endpoints: &mut LinkEndpoints) -> ProbeResult {
     if ms >= 250.0 { Ok(observed) } else { fail(observed) }
 }
 
-fn observe_reset(endpoints: &mut LinkEndpoints) -> ProbeResult {
+fn observe_reset(endpoints: &mut LinkEndpoints, _: &Hosts) -> ProbeResult {
     endpoints.stream.write_all(b"?")?;
     match endpoints.stream.read(&mut [0]) {
         Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => {

@@ -1,7 +1,6 @@
 //! Finds the kernel setting that forbids user namespaces, and suggests the command that allows
 //! them.
 
-use std::fs;
 use std::path::Path;
 
 use rashomon_harness::shell::quote;
@@ -11,17 +10,34 @@ const APPARMOR_PROFILE: &str = include_str!("../../deploy/apparmor/rashomon");
 /// The placeholder path of the binary in the AppArmor profile, which is replaced by the real path.
 const DEFAULT_BINARY_PATH: &str = "/usr/local/bin/rashomon";
 
-/// Returns what the sandbox needs on this machine, as a phrase that begins with "needs".
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
-pub(crate) fn sandbox_requirement() -> String {
+/// The options with which Docker lets a container create namespaces, and mount `/proc` in them.
+const DOCKER_OPTIONS: &str = "--security-opt seccomp=unconfined --security-opt apparmor=unconfined \
+                              --security-opt systempaths=unconfined";
+
+/// Checks that a `sandbox` with namespaces can be created. Otherwise returns the reason and the remedy.
+#[cfg(target_os = "linux")]
+pub(crate) fn check_namespaces(
+    sandbox: fn(&Path) -> Result<std::process::Command, rashomon_nemesis::hosts::HostsError>,
+) -> Result<(), String> {
+    use rashomon_nemesis::Tool;
+
+    if let Some(advice) = Tool::installation_advice(&Tool::missing(&Tool::SANDBOX)) {
+        return Err(advice);
+    }
+    let mut command = sandbox(Path::new("true")).map_err(|error| error.to_string())?;
+    let output = command.output().map_err(|error| error.to_string())?;
+    if output.status.success() {
+        return Ok(());
+    }
     let binary = std::env::current_exe().unwrap_or_else(|_| "rashomon".into());
-    describe_missing_permission(
-        &|setting| fs::read_to_string(Path::new("/proc/sys").join(setting)).ok(),
-        &binary,
-    )
+    let read = |setting: &str| std::fs::read_to_string(Path::new("/proc/sys").join(setting)).ok();
+    let error = super::network_probes::error_output(&output);
+    Err(format!("the sandbox ({error}) {}", describe_missing_permission(&read, &binary)))
 }
 
-/// Implements [`sandbox_requirement`]. `read` returns the contents of a file under `/proc/sys`.
+/// Returns what namespaces need on this machine, as a phrase that begins with "needs". `read` returns
+/// the contents of a file under `/proc/sys`.
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 fn describe_missing_permission(read: &dyn Fn(&str) -> Option<String>, binary: &Path) -> String {
     let is = |setting: &str, value: &str| read(setting).is_some_and(|it| it.trim() == value);
     if is("user/max_user_namespaces", "0") {
@@ -37,7 +53,9 @@ fn describe_missing_permission(read: &dyn Fn(&str) -> Option<String>, binary: &P
             quote(binary.display())
         )
     } else {
-        "needs permission to create namespaces; a container must allow `unshare` and `mount`".into()
+        format!(
+            "needs permission to create namespaces: give `docker run` the options `{DOCKER_OPTIONS}`"
+        )
     }
 }
 
@@ -69,7 +87,7 @@ mod tests {
                 "1",
                 "`'/my bin/rashomon' doctor --apparmor-profile | sudo tee /etc/apparmor.d/rashomon",
             ),
-            ("kernel/apparmor_restrict_unprivileged_userns", "0", "a container must allow"),
+            ("kernel/apparmor_restrict_unprivileged_userns", "0", "systempaths=unconfined"),
         ] {
             let read = |name: &str| (name == setting).then(|| format!("{value}\n"));
             let text = describe_missing_permission(&read, Path::new("/my bin/rashomon"));

@@ -159,8 +159,7 @@ impl<'a> Runner<'a> {
     pub async fn run(self, directory: &RunDir) -> Result<Finished, RunnerError> {
         let Runner { system, plan, watcher, tally, mut control } = self;
         let plan = &plan.resolved(system).map_err(|error| RunError::System(error.into()))?;
-        let mut file =
-            PlanFile::new(plan.clone(), control.recovery_timeout).with_targets_of(system);
+        let mut file = PlanFile::new(plan.clone(), control.recovery_timeout).with_nodes_of(system);
         file.awaits_failovers = control.awaits_failovers && plan.faults.has_default_timing();
         let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
         let inputs = inputs::Inputs::of(system, &[plan.workload]);

@@ -38,6 +38,10 @@ pub struct PlanFile {
     /// The names of the nodes from which random faults pick, in order, if nodes have names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) fault_targets: Vec<String>,
+    /// Whether the nodes had loopback addresses and link proxies, because the machine gave them no
+    /// namespaces. A repetition uses whichever its own machine allows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    without_namespaces: bool,
     /// The plan.
     #[serde(flatten)]
     pub plan: Plan,
@@ -67,15 +71,21 @@ impl PlanFile {
         PlanFile {
             recovery_timeout_ms,
             awaits_failovers: false,
+            without_namespaces: false,
             fault_targets: Vec::new(),
             plan,
             unknown: BTreeMap::new(),
         }
     }
 
-    /// Records the nodes of `system` from which random faults pick.
-    pub(crate) fn with_targets_of(self, system: &dyn System) -> Self {
-        PlanFile { fault_targets: super::targets::fault_targets(system), ..self }
+    /// Records the nodes of `system` from which random faults pick, and how they are connected.
+    pub(crate) fn with_nodes_of(self, system: &dyn System) -> Self {
+        let without_namespaces = system.needs_hosts() && rashomon_nemesis::lacks_namespaces();
+        PlanFile {
+            fault_targets: super::targets::fault_targets(system),
+            without_namespaces,
+            ..self
+        }
     }
 
     /// Reads the plan file at `path`.

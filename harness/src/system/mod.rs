@@ -120,6 +120,13 @@ pub trait System: Send + Sync {
         false
     }
 
+    /// Returns what keeps the nodes from running without namespaces, if anything does, as a clause such
+    /// as "store.toml:3: `image` needs namespaces".
+    #[doc(hidden)]
+    fn why_needs_namespaces(&self) -> Option<String> {
+        None
+    }
+
     /// Downloads anything the nodes need, such as images. Called before entering the sandbox, while
     /// the network is still reachable.
     ///

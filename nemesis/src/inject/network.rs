@@ -14,7 +14,7 @@ use crate::language::fault::shutdown::Shutdown;
 use crate::language::grudge::Grudge;
 use crate::language::nodes::Node;
 
-/// The network between the nodes: either TCP proxies, or a network namespace for each node.
+/// The network between the nodes: either TCP proxies, or a virtual host for each node.
 #[doc(hidden)]
 pub trait Network: Send {
     /// Whether the processes are built-in nodes, which accept clock, disk and shutdown commands on
@@ -118,7 +118,7 @@ impl Network for Hosts {
     }
 
     fn namespace(&self, node: Node) -> Option<PathBuf> {
-        Some(Hosts::namespace(self, node))
+        Hosts::namespace(self, node)
     }
 
     fn cut_power(&mut self, node: Node) -> Result<(), InjectError> {

@@ -14,13 +14,14 @@ use tokio::process::ChildStdin;
 use tokio::sync::watch;
 
 #[cfg(target_os = "linux")]
-use crate::inject::hosts::{ConfinedHost, Watcher};
+use crate::inject::hosts::{ConfinedHost, LoopbackHost, Watcher};
 #[cfg(target_os = "linux")]
 use crate::inject::supervisor::Supervisor;
 use crate::os::crash_signal::CrashSignal;
 use crate::os::exchange::Exchange;
 use crate::os::guest::GuestCommand;
 use crate::os::process::Launch;
+use crate::os::process_set::ProcessSet;
 
 /// The isolation (network namespace and read-only file system) and the ptrace supervisor with which
 /// a node's processes start. Both are optional.
@@ -28,6 +29,9 @@ use crate::os::process::Launch;
 pub(crate) struct SpawnEnvironment {
     #[cfg(target_os = "linux")]
     pub(crate) host: Option<ConfinedHost>,
+    /// The node's host, if there are no namespaces.
+    #[cfg(target_os = "linux")]
+    pub(crate) loopback: Option<LoopbackHost>,
     #[cfg(target_os = "linux")]
     pub(crate) supervisor: Option<Supervisor>,
     /// The directory through which the node sends assertions.
@@ -35,6 +39,15 @@ pub(crate) struct SpawnEnvironment {
 }
 
 impl SpawnEnvironment {
+    /// Returns the processes that this environment starts, if it can tell them without a namespace.
+    pub(crate) fn host_processes(&self) -> Option<ProcessSet> {
+        #[cfg(target_os = "linux")]
+        if let Some(loopback) = &self.loopback {
+            return Some(loopback.processes());
+        }
+        None
+    }
+
     /// Whether the node runs its image's entry point.
     pub(crate) fn is_container(&self) -> bool {
         #[cfg(target_os = "linux")]
@@ -119,6 +132,10 @@ impl SpawnEnvironment {
             child.crash = crash;
             return Ok((child, input.filter(|_| !host.has_empty_input())));
         }
+        #[cfg(target_os = "linux")]
+        if let Some(loopback) = &self.loopback {
+            return loopback.spawn(command, true, |command| self.fork(command))?.adopt(None);
+        }
         self.fork(command)?.adopt(None)
     }
 
@@ -149,9 +166,10 @@ impl SpawnEnvironment {
                     false => self.fork(command),
                 }
             };
-            let spawned = match &self.host {
-                Some(host) => host.confinement.spawn_beside(pid, command, spawn),
-                None => on_thread(|| enter_network_of(pid).and_then(|()| spawn(command))),
+            let spawned = match (&self.host, &self.loopback) {
+                (Some(host), _) => host.confinement.spawn_beside(pid, command, spawn),
+                (None, Some(loopback)) => loopback.spawn(command, false, spawn),
+                (None, None) => on_thread(|| enter_network_of(pid).and_then(|()| spawn(command))),
             };
             return Ok(spawned?.adopt(Some(name))?.0);
         }

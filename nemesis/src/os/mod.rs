@@ -10,14 +10,16 @@ pub(crate) mod journal;
 #[cfg(target_os = "linux")]
 pub(crate) mod mappings;
 pub(crate) mod memory;
-pub(crate) mod namespace;
 pub(crate) mod process;
 pub(crate) mod process_group;
+pub(crate) mod process_set;
 #[doc(hidden)]
 pub mod proxy_variables;
 #[doc(hidden)]
 pub mod runner;
 #[doc(hidden)]
 pub mod shortage;
+#[cfg(target_os = "linux")]
+pub(crate) mod socket_options;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux runs the tools"))]
 pub(crate) mod tool;

@@ -25,7 +25,7 @@ use crate::language::nodes::Node;
 use crate::os::child::{Child, LogCopier, SpawnEnvironment};
 use crate::os::guest::{Guest, GuestCommand, Guests};
 use crate::os::journal::{CleanupJournal, Identity, JournalEntry, JournalError, Resource};
-use crate::os::namespace::{Namespace, has_released_files};
+use crate::os::process_set::{ProcessSet, has_released_files};
 
 /// Length of one run-and-pause cycle of a throttled process.
 const THROTTLE_PERIOD: Duration = Duration::from_millis(100);
@@ -107,8 +107,8 @@ pub struct NodeProcess {
     is_paused: bool,
     /// The original memory limit, while an out-of-memory fault is active.
     original_memory_limit: Option<Rlimit>,
-    /// The network namespace that contains the node's other processes.
-    namespace: Option<Namespace>,
+    /// All processes on the node's host.
+    host_processes: Option<ProcessSet>,
     /// The node's processes that were killed with the current one, if that was killed.
     killed: Option<BTreeSet<i32>>,
     /// The exit status, once the process has been reaped.
@@ -163,6 +163,7 @@ impl NodeProcess {
         Ok(NodeProcess {
             node,
             launch,
+            host_processes: environment.host_processes(),
             environment,
             journal,
             child,
@@ -172,7 +173,6 @@ impl NodeProcess {
             throttle: JoinSet::new(),
             is_paused: false,
             original_memory_limit: None,
-            namespace: None,
             killed: None,
             status: None,
             is_exit_known: AtomicBool::new(false),
@@ -180,9 +180,9 @@ impl NodeProcess {
         })
     }
 
-    /// Makes SIGKILL, SIGSTOP and SIGCONT reach every process in `namespace`.
-    pub(crate) fn set_namespace(&mut self, namespace: Option<Namespace>) {
-        self.namespace = namespace;
+    /// Makes SIGKILL, SIGSTOP and SIGCONT reach all `processes`.
+    pub(crate) fn set_host_processes(&mut self, processes: Option<ProcessSet>) {
+        self.host_processes = processes;
     }
 
     /// Whether the node runs its image's entry point, so that its other processes end with the first
@@ -198,10 +198,10 @@ impl NodeProcess {
 
     /// Kills the node's remaining processes, and waits until they have released their ports and
     /// files.
-    pub(crate) async fn wait_for_namespace_processes(&mut self) {
+    pub(crate) async fn wait_for_host_processes(&mut self) {
         let (began, mut exiting) = (Instant::now(), self.killed.take().unwrap_or_default());
         loop {
-            exiting.extend(self.namespace.iter().flat_map(Namespace::kill));
+            exiting.extend(self.host_processes.iter().flat_map(ProcessSet::kill));
             exiting.retain(|pid| !has_released_files(*pid));
             if exiting.is_empty() || began.elapsed() >= SIGNAL_TIMEOUT {
                 return;
@@ -210,10 +210,10 @@ impl NodeProcess {
         }
     }
 
-    /// Whether the process has entered the node's namespace, which takes a moment after its start.
-    /// Faults find a node's processes by their namespace, and miss one that is still outside.
-    fn is_in_namespace(&self, pid: u32) -> bool {
-        self.namespace.iter().all(|it| it.contains_process(&pid.to_string()))
+    /// Whether the process has entered the node's host, which takes a moment after its start.
+    /// Faults find a node's processes by their host, and miss one that is still outside.
+    fn is_on_host(&self, pid: u32) -> bool {
+        self.host_processes.iter().all(|it| it.contains_process(&pid.to_string()))
     }
 
     /// Starts `command` inside the node. Returns `None` if the node is starting, paused or has exited.
@@ -222,7 +222,7 @@ impl NodeProcess {
         if self.is_paused || has_exited() {
             return Ok(None);
         }
-        let Some(pid) = self.pid().filter(|pid| self.is_in_namespace(*pid)) else {
+        let Some(pid) = self.pid().filter(|pid| self.is_on_host(*pid)) else {
             return Ok(None);
         };
         match Guest::start_in(&self.environment, Some(pid), command) {
@@ -231,7 +231,7 @@ impl NodeProcess {
                 Ok(Some(guest))
             }
             // An exiting process leaves its namespaces before it has an exit status.
-            Err(_) if has_exited() || !self.is_in_namespace(pid) => Ok(None),
+            Err(_) if has_exited() || !self.is_on_host(pid) => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -298,14 +298,14 @@ impl NodeProcess {
     pub async fn pause(&mut self) -> Result<bool, ProcessError> {
         self.throttle.shutdown().await;
         let Some(pid) = self.running_pid()? else { return Ok(false) };
-        let others = self.namespace.clone();
+        let others = self.host_processes.clone();
         if self.unless_gone(send_sigstop_to_all(pid, others.as_ref()))?.is_none() {
             return Ok(false);
         }
         self.is_paused = true;
         let began = Instant::now();
         let is_running = |child: &Child| {
-            !child.has_stopped() || others.as_ref().is_some_and(Namespace::is_running)
+            !child.has_stopped() || others.as_ref().is_some_and(ProcessSet::is_running)
         };
         while is_running(&self.child)
             && self.exited()?.is_none()
@@ -328,7 +328,7 @@ impl NodeProcess {
     /// Fails if the signal cannot be sent.
     pub fn resume(&mut self) -> Result<bool, ProcessError> {
         self.is_paused = false;
-        self.namespace.iter().for_each(Namespace::resume);
+        self.host_processes.iter().for_each(ProcessSet::resume);
         self.send_signal(Signal::CONT)
     }
 
@@ -342,12 +342,12 @@ impl NodeProcess {
         let Some(pid) = self.running_pid()? else { return Ok(false) };
         self.throttle.abort_all();
         self.is_paused = false;
-        let others = self.namespace.clone();
+        let others = self.host_processes.clone();
         self.throttle.spawn(async move {
             let run_time = THROTTLE_PERIOD * u32::from(share.get().min(100)) / 100;
             // An error means that the process has exited.
             while kill_process(pid, Signal::CONT).is_ok() {
-                others.iter().for_each(Namespace::resume);
+                others.iter().for_each(ProcessSet::resume);
                 tokio::time::sleep(run_time).await;
                 if send_sigstop_to_all(pid, others.as_ref()).is_err() {
                     return;
@@ -473,7 +473,9 @@ impl NodeProcess {
             return Ok(());
         }
         self.set_exit_requested(true);
-        self.killed.get_or_insert_default().extend(self.namespace.iter().flat_map(Namespace::kill));
+        self.killed
+            .get_or_insert_default()
+            .extend(self.host_processes.iter().flat_map(ProcessSet::kill));
         self.child.start_kill().map_err(|source| self.control_error(source))
     }
 
@@ -527,7 +529,7 @@ impl NodeProcess {
         self.guests.end();
         self.kill().await?;
         if self.was_killed() || self.is_container() {
-            self.wait_for_namespace_processes().await;
+            self.wait_for_host_processes().await;
         }
         (self.is_paused, self.original_memory_limit) = (false, None);
         (self.child, self.stdin_pipe, self.entry, self.log_copier) =
@@ -535,7 +537,7 @@ impl NodeProcess {
         self.status = None;
         self.set_exit_requested(false);
         let began = Instant::now();
-        while self.pid().is_some_and(|pid| !self.is_in_namespace(pid))
+        while self.pid().is_some_and(|pid| !self.is_on_host(pid))
             && self.child.peek_exit().is_none()
             && began.elapsed() < SIGNAL_TIMEOUT
         {
@@ -549,8 +551,8 @@ impl NodeProcess {
     }
 }
 
-/// Sends SIGSTOP to the process `first`, and to every process in the network namespace `others`.
-fn send_sigstop_to_all(first: Pid, others: Option<&Namespace>) -> io::Result<()> {
+/// Sends SIGSTOP to the process `first`, and to `others`.
+fn send_sigstop_to_all(first: Pid, others: Option<&ProcessSet>) -> io::Result<()> {
     kill_process(first, Signal::STOP)?;
     if let Some(others) = others {
         others.stop();

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tokio::process::Command;
 
-use crate::os::namespace::is_real_root;
 use crate::os::runner::{self, Background, CommandError, Options};
 
 /// Timeout for a tool. It is long, so that only a hang reaches it, even on a busy machine.
@@ -49,17 +48,35 @@ impl ToolError {
     }
 }
 
+/// Whether this process is root on the machine, not only in a user namespace.
+pub fn is_real_root() -> bool {
+    let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    let is_initial_namespace = map.split_whitespace().eq(["0", "0", "4294967295"]);
+    is_initial_namespace && rustix::process::geteuid().is_root()
+}
+
+/// Returns whether this process is in a sandbox that lacks namespaces.
+pub fn lacks_namespaces() -> bool {
+    #[cfg(target_os = "linux")]
+    return !crate::hosts::has_namespaces();
+    #[cfg(not(target_os = "linux"))]
+    false
+}
+
 /// Returns whether nodes can get disks of their own. Otherwise power loss is simulated.
 pub fn can_mount_volumes() -> bool {
     let has_loop_devices =
         ["/dev/loop-control", "/dev/loop0"].iter().any(|device| Path::new(device).exists());
-    is_real_root() && has_loop_devices && Tool::missing(&[MKFS_EXT4, LOSETUP]).is_empty()
+    is_real_root()
+        && !lacks_namespaces()
+        && has_loop_devices
+        && Tool::missing(&[MKFS_EXT4, LOSETUP]).is_empty()
 }
 
 /// Returns whether iproute2 is installed without `tc` or `ss`, which only the faults `limit` and
 /// `half-open` need. Fedora and Alpine package them separately.
 pub fn lacks_link_tools() -> bool {
-    IP.find().is_ok() && !Tool::missing(&[TC, SS]).is_empty()
+    !lacks_namespaces() && IP.find().is_ok() && !Tool::missing(&[TC, SS]).is_empty()
 }
 
 impl Tool {

@@ -12,7 +12,8 @@ use crate::cli::shared::signals::Signals;
 use crate::cli::shared::system::SelectedStore;
 use crate::cli::{fail, look, print, print_error, print_json, write_stderr};
 use crate::doctor::{
-    Diagnosis, apparmor_profile, examine, find_program, is_relevant, prevents_runs,
+    Diagnosis, MOUNTS, ProbeReport, apparmor_profile, examine, find_program, is_relevant,
+    prevents_runs,
 };
 use crate::exit::Exit;
 
@@ -105,7 +106,12 @@ fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) ->
     if let Some(SelectedStore(system, _)) = &arguments.store {
         diagnosis.findings.retain(|finding| is_relevant(&**system, finding.area));
         diagnosis.findings.splice(0..0, find_program(&**system));
-        is_missing = diagnosis.findings.iter().any(prevents_runs);
+        let lacks_mounts = |finding: &ProbeReport| finding.faults == MOUNTS;
+        match system.why_needs_namespaces() {
+            Some(_) => is_missing = diagnosis.findings.iter().any(lacks_mounts),
+            None => diagnosis.findings.retain(|finding| !lacks_mounts(finding)),
+        }
+        is_missing |= diagnosis.findings.iter().any(prevents_runs);
     }
     if arguments.json {
         print_json(&diagnosis);

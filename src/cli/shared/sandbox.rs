@@ -1,5 +1,5 @@
 //! Re-executes the command in an unprivileged sandbox, for stores whose nodes need their own
-//! network namespaces. Signals, output and the exit code are forwarded.
+//! hosts. Signals, output and the exit code are forwarded.
 //!
 //! The inner process's standard input is a socket to the outer process. The inner process writes
 //! one byte when it has started, so that a sandbox failure is never mistaken for its exit code. The
@@ -12,14 +12,17 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 
 use rashomon_harness::system::{System, SystemError};
-use rashomon_nemesis::hosts::{privileged_sandbox, sandbox, sandbox_with_user_ids};
+use rashomon_nemesis::hosts::{
+    Protection, SandboxGuard, privileged_sandbox, sandbox, sandbox_with_user_ids,
+    sandbox_without_namespaces,
+};
 use rashomon_nemesis::{Tool, can_mount_volumes};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::print_error;
-use crate::doctor::sandbox_requirement;
+use crate::cli::{print_error, write_stderr};
+use crate::doctor::{check_namespaces, describe_protection};
 use crate::exit::Exit;
 
 /// Environment variable that tells the re-executed process that it is already inside the sandbox.
@@ -30,10 +33,66 @@ const STARTED: u8 = b'S';
 const INTERRUPT: u8 = b'I';
 const TERMINATE: u8 = b'T';
 
-/// Checks that all programs of the sandbox and of `stores` are installed, and fetches the stores'
-/// images, which the sandbox cannot reach.
-pub(super) fn prepare(stores: &[&dyn System]) -> Result<(), SystemError> {
-    let mut missing = Tool::missing(&Tool::SANDBOX);
+/// Re-executes the command line inside a sandbox for `stores`, and returns its exit code. Returns
+/// `None` if this process is already inside the sandbox.
+pub(super) fn enter(stores: &[&dyn System], needs_disks: bool) -> Option<Exit> {
+    if std::env::var_os(INSIDE_SANDBOX_VARIABLE).is_some() {
+        // Notify the process outside the sandbox that this one has started. If the write fails,
+        // that process is gone, and the thread below exits this one.
+        let _ = rustix::io::write(std::io::stdin(), &[STARTED]);
+        std::thread::spawn(watch_outer_process);
+        return None;
+    }
+    let entered = create(stores, needs_disks).and_then(|(command, _guard)| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(run_in_sandbox(command.into()))
+    });
+    Some(entered.unwrap_or_else(|error| {
+        print_error(&*error, None);
+        Exit::Infrastructure
+    }))
+}
+
+/// Returns the command that runs this program in a sandbox for `stores`, which has namespaces if the
+/// machine allows them.
+fn create(
+    stores: &[&dyn System],
+    needs_disks: bool,
+) -> Result<(std::process::Command, Option<SandboxGuard>), Box<dyn Error>> {
+    // Mounting disks requires real root, not root in a user namespace.
+    let is_root = needs_disks && can_mount_volumes();
+    let with_namespaces = match (is_root, stores.iter().any(|store| store.needs_user_ids())) {
+        (true, _) => privileged_sandbox,
+        (false, true) => sandbox_with_user_ids,
+        (false, false) => sandbox,
+    };
+    let program = std::env::current_exe()?;
+    let Err(remedy) = check_namespaces(with_namespaces) else {
+        prepare(stores, &[])?;
+        return Ok((with_namespaces(&program)?, None));
+    };
+    if let Some(why) = stores.iter().find_map(|store| store.why_needs_namespaces()) {
+        // One command should install all that is missing.
+        if let tools @ [_, ..] = &Tool::missing(&Tool::SANDBOX)[..] {
+            prepare(stores, tools)?;
+        }
+        return Err(format!("{why}\n{remedy}").into());
+    }
+    prepare(stores, &[])?;
+    let (command, guard) = sandbox_without_namespaces(&program)
+        .map_err(|error| format!("nodes cannot run without namespaces here: {error}\n{remedy}"))?;
+    write_stderr(format!(
+        "note: namespaces are unavailable, so the nodes run on loopback addresses, where other users \
+         of this machine can reach them. {}. See `rashomon doctor`.\n",
+        describe_protection(Protection::of_machine())
+    ));
+    Ok((command, Some(guard)))
+}
+
+/// Checks that all programs of `stores` are installed, and fetches the stores' images, which the
+/// sandbox cannot reach. `missing` are the tools that the sandbox itself lacks.
+fn prepare(stores: &[&dyn System], missing: &[Tool]) -> Result<(), SystemError> {
+    let mut missing = missing.to_vec();
     missing.extend(stores.iter().flat_map(|store| store.missing_programs()));
     let Some(mut message) = Tool::installation_advice(&missing) else {
         return stores.iter().try_for_each(|store| store.program().and_then(|_| store.prepare()));
@@ -42,29 +101,6 @@ pub(super) fn prepare(stores: &[&dyn System]) -> Result<(), SystemError> {
         message += "\nif a database is installed elsewhere, give its path with `program=PATH`";
     }
     Err(SystemError::Missing(message))
-}
-
-/// Re-executes the command line inside a sandbox, and returns its exit code. Returns `None` if this
-/// process is already inside the sandbox.
-pub(crate) fn enter(needs_disks: bool, needs_user_ids: bool) -> Option<Exit> {
-    if std::env::var_os(INSIDE_SANDBOX_VARIABLE).is_some() {
-        // Notify the process outside the sandbox that this one has started. If the write fails,
-        // that process is gone, and the thread below exits this one.
-        let _ = rustix::io::write(std::io::stdin(), &[STARTED]);
-        std::thread::spawn(watch_outer_process);
-        return None;
-    }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let entered = runtime
-        .map_err(Into::into)
-        .and_then(|runtime| runtime.block_on(run_in_sandbox(needs_disks, needs_user_ids)));
-    Some(entered.unwrap_or_else(|error: Box<dyn Error>| {
-        print_error(
-            &*error,
-            Some("run `rashomon doctor` to see what the sandbox needs on this machine"),
-        );
-        Exit::Infrastructure
-    }))
 }
 
 /// Raises the signals that the process outside the sandbox forwards, and exits when that process
@@ -81,18 +117,9 @@ fn watch_outer_process() {
     std::process::exit(Exit::Terminated.code().into());
 }
 
-async fn run_in_sandbox(needs_disks: bool, needs_user_ids: bool) -> Result<Exit, Box<dyn Error>> {
-    let program = std::env::current_exe()?;
-    // Mounting disks requires real root, not root in a user namespace.
-    let is_root = needs_disks && can_mount_volumes();
-    let command = match (is_root, needs_user_ids) {
-        (true, _) => privileged_sandbox(&program)?,
-        (false, true) => sandbox_with_user_ids(&program)?,
-        (false, false) => sandbox(&program)?,
-    };
+async fn run_in_sandbox(mut command: Command) -> Result<Exit, Box<dyn Error>> {
     let (mut socket, inner_end) = UnixStream::pair()?;
     socket.set_nonblocking(true)?;
-    let mut command = Command::from(command);
     command
         .args(std::env::args_os().skip(1))
         .env(INSIDE_SANDBOX_VARIABLE, "1")
@@ -121,11 +148,6 @@ async fn run_in_sandbox(needs_disks: bool, needs_user_ids: bool) -> Result<Exit,
         None if has_started => Err(format!("the run in the sandbox ended with {status}").into()),
         // The inner process rejected its arguments and has already printed the error.
         Some(Exit::Usage) => Ok(Exit::Usage),
-        _ => {
-            let error = format!("no sandbox for the nodes could be created ({status})");
-            let hint = format!("the sandbox {}; see `rashomon doctor`", sandbox_requirement());
-            print_error(&*Box::<dyn Error>::from(error), Some(&hint));
-            Ok(Exit::Infrastructure)
-        }
+        _ => Err(format!("the sandbox could not start ({status}); see `rashomon doctor`").into()),
     }
 }

@@ -33,19 +33,14 @@ pub(crate) fn change_directory(directory: &Path) -> io::Result<()> {
 #[derive(Clone)]
 pub(crate) struct SelectedStore(pub(crate) Arc<dyn System>, pub(crate) String);
 
-/// Re-executes the command in a sandbox if the nodes of any of `stores` need their own network
-/// namespaces, and returns its exit code. Returns `None` if this process should run the command. If
+/// Re-executes the command in a sandbox if the nodes of any of `stores` need their own hosts,
+/// and returns its exit code. Returns `None` if this process should run the command. If
 /// `needs_disks` is set and disks can be mounted, the sandbox keeps the root privileges for that.
 #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
 pub(crate) fn enter_sandbox(stores: &[&dyn System], needs_disks: bool) -> Option<Exit> {
     #[cfg(target_os = "linux")]
     if stores.iter().any(|store| store.needs_hosts()) {
-        if let Err(error) = super::sandbox::prepare(stores) {
-            crate::cli::print_error(&error, None);
-            return Some(Exit::Infrastructure);
-        }
-        let needs_user_ids = stores.iter().any(|store| store.needs_user_ids());
-        return super::sandbox::enter(needs_disks, needs_user_ids);
+        return super::sandbox::enter(stores, needs_disks);
     }
     None
 }

@@ -275,6 +275,11 @@ impl System for StoreFileDefinition {
         with_image.any(|node| node.start.is_none() || node.container.user.is_some())
     }
 
+    #[cfg(target_os = "linux")]
+    fn why_needs_namespaces(&self) -> Option<String> {
+        nodes::namespaces::why_needed(&self.file, split_path_and_settings(&self.name).0.as_ref())
+    }
+
     fn own_workloads(&self) -> Vec<WorkloadName> {
         self.workloads.clone()
     }

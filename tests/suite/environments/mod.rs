@@ -3,6 +3,7 @@
 
 mod deadlines;
 mod limits;
+mod loopback;
 mod variables;
 
 use std::fs;
@@ -34,6 +35,7 @@ environments! {
     suspended: Ordinary, r#"sh suspend.sh 11 "$@""#;
     programs_under_run: Ordinary, r#"private_run 'n=0; for d in $(echo "$PATH" | tr : " "); do n=$((n + 1)); ln -s "$d" /run/sw$n; p=$p:/run/sw$n; done; PATH=${p#:}' "$@""#;
     project_under_run: Ordinary, r#"private_run 'mkdir -p /run/media/disk; mount --bind . /run/media/disk; cd /run/media/disk' "$@""#;
+    container: Ordinary, r#"python3 no_namespaces.py "$@""#;
     #[ignore = "slow tier"] busy: Busy, r#"for _ in $(seq 30); do while kill -0 $$; do :; done >/dev/null 2>&1 & done; exec "$@""#;
     #[ignore = "slow tier"] suspended_during_workload: Ordinary, r#"AFTER=invoke sh suspend.sh 11 "$@""#;
     #[ignore = "slow tier"] every_proxy_variable: Ordinary, r#"p=http://127.0.0.1:9; private_network env http_proxy=$p HTTPS_PROXY=$p https_proxy=$p ALL_PROXY=$p all_proxy=$p "$@""#;
@@ -109,6 +111,7 @@ fn directory(further_needs: &[Need]) -> Option<TestDir> {
     let dir = TestDir::with(&[&[Need::Sandbox, Need::Python], further_needs].concat())?;
     dir.write("node.py", include_str!("node.py"));
     dir.write("client.py", include_str!("client.py"));
+    dir.write("no_namespaces.py", include_str!("no_namespaces.py"));
     dir.write("suspend.sh", include_str!("suspend.sh"));
     for (name, access) in [("http", HTTP), ("program", PROGRAM)] {
         write_store(&dir, name, "", access);

@@ -6,6 +6,9 @@
 //! queue delays them, a token bucket limits their rate, or a TCP reset rejects them. Each directed
 //! link has its own faults and counters.
 //!
+//! Where namespaces are forbidden, a run takes place in a [`sandbox_without_namespaces`]. Its hosts
+//! are loopback addresses, and proxies inject the link faults.
+//!
 //! Jepsen does the same to whole machines with iptables and tc. docs/databases.md describes what an
 //! unprivileged user can do inside a `sandbox`. Root needs no sandbox, and can call [`remove`] to
 //! clean up after a killed harness.
@@ -20,11 +23,14 @@ mod half_open;
 mod host_names;
 mod kept_directories;
 mod link_end;
+mod loopback;
 mod mount_watch;
 mod network;
 mod nftables;
 mod packet_filter;
 mod sandbox;
+mod seccomp;
+mod switch;
 mod tcp_reset;
 mod written_files;
 
@@ -32,7 +38,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use serde::Serialize;
 
@@ -41,32 +47,36 @@ use crate::inject::injector::InjectError;
 use crate::inject::link::LinkImpact;
 use crate::inject::supervisor::Supervisor;
 use crate::language::fault::link_fault::LinkFault;
-use crate::language::fault::node_fault::Percent;
 use crate::language::grudge::Grudge;
 use crate::language::nodes::Node;
 use crate::os::child::SpawnEnvironment;
 use crate::os::exchange::Exchange;
-use crate::os::journal::{CleanupJournal, JournalEntry, JournalError, Resource};
-use crate::os::namespace::Namespace;
+use crate::os::journal::{CleanupJournal, JournalError};
 use crate::os::process::{Launch, NodeProcess};
-use bandwidth::BandwidthLimits;
+use crate::os::process_set::ProcessSet;
 use confinement::KeptOverlays;
-use delay::PacketDelays;
 use external_tool::IP;
+use loopback::Loopback;
 use network::Network;
-use packet_filter::{FAULTS, LINKS, Link};
+use switch::Switch;
 
 pub use command_host::{CommandHost, DataCounters, PublishedPort};
 pub use confinement::Confinement;
 pub use confinement::{
     CommandDirectories, Container, ContainerFiles, DataUse, Mount, MountAttributes, MountContents,
     MountedCopy, ProcessSettings, Project, USER_SWITCH_LOOP, User, has_user_ids,
-    process_namespace_error, resolve_in_root, resolve_links, seccomp_listener_error,
+    process_namespace_error, resolve_in_root, resolve_links,
 };
 pub(crate) use confinement::{ConfinedHost, Watcher, container_files};
 pub use host_names::publish_names;
+pub(crate) use loopback::LoopbackHost;
+#[doc(hidden)]
+pub use loopback::{
+    Protection, SandboxGuard, files_directory, has_namespaces, sandbox_without_namespaces,
+};
 pub use sandbox::sandbox_with_user_ids;
 pub use sandbox::{privileged_sandbox, sandbox};
+pub use seccomp::seccomp_listener_error;
 pub use written_files::WrittenFiles;
 
 pub use crate::deprecated::renamed::hosts::*;
@@ -123,6 +133,10 @@ impl HostsError {
         HostsError::Failed { command: command.to_owned(), said: message }
     }
 
+    fn needs_namespaces(purpose: &str) -> Self {
+        Self::failed(purpose, "it needs namespaces; see `rashomon doctor`".to_owned())
+    }
+
     /// Returns `true` if this is a failed command whose output contains `text`.
     fn output_contains(&self, text: &str) -> bool {
         matches!(self, HostsError::Failed { said, .. } if said.contains(text))
@@ -142,39 +156,24 @@ pub struct Traffic {
     pub lost_bytes: u64,
 }
 
-/// The currently active link faults.
-#[derive(Debug, Default)]
-struct ActiveLinkFaults {
-    cut: BTreeSet<Link>,
-    lossy: BTreeMap<Link, Percent>,
-    slow: BTreeSet<Link>,
-    limits: BandwidthLimits,
-    reset: BTreeSet<Link>,
-    /// Number of connections made half-open on each link.
-    half_open: BTreeMap<Link, u64>,
-}
-
-impl ActiveLinkFaults {
-    fn links(&self) -> BTreeSet<Link> {
-        let sets = [&self.cut, &self.slow, &self.reset].into_iter().flatten();
-        let keys = sets.chain(self.lossy.keys()).chain(self.limits.keys());
-        keys.chain(self.half_open.keys()).copied().collect()
-    }
-}
-
-/// A virtual network with one network namespace (virtual host) per node, connected by a bridge.
-/// Dropping this kills every process in the namespaces and removes them.
+/// A virtual network with one virtual host per node. Dropping this kills every process on the hosts
+/// and removes them.
 #[derive(Debug)]
 pub struct Hosts {
-    network: Network,
+    /// Declared first, so that on drop the processes are killed before their disks are unmounted.
+    wiring: Wiring,
     nodes: BTreeSet<Node>,
-    delays: PacketDelays,
-    link_faults: ActiveLinkFaults,
     /// Dedicated disks of the nodes that have one, for disk faults.
     disks: BTreeMap<Node, Disk>,
     supervisors: BTreeMap<Node, Supervisor>,
     exchanges: BTreeMap<Node, Exchange>,
-    entry: Option<JournalEntry>,
+}
+
+/// What the hosts are, and what connects them.
+#[derive(Debug)]
+enum Wiring {
+    Switch(Switch),
+    Loopback(Loopback),
 }
 
 /// A node's dedicated disk and its active faults.
@@ -206,6 +205,19 @@ impl Disk {
 /// removed.
 pub fn remove(name: &str) -> Result<(), HostsError> {
     Network::from_name(name).ok_or_else(|| HostsError::NotOurs(name.to_owned()))?.remove()
+}
+
+/// Kills all `processes` of `host`, repeating until none is left because they may fork in the
+/// meantime.
+fn kill_all(processes: &ProcessSet, host: &str) -> Result<(), HostsError> {
+    for _ in 0..2_000 {
+        if processes.kill().is_empty() {
+            return Ok(());
+        }
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+    let message = "some processes are still running after SIGKILL".to_owned();
+    Err(HostsError::failed(&format!("killing the processes of {host}"), message))
 }
 
 fn check_addresses(nodes: &BTreeSet<Node>) -> Result<(), HostsError> {
@@ -243,30 +255,12 @@ impl Hosts {
     ) -> Result<Self, HostsError> {
         let nodes: BTreeSet<Node> = nodes.into_iter().collect();
         check_addresses(&nodes)?;
-        let network = Network::claim().await?;
-        // From here on, `Drop` cleans up after an error.
-        let (delays, link_faults) = (PacketDelays::new(&network), ActiveLinkFaults::default());
-        let (disks, supervisors) = (BTreeMap::new(), BTreeMap::new());
-        let mut hosts = Hosts {
-            network: network.clone(),
-            nodes,
-            delays,
-            link_faults,
-            disks,
-            supervisors,
-            exchanges: BTreeMap::new(),
-            entry: None,
+        let wiring = match has_namespaces() {
+            true => Wiring::Switch(Switch::open(&nodes, journal).await?),
+            false => Wiring::Loopback(Loopback::open(&nodes)?),
         };
-        // The journal entry needs the network's name, so it can be written only after
-        // `Network::claim`. A kill before this point leaks only one empty namespace.
-        let name = network.name();
-        if let Some(switch) = switch_namespace_inode(&name) {
-            hosts.entry = Some(journal.record(Resource::Hosts { name, switch })?);
-        }
-        network.create_switch().await?;
-        network.add_hosts(&hosts.nodes).await?;
-        packet_filter::create_table(&network, &hosts.links()).await?;
-        Ok(hosts)
+        let (disks, supervisors, exchanges) = Default::default();
+        Ok(Hosts { wiring, nodes, disks, supervisors, exchanges })
     }
 
     /// Creates a network namespace for an additional node, and connects it to the others.
@@ -274,15 +268,15 @@ impl Hosts {
     /// # Errors
     /// Fails if the node's number has no IP address, or if a tool fails.
     pub async fn add(&mut self, node: Node) -> Result<(), HostsError> {
-        let new = BTreeSet::from([node]);
-        check_addresses(&new)?;
-        if !self.nodes.insert(node) {
-            return Ok(());
+        check_addresses(&BTreeSet::from([node]))?;
+        match &mut self.wiring {
+            _ if !self.nodes.insert(node) => Ok(()),
+            Wiring::Switch(switch) => switch.add(node).await,
+            Wiring::Loopback(loopback) => {
+                loopback.add(node);
+                Ok(())
+            }
         }
-        self.network.add_hosts(&new).await?;
-        fixed_addresses::configure(&self.network, node).await?;
-        let links = self.links().into_iter().filter(|(from, to)| [from, to].contains(&&node));
-        packet_filter::add_link_counters(&self.network, &links.collect::<Vec<_>>()).await
     }
 
     /// Gives nodes further addresses, such as 172.20.0.2, which they can bind and at which the other
@@ -302,12 +296,10 @@ impl Hosts {
             return Ok(());
         }
         fixed_addresses::check(addresses)?;
-        self.network.fixed_addresses = addresses.to_vec();
-        self.delays = PacketDelays::new(&self.network);
-        for node in &self.nodes {
-            fixed_addresses::configure(&self.network, *node).await?;
+        match &mut self.wiring {
+            Wiring::Switch(switch) => switch.add_fixed_addresses(addresses).await,
+            Wiring::Loopback(_) => Err(HostsError::needs_namespaces("a fixed address")),
         }
-        packet_filter::add_link_counters(&self.network, &self.links()).await
     }
 
     /// Attaches `volume` as the node's dedicated data disk, which enables disk faults such as power
@@ -333,24 +325,22 @@ impl Hosts {
     /// Fails if the processes cannot be killed or the data cannot be discarded.
     pub fn cut_power(&mut self, node: Node) -> Result<bool, HostsError> {
         if let Some(supervisor) = self.supervisors.get(&node).filter(|it| it.can_lose_power()) {
-            network::kill_all(&self.network.node_namespace(node))?;
+            kill_all(&self.processes(node)?, &node.to_string())?;
             let failed = |error: std::io::Error| {
                 HostsError::failed(&format!("the power loss of {node}"), error.to_string())
             };
             return supervisor.lose_power().map(|()| true).map_err(failed);
         }
-        let path = self.namespace(node);
+        let processes = self.processes(node);
         let Some(disk) = self.disks.get_mut(&node) else { return Ok(false) };
         // The processes are killed first, so that none can report the I/O errors that follow to a
         // client.
-        let open_error = |error: std::io::Error| {
-            HostsError::failed(&format!("opening {}", path.display()), error.to_string())
-        };
-        Namespace::open(&path).map_err(open_error)?.kill();
+        let processes = processes?;
+        processes.kill();
         disk.volume.cut_power()?;
         disk.overlays.release();
         disk.has_power = false;
-        network::kill_all(&self.network.node_namespace(node))?;
+        kill_all(&processes, &node.to_string())?;
         Ok(true)
     }
 
@@ -400,17 +390,77 @@ impl Hosts {
     /// Returns the name of this virtual network, which [`remove`] accepts. A network created inside
     /// a sandbox cannot be found by this name from outside.
     pub fn name(&self) -> String {
-        self.network.name()
+        match &self.wiring {
+            Wiring::Switch(switch) => switch.network().name(),
+            Wiring::Loopback(loopback) => loopback.name(),
+        }
     }
 
-    /// Returns the path of the node's network namespace file.
-    pub(crate) fn namespace(&self, node: Node) -> PathBuf {
-        Network::namespace_path(&self.network.node_namespace(node))
+    /// Returns the switch, without which `purpose` is impossible.
+    fn switch(&self, purpose: &str) -> Result<&Switch, HostsError> {
+        match &self.wiring {
+            Wiring::Switch(switch) => Ok(switch),
+            Wiring::Loopback(_) => Err(HostsError::needs_namespaces(purpose)),
+        }
+    }
+
+    /// Returns the path of the node's network namespace file, if it has one.
+    pub(crate) fn namespace(&self, node: Node) -> Option<PathBuf> {
+        let Wiring::Switch(switch) = &self.wiring else { return None };
+        Some(Network::namespace_path(&switch.network().node_namespace(node)))
+    }
+
+    /// Returns the processes of the node's host.
+    fn processes(&self, node: Node) -> Result<ProcessSet, HostsError> {
+        match &self.wiring {
+            Wiring::Switch(switch) => {
+                let path = Network::namespace_path(&switch.network().node_namespace(node));
+                let opening = format!("opening {}", path.display());
+                let opened = ProcessSet::in_namespace(&path);
+                opened.map_err(|error| HostsError::failed(&opening, error.to_string()))
+            }
+            Wiring::Loopback(loopback) => Ok(loopback.processes(node)),
+        }
+    }
+
+    /// Checks that `node` can listen on `port`. Without namespaces, a program of the machine may be
+    /// listening there, and clients would then send it their operations.
+    ///
+    /// # Errors
+    /// Says why the port is unavailable.
+    #[doc(hidden)]
+    pub fn check_port(&self, node: Node, port: u16) -> Result<(), HostsError> {
+        match &self.wiring {
+            Wiring::Switch(_) => Ok(()),
+            Wiring::Loopback(loopback) => loopback.check_port(node, port),
+        }
+    }
+
+    /// Returns the reason why a node could not use the network as it would use a real one, if there is
+    /// one. The run then says nothing about the store.
+    #[doc(hidden)]
+    pub fn failure(&self) -> Option<String> {
+        match &self.wiring {
+            Wiring::Switch(_) => None,
+            Wiring::Loopback(loopback) => loopback.failure(),
+        }
+    }
+
+    /// Returns a sentence for each way in which the network's faults have been inexact.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> Vec<String> {
+        match &self.wiring {
+            Wiring::Switch(_) => Vec::new(),
+            Wiring::Loopback(loopback) => loopback.warnings(),
+        }
     }
 
     /// Returns the node's IP address, which clients and other nodes can reach.
     pub fn address(&self, node: Node) -> Ipv4Addr {
-        self.network.address(node)
+        match &self.wiring {
+            Wiring::Switch(switch) => switch.network().address(node),
+            Wiring::Loopback(loopback) => loopback.address(node),
+        }
     }
 
     /// Wraps `launch` so that it runs in the node's network namespace. The wrapper calls `exec`, so
@@ -422,7 +472,7 @@ impl Hosts {
         if !self.nodes.contains(&node) {
             return Err(HostsError::Unknown(node));
         }
-        let host = self.network.node_namespace(node);
+        let host = self.switch("wrapping a command")?.network().node_namespace(node);
         let mut args: Vec<OsString> = ["netns", "exec", &host].map(OsString::from).into();
         args.push(launch.program.into_os_string());
         args.extend(launch.args);
@@ -462,17 +512,29 @@ impl Hosts {
         launch: Launch,
         confinement: Option<Confinement>,
     ) -> Result<NodeProcess, InjectError> {
-        let network = self.namespace(node);
-        let disk = self.disks.get(&node);
-        let overlays = disk.map(|disk| Arc::downgrade(&disk.overlays)).unwrap_or_default();
-        let host = confinement.map(|confinement| ConfinedHost { network, confinement, overlays });
-        let launch = if host.is_some() { launch } else { self.launch(node, launch)? };
         let supervisor = self.supervisors.get(&node).cloned();
         let exchange = self.exchanges.get(&node).cloned();
         if let (Some(supervisor), Some(exchange)) = (&supervisor, &exchange) {
             supervisor.ignore_directory(exchange.path());
         }
-        Ok(NodeProcess::start_in(node, launch, SpawnEnvironment { host, supervisor, exchange })?)
+        let environment = self.environment(node, confinement);
+        let has_host = environment.host.is_some() || environment.loopback.is_some();
+        let launch = if has_host { launch } else { self.launch(node, launch)? };
+        let environment = SpawnEnvironment { supervisor, exchange, ..environment };
+        Ok(NodeProcess::start_in(node, launch, environment)?)
+    }
+
+    /// Returns what puts the processes of `node` on its host, and confines them.
+    fn environment(&self, node: Node, confinement: Option<Confinement>) -> SpawnEnvironment {
+        let mut environment = SpawnEnvironment::default();
+        if let Wiring::Loopback(loopback) = &self.wiring {
+            environment.loopback = Some(loopback.host(node, confinement));
+        } else if let Some((network, confinement)) = self.namespace(node).zip(confinement) {
+            let disk = self.disks.get(&node);
+            let overlays = disk.map(|disk| Arc::downgrade(&disk.overlays)).unwrap_or_default();
+            environment.host = Some(ConfinedHost { network, confinement, overlays });
+        }
+        environment
     }
 
     /// Starts a node in its network namespace, untraced and able to write only where `confinement`
@@ -487,9 +549,7 @@ impl Hosts {
         launch: Launch,
         confinement: Confinement,
     ) -> Result<NodeProcess, crate::ProcessError> {
-        let network = self.namespace(node);
-        let host = Some(ConfinedHost { network, confinement, overlays: Weak::new() });
-        NodeProcess::start_in(node, launch, SpawnEnvironment { host, ..Default::default() })
+        NodeProcess::start_in(node, launch, self.environment(node, Some(confinement)))
     }
 
     /// Calls `run` on a thread inside the node's network namespace. Sockets opened there stay in
@@ -505,7 +565,17 @@ impl Hosts {
         if !self.nodes.contains(&node) {
             return Err(HostsError::Unknown(node));
         }
-        Network::run_in_namespace(&self.network.node_namespace(node), run)
+        match &self.wiring {
+            Wiring::Switch(switch) => {
+                Network::run_in_namespace(&switch.network().node_namespace(node), run)
+            }
+            Wiring::Loopback(loopback) => {
+                let entered = loopback.host(node, None).run(run);
+                entered.map_err(|error| {
+                    HostsError::failed(&format!("entering {node}"), error.to_string())
+                })
+            }
+        }
     }
 
     /// Injects `link_fault` on the links in `grudge`. It replaces an active fault of the same kind,
@@ -531,43 +601,9 @@ impl Hosts {
         grudge: &Grudge,
     ) -> Result<(), HostsError> {
         self.check_links_exist(grudge)?;
-        let (network, link_faults, links) = (&self.network, &mut self.link_faults, grudge.links());
-        match link_fault {
-            LinkFault::Cut => {
-                link_faults.cut.extend(grudge.links());
-                packet_filter::cut_links(network, links).await
-            }
-            LinkFault::Hold => {
-                link_faults.slow.extend(grudge.links());
-                self.delays.delay_links(links, None).await
-            }
-            LinkFault::Slow(by) => {
-                link_faults.slow.extend(grudge.links());
-                self.delays.delay_links(links, Some(by)).await
-            }
-            LinkFault::Lose(chance) => {
-                let before = links.map(|link| (link, link_faults.lossy.get(&link).copied()));
-                packet_filter::set_packet_loss(network, before, chance).await?;
-                link_faults.lossy.extend(grudge.links().map(|link| (link, chance)));
-                Ok(())
-            }
-            LinkFault::Limit(rate) => {
-                bandwidth::limit_bandwidth(network, &mut link_faults.limits, links, rate).await
-            }
-            LinkFault::Reset => {
-                for link in links {
-                    link_faults.reset.insert(link);
-                    tcp_reset::reset_next_connection(network, link).await?;
-                }
-                Ok(())
-            }
-            LinkFault::Strand => {
-                for link in links {
-                    let severed = half_open::make_half_open(network, link).await?;
-                    *link_faults.half_open.entry(link).or_default() += severed;
-                }
-                Ok(())
-            }
+        match &mut self.wiring {
+            Wiring::Switch(switch) => switch.inject(link_fault, grudge).await,
+            Wiring::Loopback(loopback) => loopback.inject(link_fault, grudge),
         }
     }
 
@@ -577,22 +613,10 @@ impl Hosts {
     /// # Errors
     /// Fails if the counters cannot be read.
     pub async fn impacts(&self) -> Result<Vec<LinkImpact>, HostsError> {
-        let ActiveLinkFaults { limits, reset, half_open, .. } = &self.link_faults;
-        let lost = packet_filter::read_counters(&self.network, &FAULTS).await?;
-        let throttled = bandwidth::throttled_bytes(&self.network, limits).await?;
-        let rejected = tcp_reset::rejected_bytes(&self.network, reset).await?;
-        let impact = |link: Link| {
-            let counts = [throttled.get(&link), rejected.get(&link)].into_iter().flatten().copied();
-            let counts = counts.chain(lost.get(&link).map(|dropped| dropped.bytes));
-            LinkImpact {
-                from: link.0,
-                to: link.1,
-                severed: half_open.get(&link).copied().unwrap_or_default(),
-                connections: 0,
-                bytes: counts.sum::<u64>() + self.delays.delayed_bytes(link),
-            }
-        };
-        Ok(self.link_faults.links().into_iter().map(impact).collect())
+        match &self.wiring {
+            Wiring::Switch(switch) => switch.impacts().await,
+            Wiring::Loopback(loopback) => Ok(loopback.impacts()),
+        }
     }
 
     /// Heals all link faults and releases queued packets. Returns the traffic dropped, delayed or
@@ -602,23 +626,10 @@ impl Hosts {
     /// Returns the first error from healing a link or reading its counters. The other links are
     /// still healed.
     pub async fn heal(&mut self) -> Result<Vec<LinkImpact>, HostsError> {
-        let link_faults = self.link_faults.links();
-        if link_faults.is_empty() {
-            return Ok(Vec::new());
+        match &mut self.wiring {
+            Wiring::Switch(switch) => switch.heal().await,
+            Wiring::Loopback(loopback) => Ok(loopback.heal()),
         }
-        let impacts = self.impacts().await;
-        let mut result = packet_filter::clear_drop_rules(&self.network).await;
-        if result.is_ok() {
-            self.link_faults.cut.clear();
-            self.link_faults.lossy.clear();
-            self.link_faults.half_open.clear();
-        }
-        result = result.and(self.delays.release().await.map(|()| self.link_faults.slow.clear()));
-        let limits = bandwidth::clear_limits(&self.network, &self.link_faults.limits).await;
-        result = result.and(limits.map(|()| self.link_faults.limits.clear()));
-        let resets = tcp_reset::clear_reset_rules(&self.network, &self.link_faults.reset).await;
-        result = result.and(resets.map(|()| self.link_faults.reset.clear()));
-        result.and(impacts)
     }
 
     /// Returns the packet counters of the link from `from` to `to`.
@@ -627,23 +638,7 @@ impl Hosts {
     /// Fails if the link is unknown or the counters cannot be read.
     pub async fn traffic(&self, from: Node, to: Node) -> Result<Traffic, HostsError> {
         self.check_links_exist(&Grudge::from_iter([(from, to)]))?;
-        let mut passed = packet_filter::read_counters(&self.network, &[LINKS]).await?;
-        let mut lost = packet_filter::read_counters(&self.network, &FAULTS).await?;
-        let passed = passed.remove(&(from, to)).unwrap_or_default();
-        let lost = lost.remove(&(from, to)).unwrap_or_default();
-        Ok(Traffic {
-            packets: passed.packets,
-            bytes: passed.bytes,
-            lost_packets: lost.packets,
-            lost_bytes: lost.bytes,
-        })
-    }
-
-    /// Returns every directed link, including those to and from the clients.
-    fn links(&self) -> Vec<Link> {
-        let endpoints: Vec<Node> = self.nodes.iter().copied().chain([CONTROL]).collect();
-        let to = |from: Node| endpoints.iter().map(move |to| (from, *to)).filter(|(a, b)| a != b);
-        endpoints.iter().flat_map(|from| to(*from)).collect()
+        self.switch("counting packets")?.traffic((from, to)).await
     }
 
     fn check_links_exist(&self, grudge: &Grudge) -> Result<(), HostsError> {
@@ -651,17 +646,6 @@ impl Hosts {
         match grudge.links().flat_map(|(from, to)| [from, to]).find(|node| !known(node)) {
             Some(node) => Err(HostsError::Unknown(node)),
             None => Ok(()),
-        }
-    }
-}
-
-impl Drop for Hosts {
-    fn drop(&mut self) {
-        // Close the packet queues first, because an open queue keeps its network namespace alive.
-        self.delays = PacketDelays::new(&self.network);
-        // `drop` cannot return an error, so keep the journal entry for `rashomon heal`.
-        if let (Err(_), Some(entry)) = (self.network.remove(), self.entry.take()) {
-            entry.keep();
         }
     }
 }

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use super::external_tool::{IP, ToolCommand};
 use super::{CONTROL, HostsError};
 use crate::language::nodes::Node;
-use crate::os::namespace::Namespace;
+use crate::os::process_set::ProcessSet;
 
 /// The directory in which `ip netns` keeps named namespaces.
 const NETNS_DIRECTORY: &str = "/run/netns";
@@ -260,20 +260,11 @@ impl Network {
     }
 }
 
-/// Kills all processes in `namespace`, repeating until none is left because they may fork in the
-/// meantime.
-pub(super) fn kill_all(namespace: &str) -> Result<(), HostsError> {
-    let failed =
-        |message| HostsError::failed(&format!("killing the processes of {namespace}"), message);
-    let processes = match Namespace::open(&Network::namespace_path(namespace)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        opened => opened.map_err(|error| failed(error.to_string()))?,
-    };
-    for _ in 0..2_000 {
-        if processes.kill().is_empty() {
-            return Ok(());
-        }
-        std::thread::sleep(Duration::from_millis(1));
+/// Kills all processes in `namespace`, unless that is gone.
+fn kill_all(namespace: &str) -> Result<(), HostsError> {
+    match ProcessSet::in_namespace(&Network::namespace_path(namespace)) {
+        Ok(processes) => super::kill_all(&processes, namespace),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(HostsError::failed(&format!("opening {namespace}"), error.to_string())),
     }
-    Err(failed("some processes are still running after SIGKILL".to_owned()))
 }

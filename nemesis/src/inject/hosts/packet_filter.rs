@@ -1,9 +1,12 @@
 //! The nftables rules that drop and count packets on the virtual switch (a Linux bridge) that
 //! connects the nodes.
 //!
-//! The bridge has one table with fixed rules, and faults are elements of its sets. Each element is
+//! The switch has one table with fixed rules, and faults are elements of its sets. Each element is
 //! a directed link, `source . destination`, with its own counter. This gives a loss count per link,
 //! and lets any partition be injected or healed in one transaction.
+//!
+//! The table is of the netdev family, and sees a packet as it arrives at a port. The bridge family
+//! would be simpler, but the kernel of WSL2 lacks it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
@@ -13,7 +16,7 @@ use super::half_open::Connection;
 use super::network::Network;
 use super::nftables::Field::{Destination, DestinationPort, Mark, Source, SourcePort};
 use super::nftables::{
-    Chain, Element, PacketCounts, Rule, Set, SetKind, Socket, Table, Transaction, concatenate,
+    Element, PacketCounts, Rule, Set, SetKind, Socket, Table, Transaction, concatenate,
 };
 use crate::language::fault::node_fault::Percent;
 use crate::language::nodes::Node;
@@ -21,9 +24,11 @@ use crate::language::nodes::Node;
 /// A directed link.
 pub(super) type Link = (Node, Node);
 
-const TABLE: Table = Table { family: libc::NFPROTO_BRIDGE, name: "rashomon" };
-pub(super) const FORWARD: Chain =
-    Chain { name: "forward", kind: "filter", hook: libc::NF_BR_FORWARD, priority: 0 };
+pub(super) const TABLE: Table = Table { family: libc::NFPROTO_NETDEV, name: "rashomon" };
+/// The chain that every packet passes. A rule at its end sees those that are delivered.
+pub(super) const FORWARD: &str = "forward";
+/// The chain for packet loss, which is empty until that is first injected.
+const LOSS: &str = "loss";
 
 /// Links that drop all packets.
 const CUT: Set = Set { name: "cut", key: &[Source, Destination], kind: SetKind::Counted };
@@ -37,27 +42,54 @@ pub(super) const LINKS: Set = Set { name: "links", ..CUT };
 /// The sets that drop packets.
 pub(super) const FAULTS: [Set; 3] = [CUT, LOSSY, HALF_OPEN];
 
-/// Creates the nftables table that drops and counts packets. Each packet gets a random number from
-/// 0 to 99, and a lossy link drops it if the number is below the link's loss percentage. IPv6 is
-/// blocked so that all traffic is counted.
-pub(super) async fn create_table(network: &Network, links: &[Link]) -> Result<(), HostsError> {
+/// Creates the nftables table that drops and counts packets. IPv6 is blocked so that all traffic is
+/// counted.
+pub(super) async fn create_table(network: &Network) -> Result<(), HostsError> {
     let mut changes = Transaction::new(TABLE);
     for set in [CUT, LOSSY, HALF_OPEN, LINKS] {
         changes.add_set(set);
     }
-    let ipv4 = || Rule::default().ether_type(libc::ETH_P_IP);
     let rules = [
         Rule::default().ether_type(libc::ETH_P_IPV6).drop(),
         ipv4().in_set(CUT).drop(),
         ipv4().protocol(libc::IPPROTO_TCP).in_set(HALF_OPEN).drop(),
+        Rule::default().jump(LOSS),
+        ipv4().in_set(LINKS),
+    ];
+    changes.add_regular_chain(LOSS);
+    changes.add_regular_chain(FORWARD);
+    changes.append_rules(FORWARD, &rules);
+    changes.commit(network.switch_namespace()).await
+}
+
+/// Makes the packets that `senders` send pass the filter.
+pub(super) async fn filter_ports(
+    network: &Network,
+    senders: impl IntoIterator<Item = Node>,
+) -> Result<(), HostsError> {
+    let mut changes = Transaction::new(TABLE);
+    for port in senders.into_iter().map(|sender| network.port(sender)) {
+        changes.add_ingress_chain(&port);
+        changes.append_rules(&port, &[Rule::default().jump(FORWARD)]);
+    }
+    changes.commit(network.switch_namespace()).await
+}
+
+/// Adds the rules for packet loss, which need a kernel option of their own. Each packet gets a random
+/// number from 0 to 99, and a lossy link drops it if the number is below the link's loss percentage.
+pub(super) async fn add_loss_rules(network: &Network) -> Result<(), HostsError> {
+    let rules = [
         Rule::default().mark_randomly(100),
         ipv4().in_set(LOSSY).drop(),
         Rule::default().clear_mark(),
-        ipv4().in_set(LINKS).accept(),
     ];
-    changes.add_rules(FORWARD, &rules);
-    changes.commit(network.switch_namespace()).await?;
-    add_link_counters(network, links).await
+    let mut changes = Transaction::new(TABLE);
+    changes.append_rules(LOSS, &rules);
+    changes.commit(network.switch_namespace()).await
+}
+
+pub(super) fn ipv4() -> Rule {
+    Rule::default().ether_type(libc::ETH_P_IP)
 }
 
 /// Adds `links` to the set that counts delivered packets.

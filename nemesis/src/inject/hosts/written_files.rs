@@ -21,7 +21,6 @@ use super::{Confinement, ContainerFiles, Hosts};
 use crate::inject::disk::FILLER_FILE;
 use crate::language::nodes::Node;
 use crate::os::mappings::{SharedMapping, shared_mappings};
-use crate::os::namespace::Namespace;
 use crate::os::process::Launch;
 
 /// Maximum number of uncovered files that are remembered.
@@ -133,7 +132,7 @@ impl WrittenFiles {
     }
 
     fn processes(&self, hosts: &Hosts) -> BTreeSet<i32> {
-        Namespace::open(&hosts.namespace(self.node)).map(|it| it.processes()).unwrap_or_default()
+        hosts.processes(self.node).map(|it| it.processes()).unwrap_or_default()
     }
 
     fn is_covered(&self, path: &Path) -> bool {

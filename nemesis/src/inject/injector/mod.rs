@@ -29,8 +29,8 @@ use crate::language::fault::node_fault::{KeptFaults, NodeFault, Part};
 use crate::language::fault::shutdown::Shutdown;
 use crate::language::nodes::{Cluster, Node};
 use crate::os::guest::{Guest, GuestCommand};
-use crate::os::namespace::Namespace;
 use crate::os::process::{NodeProcess, ProcessError};
+use crate::os::process_set::ProcessSet;
 use active_faults::{ActiveFaults, HealResult, inject_node_fault};
 use shutdown::stop_process;
 
@@ -228,8 +228,9 @@ impl<W: Network> Injector<W> {
 
     /// Takes ownership of the process of a node that is joining the cluster.
     pub fn join(&mut self, mut process: NodeProcess) {
-        let namespace = self.network.namespace(process.node());
-        process.set_namespace(namespace.and_then(|path| Namespace::open(&path).ok()));
+        if let Some(path) = self.network.namespace(process.node()) {
+            process.set_host_processes(ProcessSet::in_namespace(&path).ok());
+        }
         self.processes.insert(process.node(), process);
     }
 

@@ -97,7 +97,7 @@ impl<W: Network> Injector<W> {
             let process = self.processes.get_mut(&node).ok_or(InjectError::Unknown(node))?;
             process.guests.end();
             if process.was_killed() || process.is_container() {
-                process.wait_for_namespace_processes().await;
+                process.wait_for_host_processes().await;
             }
             if shutdown == Shutdown::Kill && status.signal() != Some(Signal::KILL.as_raw()) {
                 // The process was already exiting when the signal arrived.

@@ -78,14 +78,15 @@ impl LinkImpact {
     }
 }
 
-/// One proxied link: its fault state and the task that serves it.
+/// One proxied link: its fault state and the tasks that serve it.
 #[derive(Debug)]
 struct ProxiedLink {
-    address: SocketAddr,
+    /// The address of the proxy, unless the link has [one for each port](Links::serve_port).
+    address: Option<SocketAddr>,
     faults: FaultControl,
     /// Snapshot of the counters when the fault was injected.
     counters_at_injection: Counters,
-    task: JoinHandle<()>,
+    tasks: Vec<JoinHandle<()>>,
 }
 
 /// TCP proxies for all directed links between a set of nodes. Dropping this closes every port and
@@ -141,15 +142,46 @@ impl Links {
         let address = listener.local_addr().map_err(failed)?;
         let faults = FaultControl::new();
         let relay = Relay::new(faults.handle(), upstream.subscribe());
-        let task = tokio::spawn(relay.serve(listener));
-        Ok(ProxiedLink { address, faults, counters_at_injection: Counters::default(), task })
+        let tasks = vec![tokio::spawn(relay.serve(listener))];
+        Ok(ProxiedLink { address: Some(address), tasks, ..ProxiedLink::new(faults) })
+    }
+
+    /// Returns a network without nodes.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn empty() -> Self {
+        Links { links: BTreeMap::new(), upstreams: BTreeMap::new() }
+    }
+
+    /// Adds both links between two nodes, without opening a port.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn connect(&mut self, one: Node, other: Node) {
+        for link in [(one, other), (other, one)] {
+            self.links.entry(link).or_insert_with(|| ProxiedLink::new(FaultControl::new()));
+        }
+    }
+
+    /// Forwards the connections of `from` that `listener` accepts to `upstream`, a port of `to`. They
+    /// arrive there from `source`. Each direction obeys its own link, so do not cut such links, but
+    /// hold them. Must be called within a tokio runtime.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn serve_port(
+        &mut self,
+        (from, to): (Node, Node),
+        listener: TcpListener,
+        (source, upstream): (Ipv4Addr, SocketAddr),
+    ) {
+        let replies = self.links.get(&(to, from)).map(|link| link.faults.handle());
+        if let Some((link, replies)) = self.links.get_mut(&(from, to)).zip(replies) {
+            let relay = Relay::new(link.faults.handle(), watch::channel(Some(upstream)).1);
+            link.tasks.push(tokio::spawn(relay.between_hosts(source, replies).serve(listener)));
+        }
     }
 
     /// Returns the proxy address at which `from` reaches each of its peers.
     pub fn peers(&self, from: Node) -> impl Iterator<Item = (Node, SocketAddr)> {
         self.links
             .range((from, Node(0))..=(from, Node(u16::MAX)))
-            .map(|((_, to), link)| (*to, link.address))
+            .filter_map(|((_, to), link)| Some((*to, link.address?)))
     }
 
     /// Sets the real address of `node`. Open connections are unaffected. Connections to a node
@@ -224,10 +256,10 @@ impl Links {
     /// Closes every port and connection, and waits until they are closed.
     pub async fn close(self) {
         let mut tasks = Vec::new();
-        for (_, ProxiedLink { faults, task, .. }) in self.links {
-            // The link's relay task stops when its `FaultControl` is dropped.
-            drop(faults);
-            tasks.push(task);
+        for link in self.links.into_values() {
+            // The link's relay tasks stop when its `FaultControl` is dropped.
+            drop(link.faults);
+            tasks.extend(link.tasks);
         }
         for task in tasks {
             // A relay that panicked has closed its sockets too.
@@ -237,6 +269,11 @@ impl Links {
 }
 
 impl ProxiedLink {
+    fn new(faults: FaultControl) -> Self {
+        let counters_at_injection = Counters::default();
+        ProxiedLink { address: None, faults, counters_at_injection, tasks: Vec::new() }
+    }
+
     fn impact(&self, (from, to): (Node, Node)) -> LinkImpact {
         let now = self.faults.counters();
         LinkImpact {

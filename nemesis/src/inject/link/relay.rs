@@ -5,13 +5,13 @@
 //! both directions.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -56,11 +56,22 @@ enum ConnectionEnd {
 pub(super) struct Relay {
     faults: FaultWatcher,
     upstream: watch::Receiver<Option<SocketAddr>>,
+    /// The address from which the receiver sees connections come, if that matters.
+    source: Option<Ipv4Addr>,
+    /// The faults of the reverse link, if replies obey those.
+    replies: Option<FaultWatcher>,
 }
 
 impl Relay {
     pub(super) fn new(faults: FaultWatcher, upstream: watch::Receiver<Option<SocketAddr>>) -> Self {
-        Relay { faults, upstream }
+        Relay { faults, upstream, source: None, replies: None }
+    }
+
+    /// Makes the relay behave like a network between two hosts, of which the sender's has the
+    /// address `source`.
+    #[cfg(target_os = "linux")]
+    pub(super) fn between_hosts(self, source: Ipv4Addr, replies: FaultWatcher) -> Self {
+        Relay { source: Some(source), replies: Some(replies), ..self }
     }
 
     /// Accepts connections until the link is closed, then closes the listener and all connections.
@@ -86,6 +97,11 @@ impl Relay {
 
     /// Proxies one connection until it ends.
     async fn proxy_connection(self, mut sender: TcpStream) {
+        // A connection inherits this setting if a cut begins during its handshake.
+        #[cfg(target_os = "linux")]
+        if self.source.is_some() {
+            let _ = crate::os::socket_options::drop_packets(&sender, false);
+        }
         let faults = self.faults.clone();
         let initial = faults.state();
         if initial.mode != LinkMode::Open {
@@ -171,8 +187,11 @@ impl Relay {
     async fn connect(&self) -> io::Result<TcpStream> {
         let mut faults = self.faults.clone();
         faults.wait_until_unblocked().await.ok_or(io::ErrorKind::ConnectionAborted)?;
-        let upstream = *self.upstream.borrow();
-        let connected = TcpStream::connect(upstream.ok_or(io::ErrorKind::NotConnected)?).await;
+        let upstream = self.upstream.borrow().ok_or(io::ErrorKind::NotConnected)?;
+        let connected = match self.source {
+            Some(source) => connect_from(source, upstream).await,
+            None => TcpStream::connect(upstream).await,
+        };
         let receiver = connected.inspect_err(Shortage::note)?;
         add_to_counter(&faults.shared.connections, 1);
         Ok(receiver)
@@ -191,10 +210,17 @@ impl Relay {
         let (from_sender, to_sender) = sender.split();
         let (from_receiver, to_receiver) = receiver.split();
         let shared = &self.faults.shared;
-        let pump =
-            |passed, stopped| Forwarder { faults: self.faults.clone(), cuts, passed, stopped };
-        let forward = pump(&shared.bytes, Some(&shared.stopped_bytes));
-        let backward = pump(&shared.answered_bytes, None);
+        let pump = |faults: &FaultWatcher, passed, stopped| Forwarder {
+            faults: faults.clone(),
+            cuts,
+            passed,
+            stopped,
+        };
+        let forward = pump(&self.faults, &shared.bytes, Some(&shared.stopped_bytes));
+        let backward = match &self.replies {
+            Some(link) => pump(link, &link.shared.bytes, Some(&link.shared.stopped_bytes)),
+            None => pump(&self.faults, &shared.answered_bytes, None),
+        };
         tokio::try_join!(
             forward.run(from_sender, to_receiver),
             backward.run(from_receiver, to_sender)
@@ -210,7 +236,7 @@ struct Forwarder<'a> {
     /// Number of times the link had been cut when the connection was opened.
     cuts: u64,
     passed: &'a AtomicU64,
-    /// Counter of dropped or delayed bytes. Set only for the direction from sender to receiver.
+    /// Counter of dropped or delayed bytes. Not set for replies that have no link of their own.
     stopped: Option<&'a AtomicU64>,
 }
 
@@ -297,6 +323,15 @@ impl Forwarder<'_> {
         }
         Ok(())
     }
+}
+
+async fn connect_from(source: Ipv4Addr, upstream: SocketAddr) -> io::Result<TcpStream> {
+    let socket = TcpSocket::new_v4()?;
+    #[cfg(target_os = "linux")]
+    crate::os::socket_options::bind_without_port(&socket, (source, 0).into())?;
+    #[cfg(not(target_os = "linux"))]
+    socket.bind((source, 0).into())?;
+    socket.connect(upstream).await
 }
 
 /// Simulates packet loss by waiting for as long as TCP would take to retransmit the chunk.

@@ -27,7 +27,9 @@ fn listing(script: &str, argument: &str) -> String {
 fn assert_rules(hosts: &Hosts, host: &str, script: &str) {
     let namespace = format!("{}-{host}", hosts.name());
     let actual = listing("ip netns exec $0 nft --stateless list ruleset", &namespace);
-    let load = r#"echo "$0" | unshare --net sh -ec 'nft -f -; nft --stateless list ruleset'"#;
+    let load = r#"echo "$0" | unshare --net sh -ec '
+        for port in n1 n2 control n253; do ip link add $port type bridge; done
+        nft -f -; nft --stateless list ruleset'"#;
     let expected = listing(load, script);
     assert!(actual == expected, "{host} has:\n{actual}\nbut its script gives:\n{expected}");
 }

@@ -8,16 +8,16 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{CommandEnvironment, ContactCounter, Peer};
 use rashomon_harness::workload::commands::Commands;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::hosts::{CommandHost, DataCounters};
+use rashomon_nemesis::hosts::{self, CommandHost, DataCounters};
 
-/// Returns whether `plan` has commands that run on the clients' side.
+/// Returns whether `plan` has commands that run on the clients' side, and these can have a host.
 pub(super) fn is_needed(plan: &Plan, environment: &CommandEnvironment) -> bool {
     let has_outer_commands = match plan.workload.commands() {
         None => false,
         Some(Commands::Listed(commands)) => commands.iter().any(|command| command.node.is_none()),
         Some(_) => true,
     };
-    has_outer_commands && environment.embedded.is_none()
+    has_outer_commands && environment.embedded.is_none() && hosts::has_namespaces()
 }
 
 /// Makes the commands of `environment` run on `host`.

@@ -1,5 +1,5 @@
 //! Starts and controls clusters of third-party databases. Each node runs the database's own binary
-//! in its own network namespace, on a virtual network that is created for the test run
+//! on its own host, in a virtual network that is created for the test run
 //! ([`rashomon_nemesis::hosts`]).
 //!
 //! A database defines how its nodes start ([`Database`]) and how to talk to them ([`DatabaseApi`]). This
@@ -13,6 +13,7 @@ mod setup_jobs;
 mod startup;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -34,7 +35,7 @@ use rashomon_harness::system::{
     Survivors, SystemError, Unsettled, Unsuitable,
 };
 use rashomon_harness::workload::Generator;
-use rashomon_nemesis::hosts::{CommandHost, Confinement, Hosts, HostsError};
+use rashomon_nemesis::hosts::{self, CommandHost, Confinement, Hosts, HostsError};
 use rashomon_nemesis::{
     Action, CleanupJournal, CrashPoint, DiskError, Exchange, FaultKind, FaultKinds, Guest,
     GuestCommand, Hit, InjectError, Injector, KeptFaults, Launch, Node, NodeProcess, Shutdown,
@@ -106,7 +107,7 @@ pub(crate) fn default_profile() -> Profile {
 pub(crate) fn data_directory(directory: &RunDir, node: Node) -> PathBuf {
     let mut hasher = DefaultHasher::new();
     directory.path().hash(&mut hasher);
-    format!("/run/rashomon/{:016x}/{node}", hasher.finish()).into()
+    hosts::files_directory().join(format!("{:016x}/{node}", hasher.finish()))
 }
 
 /// Returns the directory for files that the nodes of a run share. Disk faults do not affect it.
@@ -136,6 +137,20 @@ pub(crate) fn confinement(launch: &Launch, working_directory: &Path) -> Confinem
     confinement
 }
 
+/// Returns the words before a program that keep it from running as root, as every program does in a
+/// sandbox with namespaces. It then has the ID `user`. Without namespaces, it keeps the harness's.
+pub(crate) fn as_ordinary_user(user: u32) -> Vec<OsString> {
+    let ids = [format!("--map-user={user}"), format!("--map-group={user}")];
+    let words = ["unshare".to_owned(), "--user".to_owned()].into_iter().chain(ids);
+    words.filter(|_| hosts::has_namespaces()).map(OsString::from).collect()
+}
+
+/// Returns why `what`, which must not run as root, needs namespaces, if it does.
+pub(crate) fn why_root_needs_namespaces(what: &str) -> Option<String> {
+    let remedy = "unless you run Rashomon as an ordinary user";
+    rustix::process::geteuid().is_root().then(|| format!("{what} needs namespaces, {remedy}"))
+}
+
 /// Saves the database's documented anomalies in the run directory, so that the verdict can mention
 /// them.
 fn save_caveats(database: &dyn Database, directory: &RunDir) -> Result<(), SystemError> {
@@ -158,6 +173,11 @@ fn attach_disk(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), 
         });
     hosts.attach_disk(node, volume.map_err(HostsError::from)?);
     Ok(())
+}
+
+/// Fails if the network has failed a node, so that the store is not blamed for the consequences.
+fn check_network(hosts: &Hosts) -> Result<(), SystemError> {
+    hosts.failure().map_or(Ok(()), |why| Err(SystemError::Missing(why)))
 }
 
 /// Returns the endpoint at which clients reach `node`.
@@ -184,7 +204,7 @@ fn attach_exchange(hosts: &mut Hosts, node: Node, launch: &Launch) -> Result<(),
     exchange.map(|exchange| hosts.attach_exchange(node, exchange)).map_err(failed)
 }
 
-/// Starts a node's process in the node's network namespace.
+/// Starts a node's process on the node's host.
 fn start_process(
     hosts: &mut Hosts,
     database: &dyn Database,
@@ -192,6 +212,7 @@ fn start_process(
     node: Node,
     mut launch: Launch,
 ) -> Result<NodeProcess, SystemError> {
+    hosts.check_port(node, database.port_of(node)).map_err(InjectError::from)?;
     attach_exchange(hosts, node, &launch)?;
     supervision.attach_supervisor(hosts, node, &launch)?;
     let mut confinement = database.confinement(endpoint(hosts, database, node), &launch);
@@ -278,6 +299,7 @@ impl ManagedCluster {
         let served = cluster.start_nodes(&stages).await;
         cluster.startup_duration = served.as_ref().map_or(Duration::ZERO, |()| started.elapsed());
         let hosts = cluster.faults.injector.hosts();
+        check_network(hosts)?;
         if let Err(error) = cluster.supervision.on_first_start_finished(hosts, served) {
             let nodes = cluster.faults.injector.nodes();
             if matches!(error, SystemError::NotServing { .. })
@@ -410,6 +432,7 @@ impl Cluster for ManagedCluster {
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
         Box::pin(async move {
+            check_network(self.faults.injector.hosts())?;
             if fault.is_some() {
                 self.health.on_fault();
             }
@@ -726,7 +749,8 @@ impl Cluster for ManagedCluster {
             let waits = self.preserves_data || self.database.needs_clean_exit();
             let grace = if waits { SHUTDOWN_TIMEOUT } else { Duration::ZERO };
             let names = self.database.node_names();
-            let warnings = self.faults.stop(grace, &names).await;
+            let mut warnings = self.faults.injector.hosts().warnings();
+            warnings.extend(self.faults.stop(grace, &names).await);
             if !warnings.is_empty() {
                 let _ = Remarks::of_warnings(warnings).add_to(&self.directory);
             }

@@ -196,6 +196,10 @@ impl System for Galera {
         true
     }
 
+    fn why_needs_namespaces(&self) -> Option<String> {
+        Some("galera needs namespaces".into())
+    }
+
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         self.with_paths_and_config().map(|galera| galera.common.program)
     }

@@ -203,6 +203,10 @@ impl System for Patroni {
         true
     }
 
+    fn why_needs_namespaces(&self) -> Option<String> {
+        Some("patroni needs namespaces".into())
+    }
+
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         self.find_binaries().map(|binaries| Some(binaries.patroni))
     }

@@ -181,6 +181,10 @@ impl System for Postgres {
         true
     }
 
+    fn why_needs_namespaces(&self) -> Option<String> {
+        managed_cluster::why_root_needs_namespaces("postgres")
+    }
+
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         SERVER_BINARY.find(&self.common, debian_bin_dirs()).map(Some)
     }
@@ -328,7 +332,8 @@ impl Database for Server {
 
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let data = managed_cluster::data_directory(directory, node);
-        let user = ["--user", "--map-user=1000", "--map-group=1000", "sh", "-c", START_SCRIPT];
+        let shell = ["sh", "-c", START_SCRIPT].map(Into::into);
+        let user = managed_cluster::as_ordinary_user(1000).into_iter().chain(shell);
         // Use a subdirectory: `initdb` needs an empty directory, and `data` also holds the node's
         // private copies of the paths in the user's configuration.
         let settings = [data.join("pgdata").into_os_string(), self.bin_dir.as_os_str().to_owned()];
@@ -338,18 +343,22 @@ impl Database for Server {
         let text = self.config.as_ref().map_or("", Configuration::text);
         std::fs::write(&config, without_locales(text))?;
         let config = config.to_string_lossy().replace('\\', "\\\\").replace('\'', "''");
-        let args =
-            user.into_iter().map(Into::into).chain(settings).chain([address.into(), config.into()]);
+        let args = user.chain(settings).chain([address.into(), config.into()]);
         let common = &self.options.common;
         let parameters = settings::parameters(common, self.clients).into_iter();
         let parameters: Vec<_> = parameters.map(|(name, it)| format!("-c {name}={it}")).collect();
         let small = if settings::has_small_segments(common) { "small" } else { "" };
         let checksums = if common.chosen.has("data_checksums") { "--data-checksums" } else { "" };
         let parameters = parameters.join(" ");
-        let args =
+        let mut args =
             args.chain([schema::CREATE_TABLE, &parameters, small, checksums].map(Into::into));
         let log = node_dir.join("log");
-        Ok(Launch { program: "unshare".into(), args: args.collect(), data, log })
+        Ok(Launch {
+            program: args.next().unwrap_or_default().into(),
+            args: args.collect(),
+            data,
+            log,
+        })
     }
 
     /// Replaces the table that the start script creates, if the settings may select another schema.

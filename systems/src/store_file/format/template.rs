@@ -58,8 +58,18 @@ impl PlaceholderScope for NodeScope {
 }
 
 impl PlaceholderScope for LinkScope {
-    const NAMES: &'static [&'static str] =
-        &["from", "node", "number", "address", "host", "port", "peers", "nodes", "count"];
+    const NAMES: &'static [&'static str] = &[
+        "from",
+        "from_number",
+        "node",
+        "number",
+        "address",
+        "host",
+        "port",
+        "peers",
+        "nodes",
+        "count",
+    ];
 }
 
 impl PlaceholderScope for MemberScope {

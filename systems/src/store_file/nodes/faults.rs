@@ -284,7 +284,11 @@ impl CommandFaultInjector {
         let endpoint = |node: Node| self.endpoints[usize::from(node.0) - 1];
         let invocation = |(from, to): (Node, Node)| {
             let source = endpoint(from).address.ip().to_string();
-            let extra_placeholder = |name: &str| (name == "from").then(|| source.clone());
+            let extra_placeholder = |name: &str| match name {
+                "from" => Some(source.clone()),
+                "from_number" => Some(from.0.to_string()),
+                _ => None,
+            };
             self.build_command(
                 format!("cut {to} off from {from}"),
                 cut,

@@ -1,4 +1,4 @@
-//! Starts the nodes that a store file describes, each in its own network namespace.
+//! Starts the nodes that a store file describes, each on its own host.
 
 use std::ffi::OsString;
 use std::io;
@@ -357,10 +357,9 @@ impl Database for StoreFileCluster {
             let variables =
                 service.environment.iter().map(|(name, value)| format!("{name}={value}"));
             let env = (!service.environment.is_empty()).then(|| "env".to_owned());
-            let user =
-                ["unshare", "--user", "--map-user=65534", "--map-group=65534"].map(str::to_owned);
+            let user = managed_cluster::as_ordinary_user(NOBODY);
             let user = user.into_iter().filter(|_| !settings.run_as_root);
-            words.splice(..0, user.chain(env).chain(variables).map(OsString::from));
+            words.splice(..0, user.chain(env.into_iter().chain(variables).map(OsString::from)));
         }
         self.issue_certificate(endpoint, &data, &host_names::of(endpoint.address.ip()))?;
         share_certificates(&mut container, scratch.join("tls"))?;

@@ -12,6 +12,8 @@ pub(crate) mod host_names;
 pub(crate) mod launch;
 pub(crate) mod leader;
 #[cfg(target_os = "linux")]
+pub(crate) mod namespaces;
+#[cfg(target_os = "linux")]
 mod project;
 pub(crate) mod request_stats;
 pub(crate) mod server_command;

@@ -9,15 +9,11 @@ use std::io;
 use std::sync::{Mutex, PoisonError};
 
 use crate::inject::hosts::network::Network;
-use crate::inject::hosts::nftables::{
-    Chain, Field, Rule, Set, SetKind, Socket, Table, Transaction,
-};
-use crate::inject::hosts::{CONTROL, HostsError, packet_filter};
+use crate::inject::hosts::nftables::{Field, Set, SetKind, Socket, Transaction};
+use crate::inject::hosts::packet_filter::{self, FORWARD, TABLE};
+use crate::inject::hosts::{CONTROL, HostsError};
 use crate::language::nodes::Node;
 
-const TABLE: Table = Table { family: libc::NFPROTO_BRIDGE, name: "contact" };
-/// The chain comes after that of the link faults, so dropped packets are not counted.
-const FORWARD: Chain = Chain { priority: 10, ..packet_filter::FORWARD };
 const DATA: Set =
     Set { name: "data", key: &[Field::Source, Field::Destination], kind: SetKind::Dynamic };
 const PSH: u8 = 0x08;
@@ -32,14 +28,14 @@ pub struct DataCounters {
 
 impl DataCounters {
     pub(super) async fn open(network: &Network) -> Result<Self, HostsError> {
-        let ipv4 = |protocol| Rule::default().ether_type(libc::ETH_P_IP).protocol(protocol);
+        let ipv4 = |protocol| packet_filter::ipv4().protocol(protocol);
         let rules = [
             ipv4(libc::IPPROTO_TCP).masked_equals(Field::TcpFlags, &[PSH], &[PSH]).count_in(DATA),
             ipv4(libc::IPPROTO_UDP).count_in(DATA),
         ];
         let mut changes = Transaction::new(TABLE);
         changes.add_set(DATA);
-        changes.add_rules(FORWARD, &rules);
+        changes.append_rules(FORWARD, &rules);
         changes.commit(network.switch_namespace()).await?;
         let socket = Mutex::new(Socket::open(&network.switch_namespace())?);
         let counters = DataCounters { network: network.clone(), socket };

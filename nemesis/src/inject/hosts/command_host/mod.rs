@@ -12,7 +12,7 @@ use std::ffi::OsString;
 use std::sync::Arc;
 
 use super::network::Network;
-use super::{Hosts, HostsError};
+use super::{Hosts, HostsError, packet_filter};
 use crate::language::nodes::Node;
 use crate::os::tool::NSENTER;
 use published_ports::BoundPorts;
@@ -38,12 +38,13 @@ impl CommandHost {
     /// # Errors
     /// Fails if a tool is missing or fails.
     pub async fn open(hosts: &Hosts, ports: &[PublishedPort]) -> Result<Self, HostsError> {
-        let network = &hosts.network;
+        let network = hosts.switch("a host for commands")?.network();
         let namespace = network.node_namespace(Self::NODE);
         let mut option = OsString::from("--net=");
         option.push(Network::namespace_path(&namespace));
         let wrapper = vec![NSENTER.find()?.into(), option, "--".into()];
         network.add_hosts(&[Self::NODE].into()).await?;
+        packet_filter::filter_ports(network, [Self::NODE]).await?;
         let counters = Arc::new(DataCounters::open(network).await?);
         let bound = published_ports::publish(network, ports).await?;
         Ok(CommandHost { wrapper, counters, _ports: bound })

@@ -51,7 +51,6 @@ pub use project_overlay::{CommandDirectories, Project};
 pub(super) use root_overlay::KeptOverlays;
 pub use user_switches::USER_SWITCH_LOOP;
 pub(crate) use watcher::Watcher;
-pub use watcher::seccomp_listener_error;
 
 /// The entries of `/dev` that a node may see. All others are hidden, because a disk's device file
 /// stays writable on a read-only mount.
@@ -179,6 +178,28 @@ impl Confinement {
         self.stop_signal = signal;
     }
 
+    /// Returns the directory for the node's temporary files.
+    pub(super) fn scratch_directory(&self) -> &Path {
+        &self.scratch
+    }
+
+    /// Returns the directories of the machine to which the node may write.
+    pub(super) fn writable_directories(&self) -> impl Iterator<Item = &PathBuf> {
+        self.writable.iter().chain([&self.data, &self.scratch])
+    }
+
+    /// Returns the directory in which the node starts, as the node sees it.
+    pub(super) fn current_directory(&self) -> &Path {
+        self.container.working_directory.as_ref().unwrap_or(&self.working_directory)
+    }
+
+    /// Returns a path that the node can have only if something is mounted there, if there is one.
+    pub(super) fn mounted_path(&self) -> Option<&Path> {
+        let root = self.root.as_ref().map(|_| Path::new("/"));
+        let mounts = self.container.mounts.iter().map(|mount| &mount.target);
+        root.or(self.directories_in_data().chain(mounts).next().map(PathBuf::as_path))
+    }
+
     /// Returns the private directories that are stored with the node's data.
     pub(super) fn directories_in_data(&self) -> impl Iterator<Item = &PathBuf> {
         let mounts = self.container.mounts.iter().filter(|it| it.storage.starts_with(&self.data));
@@ -207,11 +228,6 @@ impl Confinement {
         let run =
             self.container.working_directory.iter().flat_map(|_| root_overlay::RUNTIME_DIRECTORIES);
         temporary.map(|it| it.target.clone()).chain(run.chain(["/dev/shm"]).map(PathBuf::from))
-    }
-
-    /// Returns the directory in which the node starts, as the node sees it.
-    fn current_directory(&self) -> &Path {
-        self.container.working_directory.as_ref().unwrap_or(&self.working_directory)
     }
 
     /// Confines the calling thread, and so every process that it starts.

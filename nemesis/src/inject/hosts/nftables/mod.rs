@@ -42,7 +42,7 @@ pub(super) struct Chain {
     pub(super) name: &'static str,
     /// `filter` or `nat`.
     pub(super) kind: &'static str,
-    /// One of the `NF_INET_*` or `NF_BR_*` constants.
+    /// One of the `NF_INET_*` constants.
     pub(super) hook: c_int,
     /// Of the chains on one hook, that with the lowest priority runs first.
     pub(super) priority: i32,
@@ -115,11 +115,38 @@ impl Transaction {
         let named = message.encode().push_table_bytes(table).push_name_bytes(chain.name.as_bytes());
         let hook = named.push_type_bytes(chain.kind.as_bytes()).nested_hook();
         hook.push_num(chain.hook as u32).push_priority(chain.priority);
+        self.append_rules(chain.name, rules);
+    }
+
+    /// Adds a chain without a hook, which only [jumps](Rule::jump) reach.
+    pub(super) fn add_regular_chain(&mut self, name: &str) {
+        let mut message = self.messages.request().set_create().op_newchain_do(&self.table.header());
+        let in_table = message.encode().push_table_bytes(self.table.name.as_bytes());
+        in_table.push_name_bytes(name.as_bytes());
+    }
+
+    /// Adds a base chain, named after `device`, for the packets that arrive there. The table must be
+    /// of the netdev family.
+    pub(super) fn add_ingress_chain(&mut self, device: &str) {
+        const NFTA_HOOK_DEV: u16 = 3;
+        let mut message = self.messages.request().set_create().op_newchain_do(&self.table.header());
+        let in_table = message.encode().push_table_bytes(self.table.name.as_bytes());
+        let named = in_table.push_name_bytes(device.as_bytes()).push_type_bytes(b"filter");
+        let mut hook =
+            named.nested_hook().push_num(libc::NF_NETDEV_INGRESS as u32).push_priority(0);
+        // The bindings lack this attribute.
+        push_header(hook.as_vec_mut(), NFTA_HOOK_DEV, device.len() as u16 + 1);
+        hook.as_vec_mut().extend(device.bytes().chain([0]));
+    }
+
+    /// Appends `rules` to the existing chain `name`.
+    pub(super) fn append_rules(&mut self, name: &str, rules: &[Rule]) {
+        let (header, table) = (self.table.header(), self.table.name.as_bytes());
         for rule in rules {
             let request = self.messages.request().set_create().set_append();
             let mut message = request.op_newrule_do(&header);
             let in_table = message.encode().push_table_bytes(table);
-            let in_chain = in_table.push_chain_bytes(chain.name.as_bytes());
+            let in_chain = in_table.push_chain_bytes(name.as_bytes());
             in_chain.nested_expressions().as_vec_mut().extend_from_slice(&rule.expressions);
         }
     }

@@ -130,6 +130,14 @@ impl Rule {
         self.verdict(libc::NF_DROP)
     }
 
+    /// Runs the rules of `chain`, and then continues with the next rule.
+    pub(crate) fn jump(mut self, chain: &str) -> Self {
+        let verdict = self.append().nested_data_immediate().push_dreg(libc::NFT_REG_VERDICT as u32);
+        let jump = verdict.nested_data().nested_verdict().push_code(libc::NFT_JUMP as u32);
+        jump.push_chain_bytes(chain.as_bytes());
+        self
+    }
+
     pub(crate) fn reject_with_reset(mut self) -> Self {
         self.append().nested_data_reject().push_type(libc::NFT_REJECT_TCP_RST as u32);
         self

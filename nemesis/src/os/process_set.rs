@@ -1,4 +1,4 @@
-//! Signals all processes in a node's network namespace. A database may run many processes in
+//! Signals all processes on a node's host. A database may run many processes in
 //! separate sessions, so neither its first process nor its process group covers the whole node.
 
 use std::collections::BTreeSet;
@@ -13,24 +13,31 @@ use rustix::process::{Pid, Signal, kill_process};
 /// Maximum number of scans for processes that were forked while the others were being stopped.
 const MAX_PROCESS_SCANS: usize = 100;
 
-/// A network namespace.
+/// The processes of one host.
 #[derive(Clone, Debug)]
-pub(crate) struct Namespace {
-    /// Keeps the namespace alive, so that no other one gets its inode.
-    _file: Arc<File>,
-    id: (u64, u64),
+pub(crate) enum ProcessSet {
+    /// Those in a network namespace.
+    Namespace {
+        /// Keeps the namespace alive, so that no other one gets its inode.
+        _file: Arc<File>,
+        id: (u64, u64),
+    },
+    /// Those whose limit of file locks is this number. Linux does not enforce that limit, and unlike
+    /// a group, a session or a variable, a process passes it on to all its descendants.
+    #[cfg(target_os = "linux")]
+    Tagged(u64),
 }
 
 fn device_and_inode(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())
 }
 
-impl Namespace {
+impl ProcessSet {
     /// Opens the namespace that is mounted at `path`. The caller's own namespace is an error.
-    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) fn in_namespace(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
-        let namespace =
-            Namespace { id: device_and_inode(&file.metadata()?), _file: Arc::new(file) };
+        let id = device_and_inode(&file.metadata()?);
+        let namespace = ProcessSet::Namespace { id, _file: Arc::new(file) };
         if namespace.contains_process("self") {
             return Err(io::Error::other("cannot manage the namespace of the current process"));
         }
@@ -38,11 +45,23 @@ impl Namespace {
     }
 
     pub(crate) fn contains_process(&self, process: &str) -> bool {
-        fs::metadata(format!("/proc/{process}/ns/net"))
-            .is_ok_and(|file| device_and_inode(&file) == self.id)
+        match self {
+            ProcessSet::Namespace { id, .. } => fs::metadata(format!("/proc/{process}/ns/net"))
+                .is_ok_and(|file| device_and_inode(&file) == *id),
+            #[cfg(target_os = "linux")]
+            ProcessSet::Tagged(tag) => {
+                let limits =
+                    fs::read_to_string(format!("/proc/{process}/limits")).unwrap_or_default();
+                let values = limits.lines().find_map(|line| line.strip_prefix("Max file locks"));
+                let hard_limit = values.and_then(|values| values.split_whitespace().nth(1));
+                // A zombie keeps its limits.
+                hard_limit.and_then(|limit| limit.parse().ok()) == Some(*tag)
+                    && !process.parse().is_ok_and(has_released_files)
+            }
+        }
     }
 
-    /// Returns the ids of the namespace's processes that have not exited.
+    /// Returns the ids of the processes that have not exited.
     pub(crate) fn processes(&self) -> BTreeSet<i32> {
         let pid = |entry: fs::DirEntry| {
             let name = entry.file_name().into_string().ok()?;
@@ -71,7 +90,7 @@ impl Namespace {
         signal_all(&self.processes(), Signal::CONT);
     }
 
-    /// Kills every process in the namespace, without waiting. All are stopped first, so that none
+    /// Kills every process, without waiting. All are stopped first, so that none
     /// reacts to the death of another. Returns their ids.
     pub(crate) fn kill(&self) -> BTreeSet<i32> {
         let stopped = self.stop();
@@ -101,11 +120,4 @@ fn signal_all(processes: &BTreeSet<i32>, signal: Signal) {
         // The process may have exited.
         let _ = kill_process(pid, signal);
     }
-}
-
-/// Whether this process is root on the machine, not only in a user namespace.
-pub fn is_real_root() -> bool {
-    let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
-    let is_initial_namespace = map.split_whitespace().eq(["0", "0", "4294967295"]);
-    is_initial_namespace && rustix::process::geteuid().is_root()
 }

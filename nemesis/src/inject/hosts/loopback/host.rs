@@ -1,0 +1,79 @@
+//! Starts processes on a loopback host.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::process::Command;
+use std::sync::mpsc;
+
+use super::{SharedRoutes, protection, sandbox, socket_calls};
+use crate::inject::hosts::{Confinement, seccomp};
+use crate::language::nodes::Node;
+use crate::os::child::on_thread;
+use crate::os::process_set::ProcessSet;
+
+/// A node's loopback address, and the restrictions on where it can write files.
+#[derive(Debug)]
+pub(crate) struct LoopbackHost {
+    pub(super) node: Node,
+    pub(super) tag: u64,
+    pub(super) routes: SharedRoutes,
+    pub(super) confinement: Option<Confinement>,
+}
+
+impl LoopbackHost {
+    pub(crate) fn processes(&self) -> ProcessSet {
+        ProcessSet::Tagged(self.tag)
+    }
+
+    /// Calls `spawn` so that it starts `command` on this host. Unless it `is_server`, the process may
+    /// signal others than its descendants, as a command in a node signals the server.
+    pub(crate) fn spawn<T: Send>(
+        &self,
+        mut command: Command,
+        is_server: bool,
+        spawn: impl FnOnce(Command) -> io::Result<T> + Send,
+    ) -> io::Result<T> {
+        // A server may take a zombie with the id in its pid file for a running instance.
+        sandbox::reap_orphans();
+        sandbox::tag(&mut command, self.tag);
+        if let Some(confinement) = &self.confinement {
+            if let Some(path) = confinement.mounted_path() {
+                let path = path.display();
+                return Err(io::Error::other(format!("a private {path} needs namespaces")));
+            }
+            let temporary = confinement.scratch_directory().join("tmp");
+            // Landlock can allow only directories that exist.
+            let mut directories = confinement.writable_directories().chain([&temporary]);
+            directories.try_for_each(std::fs::create_dir_all)?;
+            command.env("TMPDIR", &temporary).current_dir(confinement.current_directory());
+        }
+        self.run(|| {
+            protection::restrict_thread(self.confinement.as_ref(), is_server)?;
+            spawn(command)
+        })?
+    }
+
+    /// Calls `run` on a thread whose socket calls, and those of its children, are made on this host.
+    pub(in crate::inject::hosts) fn run<T: Send>(
+        &self,
+        run: impl FnOnce() -> T + Send,
+    ) -> io::Result<T> {
+        let (sender, receiver) = mpsc::channel::<OwnedFd>();
+        let (routes, node) = (self.routes.clone(), self.node);
+        // Start this thread first, so that it does not inherit the filter.
+        std::thread::Builder::new().name("sockets".into()).spawn(move || {
+            let Ok(listener) = receiver.recv() else { return };
+            while seccomp::wait_for_call(Some(&listener), None) {
+                if let Some(call) = seccomp::receive(&listener) {
+                    socket_calls::answer(&mut routes.lock(), node, &listener, &call);
+                }
+            }
+        })?;
+        on_thread(move || {
+            rustix::thread::set_no_new_privs(true)?;
+            let listener = seccomp::install_with_listener(&socket_calls::filter())?;
+            sender.send(listener).map_err(|_| io::ErrorKind::BrokenPipe)?;
+            Ok(run())
+        })
+    }
+}

@@ -1,0 +1,243 @@
+//! The ways between the hosts of a loopback network, and their faults.
+
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, SocketAddrV4, TcpListener};
+
+use rustix::io::{Errno, Result};
+use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
+
+use super::addresses::Subnet;
+use super::socket_calls::Sockets;
+use crate::inject::hosts::packet_filter::Link;
+use crate::inject::link::{LinkError, LinkImpact, Links};
+use crate::language::fault::link_fault::LinkFault;
+use crate::language::fault::node_fault::Percent;
+use crate::language::grudge::Grudge;
+use crate::language::nodes::Node;
+use crate::os::shortage::Shortage;
+use crate::os::socket_options::drop_packets;
+
+/// The number of connections that may wait for a proxy. The kernel lowers it to its own limit.
+const BACKLOG: i32 = 4_096;
+
+/// The faults of one link, as far as the proxies do not see to them.
+#[derive(Debug, Default)]
+struct FaultyLink {
+    /// Whether the link is cut or held.
+    is_blocked: bool,
+    loss: Option<Percent>,
+    unanswered_connections: u64,
+    dropped_bytes: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Routes {
+    pub(super) subnet: Subnet,
+    pub(super) sockets: BTreeMap<Node, Sockets>,
+    links: Links,
+    runtime: tokio::runtime::Handle,
+    /// The listener of the proxy for each link and port.
+    proxies: BTreeMap<(Link, u16), TcpListener>,
+    faulty: BTreeMap<Link, FaultyLink>,
+    /// The pairs of nodes that have a channel which no fault affects, with its description.
+    bypasses: BTreeMap<Link, &'static str>,
+    /// A node whose healthy links have lost datagrams, because others in their batch were dropped.
+    pub(super) batch_sender: Option<Node>,
+    /// The first reason why a node was denied a call that a real network would have served.
+    pub(super) failure: Option<String>,
+}
+
+/// Binds `address` for a moment. This fails with `ADDRINUSE` if a TCP socket listens there.
+pub(super) fn try_binding(address: SocketAddrV4) -> Result<()> {
+    bound_socket(address).map(drop)
+}
+
+fn bound_socket(address: SocketAddrV4) -> Result<std::os::fd::OwnedFd> {
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+    let socket = rustix::net::socket_with(AddressFamily::INET, SocketType::STREAM, flags, None);
+    let socket = socket.inspect_err(|error| Shortage::note(&std::io::Error::from(*error)))?;
+    sockopt::set_socket_reuseaddr(&socket, true)?;
+    rustix::net::bind(&socket, &address)?;
+    Ok(socket)
+}
+
+fn unordered((one, other): Link) -> Link {
+    (one.min(other), one.max(other))
+}
+
+impl Routes {
+    pub(super) fn new(subnet: Subnet) -> Self {
+        Routes {
+            subnet,
+            sockets: BTreeMap::new(),
+            links: Links::empty(),
+            runtime: tokio::runtime::Handle::current(),
+            proxies: BTreeMap::new(),
+            faulty: BTreeMap::new(),
+            bypasses: BTreeMap::new(),
+            batch_sender: None,
+            failure: None,
+        }
+    }
+
+    pub(super) fn add(&mut self, node: Node) {
+        self.sockets.keys().for_each(|other| self.links.connect(node, *other));
+        self.sockets.insert(node, Sockets::default());
+    }
+
+    /// Closes the proxies and the sockets that are kept for the nodes.
+    pub(super) fn close(&mut self) {
+        self.links = Links::empty();
+        self.proxies.clear();
+        self.sockets.clear();
+    }
+
+    /// Whether `node` listens at `address`. A program of the machine that listens on all addresses
+    /// does not count.
+    pub(super) fn is_listening(&self, node: Node, address: SocketAddrV4) -> bool {
+        self.has_listened(node, address) && try_binding(address) == Err(Errno::ADDRINUSE)
+    }
+
+    fn has_listened(&self, node: Node, address: SocketAddrV4) -> bool {
+        self.sockets.get(&node).is_some_and(|sockets| sockets.has_listened(address))
+    }
+
+    /// Whether TCP is blocked between two nodes. It needs both directions, for its acknowledgements.
+    fn blocks_tcp(&self, (from, to): Link) -> bool {
+        let is_blocked = |link| self.faulty.get(&link).is_some_and(|faults| faults.is_blocked);
+        is_blocked((from, to)) || is_blocked((to, from))
+    }
+
+    /// Returns the address of the proxy that leads to `port` over `link`. While the link is blocked,
+    /// the proxy does not answer.
+    pub(super) fn proxy(&mut self, link @ (from, to): Link, port: u16) -> Result<SocketAddrV4> {
+        let upstream = SocketAddrV4::new(self.subnet.address(to), port);
+        if self.blocks_tcp(link) && self.has_listened(to, upstream) {
+            for direction in [link, (to, from)] {
+                let faults = self.faulty.get_mut(&direction).filter(|faults| faults.is_blocked);
+                faults.into_iter().for_each(|faults| faults.unanswered_connections += 1);
+            }
+        } else if !self.is_listening(to, upstream) {
+            return Err(Errno::CONNREFUSED);
+        }
+        if !self.proxies.contains_key(&(link, port)) {
+            let listener = self.open_proxy(link, upstream).inspect_err(Shortage::note);
+            let listener = listener.map_err(|error| {
+                self.failure
+                    .get_or_insert(format!("the proxy from {from} to {to} failed: {error}"));
+                Errno::NOBUFS
+            })?;
+            self.proxies.insert((link, port), listener);
+        }
+        match self.proxies[&(link, port)].local_addr() {
+            Ok(SocketAddr::V4(address)) => Ok(address),
+            _ => Err(Errno::NOBUFS),
+        }
+    }
+
+    fn open_proxy(&mut self, link: Link, upstream: SocketAddrV4) -> std::io::Result<TcpListener> {
+        let socket = bound_socket(SocketAddrV4::new(self.subnet.proxy_address(link.1), 0))?;
+        drop_packets(&socket, self.blocks_tcp(link))?;
+        rustix::net::listen(&socket, BACKLOG)?;
+        let listener = TcpListener::from(socket);
+        let _context = self.runtime.enter();
+        let served = tokio::net::TcpListener::from_std(listener.try_clone()?)?;
+        self.links.serve_port(link, served, (self.subnet.address(link.0), upstream.into()));
+        Ok(listener)
+    }
+
+    /// Returns whether a fault drops a datagram of this many `bytes` on `link`.
+    pub(super) fn drops_datagram(&mut self, link: Link, bytes: u64) -> bool {
+        let Some(faults) = self.faulty.get_mut(&link) else { return false };
+        let is_lost = |loss: Percent| rand::random_range(0..Percent::WHOLE.get()) < loss.get();
+        let is_dropped = faults.is_blocked || faults.loss.is_some_and(is_lost);
+        faults.dropped_bytes += if is_dropped { bytes.max(1) } else { 0 };
+        is_dropped
+    }
+
+    /// Records that the two nodes of `link` have a `channel` that no fault affects.
+    pub(super) fn note_bypass(&mut self, link: Link, channel: &'static str) {
+        self.bypasses.insert(unordered(link), channel);
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let bypass = self.bypasses.iter().next().map(|((one, other), channel)| {
+            format!(
+                "{one} and {other} talk over {channel}, which only namespaces can cut, so network \
+                 faults between such nodes do not count as effective"
+            )
+        });
+        let batches = self.batch_sender.map(|node| {
+            format!(
+                "{node} sends datagrams in batches; without namespaces, dropping one also drops those \
+                 before it"
+            )
+        });
+        bypass.into_iter().chain(batches).collect()
+    }
+
+    pub(super) fn inject(
+        &mut self,
+        link_fault: LinkFault,
+        grudge: &Grudge,
+    ) -> std::result::Result<(), LinkError> {
+        let blocks = matches!(link_fault, LinkFault::Cut | LinkFault::Hold);
+        if blocks {
+            // When packets are dropped, TCP keeps the data, and sends it once the link is healed.
+            let both_ways = grudge.links().flat_map(|(from, to)| [(from, to), (to, from)]);
+            self.links.inject(LinkFault::Hold, &both_ways.collect())?;
+        } else {
+            self.links.inject(link_fault, grudge)?;
+        }
+        for link in grudge.links() {
+            let faults = self.faulty.entry(link).or_default();
+            faults.is_blocked |= blocks;
+            if let LinkFault::Lose(chance) = link_fault {
+                faults.loss = Some(chance);
+            }
+        }
+        self.update_proxies();
+        Ok(())
+    }
+
+    fn update_proxies(&self) {
+        for ((link, _), listener) in &self.proxies {
+            // If this fails, connections are accepted, but their data is still held.
+            let _ = drop_packets(listener, self.blocks_tcp(*link));
+        }
+    }
+
+    pub(super) fn impacts(&self) -> Vec<LinkImpact> {
+        self.combine(&self.links.impacts())
+    }
+
+    pub(super) fn heal(&mut self) -> Vec<LinkImpact> {
+        let proxied = self.links.heal();
+        let impacts = self.combine(&proxied);
+        self.faulty.clear();
+        self.update_proxies();
+        impacts
+    }
+
+    /// Adds what has been stopped outside the proxies to their `proxied` impacts. If traffic can
+    /// bypass a faulty link, the nodes are not really separated, and no impact counts.
+    fn combine(&self, proxied: &[LinkImpact]) -> Vec<LinkImpact> {
+        if self.faulty.keys().any(|link| self.bypasses.contains_key(&unordered(*link))) {
+            return Vec::new();
+        }
+        let impact = |(&(from, to), faults): (&Link, &FaultyLink)| {
+            let (connections, bytes) = (faults.unanswered_connections, faults.dropped_bytes);
+            let mut total = LinkImpact { from, to, severed: 0, connections, bytes };
+            for part in proxied {
+                let is_reverse = (part.to, part.from) == (from, to);
+                if (part.from, part.to) == (from, to) || is_reverse && faults.is_blocked {
+                    total.severed += part.severed;
+                    total.connections += part.connections;
+                    total.bytes += part.bytes;
+                }
+            }
+            total
+        };
+        self.faulty.iter().map(impact).collect()
+    }
+}

@@ -1,0 +1,141 @@
+//! Seccomp filters that report system calls to a listener, which answers them in the kernel's place
+//! (`seccomp_unotify(2)`).
+
+#![allow(unsafe_code)]
+
+use std::io;
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::sync::LazyLock;
+
+use libc::{c_long, seccomp_notif, seccomp_notif_resp, sock_filter, sock_fprog};
+use rustix::io::Errno;
+
+pub(super) fn instruction(code: u32, k: u32, jt: u8, jf: u8) -> sock_filter {
+    sock_filter { code: code as u16, jt, jf, k }
+}
+
+pub(super) fn load(offset: usize) -> sock_filter {
+    instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0)
+}
+
+pub(super) fn load_argument(index: usize) -> sock_filter {
+    load(16 + 8 * index)
+}
+
+pub(super) fn result(action: u32) -> sock_filter {
+    instruction(libc::BPF_RET, action, 0, 0)
+}
+
+/// Returns instructions that run `body` only if the loaded word is `value`.
+pub(super) fn if_equal(value: u32, body: &[sock_filter]) -> Vec<sock_filter> {
+    [&[instruction(libc::BPF_JMP | libc::BPF_JEQ, value, 0, body.len() as u8)], body].concat()
+}
+
+/// Applies `filter` to the calling thread and its future children. Returns the kernel's result.
+pub(super) fn install(filter: &[sock_filter], flags: libc::c_ulong) -> io::Result<c_long> {
+    let program = sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
+    let flags = flags | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+    let mode = libc::SECCOMP_SET_MODE_FILTER;
+    // SAFETY: the kernel only reads `program` and the instructions.
+    match unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &raw const program) } {
+        -1 => Err(io::Error::last_os_error()),
+        result => Ok(result),
+    }
+}
+
+/// Like [`install`], but returns the descriptor on which `filter` reports calls.
+pub(super) fn install_with_listener(filter: &[sock_filter]) -> io::Result<OwnedFd> {
+    // With this flag of Linux 5.19, no signal handler restarts a call that is being answered.
+    let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
+    let number = install(filter, flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+        .or_else(|_| install(filter, flags))?;
+    // SAFETY: the descriptor is new, so nothing else owns it.
+    Ok(unsafe { OwnedFd::from_raw_fd(number as i32) })
+}
+
+/// Returns the reason why the system calls of nodes cannot be watched here, if there is one. For
+/// example, a process can have only one listener, which an outer container may have taken.
+pub fn seccomp_listener_error() -> Option<&'static io::Error> {
+    static ERROR: LazyLock<Option<io::Error>> = LazyLock::new(|| {
+        // A filter cannot be removed, so it gets a thread of its own.
+        let probe = || {
+            rustix::thread::set_no_new_privs(true)?;
+            install_with_listener(&[result(libc::SECCOMP_RET_ALLOW)])
+        };
+        let probed = std::thread::spawn(probe).join();
+        probed.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).err()
+    });
+    ERROR.as_ref()
+}
+
+/// The answer to a reported system call.
+#[derive(Debug)]
+pub(super) enum Answer {
+    /// The kernel makes the call.
+    Continue,
+    /// The call is skipped, and returns this.
+    Return(i64),
+    /// The call is skipped, and returns a descriptor of the caller for `file`. Needs Linux 5.14.
+    Descriptor { file: OwnedFd, closes_on_exec: bool },
+}
+
+/// Returns the next call that `listener` reports, unless a signal has interrupted it.
+pub(super) fn receive(listener: &OwnedFd) -> Option<seccomp_notif> {
+    // SAFETY: the structure consists of integers, and the kernel requires them to be zero.
+    let mut call: seccomp_notif = unsafe { std::mem::zeroed() };
+    // SAFETY: the kernel writes one `seccomp_notif`.
+    let code =
+        unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call) };
+    (code == 0).then_some(call)
+}
+
+/// Lets the thread that made `call` continue. Returns the number of the descriptor that it got, if
+/// any.
+pub(super) fn reply(
+    listener: &OwnedFd,
+    call: &seccomp_notif,
+    answer: Result<&Answer, Errno>,
+) -> Option<i32> {
+    let listener = listener.as_raw_fd();
+    let mut response = seccomp_notif_resp { id: call.id, val: 0, error: 0, flags: 0 };
+    match answer {
+        Ok(Answer::Continue) => response.flags = libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32,
+        Ok(Answer::Return(value)) => response.val = *value,
+        Ok(Answer::Descriptor { file, closes_on_exec }) => {
+            let mut request = libc::seccomp_notif_addfd {
+                id: call.id,
+                flags: libc::SECCOMP_ADDFD_FLAG_SEND as u32,
+                srcfd: file.as_raw_fd().cast_unsigned(),
+                newfd: 0,
+                newfd_flags: if *closes_on_exec { libc::O_CLOEXEC.cast_unsigned() } else { 0 },
+            };
+            // SAFETY: the kernel reads one `seccomp_notif_addfd`.
+            match unsafe {
+                libc::ioctl(listener, libc::SECCOMP_IOCTL_NOTIF_ADDFD, &raw mut request)
+            } {
+                -1 => response.error = -io::Error::last_os_error().raw_os_error()?,
+                number => return Some(number),
+            }
+        }
+        Err(error) => response.error = -error.raw_os_error(),
+    }
+    // SAFETY: the kernel reads one `seccomp_notif_resp`. An error means that the call is gone.
+    unsafe { libc::ioctl(listener, libc::SECCOMP_IOCTL_NOTIF_SEND, &raw mut response) };
+    None
+}
+
+/// Waits until `listener` has a call. Returns `false` if its filter has no users left, or once
+/// `program`, a pidfd, has exited.
+pub(super) fn wait_for_call(listener: Option<&OwnedFd>, program: Option<&OwnedFd>) -> bool {
+    // `poll` ignores a negative descriptor.
+    let mut events = [program, listener].map(|file| libc::pollfd {
+        fd: file.map_or(-1, AsRawFd::as_raw_fd),
+        events: libc::POLLIN,
+        revents: 0,
+    });
+    // SAFETY: the kernel reads and writes the two entries of `events`.
+    while unsafe { libc::poll(events.as_mut_ptr(), 2, -1) } < 1 {}
+    let [exit, call] = events.map(|event| event.revents);
+    // `POLLERR` means only that a signal has interrupted the kernel's check.
+    exit == 0 && call & (libc::POLLHUP | libc::POLLNVAL) == 0
+}

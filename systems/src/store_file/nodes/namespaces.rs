@@ -1,0 +1,40 @@
+//! Finds the settings of a store file that cannot work without namespaces.
+
+use std::path::Path;
+
+use rashomon_nemesis::hosts::Protection;
+
+use super::topology::NodeDescription;
+use crate::cluster::managed_cluster::why_root_needs_namespaces;
+use crate::store_file::format::file::File;
+
+/// Returns the first setting of `file`, which is at `path`, that needs namespaces, with its line.
+pub(crate) fn why_needed(file: &File, path: &Path) -> Option<String> {
+    let text = std::fs::read_to_string(path).unwrap_or_default();
+    let place = |key: &str| {
+        let sets_key = |line: &str| line.split('=').next().map(str::trim) == Some(key);
+        let line = text.lines().position(sets_key).map(|index| format!(":{}", index + 1));
+        format!("{}{}", path.display(), line.unwrap_or_default())
+    };
+    let any_node = |has: fn(&NodeDescription) -> bool| file.topology.descriptions().any(has);
+    let mounting = [
+        ("compose", "a Compose file", any_node(|node| node.is_service)),
+        ("image", "`image`", any_node(|node| node.image.is_some())),
+        ("mounts", "`mounts`", any_node(|node| !node.mounts.is_empty())),
+        ("private_directories", "`private_directories`", !file.private_directories.is_empty()),
+        ("host_names", "a host name", file.host_names || !file.topology.host_names().is_empty()),
+        ("commands", "an embedded database", file.command_setup.is_embedded),
+    ];
+    if let Some((key, what, _)) = mounting.into_iter().find(|(.., is_used)| *is_used) {
+        return Some(format!("{}: {what} needs namespaces", place(key)));
+    }
+    if file.confine && Protection::of_machine() == Protection::None {
+        return Some(format!(
+            "{}: `confine = true` needs namespaces or the Landlock of Linux 5.19; remove that line \
+             if the nodes may change your files",
+            place("confine")
+        ));
+    }
+    let setting = format!("{}: `run_as_root = false`", place("run_as_root"));
+    why_root_needs_namespaces(&setting).filter(|_| any_node(|node| !node.run_as_root))
+}

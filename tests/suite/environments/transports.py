@@ -1,0 +1,170 @@
+"""Usage: transports.py HOST FIRST_HOST TRANSPORT SHARED_DIRECTORY [SURVEY...]
+
+A store whose first node has the data. The others reach it over TRANSPORT. With SURVEY, which is the port and the Unix
+socket of a service outside, a node first prints the results of various system calls.
+"""
+
+import ctypes
+import errno
+import json
+import os
+import socket
+import struct
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+host, first, transport, shared, *survey = sys.argv[1:]
+PORT, PEER_PORT, TIMEOUT = 18473, 18474, 0.5
+libc = ctypes.CDLL(None, use_errno=True)
+data = {}
+
+
+def execute(request):
+    key, *value = json.loads(request)
+    if value:
+        data[key] = value[0]
+    return json.dumps(data.get(key)).encode()
+
+
+def serve_peers():
+    if "udp" in transport:
+        server = socket.socket(type=socket.SOCK_DGRAM)
+        server.bind(("0.0.0.0", PEER_PORT))
+        while True:
+            request, sender = server.recvfrom(999)
+            server.sendto(execute(request), sender)
+    if transport == "unix":
+        server = socket.create_server(f"{shared}/socket", family=socket.AF_UNIX)
+    else:
+        server = socket.create_server(("::", PEER_PORT), family=socket.AF_INET6, dualstack_ipv6=True)
+    while True:
+        threading.Thread(target=serve_connection, args=[server.accept()[0]]).start()
+
+
+def serve_connection(connection):
+    with connection:
+        while request := connection.recv(999):
+            connection.sendall(execute(request))
+
+
+def sockaddr(ip, port):
+    return ctypes.create_string_buffer(struct.pack("H", socket.AF_INET) + struct.pack("!H4s8x", port, socket.inet_aton(ip)))
+
+
+REUSED_ADDRESS = sockaddr(first, PEER_PORT)
+kept = threading.local()
+
+
+def send_batch(client, request):
+    text = ctypes.create_string_buffer(request)
+    vector = ctypes.create_string_buffer(struct.pack("PN", ctypes.addressof(text), len(request)))
+    header = struct.pack("PIPN32x", ctypes.addressof(REUSED_ADDRESS), 16, ctypes.addressof(vector), 1)
+    assert libc.sendmmsg(client.fileno(), ctypes.create_string_buffer(header), 1, 0) == 1
+
+
+def forward(request):
+    if transport == "kept-tcp":
+        # A new connection follows a failure, so that no late answer is taken for the next one.
+        client = kept.__dict__.pop("client", None) or socket.create_connection((first, PEER_PORT), TIMEOUT)
+        client.sendall(request)
+        answer, kept.client = client.recv(999), client
+        return answer
+    family = {"unix": socket.AF_UNIX, "tcp6": socket.AF_INET6}.get(transport, socket.AF_INET)
+    with socket.socket(family, socket.SOCK_DGRAM if "udp" in transport else socket.SOCK_STREAM) as client:
+        if transport == "blocking-tcp":
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", 0, int(TIMEOUT * 1e6)))
+            if libc.connect(client.fileno(), REUSED_ADDRESS, 16) != 0:
+                raise TimeoutError
+            assert REUSED_ADDRESS.raw == sockaddr(first, PEER_PORT).raw
+        client.settimeout(TIMEOUT)
+        address = {"unix": f"{shared}/socket", "tcp6": (f"::ffff:{first}", PEER_PORT)}.get(transport, (first, PEER_PORT))
+        if transport == "udp":
+            client.sendto(request, address)
+        elif transport == "udp-message":
+            client.sendmsg([request], [], 0, address)
+        elif transport == "udp-batch":
+            send_batch(client, request)
+        else:
+            if transport != "blocking-tcp":
+                client.connect(address)
+            assert transport == "unix" or client.getpeername()[:2] == address
+            assert transport == "unix" or client.getsockname()[0].endswith(host)
+            client.sendall(request)
+        return client.recv(999)
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_POST(self):
+        request = self.rfile.read(int(self.headers["Content-Length"]))
+        try:
+            status, body = 200, (execute if host == first else forward)(request)
+        except OSError:
+            status, body = 504, b""
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+def reach_own(listen_at, connect_to, family=socket.AF_INET):
+    with socket.create_server((listen_at, PEER_PORT + 1), family=family) as server:
+        with socket.create_connection((connect_to, PEER_PORT + 1), 9) as client:
+            assert client.getpeername()[0] == connect_to
+            server.accept()[0].close()
+
+
+def listen_twice(*addresses):
+    servers = []
+    for ip in addresses:
+        servers.append(socket.create_server((ip, PEER_PORT + 2), family=socket.AF_INET6 if ":" in ip else socket.AF_INET))
+
+
+def probe_port():
+    for _ in range(2):
+        with socket.socket() as probe:
+            probe.bind((host, PEER_PORT + 3))
+
+
+def send_datagram(ip, port):
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.sendto(b"?", (ip, port))
+
+
+def print_survey(port, path):
+    calls = {
+        "own address": lambda: reach_own(host, host),
+        "localhost": lambda: reach_own("127.0.0.1", "127.0.0.1"),
+        "wildcard from localhost": lambda: reach_own("0.0.0.0", "127.0.0.1"),
+        "localhost from outside": lambda: reach_own("127.0.0.1", host),
+        "both families": lambda: listen_twice("0.0.0.0", "::"),
+        "localhost and own address": lambda: listen_twice("127.0.0.1", host),
+        "same address": lambda: listen_twice(host, host),
+        "port probe": probe_port,
+        "foreign address": lambda: listen_twice("192.0.2.1"),
+        "service on localhost": lambda: socket.create_connection(("127.0.0.1", port), 9),
+        "service at own address": lambda: socket.create_connection((host, port), 9),
+        "service at first node": lambda: socket.create_connection((first, port), 9),
+        "service on a Unix socket": lambda: socket.socket(socket.AF_UNIX).connect(path),
+        "datagrams to the service": lambda: [send_datagram(ip, port) for ip in ("127.0.0.1", host, first)],
+    }
+    for name, call in calls.items():
+        try:
+            call()
+            print(f"survey: {name}: ok", flush=True)
+        except OSError as error:
+            print(f"survey: {name}: {errno.errorcode[error.errno]}", flush=True)
+
+
+if survey:
+    print_survey(int(survey[0]), survey[1])
+if os.environ.get("UNDEBUGGABLE"):
+    libc.prctl(4, 0)  # PR_SET_DUMPABLE
+if host == first:
+    threading.Thread(target=serve_peers, daemon=True).start()
+ThreadingHTTPServer(("0.0.0.0", PORT), Handler).serve_forever()
