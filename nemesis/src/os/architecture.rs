@@ -8,6 +8,9 @@ pub(crate) const IS_SUPPORTED: bool = cfg!(any(target_arch = "x86_64", target_ar
 /// Whether breakpoints can be set at functions. They are one-byte instructions of x86-64.
 pub(crate) const HAS_BREAKPOINTS: bool = cfg!(target_arch = "x86_64");
 
+/// The bits of a return address that are the address. ARM64 may keep a signature in the others.
+pub(crate) const ADDRESS_BITS: u64 = (1 << 48) - 1;
+
 /// The number by which seccomp identifies native system calls (`AUDIT_ARCH_*`).
 pub(crate) const AUDIT_NUMBER: u32 =
     if cfg!(target_arch = "aarch64") { 0xc000_00b7 } else { 0xc000_003e };

@@ -83,7 +83,8 @@ fn create(
         .map_err(|error| format!("nodes cannot run without namespaces here: {error}\n{remedy}"))?;
     write_stderr(format!(
         "note: namespaces are unavailable, so the nodes run on loopback addresses, where other users \
-         of this machine can reach them. {}. See `rashomon doctor`.\n",
+         of this machine can reach them. Client programs and commands can reach your own services. \
+         {}. See `rashomon doctor`.\n",
         describe_protection(Protection::of_machine())
     ));
     Ok((command, Some(guard)))

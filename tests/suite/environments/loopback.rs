@@ -91,7 +91,7 @@ fn a_cut_in_either_direction_stops_a_kept_connection() {
 
 #[test]
 fn a_cut_stops_new_connections_that_reuse_and_check_their_address() {
-    for transport in ["tcp6", "blocking-tcp"] {
+    for transport in ["tcp6", "blocking-tcp", "retried-tcp"] {
         assert_cuts_agree(transport, &["n1 | n2"]);
     }
 }
@@ -167,6 +167,15 @@ fn a_confined_node_changes_no_file() {
 }
 
 #[test]
+fn a_node_can_move_its_files_between_directories() {
+    let changes = "mkdir {data}/a; touch {data}/a/f; ln {data}/a/f {data}/f || exit;";
+    for settings in ["", "confine = true"] {
+        let Some(dir) = store(changes, "tcp", "", settings) else { return };
+        assert_shows(&run(&dir, LOOPBACK, SHORT_RUN), 0, &[]);
+    }
+}
+
+#[test]
 fn what_needs_mounts_is_refused_before_anything_starts() {
     for setting in [
         "image = 'x'",
@@ -184,13 +193,38 @@ fn what_needs_mounts_is_refused_before_anything_starts() {
 
 #[test]
 fn a_node_that_the_network_cannot_serve_is_not_blamed() {
-    let Some(dir) = store("UNDEBUGGABLE=1", "tcp", "", "") else { return };
-    if rashomon_prerequisite::has(&[Need::Program("setpriv")]) {
-        // Root may read any process.
-        let script = format!(
-            r#"[ $(id -u) != 0 ] || as="setpriv --bounding-set -sys_ptrace"; $as {LOOPBACK}"#
-        );
-        assert_shows(&run(&dir, &script, SHORT_RUN), 4, &["could not use the network"]);
+    for rule in ["debugging", "duplicate", "localhost"] {
+        let Some(dir) = store(&format!("RULE={rule}"), "tcp", "", "") else { return };
+        if rashomon_prerequisite::has(&[Need::Program("setpriv")]) {
+            // Root may read any process.
+            let user = r#"[ $(id -u) != 0 ] || as="setpriv --bounding-set -sys_ptrace""#;
+            let run = run(&dir, &format!("{user}; $as {LOOPBACK}"), SHORT_RUN);
+            assert_shows(&run, 4, &["could not use the network", rule]);
+        }
+    }
+}
+
+#[test]
+fn a_failed_bind_gives_no_access_to_a_unix_socket() {
+    let Some(dir) = store("RULE=taken", "tcp", "", "") else { return };
+    let service = UnixListener::bind(dir.path().join("service")).unwrap();
+    assert_shows(&run(&dir, LOOPBACK, SHORT_RUN), 4, &["FileNotFoundError"]);
+    service.set_nonblocking(true).unwrap();
+    assert_eq!(service.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+}
+
+#[test]
+fn a_failed_start_names_the_limit_behind_it() {
+    let service = TcpListener::bind("0.0.0.0:0").unwrap();
+    let port = service.local_addr().unwrap().port();
+    let listens = format!(r#"python3 -c "import socket; socket.create_server((str(), {port}))""#);
+    for (command, cause) in
+        [(&*listens, "another program listens"), ("touch new", "can write only to")]
+    {
+        let Some(dir) = store(&format!("{command} || exit;"), "tcp", "", "confine = true") else {
+            return;
+        };
+        assert_shows(&run(&dir, LOOPBACK, SHORT_RUN), 4, &[cause]);
     }
 }
 

@@ -77,6 +77,10 @@ def forward(request):
             if libc.connect(client.fileno(), REUSED_ADDRESS, 16) != 0:
                 raise TimeoutError
             assert REUSED_ADDRESS.raw == sockaddr(first, PEER_PORT).raw
+        if transport == "retried-tcp":
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 100)
+            if client.connect_ex((first, PEER_PORT)) != 0:
+                client.connect((first, PEER_PORT))
         client.settimeout(TIMEOUT)
         address = {"unix": f"{shared}/socket", "tcp6": (f"::ffff:{first}", PEER_PORT)}.get(transport, (first, PEER_PORT))
         if transport == "udp":
@@ -86,7 +90,7 @@ def forward(request):
         elif transport == "udp-batch":
             send_batch(client, request)
         else:
-            if transport != "blocking-tcp":
+            if transport not in ("blocking-tcp", "retried-tcp"):
                 client.connect(address)
             assert transport == "unix" or client.getpeername()[:2] == address
             assert transport == "unix" or client.getsockname()[0].endswith(host)
@@ -131,6 +135,13 @@ def probe_port():
             probe.bind((host, PEER_PORT + 3))
 
 
+def take_over(path):
+    try:
+        socket.socket(socket.AF_UNIX).bind(path)
+    except OSError:
+        socket.socket(socket.AF_UNIX).connect(path)
+
+
 def send_datagram(ip, port):
     with socket.socket(type=socket.SOCK_DGRAM) as client:
         client.sendto(b"?", (ip, port))
@@ -161,9 +172,19 @@ def print_survey(port, path):
             print(f"survey: {name}: {errno.errorcode[error.errno]}", flush=True)
 
 
+if os.environ.get("RULE") == "duplicate":
+    duplicate = socket.socket().dup()
+    socket.socket()
+    duplicate.listen()
+if os.environ.get("RULE") == "localhost":
+    own = socket.socket(type=socket.SOCK_DGRAM)
+    own.bind(("127.0.0.1", PEER_PORT))
+    send_datagram("127.0.0.1", PEER_PORT)
+if os.environ.get("RULE") == "taken":
+    take_over("service")
 if survey:
     print_survey(int(survey[0]), survey[1])
-if os.environ.get("UNDEBUGGABLE"):
+if os.environ.get("RULE") == "debugging":
     libc.prctl(4, 0)  # PR_SET_DUMPABLE
 if host == first:
     threading.Thread(target=serve_peers, daemon=True).start()

@@ -79,6 +79,17 @@ pub(super) enum Answer {
     Descriptor { file: OwnedFd, closes_on_exec: bool },
 }
 
+/// Keeps signals away from the calling thread. If one interrupted an [`Answer::Descriptor`], the call
+/// could return without its descriptor.
+pub(super) fn block_signals() {
+    let mut signals = std::mem::MaybeUninit::uninit();
+    // SAFETY: the first call initialises the set, and the second only reads it.
+    unsafe {
+        libc::sigfillset(signals.as_mut_ptr());
+        libc::pthread_sigmask(libc::SIG_BLOCK, signals.as_ptr(), std::ptr::null_mut());
+    }
+}
+
 /// Returns the next call that `listener` reports, unless a signal has interrupted it.
 pub(super) fn receive(listener: &OwnedFd) -> Option<seccomp_notif> {
     // SAFETY: the structure consists of integers, and the kernel requires them to be zero.

@@ -118,6 +118,10 @@ impl Relay {
                     self.forward_both_ways(&mut sender, &mut receiver, initial.cuts),
                 );
                 let ended = self.run_until_link_cut(initial.cuts, pumps).await;
+                if ended.is_err() && self.replies.is_some() {
+                    // Between hosts, not even a reset passes a blocked link.
+                    faults.clone().wait_until_unblocked().await;
+                }
                 if !matches!(ended, Ok(ConnectionEnd::Closed)) {
                     reset_on_drop(&receiver);
                 }

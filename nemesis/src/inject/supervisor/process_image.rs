@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::ptrace::{Registers, Tid};
 use super::symbols::{Function, SymbolTable};
 use crate::language::fault::crash_point::CrashPoint;
-use crate::os::architecture::HAS_BREAKPOINTS;
+use crate::os::architecture::{ADDRESS_BITS, HAS_BREAKPOINTS};
 
 /// The instruction `int3`.
 const BREAKPOINT: u8 = 0xcc;
@@ -145,7 +145,9 @@ impl ProcessImage {
             addresses.push(address.wrapping_sub(1));
             (frame, floor) = (next, frame + 1);
         }
-        let function = |address: &u64| self.symbols.containing(address.wrapping_sub(self.bias));
+        let function = |address: &u64| {
+            self.symbols.containing((address & ADDRESS_BITS).wrapping_sub(self.bias))
+        };
         addresses.iter().filter_map(function).collect()
     }
 }

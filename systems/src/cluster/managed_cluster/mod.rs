@@ -180,6 +180,21 @@ fn check_network(hosts: &Hosts) -> Result<(), SystemError> {
     hosts.failure().map_or(Ok(()), |why| Err(SystemError::Missing(why)))
 }
 
+/// Adds the possible causes that lie in the network or its sandbox to `error`.
+fn explain_failed_start(error: SystemError, hosts: &Hosts) -> SystemError {
+    let (text, mut causes) = (error.to_string(), hosts.warnings());
+    if !hosts::has_namespaces() && text.contains("ermission denied") {
+        causes.push(
+            "without namespaces, a confined node can write only to its data directory and $TMPDIR"
+                .into(),
+        );
+    }
+    match causes.is_empty() {
+        true => error,
+        false => SystemError::Missing(format!("{}\n{}", text.trim_end(), causes.join("\n"))),
+    }
+}
+
 /// Returns the endpoint at which clients reach `node`.
 fn endpoint(hosts: &Hosts, database: &dyn Database, node: Node) -> Endpoint {
     Endpoint { node, address: (hosts.address(node), database.port_of(node)).into() }
@@ -307,7 +322,7 @@ impl ManagedCluster {
             {
                 return Err(SystemError::Missing(format!("{}: {error}", unsettled.why)));
             }
-            return Err(error);
+            return Err(explain_failed_start(error, hosts));
         }
         if command_network::is_needed(plan, &cluster.handle.command_environment()) {
             let host = CommandHost::open(hosts, &cluster.database.published_ports()).await;

@@ -61,7 +61,8 @@ pub(crate) struct FaultCommands {
     pause: Option<Template<NodeScope>>,
     /// Resumes the node. Default with `pid`: sends SIGCONT.
     resume: Option<Template<NodeScope>>,
-    /// Drops the packets that `{from}` sends to `{host}`. Requires `heal`. Set it if nodes reach
+    /// Drops the packets that `{from}`, which is node `{from_number}`, sends to `{host}`. Requires
+    /// `heal`. Set it if nodes reach
     /// each other at other addresses than those in `nodes`. Default with `ssh`, unless `heal` is
     /// set: an nftables rule.
     cut: Option<Template<LinkScope>>,
@@ -526,7 +527,10 @@ mod tests {
         for name in ["kill", "stop", "start", "pause", "resume", "heal"] {
             text += &format!("{name} = {}", note(&format!("{name} {{node}}")));
         }
-        text += &format!("cut = {}logs = \"echo all is well at {{host}}\"", note("{from} {host}"));
+        text += &format!(
+            "cut = {}logs = \"echo all is well at {{host}}\"",
+            note("{from_number} {from} {host}")
+        );
         CommandFaultInjector {
             commands: file(&text).faults,
             endpoints: endpoints(),
@@ -554,7 +558,11 @@ mod tests {
         let mut faults = faults(directory);
         for (action, observed, commands) in [
             ("heal", "", vec![]),
-            ("cut n1 -> n2, n3", "2 links cut", vec!["10.77.0.1 10.77.0.2", "10.77.0.1 10.77.0.3"]),
+            (
+                "cut n1 -> n2, n3",
+                "2 links cut",
+                vec!["1 10.77.0.1 10.77.0.2", "1 10.77.0.1 10.77.0.3"],
+            ),
             ("heal", "all links open", vec!["heal n1", "heal n2", "heal n3"]),
             ("heal", "", vec![]),
             ("pause n1, n2", "n1, n2 paused", vec!["pause n1", "pause n2"]),

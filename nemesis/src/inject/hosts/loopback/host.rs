@@ -62,6 +62,7 @@ impl LoopbackHost {
         let (routes, node) = (self.routes.clone(), self.node);
         // Start this thread first, so that it does not inherit the filter.
         std::thread::Builder::new().name("sockets".into()).spawn(move || {
+            seccomp::block_signals();
             let Ok(listener) = receiver.recv() else { return };
             while seccomp::wait_for_call(Some(&listener), None) {
                 if let Some(call) = seccomp::receive(&listener) {

@@ -100,16 +100,10 @@ impl Loopback {
     }
 
     pub(super) fn check_port(&self, node: Node, port: u16) -> Result<(), HostsError> {
-        let problem = match routes::try_binding(SocketAddrV4::new(self.address(node), port)) {
-            Ok(()) => return Ok(()),
-            Err(Errno::ADDRINUSE) => {
-                "another program listens on that port of all addresses, and without namespaces \
-                 the nodes share this machine's ports; stop it, or choose another port"
-            }
-            Err(Errno::ACCESS) => "without namespaces, only root may use that port; choose another",
-            Err(error) => &error.to_string(),
-        };
-        Err(HostsError::failed(&format!("reserving port {port} for {node}"), problem.to_owned()))
+        routes::try_binding(SocketAddrV4::new(self.address(node), port)).map_err(|error| {
+            let problem = routes::port_problem(error).map_or(error.to_string(), str::to_owned);
+            HostsError::failed(&format!("reserving port {port} for {node}"), problem)
+        })
     }
 
     pub(super) fn inject(&self, link_fault: LinkFault, grudge: &Grudge) -> Result<(), HostsError> {

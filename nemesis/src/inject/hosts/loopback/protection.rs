@@ -46,12 +46,20 @@ pub(super) fn restrict_thread(
 ) -> io::Result<()> {
     let confinement = confinement.filter(|_| Protection::of_machine() != Protection::None);
     let restrict = || {
+        // A second ruleset would forbid moving files between directories.
+        let mut ruleset = Ruleset::default();
         if limits_signals {
-            Ruleset::default().scope(Scope::Signal)?.create()?.restrict_self()?;
+            ruleset = ruleset.scope(Scope::Signal)?;
         }
-        let Some(confinement) = confinement else { return Ok(()) };
+        let Some(confinement) = confinement else {
+            return if limits_signals {
+                ruleset.create()?.restrict_self().map(drop)
+            } else {
+                Ok(())
+            };
+        };
         let writes = AccessFs::from_write(ABI::V3);
-        let ruleset = Ruleset::default().handle_access(writes)?.create()?;
+        let ruleset = ruleset.handle_access(writes)?.create()?;
         let ruleset = ruleset.add_rules(path_beneath_rules(HARMLESS_FILES, writes))?;
         let own = path_beneath_rules(confinement.writable_directories(), writes);
         ruleset.add_rules(own)?.restrict_self().map(drop)

@@ -41,8 +41,8 @@ pub(super) struct Routes {
     faulty: BTreeMap<Link, FaultyLink>,
     /// The pairs of nodes that have a channel which no fault affects, with its description.
     bypasses: BTreeMap<Link, &'static str>,
-    /// A node whose healthy links have lost datagrams, because others in their batch were dropped.
-    pub(super) batch_sender: Option<Node>,
+    /// The ports that the machine has denied to a node, with the reason.
+    unavailable_ports: BTreeMap<u16, &'static str>,
     /// The first reason why a node was denied a call that a real network would have served.
     pub(super) failure: Option<String>,
 }
@@ -50,6 +50,18 @@ pub(super) struct Routes {
 /// Binds `address` for a moment. This fails with `ADDRINUSE` if a TCP socket listens there.
 pub(super) fn try_binding(address: SocketAddrV4) -> Result<()> {
     bound_socket(address).map(drop)
+}
+
+/// Explains an `error` of `bind` that a node with a namespace would not have.
+pub(super) fn port_problem(error: Errno) -> Option<&'static str> {
+    match error {
+        Errno::ADDRINUSE => Some(
+            "another program listens on that port of all addresses, and without namespaces the nodes \
+             share this machine's ports; stop it, or choose another port",
+        ),
+        Errno::ACCESS => Some("without namespaces, only root may use that port; choose another"),
+        _ => None,
+    }
 }
 
 fn bound_socket(address: SocketAddrV4) -> Result<std::os::fd::OwnedFd> {
@@ -75,7 +87,7 @@ impl Routes {
             proxies: BTreeMap::new(),
             faulty: BTreeMap::new(),
             bypasses: BTreeMap::new(),
-            batch_sender: None,
+            unavailable_ports: BTreeMap::new(),
             failure: None,
         }
     }
@@ -103,7 +115,7 @@ impl Routes {
     }
 
     /// Whether TCP is blocked between two nodes. It needs both directions, for its acknowledgements.
-    fn blocks_tcp(&self, (from, to): Link) -> bool {
+    pub(super) fn blocks_tcp(&self, (from, to): Link) -> bool {
         let is_blocked = |link| self.faulty.get(&link).is_some_and(|faults| faults.is_blocked);
         is_blocked((from, to)) || is_blocked((to, from))
     }
@@ -160,6 +172,10 @@ impl Routes {
         self.bypasses.insert(unordered(link), channel);
     }
 
+    pub(super) fn note_unavailable_port(&mut self, port: u16, error: Errno) {
+        self.unavailable_ports.extend(port_problem(error).map(|problem| (port, problem)));
+    }
+
     pub(super) fn warnings(&self) -> Vec<String> {
         let bypass = self.bypasses.iter().next().map(|((one, other), channel)| {
             format!(
@@ -167,13 +183,10 @@ impl Routes {
                  faults between such nodes do not count as effective"
             )
         });
-        let batches = self.batch_sender.map(|node| {
-            format!(
-                "{node} sends datagrams in batches; without namespaces, dropping one also drops those \
-                 before it"
-            )
-        });
-        bypass.into_iter().chain(batches).collect()
+        let ports = self.unavailable_ports.iter();
+        let ports =
+            ports.map(|(port, problem)| format!("a node could not bind port {port}: {problem}"));
+        bypass.into_iter().chain(ports.take(1)).collect()
     }
 
     pub(super) fn inject(

@@ -1,0 +1,336 @@
+//! Makes a node's socket calls in its place, with the addresses of its loopback host.
+//!
+//! A seccomp listener cannot change a call's arguments, the caller may still need the memory that
+//! holds them, and Docker forbids taking a descriptor from it (`pidfd_getfd`). So this process creates
+//! each Internet socket itself, and keeps a copy until the socket has its addresses. Data never passes
+//! through here. This guards against misconfiguration, not against a malicious program.
+
+mod datagrams;
+mod sockets;
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::os::fd::OwnedFd;
+use std::path::Path;
+
+use libc::{c_long, seccomp_notif, sock_filter};
+use rustix::io::{Errno, Result};
+use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
+
+use super::caller::{Address, Caller};
+use super::routes::Routes;
+use crate::inject::hosts::seccomp::{
+    self, Answer, if_equal, instruction, load, load_argument, result,
+};
+use crate::language::nodes::Node;
+use crate::os::architecture::AUDIT_NUMBER;
+use crate::os::shortage::Shortage;
+use crate::os::socket_options::bind_without_port;
+use sockets::NewSocket;
+
+pub(super) use sockets::Sockets;
+
+/// Returns the filter that reports the calls which create a socket or name an address.
+pub(super) fn filter() -> Vec<sock_filter> {
+    let (allow, report) = (result(libc::SECCOMP_RET_ALLOW), result(libc::SECCOMP_RET_USER_NOTIF));
+    let unknown = result(libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned());
+    // The calls of a 32-bit program have other numbers, and those of io_uring cannot be seen.
+    let is_native = instruction(libc::BPF_JMP | libc::BPF_JEQ, AUDIT_NUMBER, 1, 0);
+    let mut filter = vec![load(4), is_native, unknown, load(0)];
+    let mut add =
+        |number: c_long, body: &[sock_filter]| filter.extend(if_equal(number as u32, body));
+    add(libc::SYS_io_uring_setup, &[unknown]);
+    let families =
+        [libc::AF_INET, libc::AF_INET6].map(|it| if_equal(it as u32, &[report])).concat();
+    add(libc::SYS_socket, &[&[load_argument(0)], &families[..], &[allow]].concat());
+    add(libc::SYS_sendto, &[&[load_argument(5)], &if_equal(0, &[allow])[..], &[report]].concat());
+    for number in [libc::SYS_bind, libc::SYS_listen, libc::SYS_connect, libc::SYS_getpeername] {
+        add(number, &[report]);
+    }
+    add(libc::SYS_sendmsg, &[report]);
+    add(libc::SYS_sendmmsg, &[report]);
+    filter.push(allow);
+    filter
+}
+
+/// Where an address leads, for one node.
+enum Destination {
+    Peer(Node),
+    /// The node's own public address.
+    Own,
+    /// Any other loopback address, or the unspecified one.
+    Localhost,
+    Outside,
+}
+
+/// Answers `call`, which `listener` has reported for a process of `node`.
+pub(super) fn answer(routes: &mut Routes, node: Node, listener: &OwnedFd, call: &seccomp_notif) {
+    let (caller, arguments) = (Caller(call.pid), call.data.args);
+    let number = c_long::from(call.data.nr);
+    let descriptor = arguments[0] as i32;
+    let mut socket_call = SocketCall { routes, node, caller, descriptor };
+    // Only a waiting thread is sure to exist.
+    let owner = if number == libc::SYS_socket { caller.main_thread() } else { caller };
+    let answer = socket_call.make(number, arguments);
+    let descriptor = seccomp::reply(listener, call, answer.as_ref().map_err(|error| *error));
+    match (answer, descriptor) {
+        (Ok(Answer::Descriptor { file, .. }), Some(descriptor)) => {
+            let is_ipv6 = arguments[0] as i32 == libc::AF_INET6;
+            let is_udp = sockopt::socket_type(&file) == Ok(SocketType::DGRAM);
+            if let (Ok(status), Ok(sockets)) = (rustix::fs::fstat(&file), socket_call.sockets()) {
+                let inode = status.st_ino;
+                sockets
+                    .new
+                    .insert(inode, NewSocket { file, inode, is_udp, is_ipv6, owner, descriptor });
+            }
+        }
+        (Err(Errno::PERM), _) => {
+            _ = socket_call.fail("must not change its user or forbid debugging")
+        }
+        _ => {}
+    }
+}
+
+struct SocketCall<'a> {
+    routes: &'a mut Routes,
+    node: Node,
+    caller: Caller,
+    /// The first argument, which is the socket, except for `socket` itself.
+    descriptor: i32,
+}
+
+impl SocketCall<'_> {
+    fn make(&mut self, number: c_long, arguments: [u64; 6]) -> Result<Answer> {
+        let [first, second, third, fourth, fifth, sixth] = arguments;
+        match number {
+            libc::SYS_socket => self.create(first as u16, second as i32, third as i32),
+            libc::SYS_bind => self.bind(self.caller.address(second, third)?),
+            libc::SYS_listen => self.listen(),
+            libc::SYS_connect => self.connect(self.caller.address(second, third)?),
+            libc::SYS_getpeername => {
+                let inode = self.inode()?;
+                let Some(peer) = self.sockets()?.peers.get(&inode).copied() else {
+                    return Ok(Answer::Continue);
+                };
+                self.caller.write_address(peer, second, third).map(|()| Answer::Return(0))
+            }
+            libc::SYS_sendto => {
+                let is_dropped =
+                    self.is_dropped(self.caller.address(fifth, sixth)?, third, fourth)?;
+                Ok(if is_dropped { Answer::Return(third.cast_signed()) } else { Answer::Continue })
+            }
+            libc::SYS_sendmsg => Ok(match self.dropped_bytes(second, third)? {
+                Some(bytes) => Answer::Return(bytes.cast_signed()),
+                None => Answer::Continue,
+            }),
+            libc::SYS_sendmmsg => self.send_batch(second, third as u32, fourth),
+            _ => Ok(Answer::Continue),
+        }
+    }
+
+    fn sockets(&mut self) -> Result<&mut Sockets> {
+        self.routes.sockets.get_mut(&self.node).ok_or(Errno::NETDOWN)
+    }
+
+    fn inode(&self) -> Result<u64> {
+        self.caller.inode(self.descriptor)
+    }
+
+    fn host(&self) -> Ipv4Addr {
+        self.routes.subnet.address(self.node)
+    }
+
+    fn destination(&self, ip: IpAddr) -> Destination {
+        match self.routes.subnet.node_with(ip) {
+            Some(node) if node == self.node => Destination::Own,
+            Some(node) => Destination::Peer(node),
+            None if ip.is_loopback() || ip.is_unspecified() => Destination::Localhost,
+            None => Destination::Outside,
+        }
+    }
+
+    /// Takes the copy of the caller's socket, if it is new. Dropping that closes the copy.
+    fn take_copy(&mut self) -> Result<Option<NewSocket>> {
+        let inode = self.inode()?;
+        if self.sockets()?.abandoned.contains(&inode) {
+            return Err(self.fail(
+                "must not duplicate or pass on a socket before it has listened or connected",
+            ));
+        }
+        Ok(self.sockets()?.new.remove(&inode))
+    }
+
+    /// Puts back the copy of a socket that may get another address.
+    fn keep_copy(&mut self, socket: NewSocket) -> Result<()> {
+        self.sockets()?.new.insert(socket.inode, socket);
+        Ok(())
+    }
+
+    /// Records that the node has broken a `rule` that a real network does not have.
+    fn fail(&mut self, rule: &str) -> Errno {
+        let message =
+            format!("{} could not use the network: without namespaces, it {rule}", self.node);
+        self.routes.failure.get_or_insert(message);
+        Errno::OPNOTSUPP
+    }
+
+    fn create(&mut self, family: u16, kind: i32, protocol: i32) -> Result<Answer> {
+        self.sockets()?.close_abandoned();
+        let socket_type = match (kind & !(libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK), protocol) {
+            (libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => SocketType::STREAM,
+            (libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => SocketType::DGRAM,
+            _ => return Err(Errno::PROTONOSUPPORT),
+        };
+        let mut flags = SocketFlags::CLOEXEC;
+        flags.set(SocketFlags::NONBLOCK, kind & libc::SOCK_NONBLOCK != 0);
+        let file =
+            rustix::net::socket_with(AddressFamily::from_raw(family), socket_type, flags, None);
+        let file = file.inspect_err(|error| Shortage::note(&std::io::Error::from(*error)))?;
+        Ok(Answer::Descriptor { file, closes_on_exec: kind & libc::SOCK_CLOEXEC != 0 })
+    }
+
+    fn bind(&mut self, address: Address) -> Result<Answer> {
+        let address = match address {
+            Address::Internet(address) => address,
+            Address::Unix(path) => {
+                // A program may find that an address is taken, and then connect to its owner.
+                if !is_unix_address_taken(&path) {
+                    self.sockets()?.unix_paths.insert(path);
+                }
+                return Ok(Answer::Continue);
+            }
+            Address::Other => return Ok(Answer::Continue),
+        };
+        let socket = self.take_copy()?.ok_or(Errno::INVAL)?;
+        let bound = self.bind_copy(&socket, address);
+        // A TCP socket may yet connect.
+        if !socket.is_udp || bound.is_err() {
+            self.keep_copy(socket)?;
+        }
+        bound.map(|()| Answer::Return(0))
+    }
+
+    fn bind_copy(&mut self, socket: &NewSocket, address: SocketAddr) -> Result<()> {
+        self.sockets()?.close_abandoned();
+        let ip = address.ip();
+        let is_ipv6_only = socket.is_ipv6 && sockopt::ipv6_v6only(&socket.file)?;
+        let real = match self.destination(ip) {
+            Destination::Own => self.host(),
+            Destination::Localhost if ip.is_unspecified() && !is_ipv6_only => self.host(),
+            Destination::Localhost => self.routes.subnet.private_address(self.node, ip),
+            Destination::Peer(_) | Destination::Outside => return Err(Errno::ADDRNOTAVAIL),
+        };
+        let real = SocketAddrV4::new(real, address.port());
+        if let Err(error) = socket.bind(real) {
+            let sockets = self.sockets()?;
+            if !sockets.tcp_ports.contains(&real) && !sockets.udp_ports.contains(&real) {
+                self.routes.note_unavailable_port(real.port(), error);
+            }
+            return Err(error);
+        }
+        if socket.is_udp {
+            self.sockets()?.udp_ports.insert(socket.local_address()?);
+        }
+        Ok(())
+    }
+
+    fn listen(&mut self) -> Result<Answer> {
+        if let Some(socket) = self.take_copy()? {
+            let address = socket.ensure_bound(self.host())?;
+            self.sockets()?.tcp_ports.insert(address);
+        }
+        Ok(Answer::Continue)
+    }
+
+    fn connect(&mut self, address: Address) -> Result<Answer> {
+        let address = match address {
+            Address::Internet(address) => address,
+            Address::Unix(path) => return self.check_unix_socket(&path).map(|()| Answer::Continue),
+            Address::Other => return Ok(Answer::Continue),
+        };
+        let Some(socket) = self.take_copy()? else { return self.connect_again(address) };
+        let answer = self.connect_copy(&socket, address);
+        if !matches!(answer, Ok(_) | Err(Errno::INPROGRESS)) {
+            self.keep_copy(socket)?;
+        } else if !socket.is_udp {
+            self.sockets()?.peers.insert(socket.inode, socket.in_family(address));
+        }
+        answer
+    }
+
+    /// Answers `connect` for a socket that already has an address.
+    fn connect_again(&mut self, address: SocketAddr) -> Result<Answer> {
+        if self.caller.is_udp(self.descriptor) {
+            let target = self.connect_udp(address)?;
+            return self.check_not_redirected(address, target).map(|()| Answer::Continue);
+        }
+        // Programs ask in this way for the result of the first call. The kernel must not see the
+        // call: if the first attempt has failed, it would connect without the proxy.
+        match self.destination(address.ip()) {
+            Destination::Peer(peer) if self.routes.blocks_tcp((self.node, peer)) => {
+                Err(Errno::ALREADY)
+            }
+            _ => Ok(Answer::Return(0)),
+        }
+    }
+
+    fn connect_copy(&mut self, socket: &NewSocket, address: SocketAddr) -> Result<Answer> {
+        let destination = self.destination(address.ip());
+        if socket.is_udp {
+            let target = self.connect_udp(address)?;
+            let source = socket.ensure_bound(self.host())?;
+            self.sockets()?.udp_ports.insert(source);
+            return socket.connect(target);
+        }
+        let target = match destination {
+            Destination::Peer(peer) => self.routes.proxy((self.node, peer), address.port())?,
+            Destination::Outside => return Err(Errno::NETUNREACH),
+            Destination::Own | Destination::Localhost => {
+                let mut candidates = self.local_candidates(address);
+                let listening = candidates.find(|it| self.routes.is_listening(self.node, *it));
+                listening.ok_or(Errno::CONNREFUSED)?
+            }
+        };
+        socket.allow_ipv4();
+        let has_source = !socket.local_address()?.ip().is_unspecified();
+        if !has_source && !matches!(destination, Destination::Localhost) {
+            bind_without_port(&socket.file, socket.in_family((self.host(), 0).into()))?;
+        }
+        socket.connect(target)
+    }
+
+    /// Returns the real addresses of the sockets on the node's own host that `address` may mean.
+    fn local_candidates(&self, address: SocketAddr) -> impl Iterator<Item = SocketAddrV4> + use<> {
+        let private = self.routes.subnet.private_address(self.node, address.ip());
+        let private = (address.ip() != self.host()).then_some(private);
+        private
+            .into_iter()
+            .chain([self.host()])
+            .map(move |ip| SocketAddrV4::new(ip, address.port()))
+    }
+
+    /// Checks that the Unix socket at `path` belongs to the run.
+    fn check_unix_socket(&mut self, path: &Path) -> Result<()> {
+        if self.sockets()?.unix_paths.contains(path) {
+            return Ok(());
+        }
+        let mut nodes = self.routes.sockets.iter();
+        match nodes.find(|(_, sockets)| sockets.unix_paths.contains(path)).map(|(node, _)| *node) {
+            Some(owner) => self.routes.note_bypass((self.node, owner), "a Unix socket"),
+            // The node may have renamed its socket.
+            None if path.starts_with(crate::hosts::files_directory()) => {}
+            None if path.is_absolute() => return Err(Errno::NOENT),
+            None => return Err(Errno::CONNREFUSED),
+        }
+        Ok(())
+    }
+}
+
+fn is_unix_address_taken(path: &Path) -> bool {
+    let listed = || std::fs::read("/proc/net/unix").unwrap_or_default();
+    let is_its_line = |line: &[u8]| line.ends_with(path.as_os_str().as_encoded_bytes());
+    if path.is_absolute() {
+        path.exists()
+    } else {
+        listed().split(|byte| *byte == b'\n').any(is_its_line)
+    }
+}
