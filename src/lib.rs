@@ -1,13 +1,13 @@
 //! Tests replicated stores the way Jepsen does: runs a cluster and its clients, injects faults,
 //! records the history of operations, and checks that history for consistency.
 //!
-//! This crate is the `rashomon` command, and the [`prelude`] for tests in Rust. This example tests a
-//! store whose nodes share one map, while a node is killed:
+//! This crate is the `rashomon` command, and [`Test`] with the [`prelude`] for tests in Rust. This example
+//! tests a store whose nodes share one map, while a node is killed. Real nodes would talk over a
+//! [`Network`].
 //!
 //! ```
 //! use std::collections::BTreeMap;
 //! use std::sync::Mutex;
-//! use std::time::{Duration, SystemTime};
 //!
 //! use rashomon::prelude::*;
 //!
@@ -40,18 +40,14 @@
 //!     }
 //! }
 //!
-//! #[tokio::main]
-//! async fn main() -> Result<(), StartError> {
-//!     let (system, nodes, seed) = (InProcess::<MyNode>::default(), 3, 7);
-//!     let mut plan = Plan::new(system.profile(nodes)?, nodes, seed, Duration::from_secs(2));
-//!     plan.faults = FaultPlan::Given("at 500ms kill n1 for 100ms".parse()?);
-//!     let runs = tempfile::tempdir()?;
-//!     let directory = RunDir::create(runs.path(), "shared-map", SystemTime::now())?;
-//!     let judged = Runner::new(&system, &plan).run(&directory).await?.judged;
-//!     save(&judged, &directory)?;
-//!     assert_eq!(judged.results.verdict, VerdictKind::Valid, "{}", judged.results.why);
-//!     Ok(())
-//! }
+//! # let runs = tempfile::tempdir().unwrap();
+//! // In a `#[test]`:
+//! rashomon::Test::<MyNode>::new()
+//!     .simulated()
+//!     .seeds(7..=7)
+//!     .options("--time-limit 2s --schedule 'at 500ms kill n1 for 100ms'")
+//! #   .options(&format!("--out '{}'", runs.path().display()))
+//!     .run();
 //! ```
 //!
 //! The components are separate crates: `rashomon-checker` checks histories, `rashomon-harness` runs
@@ -79,6 +75,11 @@ pub mod prelude;
 #[cfg(feature = "schema")]
 pub mod schema;
 pub mod zoo;
+
+#[doc(inline)]
+pub use cli::Test;
+#[doc(inline)]
+pub use rashomon_systems::embedded::Network;
 
 #[doc(hidden)]
 #[allow(deprecated)]

@@ -48,7 +48,7 @@ pub use inject::clock::{ClockError, ProcessClock};
 #[cfg(target_os = "linux")]
 pub use inject::disk::{DiskError, FsyncFault, FsyncInjector, Volume};
 pub use inject::injector::{InjectError, Injector, Outcome};
-pub use inject::link::{Counters, LinkError, LinkImpact, Links};
+pub use inject::link::{Counters, LinkError, LinkImpact, Links, MessageLink};
 pub use inject::network::Network;
 #[cfg(target_os = "linux")]
 pub use inject::supervisor::{PowerLoss, RefusedCall, Supervisor};
@@ -72,6 +72,7 @@ pub use os::journal::{
 };
 pub use os::memory::{memory_of, own_memory};
 pub use os::process::{Launch, NodeProcess, ProcessError};
+pub use os::runtime_sockets::RuntimeSockets;
 pub use random::generate::{FaultKind, FaultKinds};
 pub use random::plan::{FaultPlan, Steps};
 pub use random::swarm::Mixture;

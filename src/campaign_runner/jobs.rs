@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use rashomon_harness::campaign::{Basis, Loaded, Part, Plan as Campaign};
 use rashomon_harness::comparison::plan::Mode;
+use rashomon_harness::hunt::SimulatedRun;
 use rashomon_harness::hunt::scheduler::Hunter;
 use rashomon_harness::plan::{Capabilities, Nemesis, Plan, Request};
+use rashomon_harness::streams::{Stream, stream};
 use rashomon_harness::system::System;
-use rashomon_nemesis::{Fault, FaultKind, NodeFault, Step};
+use rashomon_nemesis::{Fault, FaultKind, FaultPlan, NodeFault, Schedule, Step};
 use rashomon_simulator::{Settings, WALK};
 
 use super::Failure;
@@ -155,5 +157,25 @@ pub(crate) fn build_live_run_plan(
 ) -> Result<Plan, Failure> {
     let mut request = request.clone();
     request.seed = Some(seed);
-    Ok(request.plan(store)?)
+    let mut plan = request.plan(store)?;
+    if is_walk(store, &request) {
+        let profile = store.profile(plan.nodes)?;
+        let run = SimulatedRun {
+            profile: &profile,
+            nodes: plan.nodes,
+            kinds: &profile.faults,
+            election_time: store.election_time(),
+            writes: (plan.rate * plan.time_limit_s / 2.0) as u64,
+            time_limit: plan.time_limit(),
+        };
+        let lines = run.walks(&mut stream(seed, Stream::LinkFault));
+        let schedule = Schedule::of_lines(seed, &lines, (false, None));
+        plan.faults = FaultPlan::Given(schedule.ok_or("--time-limit is too long for a walk")?);
+    }
+    Ok(plan)
+}
+
+/// Returns whether the faults are a random walk, which is the default in virtual time.
+pub(crate) fn is_walk(store: &dyn System, request: &Request) -> bool {
+    store.has_virtual_time() && request.nemesis.is_none() && request.nemesis_interval.is_none()
 }

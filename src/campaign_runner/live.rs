@@ -110,8 +110,8 @@ impl CampaignExecutor<'_> {
                     tries += 1;
                 }
                 Err(FailedAttempt { ending, error }) => {
-                    let record =
-                        record_with_error(cell, plan.seed, ending, &*error, &plan.command());
+                    let command = system.repeat_command(plan).unwrap_or_else(|| plan.command());
+                    let record = record_with_error(cell, plan.seed, ending, &*error, &command);
                     return Some(Record { tries, run: Some(name()), ..record });
                 }
             }
@@ -146,7 +146,9 @@ impl CampaignExecutor<'_> {
                 never = stop_when_done => never,
             }
         };
-        let Finished { judged, failure, .. } = match self.environment.runtime.block_on(run) {
+        let simulated = system.simulate(plan, directory);
+        let finished = simulated.unwrap_or_else(|| self.environment.runtime.block_on(run));
+        let Finished { judged, failure, .. } = match finished {
             Ok(finished) => finished,
             Err(RunnerError::Stopped) => return Ok(None),
             Err(error) if error.is_bug(plan) => {

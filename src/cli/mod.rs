@@ -57,6 +57,7 @@ use crate::exit::Exit;
 use crate::output::OutputKind;
 use run_options::scope;
 
+pub use campaign::rust_test::Test;
 pub use sim::seeds;
 
 /// The version and the commit, from `build.rs`.

@@ -53,9 +53,8 @@ impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
         {
             Ok(tested) => (tested, true),
             Err(Failure::Untested(tested)) => (tested, false),
-            Err(failure) => {
-                finished.fail(format!("{failure}{}", self.reproduction_hints(&history)))
-            }
+            Err(failure) => finished
+                .fail(format!("{failure}{}", self.reproduction_hints(&history, Some(&failure)))),
         };
         finished.failure = None;
     }

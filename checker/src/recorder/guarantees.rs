@@ -98,7 +98,7 @@ impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
     ) {
         let history = self.history();
         if let Some(why) = history.first_failure(guarantees, &history.to_untyped(convert)) {
-            panic!("{why}{}", self.reproduction_hints(&history));
+            panic!("{why}{}", self.reproduction_hints(&history, None));
         }
     }
 }

@@ -12,6 +12,7 @@ mod finished_keys;
 mod guarantees;
 mod json;
 mod replay;
+mod saved_violation;
 mod typed;
 
 use std::fmt::{self, Debug, Display, Write};
@@ -31,6 +32,7 @@ pub use crate::deprecated::recorder::*;
 pub use guarantees::UntypedOp;
 pub use json::TypedError;
 pub use replay::Tested;
+pub use saved_violation::SavedViolation;
 pub use typed::{Failure, TypedHistory};
 
 /// Records client operations and results of any Rust types. Clones share one history and can be
@@ -102,8 +104,8 @@ impl<Op, Ret> Recorder<Op, Ret> {
         Recorder { seed: Some(seed.to_string().into()), ..self }
     }
 
-    /// Saves the history to `path` if [`assert_linearizable`](Self::assert_linearizable) panics.
-    /// Integration tests can use the directory `env!("CARGO_TARGET_TMPDIR")`.
+    /// Saves the history to `path` if [`assert_linearizable`](Self::assert_linearizable) panics,
+    /// and its violation beside it, for `rashomon report`. Integration tests can use the directory `env!("CARGO_TARGET_TMPDIR")`.
     #[must_use]
     pub fn save_failure_to(self, path: impl Into<PathBuf>) -> Self
     where
@@ -158,20 +160,33 @@ impl<Op, Ret> Recorder<Op, Ret> {
             .combine_with_remaining_keys(history.check_and_verify(start, &Default::default()))
         {
             Ok(tested) => tested,
-            Err(failure) => panic!("{failure}{}", self.reproduction_hints(&history)),
+            Err(failure) => {
+                panic!("{failure}{}", self.reproduction_hints(&history, Some(&failure)))
+            }
         }
     }
 
     /// Saves the history if a path is set, and returns the lines of a panic message that give the
     /// seed and that path.
-    fn reproduction_hints(&self, history: &TypedHistory<Op, Ret>) -> String {
+    fn reproduction_hints(
+        &self,
+        history: &TypedHistory<Op, Ret>,
+        failure: Option<&Failure>,
+    ) -> String {
         let mut text = String::new();
         if let Some(seed) = &self.seed {
             let _ = write!(text, "\nseed: {seed}");
         }
         if let Some(FailureFile { path, write }) = &self.file {
-            let (written, path) = (write(history, path), path.display());
+            let explanation = match failure {
+                Some(Failure::Violation(explanation)) => Some(&**explanation),
+                _ => None,
+            };
+            let written =
+                write(history, path).and_then(|()| SavedViolation::replace(path, explanation));
+            let path = path.display();
             let _ = match written {
+                Ok(()) if explanation.is_none() => write!(text, "\nhistory: {path}"),
                 Ok(()) => write!(
                     text,
                     "\nhistory: {path}\nHTML report: rashomon report {}",

@@ -52,7 +52,12 @@ impl Display for Failure {
                 )
             }
             Failure::Undecided(bound) => {
-                write!(f, "linearizability is {bound} (the limits are set in `Options`)")
+                write!(
+                    f,
+                    "linearizability is {bound} (the limits are set in `Options`). Each indeterminate \
+                     update can double the search: implement the model's hints, or check \
+                     `to_untyped` with a built-in model"
+                )
             }
             Failure::Untested(Tested { answered: 0, unknown, .. }) => {
                 write!(

@@ -166,9 +166,13 @@ impl<'a> Warning<'a> {
     }
 
     /// Returns whether this says only that some of a run's faults had no time or no effect.
+    pub(crate) fn is_about_unused_faults(self) -> bool {
+        matches!(self.kind, Some(WarningKind::IneffectiveFaults | WarningKind::UnfinishedSequence))
+    }
+
+    /// Returns whether this says only that some faults were unused, or too short for a failover.
     pub(crate) fn is_about_schedule(self) -> bool {
-        use WarningKind::{IneffectiveFaults, MissedFailover, UnfinishedSequence};
-        matches!(self.kind, Some(IneffectiveFaults | UnfinishedSequence | MissedFailover))
+        self.is_about_unused_faults() || self.kind == Some(WarningKind::MissedFailover)
     }
 
     /// Returns what all warnings about the same matter share: the words of their kind, or else those

@@ -135,7 +135,7 @@ impl ClientTask {
             self.client.knows_node().then(|| format!(" at {}", self.names.name_of(answer.node)));
         let message = format!(
             "{}, `{operation}`{} returned a damaged value: {shown} is not a possible result",
-            at_time(self.journal.recorder.began().elapsed()),
+            at_time(self.journal.recorder.elapsed()),
             node.unwrap_or_default(),
         );
         let outcome = Outcome::Info(format!("damaged value: {result}"));

@@ -102,7 +102,7 @@ impl FindingLog {
     /// the current time.
     pub(super) fn collect_from_cluster(&self, cluster: &dyn Cluster) {
         for mut finding in cluster.take_findings() {
-            let time = at_time(self.recorder.began().elapsed());
+            let time = at_time(self.recorder.elapsed());
             let message = self.names.rename_in_message(&redact(&finding.message));
             finding.message = format!("{time}, {message}");
             finding.details.iter_mut().chain(&mut finding.name).for_each(|it| *it = redact(it));
@@ -211,6 +211,7 @@ impl LiveDriver {
     pub(super) fn new(
         plan: &Plan,
         limits: CallTimeouts,
+        memory: Option<MemoryMonitor>,
         cluster: SharedCluster,
         journal: Arc<FindingLog>,
         tally: Arc<Tally>,
@@ -245,18 +246,20 @@ impl LiveDriver {
                 }
             }
         });
-        let watch = MemoryMonitor::of(plan).sample_until_limit_exceeded(
-            cluster.clone(),
-            journal.names.clone(),
-            recorder.clone(),
-            tally.clone(),
-        );
-        let stop = inputs.clone();
-        tasks.spawn(async move {
-            if watch.await {
-                let _ = stop.send(Ok(Input::Stop));
-            }
-        });
+        if let Some(memory) = memory {
+            let watch = memory.sample_until_limit_exceeded(
+                cluster.clone(),
+                journal.names.clone(),
+                recorder.clone(),
+                tally.clone(),
+            );
+            let stop = inputs.clone();
+            tasks.spawn(async move {
+                if watch.await {
+                    let _ = stop.send(Ok(Input::Stop));
+                }
+            });
+        }
         let clients = Vec::with_capacity(usize::from(plan.concurrency));
         let (status, (reports, command_reports)) =
             (watch::Sender::default(), mpsc::unbounded_channel());
@@ -308,7 +311,7 @@ impl LiveDriver {
                 .await?;
         }
         let recorder = self.recorder.clone();
-        let began = recorder.began();
+        let began = tokio::time::Instant::from_std(recorder.began());
         let now = || nanoseconds(began.elapsed());
         let tick = nanoseconds(crate::run::WATCH_INTERVAL);
         let (survivors, mut survivor_reports) = mpsc::unbounded_channel();
@@ -371,11 +374,8 @@ impl LiveDriver {
             }
             self.inform_commands(&run);
             let input = tokio::select! {
-                Some(report) = self.command_reports.recv() => {
-                    self.on_command_report(&mut run, now(), report);
-                    continue;
-                }
-                Some(result) = self.inbox.recv() => result?,
+                // A fixed order keeps virtual time deterministic. Rare events come first.
+                biased;
                 Some(report) = self.armed.next_report() => {
                     run.on_directive_report(now(), report);
                     continue;
@@ -384,7 +384,6 @@ impl LiveDriver {
                     run.on_survivors(now(), report);
                     continue;
                 }
-                () = sleep_until(to_instant(began, next.min(now() + tick))) => continue,
                 lost = recorder.lost() => return Err(lost.into()),
                 () = wait_until_set(&mut control.stop), if self.stopped_at.is_none() => {
                     self.stopped_at = Some(now());
@@ -400,6 +399,12 @@ impl LiveDriver {
                     self.is_stopped_by_violation = true;
                     Input::Stop
                 }
+                Some(report) = self.command_reports.recv() => {
+                    self.on_command_report(&mut run, now(), report);
+                    continue;
+                }
+                Some(result) = self.inbox.recv() => result?,
+                () = sleep_until(to_instant(began, next.min(now() + tick))) => continue,
             };
             if matches!(input, Input::Stop) {
                 recorder.mark_workload_stopped();
@@ -649,6 +654,7 @@ impl LiveDriver {
                     }
                 };
                 tokio::select! {
+                    biased;
                     answer = timeout(limit, status) => break answer.unwrap_or_default(),
                     () = interrupted => {}
                 }
@@ -733,7 +739,7 @@ async fn apply_queued_cluster_changes(
 }
 
 /// Converts nanoseconds since the start of the run to an instant, capped at one year from now.
-fn to_instant(began: Instant, at: u64) -> tokio::time::Instant {
+fn to_instant(began: tokio::time::Instant, at: u64) -> tokio::time::Instant {
     let max_delay = Duration::from_secs(365 * 24 * 3_600);
-    (began + Duration::from_nanos(at).min(began.elapsed() + max_delay)).into()
+    began + Duration::from_nanos(at).min(began.elapsed() + max_delay)
 }

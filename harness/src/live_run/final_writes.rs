@@ -5,12 +5,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rashomon_checker::history::Value;
 use rashomon_checker::linearizability::Options;
 use rashomon_checker::verdict::{Findings, VerdictKind};
 use rustc_hash::FxHashMap;
+use tokio::time::Instant;
 
 use super::driver::SharedCluster;
 use super::stalls::{StallAllowance, Stalls};
@@ -143,7 +144,7 @@ pub(super) async fn write_keys(
     let mut rejected: BTreeMap<Value, String> = BTreeMap::new();
     let mut untried = 0;
     let mut clients: Vec<Box<dyn Client>> = Vec::new();
-    let mut allowance = StallAllowance::new(stalls, Instant::now());
+    let mut allowance = StallAllowance::new(stalls, Instant::now().into_std());
     let mut deadline = Instant::now() + timeout;
     // These clients are treated like the final readers, who use only the first of these process IDs.
     let mut processes = (FINAL_READERS..2 * FINAL_READERS).rev();
@@ -153,7 +154,7 @@ pub(super) async fn write_keys(
             clients.push(cluster.read().await.client(home as u16, processes.next()?).ok()?);
         }
         for (key, kinds) in std::mem::take(&mut pending) {
-            deadline += allowance.take(Instant::now());
+            deadline += allowance.take(Instant::now().into_std());
             if Instant::now() >= deadline {
                 untried += usize::from(round == 0);
                 continue;

@@ -15,6 +15,8 @@ use super::commands::{CommandPool, CommandWorkload, CommandsOutcome};
 use super::delay_probe::DelayProbe;
 use super::driver::{FindingLog, LiveDriver};
 use super::final_writes::write_keys;
+use super::memory::MemoryMonitor;
+use super::stalls::Stalls;
 use super::timeouts::{CallTimeouts, with_timeout};
 use crate::facts::UnsettledKind;
 use crate::judge::remarks;
@@ -200,7 +202,11 @@ pub(crate) async fn run_and_record(
     let commands = commands.map_err(SystemError::Missing)?;
     raise_open_file_limit(WANTED_OPEN_FILES);
     let start = Instant::now();
-    let delay_probe = DelayProbe::start()
+    // Measurements of the machine would make a run in virtual time differ from its repetition.
+    let is_real = !system.has_virtual_time();
+    let delay_probe = is_real
+        .then(DelayProbe::start)
+        .transpose()
         .map_err(|source| SystemError::Io { what: "cannot start a thread".into(), source })
         .map_err(|error| with_shortage(error, start))?;
     let starting =
@@ -225,7 +231,7 @@ pub(crate) async fn run_and_record(
     }
     let recovery_timeout = control.recovery_timeout.unwrap_or_else(|| cluster.patience());
     let cluster = Arc::new(RwLock::new(cluster));
-    let stalls = &delay_probe.stalls;
+    let stalls = &delay_probe.as_ref().map_or_else(Stalls::none, |probe| probe.stalls.clone());
     let mut pool =
         CommandPool::new((plan, directory), cluster.clone(), names.clone(), tally.clone(), stalls);
     pool.declare_outages(system).map_err(SystemError::Missing)?;
@@ -242,15 +248,22 @@ pub(crate) async fn run_and_record(
     tally.began.get_or_init(|| recorder.began());
     cluster.read().await.begin(recorder.began());
     let mut stamping = JoinSet::new();
-    stamping.spawn(logs::record_timestamps(directory.clone(), recorder.began()));
+    if is_real {
+        stamping.spawn(logs::record_timestamps(directory.clone(), recorder.began()));
+    }
     let journal = Arc::new(FindingLog::new(recorder.clone(), names, stalls.clone(), start));
     commands.begin(&mut run, &journal);
-    let (mut driver, link) = LiveDriver::new(plan, limits, cluster.clone(), journal.clone(), tally);
-    delay_probe.begin_workload(plan.time_limit());
+    let memory = is_real.then(|| MemoryMonitor::of(plan));
+    let (mut driver, link) =
+        LiveDriver::new(plan, limits, memory, cluster.clone(), journal.clone(), tally);
+    if let Some(probe) = &delay_probe {
+        probe.begin_workload(plan.time_limit());
+    }
     let result = match is_prepared {
         Some(true) => tokio::select! {
+            biased;
             result = driver.run_event_loop(run, plan, watcher, &mut control) => result,
-            never = commands.drive(&journal, link) => match never {},
+            never = commands.drive(&journal, link), if is_real => match never {},
         },
         _ => Ok(Recovery { took_ms: None, missing: None }),
     };
@@ -271,7 +284,7 @@ pub(crate) async fn run_and_record(
     let mut unwritable = None;
     // Further requests would distort Maelstrom's message counts.
     if has_recovered && driver.has_survived_faults() && !is_maelstrom(&plan.store) {
-        let report = |what: &str| watcher.say(recorder.began().elapsed(), what);
+        let report = |what: &str| watcher.say(recorder.elapsed(), what);
         let limit = (control.recovery_timeout, stalls);
         tokio::select! {
             biased;
@@ -282,8 +295,8 @@ pub(crate) async fn run_and_record(
     let is_stopped_by_violation = driver.shut_down().await;
     let CommandsOutcome { missing_evidence, warnings, caveats } =
         commands.finish(&journal, directory);
-    let stalled = delay_probe.stalls.total(Instant::now());
-    if let Some(delay) = delay_probe.finish() {
+    let stalled = stalls.total(Instant::now());
+    if let Some(delay) = delay_probe.and_then(DelayProbe::finish) {
         // These quantiles do not affect the verdict, so a full disk may lose them.
         let _ = delay.save(directory);
     }

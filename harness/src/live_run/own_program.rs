@@ -24,8 +24,11 @@ fn command_for(arguments: &[String], package: Option<&str>, thread: Option<&str>
         let reminder = if arguments.len() > 1 { " # with the same arguments" } else { "" };
         return format!("{}{reminder}", quote(program));
     };
+    let is_optimised =
+        Path::new(program).parent().is_some_and(|deps| deps.ends_with("release/deps"));
+    let profile = if is_optimised { " --release" } else { "" };
     let runner = match package {
-        Some(package) => format!("cargo test -p {} --", quote(package)),
+        Some(package) => format!("cargo test{profile} -p {} --", quote(package)),
         None => quote(program),
     };
     let runs_ignored =
@@ -53,6 +56,12 @@ mod tests {
                 package,
                 "a::b",
                 "cargo test -p kv -- --exact a::b --include-ignored".to_owned(),
+            ),
+            (
+                "target/release/deps/faults-1f".to_owned(),
+                package,
+                "b",
+                "cargo test --release -p kv -- --exact b".to_owned(),
             ),
             (binary.to_owned(), None, "b", format!("{binary} --exact b")),
             (binary.to_owned(), package, "main", binary.to_owned()),

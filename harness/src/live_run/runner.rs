@@ -170,10 +170,14 @@ impl<'a> Runner<'a> {
         control.violation = violation.clone();
         let transcript = Transcript::default();
         let requests = transcript.clone();
-        let checker_thread = CheckerThread::start(plan, directory, move |found| {
+        let on_violation = move |found| {
             requests.keep_requests();
             _ = violation_sender.send(Some(found));
-        });
+        };
+        // The thread would interrupt virtual time at a different point in each repetition.
+        let is_followed = !system.has_virtual_time() || control.until_violation;
+        let checker_thread =
+            is_followed.then(|| CheckerThread::start(plan, directory, on_violation));
         let stop = control.stop.clone();
         let running = live::run_and_record(control, system, plan, directory, watcher, tally);
         let ending = transcript.enter(Box::pin(running)).await;
@@ -190,7 +194,7 @@ impl<'a> Runner<'a> {
         } = ending?.ok_or(RunnerError::Stopped)?;
         // The check during the run has seen any outcomes that were discarded later.
         let is_corrected = findings.iter().any(|it| it.name.as_deref() == Some(DISCARDED_OUTCOMES));
-        let checker_thread = (!is_corrected).then_some(checker_thread);
+        let checker_thread = checker_thread.filter(|_| !is_corrected);
         let check = FinalCheck { plan, directory, recovery, findings };
         let mut judged = match check.check_until_stopped(checker_thread, stop).await {
             Ok(judged) => judged,
@@ -250,7 +254,7 @@ impl<'a> Runner<'a> {
             results.reproduce += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
         }
         if !system.is_selectable() {
-            results.reproduce = own_program_command();
+            results.reproduce = system.repeat_command(plan).unwrap_or_else(own_program_command);
         }
         system.annotate(&mut judged);
         Ok(Finished { judged, failure })

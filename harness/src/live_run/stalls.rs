@@ -29,6 +29,8 @@ struct State {
     /// The nodes' CPU time at the start of the current interval, if the previous one was delayed.
     cpu_time: Option<Duration>,
     node_pids: Vec<u32>,
+    /// Whether a probe reports its delays.
+    is_measured: bool,
 }
 
 impl Stalls {
@@ -39,8 +41,16 @@ impl Stalls {
             delay: Duration::ZERO,
             cpu_time: None,
             node_pids: Vec::new(),
+            is_measured: true,
         };
         Stalls(Arc::new(Mutex::new(state)))
+    }
+
+    /// Returns the stalls of a run in virtual time, which has none.
+    pub(super) fn none() -> Self {
+        let stalls = Stalls::new(Instant::now());
+        stalls.state().is_measured = false;
+        stalls
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -84,7 +94,8 @@ impl Stalls {
     pub(super) fn total(&self, now: Instant) -> Duration {
         let state = self.state();
         let current = now.saturating_duration_since(state.interval_start);
-        state.total + if current > 2 * INTERVAL { current } else { Duration::ZERO }
+        state.total
+            + if state.is_measured && current > 2 * INTERVAL { current } else { Duration::ZERO }
     }
 }
 

@@ -111,6 +111,10 @@ impl Capabilities {
         let unreplicated = system.unreplicated_nodes();
         let replicas =
             exposed.iter().copied().filter(|node| !unreplicated.contains(node)).collect();
+        let mut missing_operations = system.missing_operations();
+        let lacks_cas =
+            || MissingOperation::Cas("the store's functions do not include `cas`".into());
+        missing_operations.extend(profile.writes_instead_of_cas().then(lacks_cas));
         Ok(Capabilities {
             exposed,
             replicas,
@@ -118,7 +122,7 @@ impl Capabilities {
             hosting: system.hosting(),
             admin_actions: system.admin_actions(),
             custom_faults: system.custom_faults(),
-            missing_operations: system.missing_operations(),
+            missing_operations,
             ..Capabilities::of_profile(profile, nodes)
         })
     }

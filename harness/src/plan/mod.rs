@@ -121,8 +121,10 @@ impl Plan {
     /// Default memory limit of a live run, in MiB.
     pub const MEMORY_LIMIT_MIB: u32 = 8_192;
 
-    /// Creates a plan with default settings and every kind of fault that the system supports.
+    /// Creates a plan with default settings, the first workload that the system supports, and every
+    /// kind of fault that it supports.
     pub fn new(profile: Profile, nodes: u16, seed: u64, time: Duration) -> Self {
+        let workload = profile.workload(None).unwrap_or_default();
         let Profile { name, guarantees, faults: kinds, .. } = profile;
         Plan {
             version: crate::run_files::version::current().into(),
@@ -131,7 +133,7 @@ impl Plan {
             guarantees,
             expected: false,
             nodes,
-            workload: WorkloadName::default(),
+            workload,
             concurrency: 10,
             rate: 200.0,
             time_limit_s: time.as_secs_f64(),

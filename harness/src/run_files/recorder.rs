@@ -9,11 +9,12 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::Duration;
 
 use rashomon_checker::history::{Event, Rotated, jsonl};
 use rashomon_checker::verdict::Finding;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::compressed::{CompressedWriter, PART_BYTES};
 use super::retraction::{Retraction, for_each_event};
@@ -118,8 +119,13 @@ impl Recorder {
     }
 
     /// Returns the instant that is time zero of this history.
-    pub fn began(&self) -> Instant {
-        self.began
+    pub fn began(&self) -> std::time::Instant {
+        self.began.into_std()
+    }
+
+    /// Returns the current time of this history. It follows tokio's clock, which may be virtual.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.began.elapsed()
     }
 
     pub(crate) fn path(&self) -> &Path {

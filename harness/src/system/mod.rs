@@ -24,10 +24,10 @@ use crate::guarantees::Guarantees;
 use crate::judge::Judged;
 use crate::operation::{Answer, Operation};
 use crate::plan::{Hosting, MissingOperation, Plan};
-use crate::run::PROGRESS_TIMEOUT;
 use crate::run::inputs::Inputs;
 use crate::run::orders::{Member, Reply, Task};
 use crate::run::run_dir::RunDir;
+use crate::run::{Finished, PROGRESS_TIMEOUT, RunnerError};
 use crate::workload::{self, Generator, Workload, WorkloadName};
 
 #[doc(hidden)]
@@ -51,6 +51,12 @@ pub trait System: Send + Sync {
     #[doc(hidden)]
     fn is_selectable(&self) -> bool {
         false
+    }
+
+    /// Returns the command that repeats the run of `plan`, if the system has its own.
+    #[doc(hidden)]
+    fn repeat_command(&self, _plan: &Plan) -> Option<String> {
+        None
     }
 
     /// Returns the supported cluster sizes and the default size.
@@ -297,6 +303,19 @@ pub trait System: Send + Sync {
     /// Adds advice that is specific to this system to the results of a live run. Must not change the verdict.
     fn annotate(&self, _judged: &mut Judged) {}
 
+    /// Returns whether the nodes run in virtual time, on tokio's paused clock.
+    #[doc(hidden)]
+    fn has_virtual_time(&self) -> bool {
+        false
+    }
+
+    /// Executes and checks `plan`, if the system has [virtual time](Self::has_virtual_time), which
+    /// needs a runtime of its own.
+    #[doc(hidden)]
+    fn simulate(&self, _plan: &Plan, _directory: &RunDir) -> Option<Result<Finished, RunnerError>> {
+        None
+    }
+
     /// Starts the nodes and waits until they serve requests. Dropping the future stops any that
     /// have started.
     fn start<'a>(
@@ -337,9 +356,10 @@ impl Profile {
     /// # Errors
     /// Names the missing operation and lists the supported workloads.
     pub fn check_workload(&self, workload: WorkloadName) -> Result<(), Unsuitable> {
-        let missing = |workload: &Workload| {
-            workload.functions.iter().copied().find(|f| !self.functions.contains(f))
-        };
+        let is_supported =
+            |f: &str| self.functions.contains(&f) || f == "cas" && self.writes_instead_of_cas();
+        let missing =
+            |workload: &Workload| workload.functions.iter().copied().find(|f| !is_supported(f));
         missing(&workload).map_or(Ok(()), |f| {
             let supported_names =
                 workload::ALL.iter().filter(|it| missing(it).is_none()).map(|it| it.name);
@@ -356,13 +376,20 @@ impl Profile {
         })
     }
 
+    /// Returns whether clients replace each compare-and-set by a write, because the system lacks it.
+    pub(crate) fn writes_instead_of_cas(&self) -> bool {
+        self.functions.contains(&"write") && !self.functions.contains(&"cas")
+    }
+
     /// Returns the `requested` workload, or else the first one that the system supports.
     ///
     /// # Errors
     /// Fails if the system does not support the workload.
     pub fn workload(&self, requested: Option<WorkloadName>) -> Result<WorkloadName, Unsuitable> {
         let workload = requested.unwrap_or_else(|| {
-            let fits = |it: &WorkloadName| self.check_workload(*it).is_ok();
+            let fits = |workload: &WorkloadName| {
+                workload.functions.iter().all(|f| self.functions.contains(f))
+            };
             WorkloadName::all().find(fits).unwrap_or_default()
         });
         self.check_workload(workload).map(|()| workload)

@@ -17,6 +17,7 @@ pub(crate) mod process_set;
 pub mod proxy_variables;
 #[doc(hidden)]
 pub mod runner;
+pub(crate) mod runtime_sockets;
 #[doc(hidden)]
 pub mod shortage;
 #[cfg(target_os = "linux")]

@@ -31,11 +31,7 @@ pub(in crate::cli) fn add_options(
     line: &mut Vec<OsString>,
 ) -> Result<(), Failure> {
     let is_given = |id: &&str| given.iter().any(|option| option.get_id() == id);
-    let is_overridden = |id: &str| {
-        let mut groups = ALTERNATIVES.iter().filter(|group| group.contains(&id));
-        let is_for_random_faults = id == "nemesis_interval" && is_given(&"schedule");
-        is_given(&id) || is_for_random_faults || groups.any(|group| group.iter().any(is_given))
-    };
+    let is_overridden = |id: &str| is_overridden(id, given);
     let name = file.display();
     if file.is_dir() {
         return Err(format!(
@@ -91,6 +87,14 @@ pub(in crate::cli) fn add_options(
     }
     line.splice(end..end, words);
     Ok(())
+}
+
+/// Returns whether the option `id` gives way to one of those that are `given` later.
+pub(super) fn is_overridden(id: &str, given: &[&Arg]) -> bool {
+    let is_given = |id: &&str| given.iter().any(|option| option.get_id() == id);
+    let mut groups = ALTERNATIVES.iter().filter(|group| group.contains(&id));
+    let is_for_random_faults = id == "nemesis_interval" && is_given(&"schedule");
+    is_given(&id) || is_for_random_faults || groups.any(|group| group.iter().any(is_given))
 }
 
 /// Returns the words of `command`, unless it is blank or is neither a string nor a list of strings.

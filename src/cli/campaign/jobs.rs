@@ -11,7 +11,7 @@ use rashomon_simulator::WALK;
 use super::{CampaignArguments, Failure};
 use crate::campaign_runner::jobs::{
     ALL_FAULTS, Job, JobKind, NO_FAULTS, Rejected, SCHEDULE, build_live_run_plan,
-    has_all_faults_by_default, needs_disks, skip_rejected,
+    has_all_faults_by_default, is_walk, needs_disks, skip_rejected,
 };
 use crate::cli::run_options::RunOptions;
 use crate::cli::shared::system::{self, SelectedStore};
@@ -144,8 +144,13 @@ fn build_job(
             let faults = FaultPlan::Given(schedule.clone());
             numbered_command = Some(Plan { faults, ..plan.clone() }.command());
         }
+        let kinds = if is_walk(&*store.0, &request) {
+            WALK.to_owned()
+        } else {
+            plan.faults.kinds().to_string()
+        };
         let work = JobKind::Live(store.0.clone(), Box::new(request));
-        (plan.command(), plan.faults.kinds().to_string(), work)
+        (plan.command(), kinds, work)
     };
     let faults = match (&options.schedule, options.nemesis.first()) {
         (None, given) => given.cloned().unwrap_or(default),

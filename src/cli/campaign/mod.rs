@@ -6,6 +6,7 @@ mod jobs;
 pub(super) mod output;
 pub(super) mod pages;
 mod progress;
+pub(super) mod rust_test;
 
 use std::fs;
 use std::num::NonZeroU16;

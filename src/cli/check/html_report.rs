@@ -15,9 +15,9 @@ use rashomon_report::html::{self, Operations, Page, render_page_with_warnings, s
 use rashomon_report::terminal::{self, Ink};
 
 use super::arguments::SpecArguments;
-use super::format_results;
 use super::history_check::{CheckError, CheckedHistory, check};
 use super::sources::{HistorySource, HistorySources};
+use super::{format_results, saved_violation};
 use crate::cli::results::page_file::PageFile;
 use crate::cli::results::report::print_page_path;
 use crate::cli::{is_quiet, look, one_line, print, print_file_error};
@@ -52,6 +52,10 @@ pub(in crate::cli) fn run(
         true => PageFile::in_directory(default_output(&source), output)?,
         false => PageFile::new(default_output(&source), output)?,
     };
+    let is_as_saved = spec_arguments.first_given_flag().is_none();
+    if let Some(page) = source.path().filter(|_| is_as_saved).and_then(saved_violation::report) {
+        return Ok(write_page(&file, &page, Exit::Violation));
+    }
     // A run's messages and warnings belong to its history, not to other files in its directory.
     let run = source
         .path()
@@ -81,9 +85,14 @@ pub(in crate::cli) fn run(
             return Ok(error.exit());
         }
     };
-    let written = file.write(&page);
+    Ok(write_page(&file, &page, exit))
+}
+
+/// Writes `page`, whose verdict has the code `exit`, and returns the command's exit code.
+fn write_page(file: &PageFile, page: &str, exit: Exit) -> Exit {
+    let written = file.write(page);
     written.iter().for_each(|path| print_page_path(path));
-    Ok(PageFile::exit(exit, written.as_deref()))
+    PageFile::exit(exit, written.as_deref())
 }
 
 /// Prints the results of a run without checking it, and returns its page and exit code.

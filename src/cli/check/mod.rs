@@ -7,6 +7,7 @@ mod format_results;
 mod history_check;
 pub(super) mod html_report;
 mod maelstrom;
+mod saved_violation;
 pub(super) mod shards;
 mod sources;
 

@@ -32,6 +32,9 @@ pub(super) struct RunOptions {
     /// raft, or `none` with your own commands, which then contain the database
     #[arg(long, action = ArgAction::Set, help_heading = "Store")]
     pub(super) store: Vec<String>,
+    /// The store of a Rust test, which has no name on the command line.
+    #[arg(skip)]
+    pub(super) own_store: Option<system::SelectedStore>,
     /// Simulate a built-in store in virtual time. A seed then always gives the same result
     #[arg(long, help_heading = "Store")]
     pub(super) sim: bool,

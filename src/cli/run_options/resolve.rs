@@ -7,6 +7,7 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::{Nemesis, Request};
 use rashomon_harness::system::System;
 use rashomon_harness::workload::WorkloadName;
+use rashomon_simulator::WALK;
 use rashomon_stores::catalogue::Store;
 use rashomon_systems::NO_NODES;
 use rashomon_systems::builtin::parse_store;
@@ -40,7 +41,10 @@ impl RunOptions {
     pub(in crate::cli) fn stores(&self) -> Result<Vec<SelectedStore>, Failure> {
         let default = [if self.commands.has_commands() { NO_NODES } else { "raft" }.to_owned()];
         let names = if self.store.is_empty() { &default[..] } else { &self.store };
-        let stores: Vec<_> = names.iter().map(|name| self.store(name)).collect::<Result<_, _>>()?;
+        let stores: Vec<_> = match &self.own_store {
+            Some(store) => vec![store.clone()],
+            None => names.iter().map(|name| self.store(name)).collect::<Result<_, _>>()?,
+        };
         for (index, Expectation { store: name, .. }) in self.expect.iter().enumerate() {
             let is_repeated = self.expect[..index].iter().any(|earlier| earlier.store == *name);
             match name {
@@ -131,6 +135,7 @@ impl RunOptions {
 
     fn faults(&self, store: &SelectedStore) -> Result<Option<Nemesis>, Failure> {
         match (&self.schedule, self.nemesis.first().map(String::as_str)) {
+            (None, Some(WALK)) if store.0.has_virtual_time() => Ok(None),
             (None, kinds) => {
                 Ok(kinds.map(str::parse).transpose().map_err(|why| format!("--nemesis: {why}"))?)
             }

@@ -22,6 +22,7 @@ mod restarts;
 mod retries;
 #[cfg(target_os = "linux")]
 mod runtime;
+mod rust_tests;
 mod saved_inputs;
 mod setup_errors;
 pub(crate) mod store_files;

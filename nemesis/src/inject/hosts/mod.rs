@@ -171,6 +171,7 @@ pub struct Hosts {
 
 /// What the hosts are, and what connects them.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a run has one")]
 enum Wiring {
     Switch(Switch),
     Loopback(Loopback),

@@ -9,6 +9,7 @@
 //! has tested nothing.
 
 mod fault_state;
+mod messages;
 mod relay;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ use fault_state::FaultControl;
 use relay::Relay;
 
 pub use fault_state::Counters;
+pub use messages::MessageLink;
 
 /// An error from a link proxy.
 #[derive(Debug, thiserror::Error)]
@@ -147,8 +149,7 @@ impl Links {
     }
 
     /// Returns a network without nodes.
-    #[cfg(target_os = "linux")]
-    pub(crate) fn empty() -> Self {
+    pub fn empty() -> Self {
         Links { links: BTreeMap::new(), upstreams: BTreeMap::new() }
     }
 
@@ -158,6 +159,13 @@ impl Links {
         for link in [(one, other), (other, one)] {
             self.links.entry(link).or_insert_with(|| ProxiedLink::new(FaultControl::new()));
         }
+    }
+
+    /// Returns the means to send messages on a link, which is added if necessary. Must be called within
+    /// a tokio runtime, which then carries them.
+    pub fn message_link(&mut self, link: (Node, Node), seed: u64) -> MessageLink {
+        let link = self.links.entry(link).or_insert_with(|| ProxiedLink::new(FaultControl::new()));
+        MessageLink::new(link.faults.handle(), seed)
     }
 
     /// Forwards the connections of `from` that `listener` accepts to `upstream`, a port of `to`. They

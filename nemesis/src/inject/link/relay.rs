@@ -32,7 +32,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 const PACING_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The range of the random factor by which a slow link varies its delay.
-const DELAY_FACTORS: std::ops::Range<f64> = 0.5..1.5;
+pub(super) const DELAY_FACTORS: std::ops::Range<f64> = 0.5..1.5;
 
 /// Initial retransmission timeout, doubled after each loss. This is the minimum in Linux
 /// (`TCP_RTO_MIN`; RFC 6298, section 5.5).

@@ -107,29 +107,30 @@ impl Tail {
 #[derive(Debug)]
 pub struct ChangeNotifier {
     #[cfg(target_os = "linux")]
-    inotify: Option<tokio::net::unix::pipe::Receiver>,
+    inotify: std::sync::OnceLock<Option<tokio::net::unix::pipe::Receiver>>,
 }
 
 #[cfg(target_os = "linux")]
 impl ChangeNotifier {
-    /// Creates a notifier that watches no file. Must be called within a tokio runtime.
+    /// Creates a notifier that watches no file.
     pub fn open() -> Self {
-        use rustix::fs::inotify::{CreateFlags, init};
-        let inotify = init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC).ok();
-        // The descriptor is read like a pipe.
-        let receiver = tokio::net::unix::pipe::Receiver::from_owned_fd_unchecked;
-        ChangeNotifier { inotify: inotify.and_then(|it| receiver(it).ok()) }
+        ChangeNotifier { inotify: std::sync::OnceLock::new() }
     }
 
-    /// Watches `path` until it is deleted.
+    /// Watches `path` until it is deleted. Must be called within a tokio runtime that has I/O.
     pub fn watch(&self, path: &Path) {
-        use rustix::fs::inotify::{WatchFlags, add_watch};
-        let _ = self.inotify.as_ref().map(|it| add_watch(it, path, WatchFlags::MODIFY));
+        use rustix::fs::inotify::{CreateFlags, WatchFlags, add_watch, init};
+        let inotify = self.inotify.get_or_init(|| {
+            let descriptor = init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC).ok()?;
+            // The descriptor is read like a pipe.
+            tokio::net::unix::pipe::Receiver::from_owned_fd_unchecked(descriptor).ok()
+        });
+        let _ = inotify.as_ref().map(|it| add_watch(it, path, WatchFlags::MODIFY));
     }
 
     /// Waits until a watched file has changed since the last call.
     pub async fn changed(&self) {
-        if let Some(inotify) = &self.inotify
+        if let Some(Some(inotify)) = self.inotify.get()
             && inotify.readable().await.is_ok()
         {
             while inotify.try_read(&mut [0; 4096]).is_ok_and(|count| count == 4096) {}

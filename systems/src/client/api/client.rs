@@ -4,7 +4,7 @@
 //! operation must therefore complete in the session in which it was invoked. Instead of being
 //! retried in another session, it ends, and the client's next operations go to the other node.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::transactions::Order;
@@ -13,6 +13,7 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::retry::{Attempt, Next, RETRY_DELAY, RetryState};
 use rashomon_harness::system::{BoxFuture, Client, ClientProblem, ProblemEffect, SessionId};
 use rashomon_nemesis::Node;
+use tokio::time::Instant;
 
 use super::{
     ClusterHandle, Connection, Endpoint, NO_CONNECTION, SessionKind, TIMEOUT, endpoint_or_next,

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -29,6 +29,7 @@ use rashomon_harness::system::{
 };
 use rashomon_harness::workload::{Generator, WorkloadName};
 use rashomon_nemesis::Node;
+use tokio::time::Instant;
 
 use crate::cluster::leader_claims::LeaderClaims;
 use client::{RetryingClient, SessionUse};
@@ -465,7 +466,7 @@ impl ClusterHandle {
         let statuses = self.query_statuses(StatusQuery::Leader, unresponsive).await;
         let statuses = without_reasons(&statuses);
         let mut claims = self.leader_claims.lock().unwrap_or_else(PoisonError::into_inner);
-        claims.observe(&statuses, sent_at)
+        claims.observe(&statuses, sent_at.into_std())
     }
 
     /// Whether all nodes respond and, if the database needs a leader, one is elected.

@@ -4,10 +4,11 @@
 //! or by disturbing the workload's data.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use tokio::time::Instant;
 
 use super::{ClusterHandle, Endpoint, Endpoints};
 use crate::databases::stress_settings::rng;
@@ -65,6 +66,7 @@ mod tests {
     use std::sync::Mutex;
 
     use rashomon_nemesis::Node;
+    use tokio::time::Instant;
 
     use super::*;
 

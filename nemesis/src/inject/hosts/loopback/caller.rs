@@ -29,6 +29,7 @@ pub(super) enum Address {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Caller(pub(super) u32);
 
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
 fn errno(error: std::io::Error) -> Errno {
     Shortage::note(&error);
     match error.kind() {

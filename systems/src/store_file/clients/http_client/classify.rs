@@ -63,8 +63,8 @@ pub(super) struct Classified {
 }
 
 impl Classified {
-    fn by(rule: impl ToString, attempt: Attempt) -> Self {
-        Classified { attempt, rule: rule.to_string(), problem: None }
+    fn by(rule: impl std::fmt::Display, attempt: Attempt) -> Self {
+        Classified { attempt, rule: format!("{rule}"), problem: None }
     }
 
     /// Returns the meaning of a `response` whose `problem` leaves the outcome unknown.

@@ -84,7 +84,7 @@ pub(super) fn answer(routes: &mut Routes, node: Node, listener: &OwnedFd, call: 
             }
         }
         (Err(Errno::PERM), _) => {
-            _ = socket_call.fail("must not change its user or forbid debugging")
+            _ = socket_call.fail("must not change its user or forbid debugging");
         }
         _ => {}
     }

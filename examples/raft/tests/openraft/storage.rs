@@ -1,0 +1,172 @@
+//! The log and the state machine. The log and the latest snapshot survive crashes.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::io;
+use std::ops::RangeBounds;
+use std::sync::{Arc, Mutex};
+
+use futures_util::{Stream, StreamExt};
+use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
+use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::{EntryPayload, LogState, RaftLogReader, RaftSnapshotBuilder};
+use rashomon::prelude::{Attempt, Operation};
+
+pub use crate::map::Map;
+
+openraft::declare_raft_types!(pub Types: D = Operation, R = Attempt, NodeId = u16);
+
+#[derive(Default)]
+pub struct LogData {
+    vote: Option<VoteOf<Types>>,
+    entries: BTreeMap<u64, EntryOf<Types>>,
+    last_purged: Option<LogIdOf<Types>>,
+}
+
+#[derive(Clone)]
+pub struct Log(pub Arc<Mutex<LogData>>);
+
+impl RaftLogReader<Types> for Log {
+    async fn try_get_log_entries<R: RangeBounds<u64> + Debug>(
+        &mut self,
+        range: R,
+    ) -> io::Result<Vec<EntryOf<Types>>> {
+        Ok(self.0.lock().unwrap().entries.range(range).map(|(_, entry)| entry.clone()).collect())
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
+        Ok(self.0.lock().unwrap().vote)
+    }
+}
+
+impl RaftLogStorage<Types> for Log {
+    type LogReader = Log;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
+        let log = self.0.lock().unwrap();
+        let last = log.entries.values().next_back().map(|entry| entry.log_id);
+        Ok(LogState { last_purged_log_id: log.last_purged, last_log_id: last.or(log.last_purged) })
+    }
+
+    async fn get_log_reader(&mut self) -> Log {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
+        self.0.lock().unwrap().vote = Some(*vote);
+        Ok(())
+    }
+
+    async fn append<I: IntoIterator<Item = EntryOf<Types>>>(
+        &mut self,
+        entries: I,
+        flushed: IOFlushed<Types>,
+    ) -> io::Result<()> {
+        let indexed = entries.into_iter().map(|entry| (entry.log_id.index, entry));
+        self.0.lock().unwrap().entries.extend(indexed);
+        flushed.io_completed(Ok(()));
+        Ok(())
+    }
+
+    async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
+        self.0.lock().unwrap().entries.split_off(&last.map_or(0, |last| last.index + 1));
+        Ok(())
+    }
+
+    async fn purge(&mut self, last: LogIdOf<Types>) -> io::Result<()> {
+        let mut log = self.0.lock().unwrap();
+        log.entries = log.entries.split_off(&(last.index + 1));
+        log.last_purged = Some(last);
+        Ok(())
+    }
+}
+
+/// The data after applying the entries that `meta` describes.
+#[derive(Clone, Default)]
+pub struct State {
+    meta: SnapshotMetaOf<Types>,
+    map: Map,
+}
+
+impl State {
+    fn into_snapshot(self) -> SnapshotOf<Types, Map> {
+        SnapshotOf::<Types, Map> { meta: self.meta, snapshot: self.map }
+    }
+}
+
+#[derive(Clone)]
+pub struct StateMachine {
+    current: Arc<Mutex<State>>,
+    snapshot: Arc<Mutex<Option<State>>>,
+}
+
+impl StateMachine {
+    pub fn recover(snapshot: Arc<Mutex<Option<State>>>) -> Self {
+        let current = snapshot.lock().unwrap().clone().unwrap_or_default();
+        StateMachine { current: Arc::new(Mutex::new(current)), snapshot }
+    }
+
+    pub fn read(&self, operation: &Operation) -> Attempt {
+        self.current.lock().unwrap().map.apply(operation)
+    }
+}
+
+impl RaftSnapshotBuilder<Types> for StateMachine {
+    type SnapshotData = Map;
+
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Map>> {
+        let state = self.current.lock().unwrap().clone();
+        *self.snapshot.lock().unwrap() = Some(state.clone());
+        Ok(state.into_snapshot())
+    }
+}
+
+impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotData = Map;
+    type SnapshotBuilder = Self;
+
+    async fn applied_state(
+        &mut self,
+    ) -> io::Result<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)> {
+        let meta = self.current.lock().unwrap().meta.clone();
+        Ok((meta.last_log_id, meta.last_membership))
+    }
+
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin,
+    {
+        while let Some((entry, responder)) = entries.next().await.transpose()? {
+            let mut state = self.current.lock().unwrap();
+            state.meta.last_log_id = Some(entry.log_id);
+            let mut outcome = Attempt::Refused("not an operation".into());
+            match entry.payload {
+                EntryPayload::Blank => {}
+                EntryPayload::Normal(operation) => outcome = state.map.apply(&operation),
+                EntryPayload::Membership(members) => {
+                    state.meta.last_membership =
+                        StoredMembershipOf::<Types>::new(Some(entry.log_id), members);
+                }
+            }
+            if let Some(responder) = responder {
+                responder.send(outcome);
+            }
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, map: Map) -> io::Result<()> {
+        let state = State { meta: meta.clone(), map };
+        *self.snapshot.lock().unwrap() = Some(state.clone());
+        *self.current.lock().unwrap() = state;
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, Map>>> {
+        Ok(self.snapshot.lock().unwrap().clone().map(State::into_snapshot))
+    }
+}

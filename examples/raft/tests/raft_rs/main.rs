@@ -1,0 +1,89 @@
+//! Tests a key-value store on raft-rs, a state machine that its user drives with ticks and messages.
+
+#[path = "../map/mod.rs"]
+mod map;
+mod storage;
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use raft::{Config, RawNode, StateRole, eraftpb::Message};
+use rashomon::prelude::*;
+use rashomon::{Network, Test};
+use storage::{Disk, StateMachine};
+
+#[test]
+fn is_linearizable() {
+    Test::<Store>::new().simulated().seeds(1..=100).run();
+}
+
+#[derive(Clone)]
+struct Store {
+    state: Arc<Mutex<(RawNode<Disk>, StateMachine)>>,
+    network: Network<Store>,
+}
+
+impl Store {
+    /// Calls `change`, and then does the work that Raft asks for.
+    fn step<T>(&self, change: impl FnOnce(&mut RawNode<Disk>, &mut StateMachine) -> T) -> T {
+        let (raft, machine) = &mut *self.state.lock().unwrap();
+        let result = change(raft, machine);
+        while raft.has_ready() {
+            for message in storage::handle_ready(raft, machine) {
+                let to = Node(message.to as u16);
+                self.network.send(to, move |peer| peer.receive(message));
+            }
+        }
+        result
+    }
+
+    fn receive(&self, message: Message) -> raft::Result<()> {
+        self.step(|raft, _| raft.step(message))
+    }
+}
+
+impl Embedded for Store {
+    const NAME: &str = "raft-rs";
+
+    async fn start(setup: Setup) -> Result<Self, StartError> {
+        let disk = Disk::open(setup.disk("raft"), setup.nodes().map(|node| node.0.into()));
+        let machine = StateMachine::recover(&disk, setup.seed());
+        // raft-rs chooses election timeouts with an unseeded generator, so leave it no choice.
+        let timeout = 10 + setup.seed() as usize % 10;
+        let config = Config {
+            applied: machine.applied,
+            election_tick: 10,
+            min_election_tick: timeout,
+            max_election_tick: timeout + 1,
+            check_quorum: true,
+            pre_vote: true,
+            ..Config::new(setup.node.0.into())
+        };
+        let raft = RawNode::new(&config, disk, &slog::Logger::root(slog::Discard, slog::o!()))?;
+        let state = Arc::new(Mutex::new((raft, machine)));
+        let store = Store { state, network: setup.network() };
+        let ticked = store.clone();
+        // Nodes with the same timeout must not tie for ever.
+        let tick = Duration::from_millis(20 + u64::from(setup.node.0));
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(tick).await;
+                ticked.step(|raft, _| storage::tick(raft));
+            }
+        });
+        Ok(store)
+    }
+
+    async fn perform(&self, operation: &Operation) -> Attempt {
+        if self.leads().is_none() {
+            return Attempt::Elsewhere { leader: None, why: "not the leader".into() };
+        }
+        let outcome = self.step(|raft, machine| machine.submit(raft, operation));
+        outcome.await.unwrap_or(Attempt::Unsure("dropped".into()))
+    }
+
+    fn leads(&self) -> Option<u64> {
+        let raft = &self.state.lock().unwrap().0.raft;
+        (raft.state == StateRole::Leader).then_some(raft.term)
+    }
+}

@@ -1,0 +1,84 @@
+//! `rashomon campaign` as a Rust test of an embedded store.
+
+mod options;
+mod run;
+
+use std::marker::PhantomData;
+use std::ops::RangeInclusive;
+use std::thread;
+
+use rashomon_harness::campaign::Ending;
+use rashomon_harness::run::live::with_causes;
+use rashomon_harness::run::own_program_command;
+use rashomon_systems::embedded::Embedded;
+
+/// A campaign against nodes of type `E`, inside `cargo test`.
+///
+/// The [front page](crate) has an example. Several tests can run at once. The environment variable
+/// `RASHOMON_OPTIONS` overrides their [options](Self::options).
+#[derive(Debug)]
+#[must_use = "a test does nothing until `run` is called"]
+pub struct Test<E> {
+    options: Vec<String>,
+    is_simulated: bool,
+    node: PhantomData<fn() -> E>,
+}
+
+impl<E: Embedded> Test<E> {
+    /// Returns a test with the defaults of `rashomon campaign`: ten seeds, each with 20 seconds of
+    /// partitions in real time.
+    pub fn new() -> Self {
+        Test { options: Vec::new(), is_simulated: false, node: PhantomData }
+    }
+
+    /// Sets the seeds, each of which gives one run.
+    pub fn seeds(self, seeds: RangeInclusive<u64>) -> Self {
+        self.options(&format!("--seeds {}..{}", seeds.start(), seeds.end()))
+    }
+
+    /// Adds options of `rashomon campaign`, quoted as for a shell, such as
+    /// `--nodes 5 --schedule 'at 1s kill leader for 2s'`. They override those of earlier calls.
+    pub fn options(mut self, options: &str) -> Self {
+        self.options.push(options.to_owned());
+        self
+    }
+
+    /// Runs the nodes in virtual time, which is much faster, and minimises a failing schedule. The
+    /// default faults are then a random walk over partitions, delays, kills and pauses.
+    ///
+    /// The nodes must wait only for `tokio::time`, their own tasks and the
+    /// [`Network`](crate::Network).
+    pub fn simulated(self) -> Self {
+        Test { is_simulated: true, ..self }
+    }
+
+    /// Runs the campaign until its first violation, and prints its summary. Blocks, even within an
+    /// asynchronous test.
+    ///
+    /// # Panics
+    /// Unless the verdict is VALID. The message begins with `VIOLATION` if one was found, and
+    /// otherwise with `UNKNOWN`.
+    #[track_caller]
+    pub fn run(self) {
+        // Only this thread has the name of the test.
+        let test_command = own_program_command();
+        let campaign = || {
+            run::run::<E>(&self.options, self.is_simulated, test_command)
+                .unwrap_or_else(|error| (Ending::Unknown, with_causes(&*error)))
+        };
+        // This thread may belong to a runtime, within which the campaign's own cannot block.
+        let ended = thread::scope(|scope| scope.spawn(campaign).join());
+        let (verdict, summary) = ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        match verdict {
+            Ending::Valid => println!("{summary}"),
+            Ending::Violation => panic!("VIOLATION in {}\n\n{summary}", E::NAME),
+            _ => panic!("UNKNOWN: {} has no verdict\n\n{summary}", E::NAME),
+        }
+    }
+}
+
+impl<E: Embedded> Default for Test<E> {
+    fn default() -> Self {
+        Test::new()
+    }
+}

@@ -1,0 +1,48 @@
+//! `rashomon report` of a history that a Rust test has checked with its own model.
+
+use std::path::Path;
+
+use rashomon_checker::history::{ReadOptions, load_file};
+use rashomon_checker::recorder::SavedViolation;
+use rashomon_checker::verdict::{Counterexample, VerdictKind};
+use rashomon_harness::judge::{coverage, functions};
+use rashomon_report::html::{Operations, Page, render_page_with_warnings, stride};
+use rashomon_report::terminal::Ink;
+
+use crate::cli::{is_quiet, look, one_line, print};
+
+/// Prints the violation that is saved beside the history at `path`, if any, and returns its page.
+pub(super) fn report(path: &Path) -> Option<String> {
+    let explanation = SavedViolation::read(path)?;
+    let history = load_file(path, ReadOptions::default()).ok()?.history;
+    let proof = explanation.proof.iter().map(|evidence| &evidence.operation);
+    let last = explanation.minimal.iter().chain(proof).chain([&explanation.operation]).max()?;
+    if last.0 as usize >= history.operations().count() {
+        return None;
+    }
+    let about = format!("{}, as checked by the test that saved it", explanation.model);
+    let headline = format!("{}  model {about}", one_line(path.display()));
+    print(look().labelled(Ink::Bad, VerdictKind::Violation.as_str(), &headline));
+    if !is_quiet() {
+        print(format!("{}\n\n{}", explanation.sentence(), explanation.drawing()));
+    }
+    let counterexample = Counterexample::of(&history, &explanation);
+    let outcomes = history.operations().map(|operation| (operation.process(), operation.outcome()));
+    let page = Page {
+        name: path.file_name()?.to_string_lossy().into_owned(),
+        about,
+        verdict: VerdictKind::Violation,
+        why: explanation.sentence(),
+        hint: None,
+        proof: "",
+        model: &explanation.model,
+        finding: Some(&counterexample),
+        cause: None,
+        guarantees: &[],
+        coverage: &coverage(&history),
+        functions: &functions(&history),
+        stride: stride(outcomes),
+        run: None,
+    };
+    Some(render_page_with_warnings(&page, &Operations::of(&history, Some(&counterexample)), &[]))
+}

@@ -1,0 +1,72 @@
+//! The tokio runtime of one node. Blocking or dropping it stands for pausing or killing a process.
+
+use std::io;
+use std::sync::{Arc, Mutex, mpsc};
+
+use tokio::runtime::{Builder, Runtime};
+
+use super::context::NodeContext;
+use super::lock;
+use super::virtual_time::paused_runtime;
+
+#[derive(Debug)]
+pub(super) struct NodeRuntime {
+    /// Taken only when this is dropped.
+    runtime: Option<Runtime>,
+    pub(super) context: Arc<NodeContext>,
+    /// Set while the node is paused. In real time, the only worker thread blocks until this sender
+    /// is dropped.
+    pause: Mutex<Option<mpsc::Sender<()>>>,
+    pub(super) is_virtual: bool,
+}
+
+impl NodeRuntime {
+    pub(super) fn new(context: Arc<NodeContext>, is_virtual: bool) -> io::Result<Self> {
+        let mut builder =
+            if is_virtual { paused_runtime(context.seed) } else { Builder::new_multi_thread() };
+        if !is_virtual {
+            builder.worker_threads(1).enable_all();
+        }
+        let owner = context.clone();
+        builder.on_thread_start(move || NodeContext::set_current(Some(owner.clone())));
+        let runtime = Some(builder.build()?);
+        Ok(NodeRuntime { runtime, context, pause: Mutex::new(None), is_virtual })
+    }
+
+    pub(super) fn tokio(&self) -> &Runtime {
+        self.runtime.as_ref().expect("the runtime is only taken at shutdown")
+    }
+
+    pub(super) fn pause(&self) {
+        let (pause, resumed) = mpsc::channel();
+        if !self.is_virtual {
+            self.tokio().spawn(async move { resumed.recv() });
+        }
+        *lock(&self.pause) = Some(pause);
+    }
+
+    pub(super) fn resume(&self) {
+        lock(&self.pause).take();
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        lock(&self.pause).is_some()
+    }
+
+    /// Drops all tasks, and blocks until their ports and files are released.
+    pub(super) fn shut_down(mut self) {
+        self.context.kill();
+        self.resume();
+        drop(self.runtime.take());
+    }
+}
+
+/// Does not block, and so is allowed within another runtime.
+impl Drop for NodeRuntime {
+    fn drop(&mut self) {
+        self.context.kill();
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}

@@ -1,0 +1,471 @@
+//! Tests `rashomon::Test`, in real and virtual time, on a quorum register and on stores that misbehave.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Mutex, mpsc};
+use std::time::{Duration, Instant, SystemTime};
+
+use rashomon::prelude::*;
+use rashomon::{Network, Test};
+use tokio::task::JoinSet;
+
+use crate::support::TestDir;
+
+const CORRECT: u8 = 0;
+const READS_LOCALLY: u8 = 1;
+const FORGETS: u8 = 2;
+const PANICS_AFTER_RESTART: u8 = 3;
+const NEVER_RECOVERS: u8 = 4;
+/// Works again some real time after a restart, as if it loaded its data on a thread.
+const RECOVERS_IN_REAL_TIME: u8 = 5;
+const READS_LOCALLY_AT_RANDOM: u8 = 6;
+const OPENS_SOCKET: u8 = 7;
+const WAITS_FOR_THREAD: u8 = 8;
+const BLOCKS: u8 = 9;
+const USES_BLOCKING_POOL: u8 = 10;
+const PANICS_WHEN_KILLED: u8 = 11;
+
+/// A value with its version: a counter, and the seed and number of its writer's operation.
+type Versioned = ((u64, u64), Value);
+
+/// The multi-writer register of Attiya, Bar-Noy and Dolev, with one `FLAW`.
+struct Register<const FLAW: u8> {
+    values: std::sync::Arc<Mutex<BTreeMap<String, Versioned>>>,
+    nodes: Vec<Node>,
+    network: Network<Self>,
+    next_writer: Mutex<u64>,
+    restarted_at: Option<Instant>,
+}
+
+impl<const FLAW: u8> Register<FLAW> {
+    /// Stores `offered` if it is newer, and returns the latest version.
+    fn merge(&self, key: &str, offered: Versioned) -> Versioned {
+        let mut values = self.values.lock().unwrap();
+        let stored = values.entry(key.to_owned()).or_default();
+        if offered.0 > stored.0 {
+            *stored = offered;
+        }
+        stored.clone()
+    }
+
+    async fn merge_at_majority(&self, key: &str, offered: &Versioned) -> Option<Versioned> {
+        let mut calls = JoinSet::new();
+        for &node in &self.nodes {
+            let (network, key, offered) = (self.network.clone(), key.to_owned(), offered.clone());
+            calls.spawn(async move {
+                network.call(node, async move |peer| peer.merge(&key, offered)).await
+            });
+        }
+        let mut responses = Vec::new();
+        while 2 * responses.len() <= self.nodes.len() {
+            responses.extend(calls.join_next().await?.ok()?);
+        }
+        responses.into_iter().max_by_key(|(version, _)| *version)
+    }
+
+    async fn read_or_write(&self, operation: &Operation) -> Option<Value> {
+        let key = operation.key_name();
+        let is_local = FLAW == READS_LOCALLY || FLAW == READS_LOCALLY_AT_RANDOM && rand::random();
+        if is_local && operation.is_read() {
+            return Some(self.merge(&key, Versioned::default()).1);
+        }
+        let mut latest = self.merge_at_majority(&key, &Versioned::default()).await?;
+        if !operation.is_read() {
+            let mut writer = self.next_writer.lock().unwrap();
+            *writer = writer.wrapping_add(1);
+            latest = ((latest.0.0 + 1, *writer), operation.value.clone());
+        }
+        self.merge_at_majority(&key, &latest).await.map(|_| latest.1)
+    }
+}
+
+struct PanicsWhenDropped;
+
+impl Drop for PanicsWhenDropped {
+    fn drop(&mut self) {
+        panic!("the channel is closed");
+    }
+}
+
+impl<const FLAW: u8> Embedded for Register<FLAW> {
+    const NAME: &str = "quorum";
+    const FUNCTIONS: &[&str] = &["read", "write"];
+    const HAS_LEADER: bool = false;
+
+    async fn start(setup: Setup) -> Result<Self, StartError> {
+        let is_restart =
+            std::mem::replace(&mut *setup.disk::<Mutex<bool>>("started").lock().unwrap(), true);
+        match FLAW {
+            PANICS_AFTER_RESTART if is_restart => drop(tokio::spawn(async { panic!("torn log") })),
+            OPENS_SOCKET => drop(tokio::net::TcpListener::bind(setup.address).await?),
+            PANICS_WHEN_KILLED => drop(tokio::spawn(async {
+                let _guard = PanicsWhenDropped;
+                std::future::pending::<()>().await;
+            })),
+            _ => {}
+        }
+        Ok(Register {
+            values: if FLAW == FORGETS { Default::default() } else { setup.disk("values") },
+            nodes: setup.nodes().collect(),
+            network: setup.network(),
+            next_writer: Mutex::new(setup.seed()),
+            restarted_at: is_restart.then(Instant::now),
+        })
+    }
+
+    async fn perform(&self, operation: &Operation) -> Attempt {
+        assert!(Self::FUNCTIONS.contains(&&*operation.f), "{operation}");
+        let is_loading = |since: Instant| match FLAW {
+            RECOVERS_IN_REAL_TIME => since.elapsed() < Duration::from_secs(2),
+            _ => FLAW == NEVER_RECOVERS,
+        };
+        match FLAW {
+            _ if self.restarted_at.is_some_and(is_loading) => {
+                return Attempt::Unsure("loading".into());
+            }
+            WAITS_FOR_THREAD => {
+                let (sender, receiver) = tokio::sync::oneshot::channel();
+                std::thread::spawn(move || {
+                    std::thread::sleep(Duration::from_millis(2));
+                    sender.send(())
+                });
+                receiver.await.unwrap();
+            }
+            BLOCKS => {
+                let (_sender, receiver) = mpsc::channel::<()>();
+                receiver.recv().unwrap();
+            }
+            USES_BLOCKING_POOL => tokio::task::spawn_blocking(|| {}).await.unwrap(),
+            _ => {}
+        }
+        self.read_or_write(operation)
+            .await
+            .map_or(Attempt::Unsure("no quorum".into()), Attempt::Done)
+    }
+
+    fn leads(&self) -> Option<u64> {
+        None
+    }
+}
+
+const SHORT: &str = "--time-limit 5s --rate 50 --jobs 1";
+const KILLS: &str = "--time-limit 2s --schedule 'at 1s kill everyone for 100ms'";
+
+fn simulated<const FLAW: u8>() -> Test<Register<FLAW>> {
+    Test::new().simulated().options(SHORT).seeds(1..=1)
+}
+
+/// Runs `test` with its files in `out`, and returns the message of its panic.
+fn failure_in<E: Embedded>(test: Test<E>, out: &Path) -> String {
+    let test = test.options(&format!("--out '{}'", out.display()));
+    let panic = catch_unwind(AssertUnwindSafe(|| test.run())).expect_err("the test fails");
+    *panic.downcast().expect("a message")
+}
+
+#[track_caller]
+fn assert_fails<E: Embedded>(test: Test<E>, verdict: &str, parts: &[&str]) -> String {
+    let message = failure_in(test, TestDir::new().path());
+    assert!(message.starts_with(verdict), "{message}");
+    assert_eq!(message.contains("VIOLATION"), verdict == "VIOLATION", "{message}");
+    for part in parts {
+        assert!(message.contains(part), "{part}: {message}");
+    }
+    message
+}
+
+/// Returns the histories under `directory`.
+fn histories(directory: &Path) -> Vec<String> {
+    let entries = fs::read_dir(directory).unwrap().flatten();
+    let is_directory = |entry: &fs::DirEntry| entry.file_type().unwrap().is_dir();
+    let children: Vec<PathBuf> = entries.filter(is_directory).map(|entry| entry.path()).collect();
+    let own = fs::read_to_string(directory.join("history.jsonl")).ok();
+    own.into_iter().chain(children.iter().flat_map(|child| histories(child))).collect()
+}
+
+#[test]
+fn a_correct_store_passes_in_virtual_time() {
+    simulated::<CORRECT>().seeds(1..=10).run();
+    simulated::<CORRECT>()
+        .options("--nodes 5 --nemesis partition,link,kill,pause --time-limit 20s")
+        .run();
+    simulated::<USES_BLOCKING_POOL>().run();
+    simulated::<PANICS_WHEN_KILLED>().options(KILLS).run();
+}
+
+#[tokio::test]
+async fn a_correct_store_passes_in_real_time_even_within_a_runtime() {
+    let faults = "--schedule 'at 500ms cut n1 | rest for 1s; at 2s kill n2 for 200ms'";
+    let options = format!("--seed 1 --rate 50 --time-limit 3s {faults}");
+    Test::<Register<PANICS_WHEN_KILLED>>::new().options(&options).run();
+}
+
+#[test]
+fn a_seed_gives_the_same_history_every_time_and_another_seed_does_not() {
+    let run = |options: &str| {
+        let dir = TestDir::new();
+        let kept = format!("{options} --keep-valid --out '{}'", dir.path().display());
+        simulated::<CORRECT>().options(&kept).run();
+        histories(dir.path())
+    };
+    // Operations and messages are in progress at each kill.
+    let faults =
+        "--schedule 'every 300ms until 2s kill majority for 100ms' --time-limit 2s --rate 400";
+    let repeated = run(&format!("--seed 1 --repeat 20 --jobs 3 {faults}"));
+    assert_eq!(repeated.len(), 20);
+    assert!(repeated.iter().all(|history| *history == repeated[0]));
+    assert_ne!(run(&format!("--seed 2 {faults}"))[0], repeated[0]);
+}
+
+#[test]
+fn each_direction_of_a_link_has_its_own_faults() {
+    for (fault, is_served) in
+        [("cut n1 -> rest", false), ("cut rest -> n1", false), ("cut n1 -> n2", true)]
+    {
+        let dir = TestDir::new();
+        let options = format!("--schedule 'at 0s {fault} for 4s' --out '{}'", dir.path().display());
+        simulated::<CORRECT>()
+            .options(&options)
+            .options("--keep-valid --operation-timeout 100ms")
+            .run();
+        let events = histories(dir.path()).concat();
+        let mut events =
+            events.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        let has_served = events.any(|event| {
+            let is_cut = (100_000_000..3_900_000_000).contains(&event["time"].as_u64().unwrap());
+            is_cut && event["type"] == "ok" && event["node"] == "n1"
+        });
+        assert_eq!(has_served, is_served, "{fault}");
+    }
+}
+
+#[test]
+fn a_violation_in_virtual_time_is_explained_repeated_and_minimised() {
+    let dir = TestDir::new();
+    let message = failure_in(simulated::<FORGETS>().seeds(1..=50), dir.path());
+    assert!(message.starts_with("VIOLATION"), "{message}");
+    assert!(message.contains("is deterministic"), "{message}");
+    assert!(!message.contains("rashomon test") && !message.contains("rashomon again"), "{message}");
+    let (_, minimised) = message.split_once("Minimised").expect(&message);
+    assert!(minimised.contains("kill") && minimised.contains("reproduced in"), "{message}");
+    let reports = message.split_whitespace().filter(|word| word.ends_with(".html"));
+    assert!(reports.map(|report| assert!(Path::new(report).is_file(), "{report}")).count() >= 2);
+}
+
+/// Fails only with the options from the environment that the next test passes.
+#[test]
+fn a_store_that_forgets_passes_without_kills() {
+    simulated::<FORGETS>().options("--nemesis partition").run();
+}
+
+#[test]
+fn the_printed_commands_repeat_the_violation() {
+    let dir = TestDir::new();
+    let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
+    let run = |options: &str| {
+        let mut test = Command::new(std::env::current_exe().unwrap());
+        dir.spawn(test.args(["--exact", name]).env("RASHOMON_OPTIONS", options)).finish().stdout
+    };
+    let first = run(&format!("--seeds 3..9 {KILLS} --out runs"));
+    let commands = first.lines().filter_map(|line| Some(line.split_once("RASHOMON_OPTIONS=")?.1));
+    let commands: Vec<_> = commands.map(|command| shlex::split(command).unwrap()).collect();
+    assert_eq!(commands.len(), 2, "{first}");
+    for words in commands {
+        assert_eq!(words.last().unwrap(), name);
+        let repeated = run(&words[0]);
+        assert!(repeated.contains("VIOLATION") && repeated.contains("Seed 3 is"), "{repeated}");
+    }
+}
+
+#[test]
+fn a_violation_that_is_not_deterministic_stands_with_its_rate() {
+    let test =
+        simulated::<READS_LOCALLY_AT_RANDOM>().options("--schedule 'at 0s cut n1 | rest for 4s'");
+    assert_fails(test, "VIOLATION", &["not deterministic: 5 of 5", "setup.seed()"]);
+}
+
+#[test]
+fn a_violation_in_real_time_has_its_counterexample_and_command() {
+    let options = "--seed 4 --rate 50 --time-limit 3s --schedule 'at 0s cut n1 | rest for 2s'";
+    let test = Test::<Register<READS_LOCALLY>>::new().options(options);
+    assert_fails(test, "VIOLATION", &["stale read", "RASHOMON_OPTIONS='--seed 4'", "report.html"]);
+}
+
+#[test]
+fn a_panic_in_a_spawned_task_is_a_crash() {
+    let parts = ["panicked at tests/suite/own_stores/rust_tests.rs", "torn log"];
+    assert_fails(simulated::<PANICS_AFTER_RESTART>().options(KILLS), "VIOLATION", &parts);
+    let live = Test::<Register<PANICS_AFTER_RESTART>>::new().seeds(1..=1).options(KILLS);
+    assert_fails(live, "VIOLATION", &parts);
+}
+
+#[test]
+fn a_failure_to_recover_counts_only_if_real_time_confirms_it() {
+    let options = format!("{KILLS} --recovery-timeout 4s");
+    assert_fails(
+        simulated::<NEVER_RECOVERS>().options(&options),
+        "VIOLATION",
+        &["did not recover"],
+    );
+    // On a slow machine, the two seconds pass in time.
+    let test = simulated::<RECOVERS_IN_REAL_TIME>().options(&options);
+    let dir = TestDir::new();
+    let test = test.options(&format!("--out '{}'", dir.path().display()));
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| test.run())) {
+        let message: &String = panic.downcast_ref().unwrap();
+        assert!(message.starts_with("UNKNOWN") && message.contains("`std::time`"), "{message}");
+    }
+}
+
+#[test]
+fn a_store_that_cannot_be_simulated_gets_an_error() {
+    assert_fails(simulated::<OPENS_SOCKET>(), "UNKNOWN", &["n1 opens a real socket"]);
+    assert_fails(simulated::<WAITS_FOR_THREAD>(), "UNKNOWN", &["waits for a thread"]);
+    assert_fails(simulated::<BLOCKS>(), "UNKNOWN", &["has blocked"]);
+}
+
+#[test]
+fn an_unknown_verdict_and_bad_options_do_not_pass() {
+    for (options, part) in [
+        ("--schedule 'at 1s limit n1 -> n2 to 1kB/s for 1s'", "effect"),
+        ("--workload set", "needs `add`"),
+        ("--store etcd", "--store does not apply to a test"),
+        ("--nemesis clock", "not supported by quorum"),
+        ("--rate fast", "--rate"),
+        ("--schedule 'at 1s", "quote"),
+    ] {
+        assert_fails(simulated::<CORRECT>().options(options), "UNKNOWN", &[part]);
+    }
+}
+
+#[tokio::test]
+async fn a_plan_fits_the_functions_of_the_store() -> Result<(), StartError> {
+    let system = InProcess::<Register<CORRECT>>::default();
+    let mut plan = Plan::new(system.profile(3)?, 3, 1, Duration::from_secs(2));
+    plan.faults = FaultPlan::Given("at 500ms kill n1 for 100ms".parse()?);
+    let dir = TestDir::new();
+    let directory = RunDir::create(dir.path(), "run", SystemTime::now())?;
+    let results = Runner::new(&system, &plan).run(&directory).await?.judged.results;
+    assert_eq!(results.verdict, VerdictKind::Valid, "{}", results.why);
+    assert!(results.verdict_warnings().any(|text| text.contains("compare-and-set is not tested")));
+    Ok(())
+}
+
+/// A store whose nodes only send bytes to each other. With `SHARED`, all use the addresses of n1.
+struct Chatter<const SHARED: bool>;
+
+static ADDRESSES_OF_N1: Mutex<BTreeMap<Node, SocketAddr>> = Mutex::new(BTreeMap::new());
+static COUNTS: Mutex<BTreeMap<(bool, String), i64>> = Mutex::new(BTreeMap::new());
+
+impl<const SHARED: bool> Embedded for Chatter<SHARED> {
+    const NAME: &str = "chatter";
+    const FUNCTIONS: &[&str] = &["read", "increment"];
+    const HAS_LEADER: bool = false;
+
+    async fn start(Setup { node, address, mut peers, .. }: Setup) -> Result<Self, StartError> {
+        let listener = tokio::net::TcpListener::bind(address).await?;
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                tokio::spawn(
+                    async move { tokio::io::copy(&mut stream, &mut tokio::io::sink()).await },
+                );
+            }
+        });
+        // A node may use its own address, as a client would.
+        peers.insert(node, address);
+        if SHARED {
+            let mut shared = ADDRESSES_OF_N1.lock().unwrap();
+            if node == Node(1) {
+                shared.clone_from(&peers);
+            }
+            peers = shared.clone();
+        }
+        for peer in peers.into_values() {
+            tokio::spawn(async move {
+                loop {
+                    let stream = tokio::net::TcpStream::connect(peer).await;
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                    while stream.as_ref().is_ok_and(|stream| stream.try_write(b"x").is_ok()) {
+                        tokio::time::sleep(Duration::from_millis(20)).await;
+                    }
+                }
+            });
+        }
+        Ok(Chatter)
+    }
+
+    async fn perform(&self, operation: &Operation) -> Attempt {
+        let mut counts = COUNTS.lock().unwrap();
+        let count = counts.entry((SHARED, operation.key_name())).or_default();
+        *count += operation.value.as_int().unwrap_or(0);
+        Attempt::Done(if operation.is_read() {
+            Value::Int(*count)
+        } else {
+            operation.value.clone()
+        })
+    }
+
+    fn leads(&self) -> Option<u64> {
+        None
+    }
+}
+
+#[test]
+fn a_cut_that_traffic_bypasses_does_not_count() {
+    let options = "--seed 1 --rate 50 --time-limit 3s --schedule 'at 1s cut n1 | rest for 1s'";
+    Test::<Chatter<false>>::new().options(options).run();
+    if cfg!(target_os = "linux") {
+        assert_fails(
+            Test::<Chatter<true>>::new().options(options),
+            "UNKNOWN",
+            &["without its own proxy"],
+        );
+    }
+}
+
+/// A register with the user's own names for its operations.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Cell(u64);
+
+#[derive(Clone, Debug, PartialEq, serde::Serialize)]
+enum Op {
+    Get,
+    Put(u64),
+}
+
+impl SequentialModel for Cell {
+    type Op = Op;
+    type Ret = u64;
+
+    fn step(&self, op: &Op, ret: Option<&u64>) -> Vec<Cell> {
+        let next = if let Op::Put(value) = op { *value } else { self.0 };
+        if ret.is_none_or(|ret| *ret == next) { vec![Cell(next)] } else { vec![] }
+    }
+}
+
+#[test]
+fn the_report_of_a_saved_history_draws_the_violation_that_the_test_found() {
+    let dir = TestDir::new();
+    let path = dir.path().join("cell.jsonl");
+    let recorder = Recorder::new().save_failure_to(&path);
+    let client = recorder.client(0);
+    client.invoke(Op::Get).ok(7);
+    client.invoke(Op::Put(1)).ok(1);
+    client.invoke(Op::Put(2)).ok(2);
+    client.invoke(Op::Get).ok(1);
+    let panic =
+        catch_unwind(AssertUnwindSafe(|| recorder.assert_linearizable(&Cell(7)))).unwrap_err();
+    let message: &String = panic.downcast_ref().unwrap();
+    let sentence = message.lines().next().unwrap().strip_prefix("not linearizable: ").unwrap();
+
+    let report = dir.rashomon(&["report", "cell.jsonl"]);
+    assert_eq!(report.code(), Some(1), "{}", report.stderr);
+    assert!(report.stdout.contains(sentence), "{}", report.stdout);
+    assert!(fs::read_to_string(dir.path().join("cell.html")).unwrap().contains("VIOLATION"));
+
+    fs::write(&path, r#"{"process":0,"type":"invoke","f":"read","value":null}"#).unwrap();
+    assert_ne!(dir.rashomon(&["report", "cell.jsonl"]).code(), Some(1), "another history");
+}
