@@ -4,15 +4,15 @@
 mod map;
 mod storage;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
 };
+use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use openraft::{BasicNode, Config, Raft, ReadPolicy, SnapshotPolicy};
 use rashomon::prelude::*;
 use rashomon::{Network, Test};
@@ -48,7 +48,8 @@ impl Embedded for Store {
         let link = Link { network: setup.network(), to: setup.node };
         let raft = Raft::new(setup.node.0, Arc::new(config), link, log, state.clone()).await?;
         if setup.node == Node(1) && !raft.is_initialized().await? {
-            raft.initialize(setup.nodes().map(|node| node.0).collect::<BTreeSet<_>>()).await?;
+            let members = setup.nodes().map(|node| (node.0, BasicNode::default()));
+            raft.initialize(members.collect::<BTreeMap<_, _>>()).await?;
         }
         Ok(Store { raft, state })
     }
@@ -69,7 +70,7 @@ impl Embedded for Store {
     }
 
     fn leads(&self) -> Option<u64> {
-        self.raft.as_leader().ok().map(|leader| leader.term())
+        self.raft.as_leader().ok().map(|leader| leader.leader_id().term)
     }
 }
 

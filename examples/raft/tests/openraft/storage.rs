@@ -7,8 +7,10 @@ use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex};
 
 use futures_util::{Stream, StreamExt};
-use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::type_config::alias::{
+    EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
+};
 use openraft::{EntryPayload, LogState, RaftLogReader, RaftSnapshotBuilder};
 use rashomon::prelude::{Attempt, Operation};
 
