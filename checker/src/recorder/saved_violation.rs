@@ -12,8 +12,8 @@ use crate::explain::Explanation;
 #[derive(Debug, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct SavedViolation {
-    /// The length of the history's file, which shows whether that has been replaced.
-    history_bytes: u64,
+    /// The checksum of the history's file, which shows whether that has changed.
+    checksum: u64,
     explanation: Explanation,
 }
 
@@ -24,15 +24,21 @@ impl SavedViolation {
         let Some(explanation) = explanation.cloned() else {
             return if path.exists() { fs::remove_file(path) } else { Ok(()) };
         };
-        let saved = SavedViolation { history_bytes: fs::metadata(history)?.len(), explanation };
+        let saved = SavedViolation { checksum: checksum(history)?, explanation };
         fs::write(path, serde_json::to_vec(&saved)?)
     }
 
     /// Returns the explanation that was saved for the file `history`, as that is now.
     pub fn read(history: &Path) -> Option<Explanation> {
         let saved: Self = serde_json::from_slice(&fs::read(path_beside(history)).ok()?).ok()?;
-        (saved.history_bytes == fs::metadata(history).ok()?.len()).then_some(saved.explanation)
+        (saved.checksum == checksum(history).ok()?).then_some(saved.explanation)
     }
+}
+
+/// Returns the FNV-1a hash of a file. Unlike Rust's hashers, it is the same in every build.
+fn checksum(file: &Path) -> io::Result<u64> {
+    let add = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+    Ok(fs::read(file)?.iter().fold(0xcbf2_9ce4_8422_2325, add))
 }
 
 fn path_beside(history: &Path) -> PathBuf {

@@ -387,9 +387,7 @@ impl Profile {
     /// Fails if the system does not support the workload.
     pub fn workload(&self, requested: Option<WorkloadName>) -> Result<WorkloadName, Unsuitable> {
         let workload = requested.unwrap_or_else(|| {
-            let fits = |workload: &WorkloadName| {
-                workload.functions.iter().all(|f| self.functions.contains(f))
-            };
+            let fits = |it: &WorkloadName| self.check_workload(*it).is_ok();
             WorkloadName::all().find(fits).unwrap_or_default()
         });
         self.check_workload(workload).map(|()| workload)

@@ -15,6 +15,9 @@ impl WorkloadName {
     /// Returns whether the workload's model can interpret `result`, which `operation` returned.
     /// Custom workloads accept every result, because their shapes are not known.
     pub(crate) fn accepts_result(self, operation: &Operation, result: &Value) -> bool {
+        if self.custom().is_none() && operation.expected_and_new().is_some() {
+            return matches!(result, Value::Nil | Value::Bool(_)) || *result == operation.value;
+        }
         if self.custom().is_some() || !observes_state(&operation.f, || operation.value.clone()) {
             return true;
         }
@@ -96,5 +99,16 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_compare_and_set_has_only_the_results_that_its_model_can_read() {
+        let cas: Operation = "cas x 1 2".parse().unwrap();
+        let accepts = |result: Value| WorkloadName::default().accepts_result(&cas, &result);
+        assert!(
+            [Value::Nil, Value::Bool(true), Value::Bool(false), cas.value.clone()].map(accepts)
+                == [true; 4]
+        );
+        assert!([Value::Int(2), Value::list([2.into(), 3.into()])].map(accepts) == [false; 2]);
     }
 }

@@ -43,7 +43,7 @@ pub(super) struct EmbeddedCluster<E> {
     disks: BTreeMap<Node, Disks>,
     /// Generates the nodes' seeds.
     rng: ChaCha8Rng,
-    /// The lives of nodes that may still have a panic to report.
+    /// The lives of nodes that may still have a crash to report.
     lives: Mutex<Vec<Arc<NodeContext>>>,
     bypass: Mutex<BypassDetector>,
     /// The simulation that runs the nodes, if time is virtual.
@@ -140,8 +140,12 @@ impl<E: Embedded> EmbeddedCluster<E> {
             lock(&self.bypass).add(node, address, RuntimeSockets::of_current_runtime());
             Setup { node, address, peers: self.links.peers(node).collect(), data }
         };
-        let started = runtime.tokio().spawn(async { E::start(setup).await }).await??;
-        Ok(Process { runtime, node: Arc::new(started) })
+        let started = runtime.tokio().spawn(async { E::start(setup).await }).await?;
+        // In real time, another program may have taken the port, or a thread may still hold a lock.
+        if let (Err(error), Some(_)) = (&started, &self.simulation) {
+            runtime.context.set_crash(format!("cannot start again: {error}"));
+        }
+        Ok(Process { runtime, node: Arc::new(started?) })
     }
 
     async fn kill(&self, nodes: &BTreeSet<Node>) {
@@ -269,8 +273,8 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
         }
         let mut findings = Vec::new();
         lock(&self.lives).retain(|life| {
-            let crash = |panic| Finding::new(FindingKind::Crash, format!("{} {panic}", life.node));
-            let crash = life.panic().map(crash);
+            let crash = |text| Finding::new(FindingKind::Crash, format!("{} {text}", life.node));
+            let crash = life.crash().map(crash);
             let is_over = crash.is_some() || life.is_killed();
             findings.extend(crash);
             !is_over

@@ -4,7 +4,7 @@
 use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::panic::{self, PanicHookInfo};
+use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
 
@@ -25,8 +25,8 @@ pub(super) struct NodeContext {
     pub(super) disks: Disks,
     /// The cluster's [`Nodes`](super::nodes::Nodes).
     pub(super) nodes: Weak<dyn Any + Send + Sync>,
-    /// The message and location of the first panic.
-    panic: OnceLock<String>,
+    /// A description of the first panic, or of a failed restart.
+    crash: OnceLock<String>,
     is_killed: AtomicBool,
     /// Notified when the node is killed.
     pub(super) killed: Notify,
@@ -47,13 +47,13 @@ impl NodeContext {
                 earlier(info);
             }));
         });
-        let panic = OnceLock::new();
+        let crash = OnceLock::new();
         Arc::new(NodeContext {
             node,
             seed,
             disks,
             nodes,
-            panic,
+            crash,
             is_killed: AtomicBool::new(false),
             killed: Notify::new(),
         })
@@ -79,14 +79,23 @@ impl NodeContext {
         self.is_killed.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_panic(&self, description: String) {
+    /// Calls `function` on behalf of the node, and records its panic even if the user has replaced
+    /// the hook.
+    pub(super) fn catch_panic<T>(self: &Arc<Self>, function: impl FnOnce() -> T) -> Option<T> {
+        let earlier = CURRENT.replace(Some(self.clone()));
+        let result = panic::catch_unwind(AssertUnwindSafe(function));
+        CURRENT.set(earlier);
+        result.inspect_err(|_| self.set_crash("panicked".into())).ok()
+    }
+
+    pub(super) fn set_crash(&self, description: String) {
         if !self.is_killed() {
-            let _ = self.panic.set(description);
+            let _ = self.crash.set(description);
         }
     }
 
-    pub(super) fn panic(&self) -> Option<&str> {
-        self.panic.get().map(String::as_str)
+    pub(super) fn crash(&self) -> Option<&str> {
+        self.crash.get().map(String::as_str)
     }
 }
 
@@ -98,5 +107,5 @@ fn record_panic(info: &PanicHookInfo<'_>) {
     let location = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
     // A campaign's summary shows only the first line.
     let first_line = message.lines().next().unwrap_or_default();
-    context.set_panic(format!("panicked{location}: {first_line}\n{message}"));
+    context.set_crash(format!("panicked{location}: {first_line}\n{message}"));
 }

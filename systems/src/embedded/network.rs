@@ -18,10 +18,10 @@ const LOSS_DELAY_MAX_MS: u64 = 500;
 
 /// One node's connection to the nodes of type `E`, from [`Setup::network`](super::Setup::network).
 ///
-/// A message is a closure, which runs as a task of the receiver: it waits while the receiver is
+/// A message is a closure, which runs in a task of the receiver: it waits while the receiver is
 /// paused, and ends when that is killed. It obeys the faults of the link in its direction. A link
-/// keeps the order of its messages, but loses some without notice. So does a receiver that is down
-/// or still starting when they arrive. A node may send messages to itself.
+/// loses some messages without notice. So does a receiver that is down or still starting when they
+/// arrive. A node may send messages to itself.
 pub struct Network<E> {
     nodes: Weak<Nodes<E>>,
     sender: Arc<NodeContext>,
@@ -36,15 +36,16 @@ impl<E: Embedded> Network<E> {
     }
 
     /// Sends a message: runs `receive` on the node `to`, and ignores its result. Never waits.
+    /// The messages that one node sends to another run in that order.
     ///
     /// `receive` must be `Clone` so that it cannot carry a one-shot channel, through which a response
     /// would bypass the link back. Use [`call`](Self::call) for that.
     pub fn send<R>(&self, to: Node, receive: impl FnOnce(&E) -> R + Clone + Send + 'static) {
-        self.transmit(to, |target| drop(target.spawn(async move |peer| drop(receive(&peer)))));
+        self.transmit(to, |target| target.deliver(|peer| drop(receive(peer))));
     }
 
-    /// Sends a request: runs `handle` on the node `to`, and returns its result. Dropping the future
-    /// does not withdraw the request.
+    /// Sends a request: runs `handle` on the node `to`, and returns its result. Requests are handled
+    /// concurrently, in no fixed order. Dropping the future does not withdraw the request.
     ///
     /// # Errors
     /// Fails some time after the request or the response is lost, so the request may have been

@@ -10,10 +10,11 @@ use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::{MessageLink, Node};
 use tokio::runtime::Handle;
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::JoinHandle;
 
 use super::context::NodeContext;
-use super::runtime::NodeRuntime;
+use super::runtime::{Message, NodeRuntime};
 use super::{Embedded, lock};
 use crate::client::api::{
     Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult, TIMEOUT,
@@ -51,10 +52,17 @@ pub(super) struct Target<E> {
     node: Arc<E>,
     runtime: Handle,
     context: Arc<NodeContext>,
+    inbox: UnboundedSender<Message>,
     is_paused: bool,
 }
 
-impl<E> Target<E> {
+impl<E: Embedded> Target<E> {
+    /// Runs `receive` on the node, after all earlier messages.
+    pub(super) fn deliver(self, receive: impl FnOnce(&E) + Send + 'static) {
+        let Target { node, context, inbox, .. } = self;
+        let _ = inbox.send(Box::new(move || _ = context.catch_panic(|| receive(&node))));
+    }
+
     /// Spawns a task on the node.
     pub(super) fn spawn<F>(self, task: impl FnOnce(Arc<E>) -> F) -> NodeTask<F::Output>
     where
@@ -81,7 +89,7 @@ impl<T> NodeTask<T> {
         };
         if let Some(error) = joined.as_ref().err().filter(|error| error.is_panic()) {
             // The user may have replaced the hook that records panics.
-            self.context.set_panic(format!("panicked: {error}"));
+            self.context.set_crash(format!("panicked: {error}"));
         }
         joined.ok()
     }
@@ -100,6 +108,7 @@ impl<E> Nodes<E> {
             node: node.clone(),
             runtime: runtime.tokio().handle().clone(),
             context: runtime.context.clone(),
+            inbox: runtime.inbox.clone(),
             is_paused: runtime.is_paused(),
         })
     }
@@ -111,11 +120,11 @@ pub(super) struct Api<E>(pub(super) Arc<Nodes<E>>);
 impl<E: Embedded> DatabaseApi for Api<E> {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
         let running = self.0.target(endpoint.node).filter(|target| !target.is_paused);
-        let status = running.map(|target| {
+        let status = running.and_then(|target| {
             // In virtual time, each runtime has its own clock.
             let _entered = target.runtime.enter();
-            let term = target.node.leads();
-            NodeStatus { leads: term.is_some(), term: term.unwrap_or(0), index: 0 }
+            let term = target.context.catch_panic(|| target.node.leads())?;
+            Some(NodeStatus { leads: term.is_some(), term: term.unwrap_or(0), index: 0 })
         });
         Box::pin(async move { status.ok_or_else(|| NotServing::silent("it is down or paused")) })
     }

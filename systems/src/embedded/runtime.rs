@@ -4,16 +4,21 @@ use std::io;
 use std::sync::{Arc, Mutex, mpsc};
 
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::context::NodeContext;
 use super::lock;
 use super::virtual_time::paused_runtime;
+
+pub(super) type Message = Box<dyn FnOnce() + Send>;
 
 #[derive(Debug)]
 pub(super) struct NodeRuntime {
     /// Taken only when this is dropped.
     runtime: Option<Runtime>,
     pub(super) context: Arc<NodeContext>,
+    /// The messages that have arrived. One task receives them, because tasks start in no fixed order.
+    pub(super) inbox: UnboundedSender<Message>,
     /// Set while the node is paused. In real time, the only worker thread blocks until this sender
     /// is dropped.
     pause: Mutex<Option<mpsc::Sender<()>>>,
@@ -29,8 +34,20 @@ impl NodeRuntime {
         }
         let owner = context.clone();
         builder.on_thread_start(move || NodeContext::set_current(Some(owner.clone())));
-        let runtime = Some(builder.build()?);
-        Ok(NodeRuntime { runtime, context, pause: Mutex::new(None), is_virtual })
+        let runtime = builder.build()?;
+        let (inbox, mut messages) = unbounded_channel::<Message>();
+        runtime.spawn(async move {
+            while let Some(receive) = messages.recv().await {
+                receive();
+            }
+        });
+        Ok(NodeRuntime {
+            runtime: Some(runtime),
+            context,
+            inbox,
+            pause: Mutex::new(None),
+            is_virtual,
+        })
     }
 
     pub(super) fn tokio(&self) -> &Runtime {

@@ -148,7 +148,7 @@ impl<E: Embedded> TestedStore<E> {
             false => format!(
                 "not deterministic: {recurrences} of {RATE_RUNS} more runs had a violation. The usual \
                  causes are a generator without `setup.seed()`, iteration over a `HashMap`, \
-                 `tokio::select!` without `biased`, and `std::time`"
+                 `tokio::select!` without `biased`, `watch`, `spawn_blocking`, and `std::time`"
             ),
         })
     }
@@ -217,7 +217,11 @@ impl<E: Embedded> System for TestedStore<E> {
         Some(self.run(campaign, (plan, directory), pace).and_then(|finished| {
             let is_violation = finished.judged.results.verdict == VerdictKind::Violation;
             if is_violation && !campaign.is_over.load(Ordering::Relaxed) {
-                let sentence = self.examine(campaign, (plan, directory), &finished.judged)?;
+                let sentence = match self.examine(campaign, (plan, directory), &finished.judged) {
+                    // A full disk must not hide a violation.
+                    Err(RunnerError::Save(error)) => format!("not repeated, because of: {error}"),
+                    sentence => sentence?,
+                };
                 lock(&campaign.repetitions).push((plan.seed, sentence));
             }
             Ok(finished)

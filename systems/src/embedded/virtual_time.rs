@@ -155,7 +155,7 @@ impl Simulation {
                 tokio::time::sleep(TICK).await;
             });
             NodeContext::set_current(None);
-            let panic = runtime.context.panic().unwrap_or_default();
+            let panic = runtime.context.crash().unwrap_or_default();
             if let Some((_, meaning)) = UNSUPPORTED.iter().find(|(text, _)| panic.contains(text)) {
                 return Err(Obstacle::Unsupported(runtime.context.node, meaning));
             }

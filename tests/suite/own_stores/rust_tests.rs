@@ -28,6 +28,9 @@ const WAITS_FOR_THREAD: u8 = 8;
 const BLOCKS: u8 = 9;
 const USES_BLOCKING_POOL: u8 = 10;
 const PANICS_WHEN_KILLED: u8 = 11;
+const CANNOT_RESTART: u8 = 12;
+const CHECKS_ORDER: u8 = 13;
+const PANICS_IN_MESSAGE: u8 = 14;
 
 /// A value with its version: a counter, and the seed and number of its writer's operation.
 type Versioned = ((u64, u64), Value);
@@ -83,6 +86,20 @@ impl<const FLAW: u8> Register<FLAW> {
     }
 }
 
+/// Sends rising numbers to n1, which panics if one is out of order.
+async fn send_numbers<const FLAW: u8>(network: Network<Register<FLAW>>, sender: Node) {
+    for number in 1.. {
+        network.send(Node(1), move |peer| {
+            let latest = peer.merge(&sender.to_string(), ((number, 0), Value::Nil));
+            assert_eq!(latest.0.0, number, "overtaken");
+            assert!(FLAW != PANICS_IN_MESSAGE || number < 500, "bad message");
+        });
+        if number % 10 == 0 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+}
+
 struct PanicsWhenDropped;
 
 impl Drop for PanicsWhenDropped {
@@ -101,6 +118,10 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
             std::mem::replace(&mut *setup.disk::<Mutex<bool>>("started").lock().unwrap(), true);
         match FLAW {
             PANICS_AFTER_RESTART if is_restart => drop(tokio::spawn(async { panic!("torn log") })),
+            CANNOT_RESTART if is_restart => return Err("the log has a gap".into()),
+            CHECKS_ORDER | PANICS_IN_MESSAGE => {
+                drop(tokio::spawn(send_numbers::<FLAW>(setup.network(), setup.node)))
+            }
             OPENS_SOCKET => drop(tokio::net::TcpListener::bind(setup.address).await?),
             PANICS_WHEN_KILLED => drop(tokio::spawn(async {
                 let _guard = PanicsWhenDropped;
@@ -303,6 +324,24 @@ fn a_panic_in_a_spawned_task_is_a_crash() {
 }
 
 #[test]
+fn a_failed_restart_and_a_panic_in_a_message_are_crashes() {
+    assert_fails(
+        simulated::<CANNOT_RESTART>().options(KILLS),
+        "VIOLATION",
+        &["n1 cannot start again: the log has a gap"],
+    );
+    assert_fails(simulated::<PANICS_IN_MESSAGE>().options(KILLS), "VIOLATION", &["bad message"]);
+}
+
+#[test]
+fn messages_keep_their_order_through_delays_and_pauses() {
+    let options = "--seed 1 --rate 50 --time-limit 3s --schedule 'at 200ms slow rest -> n1 by 50ms for 500ms; \
+                   at 1s hold rest -> n1 for 500ms; at 2s pause n1 for 500ms'";
+    simulated::<CHECKS_ORDER>().options(options).run();
+    Test::<Register<CHECKS_ORDER>>::new().options(options).run();
+}
+
+#[test]
 fn a_failure_to_recover_counts_only_if_real_time_confirms_it() {
     let options = format!("{KILLS} --recovery-timeout 4s");
     assert_fails(
@@ -466,6 +505,6 @@ fn the_report_of_a_saved_history_draws_the_violation_that_the_test_found() {
     assert!(report.stdout.contains(sentence), "{}", report.stdout);
     assert!(fs::read_to_string(dir.path().join("cell.html")).unwrap().contains("VIOLATION"));
 
-    fs::write(&path, r#"{"process":0,"type":"invoke","f":"read","value":null}"#).unwrap();
+    fs::write(&path, fs::read_to_string(&path).unwrap().replace(":7", ":8")).unwrap();
     assert_ne!(dir.rashomon(&["report", "cell.jsonl"]).code(), Some(1), "another history");
 }

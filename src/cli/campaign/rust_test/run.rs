@@ -116,10 +116,13 @@ fn run_campaign<E: Embedded>(
     let (log, _) = open_log(directory, &plan, bases, Shard::WHOLE)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (stopper, stop) = watch::channel(false);
-    let environment = Environment { runtime: &runtime, stop, observer: &StopAtError(stopper) };
+    let observer = StopAtError(stopper);
+    let environment = Environment { runtime: &runtime, stop, observer: &observer };
     let known = arguments.summary_options.known.issues();
     let executor = CampaignExecutor::new(directory, &jobs, limits, known.clone(), environment);
     let ShardRuns { lines, written } = executor.run_shard(&plan, Shard::WHOLE, log, Vec::new());
+    // Minimising needs the executor again.
+    observer.0.send_replace(false);
     let stored = Stored::of_campaign(plan, lines, known);
     let summary = Summary::of(&stored.plan, Shard::WHOLE, &stored.records());
     let mut triaged = stored.triage(summary, Shard::WHOLE);
