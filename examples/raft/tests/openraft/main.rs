@@ -4,16 +4,14 @@
 mod map;
 mod storage;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
-use openraft::raft::{
-    AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse};
+use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
-use openraft::{BasicNode, Config, Raft, ReadPolicy, SnapshotPolicy};
+use openraft::{BasicNode, Config, Raft, ReadPolicy};
 use rashomon::prelude::*;
 use rashomon::{Network, Test};
 use storage::{Log, Map, StateMachine, Types};
@@ -33,16 +31,9 @@ impl Embedded for Store {
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
         // openraft chooses election timeouts with an unseeded generator, so leave it no choice.
-        let timeout = 150 + setup.seed() % 150;
-        // Frequent snapshots make a node that falls behind install one.
-        let snapshot_policy = SnapshotPolicy::LogsSinceLast(50);
-        let config = Config {
-            election_timeout_min: timeout,
-            election_timeout_max: timeout + 1,
-            snapshot_policy,
-            max_in_snapshot_log_to_keep: 10,
-            ..Config::default()
-        };
+        let election_timeout_min = 150 + setup.seed() % 150;
+        let election_timeout_max = election_timeout_min + 1;
+        let config = Config { election_timeout_min, election_timeout_max, ..storage::config() };
         let log = Log(setup.disk("log"));
         let state = StateMachine::recover(setup.disk("snapshot"));
         let link = Link { network: setup.network(), to: setup.node };
@@ -74,6 +65,8 @@ impl Embedded for Store {
     }
 }
 
+type Rpc<T> = Result<T, RPCError<Types>>;
+
 struct Link {
     network: Network<Store>,
     to: Node,
@@ -94,7 +87,7 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+    ) -> Rpc<AppendResult<Types>> {
         Ok(flatten(
             self.network.call(self.to, async |peer| peer.raft.append_entries(request).await).await,
         )?)
@@ -104,7 +97,7 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         request: VoteRequest<Types>,
         _: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+    ) -> Rpc<VoteResponse<Types>> {
         Ok(flatten(self.network.call(self.to, async |peer| peer.raft.vote(request).await).await)?)
     }
 

@@ -11,12 +11,20 @@ use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMach
 use openraft::type_config::alias::{
     EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
 };
-use openraft::{EntryPayload, LogState, RaftLogReader, RaftSnapshotBuilder};
+use openraft::{
+    Config, EntryPayload, LogState, RaftLogReader, RaftSnapshotBuilder, SnapshotPolicy,
+};
 use rashomon::prelude::{Attempt, Operation};
 
 pub use crate::map::Map;
 
 openraft::declare_raft_types!(pub Types: D = Operation, R = Attempt, NodeId = u16);
+
+/// Returns settings with frequent snapshots, so that a node that falls behind installs one.
+pub fn config() -> Config {
+    let snapshot_policy = SnapshotPolicy::LogsSinceLast(50);
+    Config { snapshot_policy, max_in_snapshot_log_to_keep: 10, ..Config::default() }
+}
 
 #[derive(Default)]
 pub struct LogData {
