@@ -20,7 +20,7 @@ use crate::scenario::environment::{Environment, random_kinds};
 use crate::{Scenario, Settings};
 
 /// The value of `--nemesis` that selects these faults.
-pub const WALK: &str = rashomon_harness::hunt::WALK;
+pub const WALK: &str = rashomon_harness::campaign::Cell::WALK;
 
 /// A run with fewer operations has neither bursts nor extra reads, which could leave it without a
 /// successful write or compare-and-set.

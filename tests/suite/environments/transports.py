@@ -49,7 +49,8 @@ def serve_connection(connection):
 
 
 def sockaddr(ip, port):
-    return ctypes.create_string_buffer(struct.pack("H", socket.AF_INET) + struct.pack("!H4s8x", port, socket.inet_aton(ip)))
+    family = struct.pack("H", socket.AF_INET)
+    return ctypes.create_string_buffer(family + struct.pack("!H4s8x", port, socket.inet_aton(ip)))
 
 
 REUSED_ADDRESS = sockaddr(first, PEER_PORT)
@@ -82,7 +83,8 @@ def forward(request):
             if client.connect_ex((first, PEER_PORT)) != 0:
                 client.connect((first, PEER_PORT))
         client.settimeout(TIMEOUT)
-        address = {"unix": f"{shared}/socket", "tcp6": (f"::ffff:{first}", PEER_PORT)}.get(transport, (first, PEER_PORT))
+        special = {"unix": f"{shared}/socket", "tcp6": (f"::ffff:{first}", PEER_PORT)}
+        address = special.get(transport, (first, PEER_PORT))
         if transport == "udp":
             client.sendto(request, address)
         elif transport == "udp-message":
@@ -117,16 +119,19 @@ class Handler(BaseHTTPRequestHandler):
 
 
 def reach_own(listen_at, connect_to, family=socket.AF_INET):
-    with socket.create_server((listen_at, PEER_PORT + 1), family=family) as server:
-        with socket.create_connection((connect_to, PEER_PORT + 1), 9) as client:
-            assert client.getpeername()[0] == connect_to
-            server.accept()[0].close()
+    with (
+        socket.create_server((listen_at, PEER_PORT + 1), family=family) as server,
+        socket.create_connection((connect_to, PEER_PORT + 1), 9) as client,
+    ):
+        assert client.getpeername()[0] == connect_to
+        server.accept()[0].close()
 
 
 def listen_twice(*addresses):
     servers = []
     for ip in addresses:
-        servers.append(socket.create_server((ip, PEER_PORT + 2), family=socket.AF_INET6 if ":" in ip else socket.AF_INET))
+        family = socket.AF_INET6 if ":" in ip else socket.AF_INET
+        servers.append(socket.create_server((ip, PEER_PORT + 2), family=family))
 
 
 def probe_port():

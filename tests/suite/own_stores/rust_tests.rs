@@ -120,7 +120,7 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
             PANICS_AFTER_RESTART if is_restart => drop(tokio::spawn(async { panic!("torn log") })),
             CANNOT_RESTART if is_restart => return Err("the log has a gap".into()),
             CHECKS_ORDER | PANICS_IN_MESSAGE => {
-                drop(tokio::spawn(send_numbers::<FLAW>(setup.network(), setup.node)))
+                drop(tokio::spawn(send_numbers::<FLAW>(setup.network(), setup.node)));
             }
             OPENS_SOCKET => drop(tokio::net::TcpListener::bind(setup.address).await?),
             PANICS_WHEN_KILLED => drop(tokio::spawn(async {

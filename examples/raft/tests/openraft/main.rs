@@ -88,9 +88,8 @@ impl RaftNetworkV2<Types> for Link {
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Rpc<AppendResult<Types>> {
-        Ok(flatten(
-            self.network.call(self.to, async |peer| peer.raft.append_entries(request).await).await,
-        )?)
+        let append = async |peer: Arc<Store>| peer.raft.append_entries(request).await;
+        Ok(flatten(self.network.call(self.to, append).await)?)
     }
 
     async fn vote(

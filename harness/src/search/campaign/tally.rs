@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Ending, Example};
 use crate::facts;
-use crate::search::hunt::WALK;
 use crate::search::triage::{Evidence, Run};
 
 /// Finer counts of the runs than [`Counts`](super::Counts) has, and their warnings.
@@ -70,7 +69,8 @@ impl Tally {
             let warning = facts::Warning::read(text);
             // A hunt or a walk gives each run more faults than it has time for.
             let is_expected = record.cell.is_hunt() && warning.is_about_schedule()
-                || record.cell.faults == WALK && warning.is_about_unused_faults();
+                || record.cell.faults == crate::search::campaign::Cell::WALK
+                    && warning.is_about_unused_faults();
             if !is_expected && !seen.contains(&warning.topic()) {
                 seen.push(warning.topic());
                 self.add_warning(Warning { text: text.clone(), seed: record.seed, runs: 1 });

@@ -47,7 +47,7 @@ pub use state::{Entry, Hunt, Note, Reproduction};
 pub use summary::{Covered, PointCounts, Summary, SuspectedBug, WeaknessSeen};
 pub use timeline::Timeline;
 pub use trial::{Setup, Trial};
-pub use walk::{SimulatedRun, WALK};
+pub use walk::SimulatedRun;
 
 pub use crate::deprecated::renamed::hunt::*;
 use crate::search::campaign::{Cell, Part, Plan, Shard};

@@ -30,6 +30,9 @@ impl Cell {
 
     /// Value of [`Cell::faults`] that marks a campaign as a hunt.
     pub(crate) const HUNT: &'static str = "hunt";
+    /// Value of [`Cell::faults`] for a random walk in a simulated campaign.
+    #[doc(hidden)]
+    pub const WALK: &'static str = "walk";
 
     pub fn is_hunt(&self) -> bool {
         self.faults == Cell::HUNT

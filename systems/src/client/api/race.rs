@@ -66,7 +66,6 @@ mod tests {
     use std::sync::Mutex;
 
     use rashomon_nemesis::Node;
-    use tokio::time::Instant;
 
     use super::*;
 

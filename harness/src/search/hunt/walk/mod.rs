@@ -26,7 +26,7 @@ use super::generate::round;
 use super::search_space::StoreConfig;
 use super::timeline::step::{self, Step, StepExt, millis};
 use crate::system::log_uniform;
-pub use simulated::{SimulatedRun, WALK};
+pub use simulated::SimulatedRun;
 use style::{Pause, Style, Target};
 
 /// Maximum number of steps in a walk.

@@ -18,8 +18,6 @@ use crate::search::hunt::search_space::StoreConfig;
 use crate::search::hunt::timeline::step::{self, Step, millis};
 use crate::system::{Profile, log_uniform};
 
-/// The value of `--nemesis` that selects these walks.
-pub const WALK: &str = "walk";
 /// The range of the least time that one walk takes.
 const WALK_LENGTHS: RangeInclusive<u64> = 200..=1_500;
 /// Before a walk, as many writes must succeed as clients attempt in this time.
