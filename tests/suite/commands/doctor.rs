@@ -93,8 +93,9 @@ fn a_missing_binary_is_reported_with_its_package() {
     command.arg(env!("CARGO_BIN_EXE_rashomon")).args(["doctor", "--json"]).stdin(Stdio::null());
     let finished = dir.spawn(&mut command).finish();
     let findings = findings(&finished);
-    let hosts: Vec<&Value> = findings.iter().filter(|f| f["area"] == "hosts").collect();
-    assert_eq!(hosts.len(), 1, "without ip there must be one finding: {hosts:#?}");
+    let is_for_images = |finding: &&Value| finding["faults"] == "images, Compose files, host names";
+    let hosts: Vec<&Value> = findings.iter().filter(is_for_images).collect();
+    assert_eq!(hosts.len(), 1, "without ip, images must have a finding: {findings:#?}");
     assert_eq!(hosts[0]["can"], false);
     let message = hosts[0]["said"].as_str().expect("a message");
     assert!(message.contains("`ip` is not installed") && message.contains("iproute2"), "{message}");

@@ -60,11 +60,12 @@ fn every_command_names_all_missing_programs_before_it_starts() {
     dir.write("store.toml", "start = 'python3 store.py {address}'\nclient = 'node client.js'");
     for (line, packages) in [
         // The client is not required, because a run of commands would not start it.
-        ("test --store store.toml", "iproute2 python3"),
-        ("test --store etcd", "etcd-server iproute2"),
-        ("hunt --store redis-cluster", "iproute2 redis-server"),
-        ("campaign --store raft,etcd,nats --seeds 1..2", "etcd-server iproute2 nats-server"),
-        ("compare raft redis etcd", "etcd-server iproute2 redis-server"),
+        ("test --store store.toml", "python3"),
+        ("test --store etcd", "etcd-server"),
+        ("hunt --store redis-cluster", "redis-server"),
+        ("campaign --store raft,etcd,nats --seeds 1..2", "etcd-server nats-server"),
+        ("compare raft redis etcd", "etcd-server redis-server"),
+        // The other stores can run without namespaces, and so without `ip`.
         ("test --store compose.yaml -- true", "iproute2 skopeo umoci"),
     ] {
         let hidden = "ip etcd nats-server node python3 redis-server skopeo umoci";

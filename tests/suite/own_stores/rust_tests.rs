@@ -506,5 +506,7 @@ fn the_report_of_a_saved_history_draws_the_violation_that_the_test_found() {
     assert!(fs::read_to_string(dir.path().join("cell.html")).unwrap().contains("VIOLATION"));
 
     fs::write(&path, fs::read_to_string(&path).unwrap().replace(":7", ":8")).unwrap();
-    assert_ne!(dir.rashomon(&["report", "cell.jsonl"]).code(), Some(1), "another history");
+    let shows_saved = |output: &str| output.contains("as checked by the test");
+    assert!(shows_saved(&report.stdout));
+    assert!(!shows_saved(&dir.rashomon(&["report", "cell.jsonl"]).stdout), "another history");
 }
