@@ -56,7 +56,7 @@ fn data_left_by_the_smoke_test_causes_no_false_violation() {
 fn forbidden_user_namespaces_are_an_infrastructure_error_with_a_hint() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     // Host names need mounts, so this store cannot run on loopback addresses instead.
-    dir.write("store.toml", "start = 'true'\nclient = 'true'\nhost_names = true");
+    dir.write("store.toml", "start = 'true'\nclient = 'true'\nconfine = true\nhost_names = true");
     for command in
         ["test --store store.toml", "compare store.toml raft", "doctor --store store.toml"]
     {

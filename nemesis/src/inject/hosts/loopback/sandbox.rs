@@ -56,7 +56,7 @@ impl Drop for SandboxGuard {
     }
 }
 
-/// Like [`sandbox`](crate::hosts::sandbox), but needs no privilege and none of its tools. The
+/// Like `sandbox`, but needs no privilege and none of its tools. The
 /// [`Hosts`](crate::hosts::Hosts) of `program` are loopback addresses.
 ///
 /// # Errors
