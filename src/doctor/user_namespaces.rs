@@ -3,14 +3,13 @@
 
 use std::path::Path;
 
-use rashomon_harness::shell::quote;
-
 const APPARMOR_PROFILE: &str = include_str!("../../deploy/apparmor/rashomon");
 
 /// The placeholder path of the binary in the AppArmor profile, which is replaced by the real path.
 const DEFAULT_BINARY_PATH: &str = "/usr/local/bin/rashomon";
 
 /// The options with which Docker lets a container create namespaces, and mount `/proc` in them.
+#[cfg(any(target_os = "linux", test))]
 const DOCKER_OPTIONS: &str = "--security-opt seccomp=unconfined --security-opt apparmor=unconfined \
                               --security-opt systempaths=unconfined";
 
@@ -37,7 +36,7 @@ pub(crate) fn check_namespaces(
 
 /// Returns what namespaces need on this machine, as a phrase that begins with "needs". `read` returns
 /// the contents of a file under `/proc/sys`.
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+#[cfg(any(target_os = "linux", test))]
 fn describe_missing_permission(read: &dyn Fn(&str) -> Option<String>, binary: &Path) -> String {
     let is = |setting: &str, value: &str| read(setting).is_some_and(|it| it.trim() == value);
     if is("user/max_user_namespaces", "0") {
@@ -50,7 +49,7 @@ fn describe_missing_permission(read: &dyn Fn(&str) -> Option<String>, binary: &P
              `{} doctor --apparmor-profile | sudo tee /etc/apparmor.d/rashomon && \
              sudo apparmor_parser -r /etc/apparmor.d/rashomon`; for all programs until the next boot, \
              `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`",
-            quote(binary.display())
+            rashomon_harness::shell::quote(binary.display())
         )
     } else {
         format!(

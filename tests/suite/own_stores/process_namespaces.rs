@@ -50,6 +50,15 @@ int main(int count, char **words) {
 }
 ";
 
+/// A script that runs its arguments where PID namespaces can be nested only one level deeper. A limit on
+/// their number would not do, because the kernel still counts a namespace for a while after its end.
+const LEAVE_ONE_LEVEL: &str = r#"
+if unshare --pid --fork unshare --pid --fork true 2>/dev/null; then
+  exec unshare --pid --fork --kill-child --mount-proc sh nest.sh "$@"
+fi
+"$@"; exit
+"#;
+
 /// The schedule that makes a [`service_that_later_runs`] its script.
 const RESTART: &str = "at 100ms kill everyone for 100ms";
 
@@ -182,7 +191,8 @@ fn a_command_inside_a_service_joins_its_namespace_and_ends_with_it() {
 fn services_share_a_namespace_if_the_kernel_refuses_new_ones() {
     let Some(project) = Project::new() else { return };
     let services = "\n  db: {image: ./image, command: [sh, -c, 'echo $$$$; exec sleep 1000']}";
-    let only_the_sandbox = "echo 1 >/proc/sys/user/max_pid_namespaces";
+    project.0.write("nest.sh", LEAVE_ONE_LEVEL);
+    let only_the_sandbox = r#"set -- sh nest.sh "$@""#;
     let options = ["--time-limit", "1s", "--schedule", "at 100ms stop db for 100ms"];
     let run = project.test(only_the_sandbox, services, &options);
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
