@@ -40,6 +40,13 @@ pub trait Attempts {
         Some(false)
     }
 
+    /// Returns whether a run takes much less time than its length, so that more candidates are
+    /// worth trying.
+    #[doc(hidden)]
+    fn has_fast_runs(&self) -> bool {
+        false
+    }
+
     /// Notes that no simpler faults are left to try. Only the run's setup and length may still shrink.
     fn on_faults_minimised(&mut self) {}
 }

@@ -53,6 +53,8 @@ pub(super) struct Minimiser<'a, 'r> {
     has_run: bool,
     /// Whether there was time for every simpler set of faults.
     has_minimal_faults: bool,
+    /// Whether the runs are in virtual time.
+    has_fast_runs: bool,
     measured: Vec<Measured>,
     /// One run directory for each other kind of violation that the reruns showed.
     others: Vec<(Signature, String)>,
@@ -77,6 +79,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             seconds: example.record.seconds,
             has_run: false,
             has_minimal_faults: false,
+            has_fast_runs: false,
             measured: Vec::new(),
             others: Vec::new(),
         }
@@ -268,6 +271,10 @@ impl Attempts for Minimiser<'_, '_> {
         Some(is_kept)
     }
 
+    fn has_fast_runs(&self) -> bool {
+        self.has_fast_runs
+    }
+
     fn on_faults_minimised(&mut self) {
         self.has_minimal_faults = true;
     }
@@ -319,6 +326,7 @@ pub fn shrink(
     let example = runner.state().entry(record, (trial, outcome), Vec::new(), &choices);
     runner.add(example.clone());
     let mut minimiser = Minimiser::new(&runner, &example, &own.store, budget);
+    minimiser.has_fast_runs = system.has_virtual_time();
     let mut reproduction = minimiser.minimise();
     reproduction.others = minimiser.others;
     reproduction

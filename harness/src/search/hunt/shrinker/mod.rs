@@ -29,6 +29,11 @@ const LENGTH_MIN: u64 = 2_000;
 const LONG_CYCLE: usize = 10;
 /// The numbers of moves before the violation that are tried alone.
 const LAST_MOVES: [usize; 3] = [3, 8, 20];
+/// The number of earlier stretches of a sequence that are tried alone, if runs are fast. Damage may
+/// show long after its cause.
+const STRETCHES: usize = 10;
+/// The number of moves in such a stretch. Each overlaps the next by half.
+const STRETCH_MOVES: usize = 4;
 
 /// The state of the search. Its methods return `None` once the time is used up.
 pub(super) struct ScheduleShrinker<'a> {
@@ -116,6 +121,9 @@ impl<'a> ScheduleShrinker<'a> {
             if self.best.cycle.is_none() || self.steps.len() >= LONG_CYCLE {
                 self.try_removing_moves()?;
             }
+            if self.attempts.has_fast_runs() {
+                self.try_removing_single_steps()?;
+            }
             self.check_crash_point()?;
             self.check_first_start_tracking()?;
         }
@@ -170,14 +178,17 @@ impl<'a> ScheduleShrinker<'a> {
             return Some(());
         }
         let early = self.steps[..self.steps.len().saturating_sub(self.late_steps)].to_vec();
-        for count in LAST_MOVES {
+        let stretches = if self.attempts.has_fast_runs() { STRETCHES } else { 0 };
+        let earlier = (1..=stretches).map(|nth| (STRETCH_MOVES, nth * STRETCH_MOVES / 2));
+        for (count, skipped) in LAST_MOVES.map(|count| (count, 0)).into_iter().chain(earlier) {
             let (mut kept, sequence): (Vec<_>, Vec<_>) =
                 moves(&early).into_iter().partition(|it| !it[0].follows);
             // The first move waits for the cluster to serve.
             if let Some((first, rest)) =
-                sequence.split_first().filter(|(_, rest)| rest.len() > count)
+                sequence.split_first().filter(|(_, rest)| rest.len() > count + skipped)
             {
-                kept.extend([first].into_iter().chain(&rest[rest.len() - count..]).cloned());
+                let end = rest.len() - skipped;
+                kept.extend([first].into_iter().chain(&rest[end - count..end]).cloned());
                 let mut steps = kept.concat();
                 // Members that are added again and again would make another cluster.
                 let can_repeat =
@@ -300,6 +311,30 @@ impl<'a> ScheduleShrinker<'a> {
                 }
             }
             size = if size == 1 { 0 } else { size.div_ceil(2) };
+        }
+        Some(())
+    }
+
+    /// Tries removing each step alone, also a wait, until none can be removed.
+    fn try_removing_single_steps(&mut self) -> Option<()> {
+        self.candidates_left = CANDIDATES_MAX;
+        let mut index = 0;
+        let mut needed = 0;
+        while needed < self.steps.len() {
+            index %= self.steps.len();
+            let before = self.steps.len();
+            let mut steps = self.steps.clone();
+            steps.remove(index);
+            if self.try_candidate(steps)? && self.steps.len() < before {
+                needed = 0;
+            } else {
+                needed += 1;
+                index += 1;
+            }
+        }
+        if self.best.repeated_cycle().is_some() {
+            let once = self.best.with_steps(self.steps.clone());
+            self.try_schedule(once, self.steps.clone())?;
         }
         Some(())
     }
