@@ -10,7 +10,7 @@ use super::message::{
     error_of_test, is_indented, known_error, last_message, panicked_thread, pattern, printed_lines,
     without_echoes,
 };
-use super::{TestFailure, TestReport, go_parents};
+use super::{TestFailure, TestReport, earlier, go_parents};
 
 /// Maximum number of lines of a Rust panic that are read.
 const MAX_PANIC_LINES: usize = 40;
@@ -347,7 +347,13 @@ fn tap(lines: &[&str]) -> Option<TestReport> {
             if !(has_subtests && is_summary) {
                 let shown = block.iter().copied().take_while(|line| line.trim() != "stack: |-");
                 let text = Vec::from_iter(shown).join("\n");
-                report.failures.push(TestFailure::new(Some(&name), &error, &text));
+                let mut failure = TestFailure::new(Some(&name), &error, &text);
+                let comments = tap_comments(block);
+                if error.len() == 1 && comments.len() > 1 && error.last() == comments.last() {
+                    failure.error = comments.iter().map(|line| (*line).to_owned()).collect();
+                    failure.earlier.extend(earlier::in_tap_comments(&comments));
+                }
+                report.failures.push(failure);
             }
         } else if !has_subtests {
             report.add_passed(&name);
@@ -392,16 +398,23 @@ fn tap_error<'a>(block: &[&'a str]) -> Vec<&'a str> {
             .flatten()
             .collect();
     }
-    let comments =
-        block.iter().filter_map(|line| line.trim_start().strip_prefix('#')).map(str::trim);
-    // Bats quotes the place and the source of the failed line.
-    let mut messages = comments.filter(|line| !line.is_empty() && !line.starts_with(['(', '`']));
-    match messages.next_back() {
+    match tap_comments(block).pop() {
         None if !block.iter().any(|line| line.trim() == "---" || line.starts_with('#')) => {
             without_echoes(block)
         }
         last => Vec::from_iter(last),
     }
+}
+
+/// Returns the comments in `block` that may describe a failure.
+fn tap_comments<'a>(block: &[&'a str]) -> Vec<&'a str> {
+    // Bats quotes the place and the source of the failed line. Perl names the test, and sums up.
+    const OTHER_COMMENTS: [&str; 4] = ["(", "`", "Failed test", "Looks like you"];
+    let is_message = |comment: &&str| {
+        !comment.is_empty() && !OTHER_COMMENTS.iter().any(|start| comment.starts_with(start))
+    };
+    let comments = block.iter().filter_map(|line| line.trim_start().strip_prefix('#'));
+    comments.map(str::trim).filter(is_message).collect()
 }
 
 /// Reads the reporter `spec`, which Node uses from version 23 on.

@@ -82,6 +82,21 @@ pub(super) fn failures_in(text: &str, is_command: bool) -> Vec<EarlierMessage> {
     checks.take(MAX_MESSAGES).map(message).collect()
 }
 
+/// Returns the messages among a failure's TAP `comments` that may be a failed check besides an outage:
+/// the last one, and those that read like a failed check. A comparison is one message.
+pub(super) fn in_tap_comments(comments: &[&str]) -> Vec<EarlierMessage> {
+    static COMPARISON: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(\$?got(:|->)|')"));
+    let comparison = comments.iter().position(|comment| COMPARISON.is_match(comment));
+    let (before, last) = comments.split_at(comparison.unwrap_or(comments.len().saturating_sub(1)));
+    let checks = before.chunks(1).filter(|lines| is_failed_check(lines[0])).take(MAX_MESSAGES);
+    let message = |lines: &[&str]| {
+        let key = message_template(lines.first()?);
+        let lines = lines.iter().map(|line| (*line).to_owned()).collect();
+        Some(EarlierMessage { key, lines, is_from_go: false })
+    };
+    checks.chain([last]).filter_map(message).collect()
+}
+
 /// The messages of the executions that have passed.
 #[derive(Debug, Default)]
 pub(crate) struct UsualMessages {

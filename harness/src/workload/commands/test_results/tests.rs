@@ -130,6 +130,31 @@ fn a_tap_comment_with_a_duration_is_no_skip_but_a_skip_may_mention_a_time() {
 }
 
 #[test]
+fn a_tap_failure_is_judged_by_all_its_comments() {
+    use crate::workload::commands::outages::Coverage;
+
+    let refused = Outages::parse(&["refused".to_owned()]).unwrap();
+    for (comments, expected) in [
+        ("Failed test 'a'|at kv.t line 5.|got: 'Connection refused|'|expected: '7'", "outage"),
+        ("Failed test 'a'|at kv.t line 5.|got: '6'|expected: '7'", "failure"),
+        ("Failed test 'is not refused'|at kv.t line 5.|got: '6'|expected: '7'", "failure"),
+        ("retrying: connection refused|got: 6|expected: 7", "doubt"),
+        ("(in test file kv.bats, line 3)|connecting|connection refused", "outage"),
+        ("(in test file kv.bats, line 3)|retrying: refused|the balance is 6", "doubt"),
+        ("(in test file kv.bats, line 3)|lost a write|connection refused", "doubt"),
+    ] {
+        let report = read(&format!("not ok 1 - a\n# {}\n1..1\n", comments.replace('|', "\n#   ")));
+        let coverage =
+            match refused.coverage(&report.failures[0], Some(1), &UsualMessages::default()) {
+                Coverage::Outage => "outage",
+                Coverage::Undeclared => "failure",
+                _ => "doubt",
+            };
+        assert_eq!(coverage, expected, "{comments}");
+    }
+}
+
+#[test]
 fn a_test_in_both_the_xml_and_the_output_counts_once_and_another_runner_adds_its_own() {
     let output = [recorded!("pytest.txt"), recorded!("go.txt")].concat();
     let report = TestReport::combine(Some(read(recorded!("pytest.xml"))), &output, true).unwrap();
