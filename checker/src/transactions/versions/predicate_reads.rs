@@ -58,6 +58,19 @@ impl Predicate {
         }
     }
 
+    /// Returns the predicate of the same form and divisor that `value` matches, if there is one.
+    fn variant_matching(&self, value: Value) -> Option<Predicate> {
+        match self {
+            _ if value.is_nil() => None,
+            Predicate::True => Some(Predicate::True),
+            Predicate::Equal(_) => Some(Predicate::Equal(value)),
+            &Predicate::Modulo { divisor, .. } => {
+                let remainder = value.as_int()?.wrapping_rem_euclid(divisor);
+                Some(Predicate::Modulo { divisor, remainder })
+            }
+        }
+    }
+
     /// Returns whether `value` matches. An absent key, whose value is `nil`, matches no predicate.
     fn matches(&self, value: &Value) -> bool {
         let matches = match self {
@@ -182,6 +195,7 @@ pub(crate) fn rewrite_as_key_reads(
     // Predicates are defined only for registers.
     history.is_ambiguous |= history.has_predicate_reads() && is_collection.contains(&true);
     let mut finder = SourceFinder::new(history, repeated);
+    let mut matching_keys = MatchingKeys::default();
     let (mut ops, mut reads, mut firsts) = (Vec::new(), Vec::new(), Vec::new());
     for (txn, record) in (0..).zip(&history.txns) {
         firsts.push(ops.len() as u32);
@@ -199,12 +213,17 @@ pub(crate) fn rewrite_as_key_reads(
                 OpKind::ReadPredicate if record.outcome != Outcome::Ok => {}
                 OpKind::ReadPredicate => {
                     let read = &history.predicate_reads[op.datum as usize];
-                    if read.predicate.is_none() {
+                    let Some(predicate) = &read.predicate else {
                         return Err(InvalidHistory::UnknownPredicate { line: record.line });
-                    }
-                    for key in (0..history.keys.len()).filter(|key| !is_collection[*key]) {
-                        let found = read.found.get(&(key as u32)).copied();
-                        push_read(key as u32, Some(op.datum as u32), found.filter(|it| *it != nil));
+                    };
+                    // The read reveals nothing about any other key.
+                    let mut keys = matching_keys.of(history, predicate).to_vec();
+                    keys.extend(read.found.keys().chain(own.keys()));
+                    keys.sort_unstable();
+                    keys.dedup();
+                    for key in keys.into_iter().filter(|key| !is_collection[*key as usize]) {
+                        let found = read.found.get(&key).copied();
+                        push_read(key, Some(op.datum as u32), found.filter(|it| *it != nil));
                     }
                 }
                 OpKind::Read | OpKind::ReadInitial if record.outcome != Outcome::Ok => {
@@ -228,6 +247,36 @@ pub(crate) fn rewrite_as_key_reads(
         txn.first = first;
     }
     Ok(true)
+}
+
+/// An index of the keys of which some version matches a predicate.
+#[derive(Default)]
+struct MatchingKeys {
+    keys: FxHashMap<Predicate, Vec<u32>>,
+    /// For each form and divisor whose predicates are indexed, the predicate that 0 matches.
+    indexed: FxHashSet<Option<Predicate>>,
+}
+
+impl MatchingKeys {
+    fn of(&mut self, history: &History, predicate: &Predicate) -> &[u32] {
+        if self.indexed.insert(predicate.variant_matching(Value::Int(0))) {
+            let writes = history.ops.iter().filter(|op| op.kind == OpKind::Write);
+            let initial = history.initial.iter().map(|(key, datum)| (*key, *datum));
+            let mut versions: Vec<(u32, Datum)> =
+                writes.map(|write| (write.key, write.datum)).chain(initial).collect();
+            versions.sort_unstable();
+            for (key, datum) in versions {
+                let Some(matched) = predicate.variant_matching(history.data.value(datum)) else {
+                    continue;
+                };
+                let keys = self.keys.entry(matched).or_default();
+                if keys.last() != Some(&key) {
+                    keys.push(key);
+                }
+            }
+        }
+        self.keys.get(predicate).map_or(&[], Vec::as_slice)
+    }
 }
 
 /// A write to a register.
@@ -317,11 +366,6 @@ impl<'a> SourceFinder<'a> {
             (None, Predicate::Equal(wanted)) => (writes, writes_of(wanted)),
             (None, Predicate::Modulo { .. }) => (writes, writes),
         };
-        // A history can have a different one of these predicates in each read, so do not store a
-        // summary for every key.
-        if matches!(predicate, Predicate::Equal(_)) && split().1.is_empty() && fits_initial() {
-            return None;
-        }
         let entry = self.explanations.entry((read.key, predicate, read.found));
         let Explanations { first, has_all } = entry.or_insert_with(|| {
             let (possible, doubtful) = split();
