@@ -63,6 +63,18 @@ pub(crate) mod model {
     #[deprecated(note = "use `ReturnedSum`")]
     pub use crate::model::ReturnedSum as Tells;
 
+    /// An operation on a key of a store without compare-and-set.
+    #[deprecated(note = "use `KeyOperation`")]
+    #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+    pub enum KvOperation {
+        /// A get that returned this content.
+        Get(crate::model::Content),
+        /// A put that replaced the content.
+        Put(crate::model::Content),
+        /// An append of this suffix.
+        Append(crate::model::Content),
+    }
+
     #[cfg(feature = "program")]
     #[doc(hidden)]
     impl crate::model::ModelProgram {

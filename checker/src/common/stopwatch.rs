@@ -20,6 +20,11 @@ impl Stopwatch {
         result
     }
 
+    /// Adds a `duration` that another stopwatch has measured.
+    pub(crate) fn add(&self, duration: Option<Duration>) {
+        self.0.set(self.total().map(|total| total + duration.unwrap_or_default()));
+    }
+
     /// Returns the total, or `None` if the stopwatch is disabled.
     pub(crate) fn total(&self) -> Option<Duration> {
         self.0.get()

@@ -263,7 +263,8 @@ impl Clocks {
 pub struct Options {
     /// The clocks by which the store orders the writes to a key.
     pub clocks: Clocks,
-    /// The value of a register before its first write.
+    /// The value of a register before its first write. If it is the empty string, that and `nil` are
+    /// the same value.
     pub initial: Value,
     /// The meaning of a read that returns `nil`.
     pub nil: NilRead,
@@ -287,8 +288,20 @@ impl Options {
             // A counter that is only read looks like a register, so give registers the counter's
             // initial value, 0.
             Model::Counter => Options { clocks, initial: Value::Int(0), ..Options::default() },
+            Model::Kv => Options { clocks, initial: Value::text(""), ..Options::default() },
             _ => Options { clocks, ..Options::default() },
         }
+    }
+
+    /// Returns whether registers start as the empty string, which then means the same as `nil`.
+    fn is_empty_text_absent(&self) -> bool {
+        self.initial.as_text() == Some("")
+    }
+
+    /// Returns the initial value of registers, if it occurs in `history`.
+    fn initial_in(&self, history: &History) -> Option<ValueId> {
+        let initial = if self.is_empty_text_absent() { &Value::Nil } else { &self.initial };
+        history.values().find(initial)
     }
 }
 
@@ -375,13 +388,24 @@ pub(crate) fn check_within(
         return Vec::new();
     }
     let objects = ObjectsByKey::new(history, options);
-    let initial = history.values().find(&options.initial);
+    let initial = options.initial_in(history);
     let checker =
         GuaranteeChecker { objects: &objects, options, initial, hierarchy: OnceCell::new() };
     let find = |guarantee| {
         checker.check_guarantee(guarantee, &budget.for_object(GRACE_WORK_FACTOR * history.len()))
     };
     guarantees.iter().map(|&promise| Row { promise, finding: find(promise) }).collect()
+}
+
+/// Searches for an order of the operations that proves sequential consistency.
+pub(crate) fn sequential_order(
+    history: &History,
+    options: &Options,
+    budget: &Budget,
+) -> Option<Vec<OpId>> {
+    let objects = ObjectsByKey::new(history, options);
+    let initial = options.initial_in(history);
+    HierarchyChecker::new(&objects, &objects.all, initial).sequential_order(budget)
 }
 
 /// After the deadline, the check of each guarantee may still do work equal to this factor times the

@@ -14,6 +14,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use super::Options;
 use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 use crate::model::NilRead;
+use crate::model::objects::kv::found_nothing;
 
 /// The `f` field of the event that announces the final reads, which follow once all faults are
 /// healed and all clients have finished. A non-client process, such as the nemesis, records this
@@ -64,6 +65,8 @@ pub(super) struct Object<'h> {
     pub(super) reads: Vec<Read<'h>>,
     /// The failed compare-and-sets, with the values that they observed.
     pub(super) failed_cas: Vec<FailedCas>,
+    /// The operations that completed, and returned `false` because they could not take effect.
+    pub(super) refusals: Vec<Refusal>,
     /// For each value, the indexes of its writes in `writes`.
     writers: FxHashMap<ValueId, Vec<usize>>,
 }
@@ -109,6 +112,14 @@ pub(super) struct FailedCas {
     /// The observed value (`NIL` if the key was absent), or `None` if the history does not record
     /// it.
     pub(super) seen: Option<ValueId>,
+}
+
+/// A compare-and-set that found another value than it expected, or a delete that found nothing.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Refusal {
+    pub(super) span: OperationSpan,
+    /// The value that the compare-and-set expected, or `None` for a delete.
+    pub(super) expected: Option<ValueId>,
 }
 
 /// A successful read.
@@ -219,6 +230,7 @@ impl<'h> Object<'h> {
             failed: Vec::new(),
             reads: Vec::new(),
             failed_cas: Vec::new(),
+            refusals: Vec::new(),
             writers: FxHashMap::default(),
         };
         if !matches!(object.kind, DataType::Unsupported(_)) {
@@ -250,6 +262,11 @@ impl<'h> Object<'h> {
             is_acknowledged: operation.outcome() == Outcome::Ok,
         };
         let values = history.values();
+        let has_empty_text = self.kind == DataType::Register && options.is_empty_text_absent();
+        let canonical = |value: ValueId| match values.atom(value).and_then(Value::as_text) {
+            Some("") if has_empty_text => ValueId::NIL,
+            _ => value,
+        };
         if is_read(operation.f()) {
             let output = operation.output_id();
             let is_uninformative = output == ValueId::NIL && options.nil == NilRead::Unknown;
@@ -260,7 +277,7 @@ impl<'h> Object<'h> {
                 matches!(self.kind, DataType::Siblings | DataType::Collection { .. });
             let seen = match values.items(output) {
                 Some(items) if returns_list => Cow::Borrowed(items),
-                _ if output == ValueId::NIL => Cow::Borrowed(&[][..]),
+                _ if canonical(output) == ValueId::NIL => Cow::Borrowed(&[][..]),
                 _ => Cow::Owned(vec![output]),
             };
             let number = operation.output().as_int().map_or(0, i128::from);
@@ -278,7 +295,14 @@ impl<'h> Object<'h> {
             ("delete", _) => write.value = ValueId::NIL,
             _ => {}
         }
+        write.value = canonical(write.value);
+        write.found = write.found.map(canonical);
         let is_mismatch = operation.f() == "cas" && operation.output() == Value::Bool(false);
+        if is_mismatch && span.is_acknowledged && write.found.is_some()
+            || found_nothing(history, operation)
+        {
+            self.refusals.push(Refusal { span, expected: write.found });
+        }
         if operation.outcome() != Outcome::Fail && !is_mismatch {
             self.writes.push(write);
             return;
@@ -293,7 +317,7 @@ impl<'h> Object<'h> {
     /// Rewrites reads of the initial value as reads of an absent key, unless some write also stores
     /// the initial value.
     fn normalise_initial_reads(&mut self, history: &History, options: &Options) {
-        let Some(initial) = history.values().find(&options.initial) else { return };
+        let Some(initial) = options.initial_in(history) else { return };
         if self.kind != DataType::Register
             || initial == ValueId::NIL
             || self.writers.contains_key(&initial)

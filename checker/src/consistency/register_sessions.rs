@@ -115,7 +115,7 @@ pub(super) fn check(
         let holds = checker.ambiguous.is_none() && !checker.versions.is_cyclic();
         holds.then_some(checker.tested)
     };
-    let initial = objects.history.values().find(&options.initial);
+    let initial = options.initial_in(objects.history);
     let guess = || {
         tested_if_holds(GuessedSources::default())
             .or_else(|| orders::guess_sources(object, initial, budget).find_map(tested_if_holds))

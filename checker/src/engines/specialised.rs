@@ -1,12 +1,13 @@
 //! The algorithms that serve each built-in model.
 
 use super::{Engine, elements, etcd, lazy, lock_narrowing, multi_register, windows, zones};
+use crate::history::ValueId;
 use crate::model::etcd::EtcdSpecification;
 use crate::model::objects::container_items::{Items, Ordered};
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
-    CasRegister, Container, Content, Counter, Discipline, FencingToken, Fifo, GrowOnlySet, Kv,
-    KvOperation, Lifo, MultiRegister, Mutex, OwnerLock, Priority, Set,
+    CasRegister, Container, Content, Counter, Discipline, FencingToken, Fifo, GrowOnlySet,
+    KeyOperation, Kv, Lifo, MultiRegister, Mutex, OwnerLock, Priority, Set, Specification,
 };
 
 impl Specialised for CasRegister {
@@ -19,6 +20,9 @@ impl Specialised for CasRegister {
             }
             Engine::Elements | Engine::General => None,
         },
+        count: |register, calls| {
+            lazy::find_shortage(register.init(), calls, |&operation| Some(operation))
+        },
         ..Algorithms::NONE
     };
 }
@@ -29,12 +33,14 @@ impl Specialised for Kv {
         decide_with: |engine, problem, budget| match (engine, problem.start) {
             (Engine::Zones, _) => zones::decide_kv(problem, budget),
             (Engine::Lazy, &Content::Whole(start)) => {
-                let decided = lazy::decide(start, problem.calls, KvOperation::as_register, budget)?;
+                let decided =
+                    lazy::decide(start, problem.calls, KeyOperation::as_register, budget)?;
                 Some(decided.map_states(Content::Whole))
             }
             (Engine::Lazy, _) => windows::decide(problem, budget),
             (Engine::Elements | Engine::General, _) => None,
         },
+        count: |_, calls| lazy::find_shortage(ValueId::NIL, calls, KeyOperation::as_register),
         ..Algorithms::NONE
     };
 }

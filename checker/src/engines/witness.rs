@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::history::{History, NEVER, OpId};
-use crate::model::{Model, Part, Specification, Visitor};
-use crate::verifier::{self, CertificateError, ClientStep};
+use crate::model::{Call, Model, Part, Specification, Visitor};
+use crate::verifier::{self, Accepted, CertificateError, ClientStep};
 
 /// A valid order of the operations of a history.
 ///
@@ -50,34 +50,27 @@ impl Witness {
     }
 
     /// Merges the linearizations of independent objects into one linearization of the whole
-    /// history, by sorting the operations by their [linearization points](Self::points).
-    pub(crate) fn merge(history: &History, mut parts: Vec<Vec<OpId>>) -> Witness {
-        if parts.len() <= 1 {
-            return Witness { order: parts.pop().unwrap_or_default() };
+    /// history. Each operation comes with its [linearization point](Self::points), by which it is sorted.
+    pub(crate) fn merge(history: &History, parts: &[Vec<(OpId, u32)>]) -> Witness {
+        if let [only] = parts {
+            return Witness { order: only.iter().map(|(id, _)| *id).collect() };
         }
-        let each = |visit: &mut dyn FnMut(u32, OpId)| {
-            for order in &parts {
-                let mut now = 0;
-                for &id in order {
-                    now = now.max(history.operation(id).call());
-                    visit(now, id);
-                }
-            }
-        };
         // Counting sort is stable, so one object's operations keep their order if they have the
         // same linearization point.
         let mut offsets = vec![0; history.ranks() as usize + 1];
-        each(&mut |point, _| offsets[point as usize + 1] += 1);
+        for &(_, point) in parts.iter().flatten() {
+            offsets[point as usize + 1] += 1;
+        }
         let mut total = 0;
         for offset in &mut offsets {
             total += *offset;
             *offset = total;
         }
         let mut order = vec![OpId(0); total as usize];
-        each(&mut |point, id| {
+        for &(id, point) in parts.iter().flatten() {
             order[offsets[point as usize] as usize] = id;
             offsets[point as usize] += 1;
-        });
+        }
         Witness { order }
     }
 }
@@ -93,6 +86,15 @@ pub fn certify(
     model: &Model,
     witness: &Witness,
 ) -> Result<(), CertificateError> {
+    accept(history, model, witness).map(drop)
+}
+
+/// Like [`certify`], and returns the verifier's acceptance.
+pub(crate) fn accept(
+    history: &History,
+    model: &Model,
+    witness: &Witness,
+) -> Result<Accepted, CertificateError> {
     model.decode(history, WitnessVerifier { history, order: &witness.order })?
 }
 
@@ -102,7 +104,7 @@ struct WitnessVerifier<'a> {
 }
 
 impl Visitor for WitnessVerifier<'_> {
-    type Output = Result<(), CertificateError>;
+    type Output = Result<Accepted, CertificateError>;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Self::Output {
         let WitnessVerifier { history, order } = self;
@@ -114,7 +116,7 @@ impl Visitor for WitnessVerifier<'_> {
             }
         }
         let mut orders = vec![Vec::new(); parts.len()];
-        verifier::verify(
+        let accepted = verifier::verify(
             order.iter().map(|id| id.0),
             calls.len(),
             |id| calls[id],
@@ -123,8 +125,22 @@ impl Visitor for WitnessVerifier<'_> {
                 Ok(())
             },
         )?;
-        parts.iter().zip(orders).try_for_each(|(part, order)| verify_part(history, part, &order))
+        for (part, order) in parts.iter().zip(orders) {
+            verify_part(history, part, &order)?;
+        }
+        Ok(accepted)
     }
+}
+
+/// Returns the [linearization points](Witness::points) for `order`, which holds indexes into `calls`.
+pub(crate) fn points_of<O>(calls: &[Call<O>], order: &[u32]) -> Vec<(OpId, u32)> {
+    let mut now = 0;
+    let point = |index: &u32| {
+        let call = &calls[*index as usize];
+        now = now.max(call.call);
+        (call.id, now)
+    };
+    order.iter().map(point).collect()
 }
 
 /// Verifies that `order`, which holds indexes into its calls, is a linearization of `part`.
@@ -132,7 +148,7 @@ pub(crate) fn verify_part<S: Specification>(
     history: &History,
     Part { specification, calls, .. }: &Part<S>,
     order: &[u32],
-) -> Result<(), CertificateError> {
+) -> Result<Accepted, CertificateError> {
     let describe = |state: &S::State| specification.describe(history, state);
     verifier::verify_object(specification, &specification.init(), calls, order, &describe)
 }

@@ -4,24 +4,26 @@
 use super::register;
 use crate::history::{NEVER, OpId, ValueId};
 use crate::model::cause::{Case, Cause, ProvenCause, Role};
-use crate::model::{Call, Content, KvOperation, RegisterOperation};
+use crate::model::{Call, Content, KeyOperation};
 
-use KvOperation::{Append, Get, Put};
+use KeyOperation::{Append, Get};
 
-type Op = Call<KvOperation>;
+type Op = Call<KeyOperation>;
 
 /// Maximum number of appends of one item that a proof may list.
 const MAX_LISTED_APPENDS: usize = 5;
 
 /// Returns the cause of a violation on one key, if a cause can be proved.
-pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
+pub(crate) fn diagnose(case: &Case<'_, KeyOperation>) -> Option<ProvenCause> {
+    if case.stuck.operation.as_register().is_some() {
+        return diagnose_as_register(case);
+    }
     let Get(got) = &case.stuck.operation else { return None };
     // If the start of the history was dropped, the write of a value may be missing from `case`, so
     // nothing can be proved.
     case.whole.then_some(())?;
     match got {
-        Content::Unseen => None,
-        Content::Whole(_) => diagnose_as_register(case),
+        Content::Unseen | Content::Whole(_) => None,
         Content::Text(_) => {
             find_lost_append(got, case).or_else(|| find_earlier_get_not_a_prefix(got, case))
         }
@@ -33,16 +35,9 @@ pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
     }
 }
 
-/// Diagnoses a key that has only puts and gets, by treating it as a register.
-fn diagnose_as_register(case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
-    let translate = |call: &Op| {
-        let operation = match call.operation {
-            Get(Content::Whole(value)) => RegisterOperation::Read(value),
-            Put(Content::Whole(value)) => RegisterOperation::Write(value),
-            _ => return None,
-        };
-        Some(Call { id: call.id, operation, call: call.call, ret: call.ret })
-    };
+/// Diagnoses a key without appends, by treating it as a register.
+fn diagnose_as_register(case: &Case<'_, KeyOperation>) -> Option<ProvenCause> {
+    let translate = |call: &Op| Some(call.with_operation(call.operation.as_register()?));
     let all = |calls: &[Op]| calls.iter().filter_map(translate).collect::<Vec<_>>();
     let (calls, every, failed) = (all(case.calls), all(case.all), all(case.failed));
     let stuck = translate(case.stuck)?;
@@ -51,16 +46,17 @@ fn diagnose_as_register(case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
     register::diagnose(ValueId::NIL, &case)
 }
 
-/// Returns the latest history position at which a put completed. An operation that is invoked after
-/// that position cannot be overwritten by any of these puts.
-fn last_put_completion(case: &Case<'_, KvOperation>) -> Option<u32> {
-    case.calls.iter().filter(|call| matches!(call.operation, Put(_))).map(|call| call.ret).max()
+/// Returns the latest history position at which a put or `cas` completed. An operation that is invoked after
+/// that position cannot be overwritten by any of these.
+fn last_put_completion(case: &Case<'_, KeyOperation>) -> Option<u32> {
+    let overwrites = case.calls.iter().filter(|call| call.operation.replacement().is_some());
+    overwrites.map(|call| call.ret).max()
 }
 
 fn written_content(call: &Op) -> Option<&Content> {
     match &call.operation {
-        Put(content) | Append(content) => Some(content),
-        Get(_) => None,
+        Append(content) => Some(content),
+        other => other.replacement(),
     }
 }
 
@@ -77,7 +73,7 @@ fn writes_item(call: &Op, item: ValueId) -> bool {
 
 /// Finds a list item that the failing get returned, but that no operation had written by the time
 /// the get completed.
-fn find_unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
+fn find_unwritten_item(items: &[ValueId], case: &Case<'_, KeyOperation>) -> Option<ProvenCause> {
     let made = |item: ValueId| case.calls.iter().any(|call| writes_item(call, item));
     let item = *items.iter().find(|&&item| !made(item))?;
     let writer =
@@ -91,7 +87,7 @@ fn find_unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Optio
 }
 
 /// Finds a list item that the failing get returned more times than it was written.
-fn find_duplicated_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
+fn find_duplicated_item(items: &[ValueId], case: &Case<'_, KeyOperation>) -> Option<ProvenCause> {
     let got = Content::List(items.into());
     let made = |item| {
         case.calls
@@ -109,13 +105,13 @@ fn find_duplicated_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Opti
 
 /// Finds an append that completed before the failing get was invoked, but is missing from the get's
 /// result.
-fn find_lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
+fn find_lost_append(got: &Content, case: &Case<'_, KeyOperation>) -> Option<ProvenCause> {
     let last_put = last_put_completion(case);
     let is_lost = |call: &&Op| match &call.operation {
         Append(content) => {
             call.ret < case.stuck.call && last_put < Some(call.call) && !got.contains(content)
         }
-        Get(_) | Put(_) => false,
+        _ => false,
     };
     let lost = case.calls.iter().find(is_lost)?;
     let seen = case.all.iter().find(|call| match (&call.operation, written_content(lost)) {
@@ -130,14 +126,14 @@ fn find_lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Prove
 /// only extend a value, so it should be a prefix.
 fn find_earlier_get_not_a_prefix(
     got: &Content,
-    case: &Case<'_, KvOperation>,
+    case: &Case<'_, KeyOperation>,
 ) -> Option<ProvenCause> {
     let last_put = last_put_completion(case);
     let contradicts = |call: &&Op| match &call.operation {
         Get(seen) => {
             call.ret < case.stuck.call && last_put < Some(call.call) && !got.starts_with(seen)
         }
-        Put(_) | Append(_) => false,
+        _ => false,
     };
     let earlier = case.calls.iter().filter(contradicts).max_by_key(|call| call.ret)?;
     let Get(seen) = &earlier.operation else { return None };
@@ -154,7 +150,7 @@ fn find_earlier_get_not_a_prefix(
 }
 
 /// Finds two items whose order in the result contradicts the real-time order of their appends.
-fn find_reordered_appends(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
+fn find_reordered_appends(items: &[ValueId], case: &Case<'_, KeyOperation>) -> Option<ProvenCause> {
     let appended_once = |&item: &ValueId| {
         let mut writers = case.calls.iter().filter(|call| writes_item(call, item));
         let only = writers.next()?;

@@ -161,13 +161,24 @@ pub(crate) fn explain<S: Specification>(
     let specification = &part.specification;
     let violation =
         minimise::Violation { specification, stuck, cause: finding.as_ref(), limit, memory };
+    let shortage = violation.count(&calls);
     let narrowed = violation.narrow(&calls);
     let omits_order = limit == Limit::Steps(0) && specification.has_slow_steps()
+        || shortage.is_some()
         || narrowed.is_some() && S::NARROWS_TO_RESULTS;
     let listing_memory = if narrowed.is_some() { NARROWED_LISTING_MEMORY } else { memory };
     let budget = &Budget::new(limit.quarters(1), listing_memory.min(memory));
-    let listed = states::list(specification, &mut calls, stuck, states, budget);
-    let smallest = violation.counterexample(&calls, narrowed);
+    let (listed, smallest) = match &shortage {
+        // Listing the states or shrinking would take the search that the count has avoided.
+        Some(shortage) => (
+            states::PossibleStates { states: Vec::new(), is_complete: false },
+            MinimisedHistory::of_count(shortage, &calls),
+        ),
+        None => (
+            states::list(specification, &mut calls, stuck, states, budget),
+            violation.counterexample(&calls, narrowed),
+        ),
+    };
     let omits_observed_updates = is_simplified(&smallest, &calls);
     let finding = finding
         .or_else(|| {
@@ -218,7 +229,10 @@ pub(crate) fn explain<S: Specification>(
         sentence: String::new(),
     };
     let caveats = Caveats { has_unlisted_states, omits_observed_updates };
-    explanation.sentence = sentence::sentence(&explanation, caveats);
+    explanation.sentence = match &shortage {
+        Some(shortage) => sentence::of_count(&explanation, shortage, history),
+        None => sentence::sentence(&explanation, caveats),
+    };
     explanation
 }
 

@@ -151,6 +151,11 @@ fn find_stale_read(
     sources: &ValueSources<'_>,
     case: &Case<'_, RegisterOperation>,
 ) -> Option<ProvenCause> {
+    // Only a value that the register can have held is old.
+    let is_possible = |call: &&Op| call.ret != NEVER || matches!(call.operation, Write(_));
+    if !sources.initially && !sources.producers.iter().chain(&sources.readers).any(is_possible) {
+        return None;
+    }
     // Look for an operation that shows that the value was replaced. Try the most recent ones first,
     // because fewer writes could have restored the value after them. Prefer updates, which are
     // clearer evidence than reads.

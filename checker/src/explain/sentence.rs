@@ -2,7 +2,8 @@
 
 use super::{Cause, Evidence, Explanation, OperationRecord, Role};
 use crate::common::text::{SHOWN_MAX, difference_of_elements};
-use crate::history::{OpId, Outcome};
+use crate::history::{History, OpId, Outcome};
+use crate::model::problem::Shortage;
 use crate::model::record::abbreviate_value;
 
 /// The limitations of an explanation that its sentence must mention.
@@ -25,6 +26,31 @@ pub(super) fn sentence(explanation: &Explanation, caveats: Caveats) -> String {
                      they do not affect the violation.";
     }
     sentence
+}
+
+/// Describes a violation that `shortage` proves by counting.
+pub(super) fn of_count(
+    explanation: &Explanation,
+    shortage: &Shortage,
+    history: &History,
+) -> String {
+    let place = |id: &OpId| {
+        let operation = history.operation(*id);
+        operation.return_place().unwrap_or(operation.call_place()).to_string()
+    };
+    let (first, last) = (shortage.observers.first(), shortage.observers.last());
+    format!(
+        "{}, but the value {} returned more often than its writes can explain. From {} to {}, it was \
+         seen {} times, each time after another value. That takes as many writes, and there were at \
+         most {}, including {} that were indeterminate or pending.",
+        SentenceBuilder { explanation }.describe_failing_operation(),
+        abbreviate_value(&history.values().get(shortage.value).to_string()),
+        first.map(place).unwrap_or_default(),
+        last.map(place).unwrap_or_default(),
+        shortage.observers.len(),
+        shortage.updates.len(),
+        shortage.indeterminate,
+    )
 }
 
 /// Like [`sentence`], but without the valid results and the details of a stale read.
@@ -181,8 +207,9 @@ impl SentenceBuilder<'_> {
     /// Explains a stale read or compare-and-set.
     fn describe_stale_read(&self) -> String {
         let Explanation { operation, operations, .. } = self.explanation;
-        let is_cas = operations.iter().any(|record| record.id == *operation && record.f == "cas");
-        let noun = if is_cas { "cas" } else { "read" };
+        let failing = operations.iter().find(|record| record.id == *operation);
+        let function = failing.map(|record| &*record.f);
+        let noun = function.filter(|f| matches!(*f, "cas" | "delete")).unwrap_or("read");
         let newer = self.describe_newer_operations();
         let before = [Role::Made, Role::Saw].map(|role| self.describe_role(role));
         let before: Vec<String> = before.into_iter().filter(|clause| !clause.is_empty()).collect();
@@ -204,7 +231,9 @@ impl SentenceBuilder<'_> {
         let failing =
             self.explanation.operations.iter().find(|it| it.id == self.explanation.operation);
         let seen = failing.map_or("", |record| &record.output);
-        match (join_with_or(states, ""), join_with_or(legal, seen)) {
+        // A delete that found nothing counts as a read, but does not return the state.
+        let is_delete = failing.is_some_and(|record| record.f == "delete");
+        match (join_with_or(states, ""), join_with_or(legal, seen).filter(|_| !is_delete)) {
             (None, _) => String::new(),
             // The first sentence of the explanation has already named the state.
             (_, None) if *cause == Cause::NoOrder && minimal.len() == 1 => String::new(),
@@ -275,6 +304,7 @@ pub(super) fn describe_action(record: &OperationRecord) -> String {
         "get" => format!("got {output}"),
         "write" | "w" => format!("wrote {input}"),
         "put" => format!("put {input}"),
+        "delete" if has_result && output == "false" => "found nothing to delete".to_owned(),
         "delete" => "deleted the value".to_owned(),
         "append" => format!("appended {input}"),
         "acquire" if has_result => format!("acquired the lock and got {output}"),

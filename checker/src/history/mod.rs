@@ -44,8 +44,8 @@ pub(crate) use parsing::whole_text::Interpretation;
 #[doc(hidden)]
 pub use read::read_timed_events;
 pub use read::{
-    LoadError, Loaded, ReadOptions, Recording, Visited, load_file, load_mapped, load_reader,
-    read_bytes, read_bytes_with, read_file, read_file_with, visit_file,
+    LoadError, Loaded, ReadOptions, Recording, Visited, describe_reading, load_file, load_mapped,
+    load_reader, read_bytes, read_bytes_with, read_file, read_file_with, visit_file,
 };
 pub(crate) use read::{Part, load_interpreted, read_part};
 pub(crate) use ties::Tie;

@@ -309,6 +309,11 @@ impl History {
         self.columns.outcome[id.0 as usize] = Outcome::Fail;
     }
 
+    /// Makes `nil` the result of an operation.
+    pub(crate) fn forget_result(&mut self, id: OpId) {
+        self.columns.output[id.0 as usize] = ValueId::NIL;
+    }
+
     /// Discards the result of the completed operation `id`, which becomes indeterminate.
     pub(crate) fn mark_indeterminate(&mut self, id: OpId) {
         let row = id.0 as usize;

@@ -25,6 +25,7 @@ use super::loading::rotated::Rotated;
 use super::operation::History;
 use super::pairing::HistoryError;
 use super::parsing::records::{self, ParsedRecord, RecordSyntax};
+use super::parsing::time::{TimeUnit, to_nanoseconds};
 use super::parsing::whole_text::{Interpretation, parse_text};
 use super::records::numbering::{
     in_records, is_one_line, problem_in_record, record_at, with_record_number,
@@ -224,6 +225,20 @@ fn visit_events(
         visit,
     )?;
     Ok(Visited { format, warnings: assembled.all_warnings() })
+}
+
+/// Returns the lines that say how the records of a file are read, as in a check's report.
+///
+/// # Errors
+///
+/// The errors of [`read_file_with`].
+#[doc(hidden)]
+pub fn describe_reading(path: &Path, options: ReadOptions) -> Result<Vec<String>, ReadError> {
+    let name = path.display().to_string();
+    let file = &mut open_history_file(path, &name)?;
+    let (read, _) =
+        read_into_sink(file, &name, options, Interpretation::default(), MissingIndexDetector)?;
+    Ok(read.reading.lines())
 }
 
 /// Reads a history from a file.
@@ -460,7 +475,8 @@ pub(super) fn can_stream_by_line(head: &str) -> bool {
     // Records with a `call` time are whole operations, unless some of them are invocations.
     let is_whole = |record: &ParsedRecord| {
         let get = |field| mapping.get(&record.value, field);
-        get(RecordField::Call).is_some_and(|it| it.as_int().is_some())
+        get(RecordField::Call)
+            .is_some_and(|call| to_nanoseconds(&call, TimeUnit::NANOSECONDS).is_ok())
             && get(RecordField::Type).is_none_or(|it| !it.name().eq_ignore_ascii_case("invoke"))
     };
     !sample.spans_lines

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Budget, Engine, Examined, Options, Verdict, Witness};
+use super::{Budget, Checked, Engine, Examined, Options, Verdict, Witness};
 use crate::common::stopwatch::Stopwatch;
 use crate::engines::zones::{ColumnarOperations, linearize_from_columns};
 use crate::history::{History, OpId};
@@ -20,7 +20,7 @@ pub(super) fn examine(
     model: &Model,
     options: &Options,
     stopwatch: &Stopwatch,
-) -> Option<Result<Examined, CertificateError>> {
+) -> Option<Result<Checked, CertificateError>> {
     let register = CasRegister::of(model, history)?;
     let mut keys = history.operations().map(|operation| operation.key_id());
     let key = keys.next()?;
@@ -40,10 +40,12 @@ pub(super) fn examine(
         state = next.ok_or_else(|| register.describe(history, &state))?;
         Ok(())
     };
-    Some(stopwatch.time(|| verify_history(history, &order, step)).map(|()| Examined {
+    let accepted = stopwatch.time(|| verify_history(history, &order, step));
+    let examined = Examined {
         verdict: Verdict::Valid(Witness { order }),
         parts: 1,
         engines: BTreeMap::from([(Engine::Zones, 1)]),
         memory: budget.peak(),
-    }))
+    };
+    Some(accepted.map(|accepted| Checked { examined, accepted: Some(accepted) }))
 }

@@ -6,6 +6,7 @@
 //! combines the outcomes into a [`Verdict`]. A violation on any object makes the whole history a
 //! violation.
 
+mod easy_keys;
 mod fast_path;
 mod verdict;
 
@@ -18,7 +19,10 @@ use crate::engines::{
 };
 use crate::explain::{ViolatedObject, explain};
 use crate::history::{History, Value};
+use crate::model::objects::kv;
 use crate::model::{Model, ModelError, Part, Specification, Visitor};
+use crate::verifier::Accepted;
+use easy_keys::Proved;
 
 pub use crate::engines::witness::certify;
 pub use crate::engines::{Options, Witness, brute};
@@ -49,7 +53,20 @@ pub fn examine(
     model: &Model,
     options: &Options,
 ) -> Result<Examined, ModelError> {
-    examine_timed(history, model, options, &Stopwatch::default())
+    Ok(examine_timed(history, model, options, &Stopwatch::default(), WholeOrder::Needed)?.examined)
+}
+
+/// Whether the orders of the objects are merged into the witness. Otherwise it may be empty.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WholeOrder {
+    Needed,
+    Omitted,
+}
+
+/// The result of a check, with the verifier's acceptance if the history is linearizable.
+pub(crate) struct Checked {
+    pub(crate) examined: Examined,
+    pub(crate) accepted: Option<Accepted>,
 }
 
 /// Like [`examine`], and adds the verifier's time to `stopwatch`.
@@ -58,18 +75,27 @@ pub(crate) fn examine_timed(
     model: &Model,
     options: &Options,
     stopwatch: &Stopwatch,
-) -> Result<Examined, ModelError> {
-    let examined = match fast_path::examine(history, model, options, stopwatch) {
-        Some(examined) => examined,
-        None => {
-            let (name, verification) = (&model.to_string(), Some(stopwatch));
-            model.decode(
-                history,
-                LinearizabilityCheck { history, model: name, options, verification },
-            )?
+    order: WholeOrder,
+) -> Result<Checked, ModelError> {
+    let rejected = |error| ModelError::Rejected(Box::new(error));
+    if let Some(checked) = fast_path::examine(history, model, options, stopwatch) {
+        return checked.map_err(rejected);
+    }
+    let name = model.to_string();
+    let mut check = LinearizabilityCheck::new(history, &name, options, Some(stopwatch));
+    check.order = order;
+    let checked = match model {
+        Model::Kv if options.partition && options.engine.is_none() => {
+            let keys = kv::recorded_keys(history)?;
+            let (proved, others) =
+                easy_keys::prove(history, &keys, &check.budget, stopwatch).map_err(rejected)?;
+            drop(keys);
+            check.proved = proved;
+            check.visit(others)
         }
+        _ => model.decode(history, check)?,
     };
-    examined.map_err(|error| ModelError::Rejected(Box::new(error)))
+    checked.map_err(rejected)
 }
 
 /// Like [`examine`], for a history that the user's model, named `model`, has already split into
@@ -80,41 +106,75 @@ pub(crate) fn examine_parts<S: Specification>(
     parts: Vec<Part<S>>,
     options: &Options,
 ) -> Examined {
-    let check = LinearizabilityCheck { history, model, options, verification: None };
-    check.visit(parts).expect("only verification can fail")
+    let check = LinearizabilityCheck::new(history, model, options, None);
+    check.visit(parts).expect("only verification can fail").examined
 }
 
 struct LinearizabilityCheck<'a> {
     history: &'a History,
     model: &'a str,
     options: &'a Options,
+    budget: Budget,
     /// The stopwatch for the verifier, or `None` if the caller verifies.
     verification: Option<&'a Stopwatch>,
+    proved: Proved,
+    order: WholeOrder,
 }
 
 impl Visitor for LinearizabilityCheck<'_> {
-    type Output = Result<Examined, CertificateError>;
+    type Output = Result<Checked, CertificateError>;
 
-    fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Self::Output {
-        let budget = Budget::new(self.options.limit, self.options.memory);
-        if !self.options.partition && parts.len() > 1 {
-            return self.examine_combined(&parts, &budget);
-        }
-        let decisions = scheduling::decide_each_object(&parts, self.options.engine, &budget);
-        let mut engines = BTreeMap::new();
-        for decision in &decisions {
-            *engines.entry(decision.engine).or_default() += 1;
-        }
-        let outcomes = decisions.into_iter().map(|decision| decision.outcome).collect();
-        let verdict = self.combine_outcomes(&parts, outcomes)?;
-        Ok(Examined { verdict, parts: parts.len(), engines, memory: budget.peak() })
+    fn visit<S: Specification>(mut self, parts: Vec<Part<S>>) -> Self::Output {
+        let examined = if !self.options.partition && parts.len() > 1 {
+            self.examine_combined(&parts)?
+        } else {
+            self.examine_each(&parts)?
+        };
+        let is_valid = matches!(examined.verdict, Verdict::Valid(_));
+        Ok(Checked { examined, accepted: self.proved.accepted.filter(|_| is_valid) })
     }
 }
 
-impl LinearizabilityCheck<'_> {
+impl<'a> LinearizabilityCheck<'a> {
+    fn new(
+        history: &'a History,
+        model: &'a str,
+        options: &'a Options,
+        verification: Option<&'a Stopwatch>,
+    ) -> Self {
+        let budget = Budget::new(options.limit, options.memory);
+        let proved = Proved::default();
+        LinearizabilityCheck {
+            history,
+            model,
+            options,
+            budget,
+            verification,
+            proved,
+            order: WholeOrder::Needed,
+        }
+    }
+
+    /// Checks each object separately.
+    fn examine_each<S: Specification>(
+        &mut self,
+        parts: &[Part<S>],
+    ) -> Result<Examined, CertificateError> {
+        let decisions = scheduling::decide_each_object(parts, self.options.engine, &self.budget);
+        let of_proved = self.proved.orders.iter().map(|_| Engine::Zones);
+        let mut engines = BTreeMap::new();
+        for engine in of_proved.chain(decisions.iter().map(|decision| decision.engine)) {
+            *engines.entry(engine).or_default() += 1;
+        }
+        let count = self.proved.orders.len() + parts.len();
+        let outcomes = decisions.into_iter().map(|decision| decision.outcome).collect();
+        let verdict = self.combine_outcomes(parts, outcomes)?;
+        Ok(Examined { verdict, parts: count, engines, memory: self.budget.peak() })
+    }
+
     /// Combines the outcomes for all objects into one verdict.
     fn combine_outcomes<S: Specification>(
-        &self,
+        &mut self,
         parts: &[Part<S>],
         mut outcomes: Vec<Outcome<S::State>>,
     ) -> Result<Verdict, CertificateError> {
@@ -140,7 +200,8 @@ impl LinearizabilityCheck<'_> {
             return Ok(self.explain(&parts[first], stuck, &states, &others));
         }
         if let Some(bound) = Bound::of(self.history, parts, &outcomes) {
-            return Ok(Verdict::Unknown(bound));
+            let parts = self.proved.orders.len() + bound.parts;
+            return Ok(Verdict::Unknown(Bound { parts, ..bound }));
         }
         let history = self.history;
         let orders = outcomes.into_iter().map(|outcome| outcome.into_order().unwrap_or_default());
@@ -149,12 +210,16 @@ impl LinearizabilityCheck<'_> {
             let verify_all = || {
                 threads::map(&ordered, |(part, order)| witness::verify_part(history, part, order))
             };
-            stopwatch.time(verify_all).into_iter().collect::<Result<(), _>>()?;
+            for accepted in stopwatch.time(verify_all) {
+                self.proved.accepted = Some(accepted?);
+            }
         }
-        let ids = |(part, order): (&Part<S>, Vec<u32>)| {
-            order.into_iter().map(|index| part.calls[index as usize].id).collect()
-        };
-        Ok(Verdict::Valid(Witness::merge(history, ordered.into_iter().map(ids).collect())))
+        if self.order == WholeOrder::Omitted {
+            return Ok(Verdict::Valid(Witness { order: Vec::new() }));
+        }
+        let points = ordered.iter().map(|(part, order)| witness::points_of(&part.calls, order));
+        self.proved.orders.extend(points);
+        Ok(Verdict::Valid(Witness::merge(history, &self.proved.orders)))
     }
 
     fn explain<S: Specification>(
@@ -172,16 +237,15 @@ impl LinearizabilityCheck<'_> {
     /// Checks all objects together as one composite object. A violation is still explained in terms
     /// of the single object on which it occurs.
     fn examine_combined<S: Specification>(
-        &self,
+        &mut self,
         parts: &[Part<S>],
-        budget: &Budget,
     ) -> Result<Examined, CertificateError> {
         let joined = combined_objects::combine_objects(parts);
         let Decision { engine, outcome } = decide_object(
             &joined.specification,
             &joined.calls,
             self.options.engine,
-            (budget, u64::MAX),
+            (&self.budget, u64::MAX),
         );
         let verdict = match &outcome {
             &Outcome::Violation { stuck, .. } => {
@@ -192,6 +256,6 @@ impl LinearizabilityCheck<'_> {
             _ => self.combine_outcomes(std::slice::from_ref(&joined), vec![outcome])?,
         };
         let engines = BTreeMap::from([(engine, 1)]);
-        Ok(Examined { verdict, parts: 1, engines, memory: budget.peak() })
+        Ok(Examined { verdict, parts: 1, engines, memory: self.budget.peak() })
     }
 }

@@ -47,7 +47,7 @@ pub enum Model {
         /// Interpretation of a `nil` read.
         nil: NilRead,
     },
-    /// A key-value store: `get`, `put`, `append`, `delete`.
+    /// A key-value store: `get`, `put`, `append`, `delete`, `cas`.
     Kv,
     /// A lock that does not track its holder: `acquire`, `release`.
     Mutex,
@@ -121,7 +121,7 @@ impl Model {
             "register" => &["read", "write"],
             "cas-register" => &["read", "write", "cas"],
             "multi-register" => &["txn"],
-            "kv" => &["get", "put", "append", "read", "write", "delete"],
+            "kv" => &["get", "put", "append", "read", "write", "delete", "cas"],
             "mutex" | "fencing-token" => &["acquire", "release"],
             "set" => &["add", "remove", "contains"],
             "grow-only-set" => &["add", "read"],

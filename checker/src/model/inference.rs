@@ -5,6 +5,7 @@
 //! detects histories in which no result depends on the state, and which therefore test nothing.
 
 use super::objects::counter::returns_sum;
+use super::objects::kv::found_nothing;
 use super::{Model, NilRead};
 use crate::history::{History, Operation, Outcome, Value, ValueId};
 
@@ -177,14 +178,20 @@ impl<'h> FunctionUsage<'h> {
                 }
                 "kv" => {
                     let lists = ValueTypes::SCALAR.or(ValueTypes::LIST);
-                    let is_named = has("get") || has("put") || has("append");
-                    let has_valid_reads = match has("append") {
-                        true => {
-                            self.has(READ_FUNCTIONS) && results(READ_FUNCTIONS).is_subset_of(lists)
-                        }
-                        false => is_register(),
+                    let is_named = self.has(&["get", "put", "append", "delete"]);
+                    let has_update = self.has(WRITE_FUNCTIONS) || self.has(&["append", "cas"]);
+                    let has_observer = self.has(READ_FUNCTIONS) || has("cas");
+                    // A delete is an update, and its result may be an observation.
+                    let is_complete =
+                        has_update && has_observer || has("delete") && (has_update || has_observer);
+                    let has_valid_values = match has("append") {
+                        true => results(READ_FUNCTIONS).is_subset_of(lists),
+                        false => is_plain(),
                     };
-                    is_named && has_valid_reads
+                    is_named
+                        && is_complete
+                        && has_valid_values
+                        && arguments(&["cas"]).is_subset_of(ValueTypes::LIST)
                 }
                 "cas-register" => {
                     let has_read_or_write = self.has(READ_FUNCTIONS) || self.has(WRITE_FUNCTIONS);
@@ -205,7 +212,7 @@ pub(super) fn supported_functions(model: &str) -> &'static [&'static str] {
     match model {
         "register" => &["read", "r", "write", "w"],
         "cas-register" => &["read", "r", "write", "w", "cas"],
-        "kv" => &["get", "read", "r", "put", "write", "w", "append", "delete"],
+        "kv" => &["get", "read", "r", "put", "write", "w", "append", "delete", "cas"],
         _ => Model::operations(model),
     }
 }
@@ -260,7 +267,8 @@ impl Model {
                 returns_sum(operation)
             }
             "read" | "r" | "get" => is_observation(operation.output_id()),
-            "write" | "w" | "put" | "append" | "delete" | "enqueue" | "push" | "insert" => false,
+            "delete" => found_nothing(history, operation),
+            "write" | "w" | "put" | "append" | "enqueue" | "push" | "insert" => false,
             // A boolean result reveals whether the element was present.
             "add" | "remove" => {
                 matches!(self, Model::Set)

@@ -48,7 +48,7 @@ pub use objects::container::{Container, ContainerOperation, Discipline};
 pub use objects::counter::{Counter, CounterOperation, ReturnedSum, Sum};
 pub use objects::fencing_token::{Acquired, FencingToken};
 pub use objects::grow_only_set::{GrowOnlySet, GrowOnlySetOperation};
-pub use objects::kv::{Content, Kv, KvOperation};
+pub use objects::kv::{Content, KeyOperation, Kv};
 pub use objects::multi_register::{MicroOperation, MultiRegister};
 pub use objects::mutex::{Mutex, MutexOperation};
 pub use objects::owner_lock::{OwnerLock, OwnerLockOperation};
@@ -446,62 +446,16 @@ pub(crate) fn group_by_key(history: &History) -> Vec<(Option<Value>, Vec<OpId>)>
     keys.into_iter().map(|(key, ids)| (name(key), ids)).collect()
 }
 
-/// Splits `history` into one sub-history per key, all with the same specification, in order of each
-/// key's first occurrence. `decode` returns `None` for an operation that imposes no constraint.
-///
-/// Operations are visited in storage order, which keeps memory access sequential in long histories.
-fn split_by_key<S: Specification + Clone>(
-    history: &History,
-    specification: &S,
-    mut decode: impl FnMut(Operation<'_>) -> Result<Option<S::Operation>, ModelError>,
-) -> Result<Vec<Part<S>>, ModelError> {
-    let mut numbers: FxHashMap<Option<ValueId>, usize> = FxHashMap::default();
-    let mut parts: Vec<Part<S>> = Vec::new();
-    // Cache the last key, which avoids all hash lookups in single-key histories.
-    let mut last: Option<(Option<ValueId>, usize)> = None;
-    for operation in history.operations() {
-        let key = operation.key_id();
-        let number = match last {
-            Some((last, number)) if last == key => number,
-            _ => *numbers.entry(key).or_insert(parts.len()),
-        };
-        last = Some((key, number));
-        if number == parts.len() {
-            let key = key.map(|key| history.values().get(key));
-            let specification = specification.clone();
-            parts.push(Part { key, specification, calls: Vec::new(), failed: Vec::new() });
-        }
-        if let Some(decoded) = decode(operation)? {
-            parts[number].push(operation, decoded);
-        }
-    }
-    parts.iter_mut().for_each(Part::sort_by_invocation);
-    Ok(parts)
-}
-
-/// Decodes the operations `ids` of one key into a sub-history. `decode` returns `None` for an
-/// operation that imposes no constraint.
-fn decode_part<S: Specification>(
-    history: &History,
+/// The operations on one key, as in a [`Part`].
+#[derive(Debug)]
+pub(crate) struct CallsOfKey<O> {
     key: Option<Value>,
-    ids: &[OpId],
-    specification: S,
-    mut decode: impl FnMut(&S, Operation<'_>) -> Result<Option<S::Operation>, ModelError>,
-) -> Result<Part<S>, ModelError> {
-    let calls = Vec::with_capacity(ids.len());
-    let mut part = Part { key, specification, calls, failed: Vec::new() };
-    for &id in ids {
-        let operation = history.operation(id);
-        if let Some(decoded) = decode(&part.specification, operation)? {
-            part.push(operation, decoded);
-        }
-    }
-    part.sort_by_invocation();
-    Ok(part)
+    calls: Vec<Call<O>>,
+    failed: Vec<Call<O>>,
 }
 
-impl<S: Specification> Part<S> {
-    fn push(&mut self, operation: Operation<'_>, decoded: S::Operation) {
+impl<O> CallsOfKey<O> {
+    fn push(&mut self, operation: Operation<'_>, decoded: O) {
         let (call, ret) = (operation.call(), operation.ret());
         let call = Call { id: operation.id(), operation: decoded, call, ret };
         match operation.outcome() {
@@ -514,6 +468,71 @@ impl<S: Specification> Part<S> {
     fn sort_by_invocation(&mut self) {
         crate::common::sort::by_key(&mut self.calls, |call| call.call);
     }
+
+    fn into_part<S: Specification<Operation = O>>(self, specification: S) -> Part<S> {
+        Part { key: self.key, specification, calls: self.calls, failed: self.failed }
+    }
+}
+
+/// Groups the operations of `history` by key, in order of each key's first occurrence. `decode`
+/// returns `None` for an operation that imposes no constraint.
+///
+/// Operations are visited in storage order, which keeps memory access sequential in long histories.
+fn calls_by_key<O>(
+    history: &History,
+    mut decode: impl FnMut(Operation<'_>) -> Result<Option<O>, ModelError>,
+) -> Result<Vec<CallsOfKey<O>>, ModelError> {
+    let mut numbers: FxHashMap<Option<ValueId>, usize> = FxHashMap::default();
+    let mut keys: Vec<CallsOfKey<O>> = Vec::new();
+    // Cache the last key, which avoids all hash lookups in single-key histories.
+    let mut last: Option<(Option<ValueId>, usize)> = None;
+    for operation in history.operations() {
+        let key = operation.key_id();
+        let number = match last {
+            Some((last, number)) if last == key => number,
+            _ => *numbers.entry(key).or_insert(keys.len()),
+        };
+        last = Some((key, number));
+        if number == keys.len() {
+            let key = key.map(|key| history.values().get(key));
+            keys.push(CallsOfKey { key, calls: Vec::new(), failed: Vec::new() });
+        }
+        if let Some(decoded) = decode(operation)? {
+            keys[number].push(operation, decoded);
+        }
+    }
+    keys.iter_mut().for_each(CallsOfKey::sort_by_invocation);
+    Ok(keys)
+}
+
+/// Splits `history` as [`calls_by_key`] does, into sub-histories with the same specification.
+fn split_by_key<S: Specification + Clone>(
+    history: &History,
+    specification: &S,
+    decode: impl FnMut(Operation<'_>) -> Result<Option<S::Operation>, ModelError>,
+) -> Result<Vec<Part<S>>, ModelError> {
+    let keys = calls_by_key(history, decode)?;
+    Ok(keys.into_iter().map(|key| key.into_part(specification.clone())).collect())
+}
+
+/// Decodes the operations `ids` of one key into a sub-history. `decode` returns `None` for an
+/// operation that imposes no constraint.
+fn decode_part<S: Specification>(
+    history: &History,
+    key: Option<Value>,
+    ids: &[OpId],
+    specification: S,
+    mut decode: impl FnMut(&S, Operation<'_>) -> Result<Option<S::Operation>, ModelError>,
+) -> Result<Part<S>, ModelError> {
+    let mut calls = CallsOfKey { key, calls: Vec::with_capacity(ids.len()), failed: Vec::new() };
+    for &id in ids {
+        let operation = history.operation(id);
+        if let Some(decoded) = decode(&specification, operation)? {
+            calls.push(operation, decoded);
+        }
+    }
+    calls.sort_by_invocation();
+    Ok(calls.into_part(specification))
 }
 
 /// Returns the error for a malformed argument.

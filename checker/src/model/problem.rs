@@ -1,5 +1,6 @@
 //! What a [`Specification`] knows of the engines: their names, their input and their output.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -7,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::budget::{Budget, Resource};
 use super::{Call, Specification};
-use crate::history::OpId;
+use crate::history::{OpId, ValueId};
 
 /// An algorithm for checking the linearizability of one object. The general engine supports every
 /// history. The others have preconditions, and leave histories that do not meet them to another
@@ -118,6 +119,22 @@ impl<State> Outcome<State> {
     }
 }
 
+/// A proof by counting: a value appears more often than its updates can explain.
+#[derive(Debug)]
+pub(crate) struct Shortage {
+    pub(crate) value: ValueId,
+    /// The history position at which the last of `observers` completed.
+    pub(crate) end: u32,
+    /// Operations that saw the value, in order. Each needs an update of its own.
+    pub(crate) observers: Vec<OpId>,
+    /// The operations that show that the register held another value before each observer.
+    pub(crate) openers: Vec<OpId>,
+    /// All updates that can have stored the value for them, which are fewer than they.
+    pub(crate) updates: BTreeSet<OpId>,
+    /// The number of indeterminate operations among `updates`.
+    pub(crate) indeterminate: usize,
+}
+
 type Decided<S> = Option<Outcome<<S as Specification>::State>>;
 type CallOf<S> = Call<<S as Specification>::Operation>;
 type Narrow<S> = fn(&S, &[CallOf<S>], &[OpId], &Budget) -> Option<Vec<CallOf<S>>>;
@@ -130,6 +147,8 @@ pub struct Algorithms<S: Specification> {
     pub(crate) decide_with: fn(Engine, &Problem<'_, S>, &Budget) -> Decided<S>,
     pub(crate) decide_hard_history: fn(&Problem<'_, S>, &Budget) -> Decided<S>,
     pub(crate) narrow: Narrow<S>,
+    /// Refutes the operations by counting. [`Specification`] has no such item.
+    pub(crate) count: fn(&S, &[CallOf<S>]) -> Option<Shortage>,
 }
 
 impl<S: Specification> Algorithms<S> {
@@ -139,6 +158,7 @@ impl<S: Specification> Algorithms<S> {
         decide_with: |_, _, _| None,
         decide_hard_history: |_, _| None,
         narrow: |_, _, _, _| None,
+        count: |_, _| None,
     };
 }
 

@@ -22,10 +22,12 @@ use std::time::Instant;
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
+use crate::common::stopwatch::Stopwatch;
 use crate::explain::Explanation;
 use crate::history::{Event, EventType, History, HistoryError, Process, Value};
-use crate::linearizability::{Bound, Options, Verdict, check};
+use crate::linearizability::{Bound, Checked, Options, Verdict, WholeOrder, examine_timed};
 use crate::model::{Model, ModelError};
+use crate::verifier::Accepted;
 use checkpoint::Checkpoint;
 
 /// Incremental linearizability checker for register histories.
@@ -43,6 +45,8 @@ pub struct Online {
     operations: u64,
     undecided: Option<Bound>,
     is_tested: bool,
+    /// The verifier's acceptance of the latest check, if that found an order.
+    pub(crate) accepted: Option<Accepted>,
 }
 
 /// The history of one key since its last checkpoint, at which earlier events were discarded.
@@ -130,6 +134,7 @@ impl Online {
             operations: 0,
             undecided: None,
             is_tested: false,
+            accepted: None,
         })
     }
 
@@ -231,7 +236,9 @@ impl Online {
             let began = Instant::now();
             self.is_tested =
                 self.is_tested || self.model.is_tested_by(&History::from_events(&object.events)?);
-            match object.check_and_checkpoint(key.as_ref(), &self.model, &self.options)? {
+            let checked = object.check_and_checkpoint(key.as_ref(), &self.model, &self.options)?;
+            self.accepted = checked.accepted;
+            match checked.examined.verdict {
                 Verdict::Valid(_) => {}
                 Verdict::Invalid(explanation) => {
                     let events = object.events_with_initial_writes(key.as_ref(), &self.model);
@@ -301,19 +308,25 @@ impl KeyHistory {
         key: Option<&Value>,
         model: &Model,
         options: &Options,
-    ) -> Result<Verdict, OnlineError> {
+    ) -> Result<Checked, OnlineError> {
         self.checked_len = self.events.len();
-        let check_events = |events: &[Event]| -> Result<Verdict, OnlineError> {
-            Ok(check(&History::from_events(events)?, model, options)?)
+        let check_events = |events: &[Event]| -> Result<Checked, OnlineError> {
+            Ok(examine_timed(
+                &History::from_events(events)?,
+                model,
+                options,
+                &Stopwatch::default(),
+                WholeOrder::Omitted,
+            )?)
         };
         let events = self.events_with_initial_writes(key, model);
-        let verdict = check_events(&events)?;
+        let checked = check_events(&events)?;
         let quiescent = self.quiescent_prefix_len() + events.len() - self.events.len();
-        if matches!(verdict, Verdict::Valid(_)) && quiescent > 0 {
+        if matches!(checked.examined.verdict, Verdict::Valid(_)) && quiescent > 0 {
             let (settled, rest) = events.split_at(quiescent);
             let can_read = |events: &[Event], value: &Value| {
                 let events = [events, &checkpoint::synthetic_read(key, value)].concat();
-                Ok(matches!(check_events(&events)?, Verdict::Valid(_)))
+                Ok(matches!(check_events(&events)?.examined.verdict, Verdict::Valid(_)))
             };
             if let Some(Checkpoint { values, pending }) =
                 checkpoint::summarise_events(settled, model, can_read)?
@@ -323,6 +336,6 @@ impl KeyHistory {
                 (self.values, self.events, self.seen_len) = (values, events, self.checked_len);
             }
         }
-        Ok(verdict)
+        Ok(checked)
     }
 }

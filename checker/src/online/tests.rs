@@ -4,6 +4,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
+use crate::linearizability::check;
 use crate::thorough::cases;
 
 /// A client's pending operation.

@@ -26,7 +26,7 @@ use crate::linearizability::{
 };
 use crate::model::{Call, Machine, Part, SequentialModel, group_by_key};
 use crate::program::{Program, ProgramError};
-use crate::verifier::verify_history;
+use crate::verifier::{Accepted, verify_history};
 
 /// Prefetch window: when the model program is asked about one operation, it is also asked about
 /// the concurrent ones among this many earlier and later operations, in invocation order.
@@ -583,7 +583,7 @@ impl<'a> ProgramCheck<'a> {
     }
 
     /// Verifies `witness` by replaying it, independently of the search that found it.
-    pub(crate) fn certify(&self, witness: &Witness) -> Result<(), CertificateError> {
+    pub(crate) fn certify(&self, witness: &Witness) -> Result<Accepted, CertificateError> {
         let (mut transitions, mut keys) = (lock_cache(&self.transitions), FxHashMap::default());
         verify_history(self.history, &witness.order, |id| {
             let Some(step) = self.steps[id.0 as usize] else { return Ok(()) };

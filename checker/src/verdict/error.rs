@@ -11,6 +11,10 @@ use crate::linearizability::{CertificateError, Engine};
 use crate::model::ModelError;
 use crate::transactions::{Contradiction, InvalidHistory};
 
+/// The advice for any log that is not read as it is meant.
+pub(super) const CONVERSION_ADVICE: &str =
+    "convert the log to one flat record per operation, as the jq recipes in docs/history.md do";
+
 /// An error that prevented a history from being checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -148,13 +152,9 @@ impl CheckError {
     pub fn hint(&self) -> Option<String> {
         match self {
             CheckError::InRecords(error) => error.hint(),
-            CheckError::Load(LoadError::Read(ReadError {
-                problem: Problem::Event(message),
-                ..
-            })) => {
-                let hint = "if your recorder uses other field names, describe them with --map; see \
-                            docs/history.md";
-                (!message.contains("--map")).then(|| hint.to_owned())
+            CheckError::Load(LoadError::Read(ReadError { problem: Problem::Io(_), .. })) => None,
+            CheckError::Load(_) | CheckError::NoModel { .. } => {
+                Some(format!("if your recorder has a format of its own, {CONVERSION_ADVICE}"))
             }
             CheckError::Operations { error, .. } => match &**error {
                 EvaluationError::Model(ModelError::UnknownFunction { f, .. }) => {

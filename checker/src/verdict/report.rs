@@ -13,6 +13,7 @@ use super::{Counterexample, Finding, FindingKind, Findings, Outcomes, SELF_CHECK
 use crate::history::History;
 use crate::history::records::numbering::in_records;
 use crate::linearizability::{Bound, Engine, Witness};
+use crate::verifier::Accepted;
 
 /// The result of checking one history.
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,6 +51,8 @@ pub struct Report {
     /// For each guarantee that was checked, whether it is verified.
     #[serde(default)]
     verified: BTreeMap<String, bool>,
+    #[serde(skip)]
+    pub(super) accepted_linearization: Option<Accepted>,
     /// The counterexample, if the history is not linearizable.
     #[serde(default, rename = "finding", skip_serializing_if = "Option::is_none")]
     pub counterexample: Option<Counterexample>,
@@ -141,6 +144,7 @@ impl Report {
             proof: String::new(),
             certified: None,
             verified: BTreeMap::new(),
+            accepted_linearization: None,
             counterexample: None,
             bound: None,
             witness: None,
@@ -194,7 +198,10 @@ impl Report {
     }
 
     /// Records that `guarantee` is verified, provided that it held.
-    pub(super) fn mark_verified(&mut self, guarantee: &str) {
+    pub(super) fn mark_verified(&mut self, guarantee: &str, accepted: Accepted) {
+        if guarantee == LINEARIZABLE {
+            self.accepted_linearization = Some(accepted);
+        }
         self.verified.insert(guarantee.to_owned(), true);
     }
 

@@ -47,6 +47,7 @@ pub struct Spec {
     pub(super) extra: Extra,
     keeps_operations: bool,
     pub(super) keeps_outline: bool,
+    pub(super) omits_witness: bool,
 }
 
 /// Additional properties to check and report. They do not affect the verdict.
@@ -204,6 +205,14 @@ impl Spec {
     #[must_use]
     pub fn keep_outline(self) -> Self {
         Spec { keeps_outline: true, ..self }
+    }
+
+    /// Lets the report's witness be empty, which saves merging the orders of the keys. Each of them is
+    /// still verified.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn omit_witness(self) -> Self {
+        Spec { omits_witness: true, ..self }
     }
 
     /// Returns whether [`model`](Self::model), [`guarantees`](Self::guarantees) or
@@ -384,6 +393,11 @@ impl Spec {
         } else {
             self.required().level().into_iter().collect()
         }
+    }
+
+    /// Returns whether the model says that clients retry deletes.
+    pub(super) fn has_retried_deletes(&self) -> bool {
+        self.model.as_ref().is_some_and(|choice| choice.has_retried_deletes)
     }
 
     /// Returns whether the user requested any isolation levels.

@@ -1,8 +1,8 @@
 //! Verifies the orders that the searches find, so that a VALID verdict does not depend on them.
 //!
 //! The verifier trusts the reader of the history and the model. It imports nothing from the
-//! searches. This file verifies orders of single operations, for linearizability and sequential
-//! consistency, in linear time. [`transactions`] verifies the isolation levels.
+//! searches. This file verifies linearizations, in linear time. [`sequential`] verifies sequential
+//! consistency, and [`transactions`] the isolation levels.
 //!
 //! Each result is checked, as are real time and session order where the guarantee requires them.
 //! A rejected order is an internal error, except that the search for a sequential order discards
@@ -12,12 +12,20 @@
 //! its write always fails. A verifier would have to justify every omitted operation, which takes
 //! rules for each model and would repeat the code that it checks.
 
+mod sequential;
 pub(crate) mod transactions;
 
 use rustc_hash::FxHashMap;
 
 use crate::history::{History, NEVER, OpId, Outcome};
 use crate::model::{Call, ModelError, Specification};
+
+pub(crate) use sequential::verify_sequential;
+
+/// The verifier's acceptance of an order. No other module can construct it, and a report needs it to
+/// call a guarantee verified.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Accepted(());
 
 /// The reason why the verifier rejected a witness.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -64,7 +72,7 @@ pub(crate) fn verify<O>(
     count: usize,
     call_at: impl Fn(usize) -> Option<Call<O>>,
     mut step: impl FnMut(O) -> Result<(), String>,
-) -> Result<(), CertificateError> {
+) -> Result<Accepted, CertificateError> {
     let mut is_placed = vec![false; count];
     let (mut latest_call, mut latest_id) = (0, OpId(0));
     for number in order {
@@ -88,7 +96,7 @@ pub(crate) fn verify<O>(
     let mut omitted = (0..count).filter(|index| !is_placed[*index]).filter_map(call_at);
     match omitted.find(|call| call.ret != NEVER) {
         Some(completed) => Err(CertificateError::Missing(completed.id)),
-        None => Ok(()),
+        None => Ok(Accepted(())),
     }
 }
 
@@ -100,7 +108,7 @@ pub(crate) fn verify_object<S: Specification>(
     calls: &[Call<S::Operation>],
     order: &[u32],
     describe: &dyn Fn(&S::State) -> String,
-) -> Result<(), CertificateError> {
+) -> Result<Accepted, CertificateError> {
     // Only an error needs a state, so it is computed then.
     let state_after = |count: usize| {
         let mut earlier = order[..count].iter().map(|index| &calls[*index as usize].operation);
@@ -123,7 +131,7 @@ pub(crate) fn verify_history(
     history: &History,
     order: &[OpId],
     step: impl FnMut(OpId) -> Result<(), String>,
-) -> Result<(), CertificateError> {
+) -> Result<Accepted, CertificateError> {
     let call_at = |index: usize| {
         let id = OpId(index as u32);
         let operation = history.operation(id);

@@ -7,6 +7,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::Accepted;
 use crate::history::{Outcome, Value};
 use crate::transactions::input::history::{Datum, NEVER, Op, OpKind};
 use crate::transactions::{History, Isolation, Level, Order, Witness};
@@ -34,14 +35,14 @@ pub fn verify(history: &History, witness: &Witness) -> Result<(), Contradiction>
     verify_within(history, witness, &|_| true).map(drop)
 }
 
-/// Like [`verify`], but also returns whether the order is a complete proof. It is not at read
+/// Like [`verify`], but accepts the order only if it is a complete proof. It is not at read
 /// uncommitted, if it leaves open which version a stale read returned, or once `may_work` has refused
 /// some units of the work on stale reads.
 pub(crate) fn verify_within(
     history: &History,
     Witness { level, order }: &Witness,
     may_work: &dyn Fn(usize) -> bool,
-) -> Result<bool, Contradiction> {
+) -> Result<Option<Accepted>, Contradiction> {
     let mut replay = Replay {
         history,
         level: *level,
@@ -54,7 +55,7 @@ pub(crate) fn verify_within(
         may_work,
     };
     replay.run()?;
-    Ok(replay.is_complete)
+    Ok(replay.is_complete.then_some(Accepted(())))
 }
 
 fn contradiction(history: &History, txn: u32, what: &'static str) -> Contradiction {

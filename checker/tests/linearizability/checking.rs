@@ -179,7 +179,7 @@ fn an_operation_that_the_model_cannot_decode_is_an_error_with_its_line() {
         ("register", "cas"),
         ("cas-register", "txn"),
         ("multi-register", "read"),
-        ("kv", "cas"),
+        ("kv", "txn"),
         ("mutex", "read"),
     ] {
         let error = check(name, f, Value::Nil, Value::Nil);

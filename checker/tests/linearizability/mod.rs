@@ -6,6 +6,7 @@ mod choices;
 mod corpus;
 mod explanations;
 mod graph;
+mod key_value;
 #[cfg(feature = "program")]
 mod model_programs;
 mod recorder;

@@ -79,7 +79,7 @@ fn records(ops: &[Op]) -> String {
             (Some(op.key).filter(|it| !it.is_empty()), Some(op.ret).filter(|it| *it != CRASHED));
         let error = (op.kind == EventType::Fail).then_some("unavailable");
         let record = json!({"process": op.process, "type": op.kind, "f": op.f, "key": key, "value": op.input, "output": op.output, "call": op.call, "return": ret, "error": error});
-        format!("{record}\n")
+        format!("{record}\n").replace("\"key\":null,", "")
     };
     ops.iter().map(record).collect()
 }

@@ -42,6 +42,10 @@ fn argument(workload: &str, f: &str, state: &State, fresh: i64, rng: &mut ChaCha
         ("kv", "put" | "write" | "append") => {
             Value::text(char::from(b'a' + fresh as u8).to_string())
         }
+        ("kv", "cas") => {
+            let expected = if rng.random_bool(0.8) { state.value.clone() } else { "b".into() };
+            Value::list([expected, argument(workload, "put", state, fresh, rng)])
+        }
         ("set", _) | ("counter", "add") => rng.random_range(1..3).into(),
         (_, "insert") => (fresh * 7 % 23).into(),
         (_, "write" | "add" | "enqueue" | "push") => fresh.into(),
@@ -77,6 +81,9 @@ fn execute(workload: &str, state: &mut State, op: &Op) -> Option<Value> {
         ("kv", "get" | "read") => {
             let text = value.as_text().unwrap_or("");
             return Some(or_nil(text.is_empty(), text.into()));
+        }
+        ("kv", "delete") if is_ok && recorded == Value::Bool(false) => {
+            return Some(Value::Bool(!std::mem::take(value).is_nil()));
         }
         ("set", f) => {
             let had = items.contains(&input);

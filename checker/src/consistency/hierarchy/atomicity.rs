@@ -57,7 +57,7 @@ pub fn atomicity(history: &History, options: &Options) -> Atomicity {
     let reads_from = ReadsFromHistory::new(
         &objects,
         &objects.all,
-        history.values().find(&options.initial),
+        options.initial_in(history),
         AmbiguousReads::Omitted,
     );
     let is_complete = reads_from.ambiguous_read.is_none()

@@ -44,7 +44,7 @@ use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Object, ObjectsByKey};
-use super::orders::{self, RealTime, SearchResult};
+use super::orders::{self, RealTime, Refusals, SearchResult};
 use super::{Edge, GuaranteeResult, Violation};
 use crate::engines::Budget;
 use crate::history::{OpId, ValueId};
@@ -225,11 +225,23 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
 
     pub(super) fn check(&self, model: ConsistencyModel, budget: &Budget) -> GuaranteeResult {
         let mut result = self.check_all_keys(model, budget);
+        if model == ConsistencyModel::Sequential
+            && matches!(result, GuaranteeResult::Held { .. })
+            && self.has_refusals()
+            && self.sequential_order(budget).is_none()
+        {
+            let why =
+                "no order was found that also explains each `cas` or `delete` that returned false";
+            return GuaranteeResult::Unknown { why: why.to_owned() };
+        }
         if model != ConsistencyModel::Coherence {
             return result;
         }
         // The linear check of coherence lets other writes come between the halves of a compare-and-set.
-        let has_cas = |register: &&Object<'_>| register.writes.iter().any(|it| it.found.is_some());
+        // It also ignores refusals.
+        let has_cas = |register: &&Object<'_>| {
+            !register.refusals.is_empty() || register.writes.iter().any(|it| it.found.is_some())
+        };
         // The other keys can guide the search to an order that it misses on one key.
         let is_sequential = LazyCell::new(|| {
             matches!(self.check(ConsistencyModel::Sequential, budget), GuaranteeResult::Held { .. })
@@ -247,6 +259,29 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             }
         }
         result
+    }
+
+    fn has_refusals(&self) -> bool {
+        self.registers.iter().any(|register| !register.refusals.is_empty())
+    }
+
+    /// Searches for a sequential order of all operations, including the refused ones.
+    pub(super) fn sequential_order(&self, budget: &Budget) -> Option<Vec<OpId>> {
+        let mut steps = orders::steps_of(self.registers, self.initial, Refusals::Checked);
+        let order = orders::easy_order(&steps, budget).or_else(|| {
+            if !self.has_refusals() {
+                // The search is complete if each read has one write.
+                steps = self.checker_with_guessed_reads().reads_from.steps();
+                if let Some(order) = orders::easy_order(&steps, budget) {
+                    return Some(order);
+                }
+            }
+            match orders::find_order(&steps, RealTime::Ignored, MAX_SEARCH_EFFORT, budget) {
+                SearchResult::OrderFound(order) => Some(order),
+                SearchResult::NoOrder | SearchResult::GaveUp | SearchResult::Stopped(_) => None,
+            }
+        })?;
+        Some(order.into_iter().map(|step| steps[step as usize].id).collect())
     }
 
     fn check_all_keys(&self, model: ConsistencyModel, budget: &Budget) -> GuaranteeResult {
@@ -290,7 +325,10 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
     /// that `model` holds.
     fn has_order_for(&self, model: ConsistencyModel, budget: &Budget) -> bool {
         let registers = self.registers;
-        let are_sequential = |registers| orders::are_sequential(registers, self.initial, budget);
+        let are_sequential = |registers| {
+            let steps = orders::steps_of(registers, self.initial, Refusals::Ignored);
+            orders::easy_order(&steps, budget).is_some()
+        };
         *self.has_order.get_or_init(|| are_sequential(registers))
             || (model == ConsistencyModel::Coherence && registers.chunks(1).all(are_sequential))
     }

@@ -345,6 +345,7 @@ impl ReadsFromHistory {
                 call: own.call,
                 ret: own.ret,
                 expects,
+                differs_from: None,
                 stores: write.map(ValueId),
                 is_required: true,
                 is_final_read: false,

@@ -16,9 +16,10 @@ mod search;
 mod sources;
 mod step;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::objects::{Object, OperationSpan};
+use crate::common::sort;
 use crate::engines::{Budget, Problem};
 use crate::history::{NEVER, OpId, ValueId};
 use crate::model::{Call, CasRegister, RegisterOperation};
@@ -56,22 +57,33 @@ pub(super) fn has_quick_order(steps: &[Step], budget: &Budget) -> bool {
     attempts.any(|real_time| quick_order(steps, real_time, budget).is_some())
 }
 
-/// Returns whether `registers` are shown to be sequentially consistent, whichever values repeat.
-pub(super) fn are_sequential(
-    registers: &[Object<'_>],
-    initial: Option<ValueId>,
-    budget: &Budget,
-) -> bool {
-    let steps = steps_of(registers, initial);
-    // The linearizations of all registers combine into one order (Herlihy & Wing 1990, theorem 1).
-    // That keeps each session's order only if real time does, which equal times can prevent.
-    let is_session_order_in_real_time =
-        steps.is_sorted_by(|step, next| step.process != next.process || step.ret < next.call);
-    let is_linearizable = |register: &Object<'_>| {
-        linearization(&steps_of(std::slice::from_ref(register), initial), budget).is_some()
-    };
-    let can_combine = is_session_order_in_real_time || registers.len() == 1;
-    has_quick_order(&steps, budget) || (can_combine && registers.iter().all(is_linearizable))
+/// Returns a sequential order of `steps` whichever values repeat, if one is found quickly.
+pub(super) fn easy_order(steps: &[Step], budget: &Budget) -> Option<Vec<u32>> {
+    let mut attempts = [RealTime::Writes, RealTime::Ignored].into_iter();
+    let found = attempts.find_map(|real_time| quick_order(steps, real_time, budget));
+    found.or_else(|| combined_linearizations(steps, budget))
+}
+
+/// Combines the linearizations of all registers into one order (Herlihy & Wing 1990, theorem 1). That
+/// keeps each session's order only if real time does, which equal times can prevent.
+fn combined_linearizations(steps: &[Step], budget: &Budget) -> Option<Vec<u32>> {
+    let mut by_key: Vec<u32> = (0..steps.len() as u32).collect();
+    sort::by_key(&mut by_key, |number| steps[*number as usize].key);
+    let mut points: Vec<(u32, u32)> = Vec::with_capacity(steps.len());
+    for numbers in
+        by_key.chunk_by(|one, next| steps[*one as usize].key == steps[*next as usize].key)
+    {
+        let register: Vec<Step> =
+            numbers.iter().map(|number| Step { key: 0, ..steps[*number as usize] }).collect();
+        let mut now = 0;
+        for index in linearization(&register, budget)? {
+            now = now.max(register[index as usize].call);
+            points.push((now, numbers[index as usize]));
+        }
+    }
+    sort::by_key(&mut points, |(point, _)| *point);
+    let order: Vec<u32> = points.into_iter().map(|(_, number)| number).collect();
+    is_valid_order(steps, &order).then_some(order)
 }
 
 /// Returns guesses of the writes that the reads of `register` returned. Each comes from an order in
@@ -81,7 +93,7 @@ pub(super) fn guess_sources(
     initial: Option<ValueId>,
     budget: &Budget,
 ) -> impl Iterator<Item = GuessedSources> {
-    let steps = steps_of(std::slice::from_ref(register), initial);
+    let steps = steps_of(std::slice::from_ref(register), initial, Refusals::Ignored);
     let attempts = [Some(RealTime::WritesAndFinalReads), Some(RealTime::Writes), None];
     attempts.into_iter().filter_map(move |attempt| {
         let order = match attempt {
@@ -115,7 +127,8 @@ fn quick_order(steps: &[Step], real_time: RealTime, budget: &Budget) -> Option<V
 /// Returns a linearization of the `steps` of one register, if the engines find one quickly.
 fn linearization(steps: &[Step], budget: &Budget) -> Option<Vec<u32>> {
     // The engines expect every written value to have an ordinary ID.
-    let values = steps.iter().flat_map(|step| [step.expects, step.stores]).flatten();
+    let values =
+        steps.iter().flat_map(|step| [step.expects, step.stores, step.differs_from]).flatten();
     let largest = values.filter(|value| *value != INITIAL).map(|value| value.0).max();
     let start = ValueId(largest.unwrap_or(0) + 1);
     let ordinary = |value| if value == INITIAL { start } else { value };
@@ -125,11 +138,14 @@ fn linearization(steps: &[Step], budget: &Budget) -> Option<Vec<u32>> {
             (Some(expected), Some(new)) => RegisterOperation::Cas(expected, new),
             (Some(value), None) => RegisterOperation::Read(value),
             (None, Some(value)) => RegisterOperation::Write(value),
-            (None, None) => RegisterOperation::ReadUnknown,
+            (None, None) => step
+                .differs_from
+                .map(ordinary)
+                .map_or(RegisterOperation::ReadUnknown, RegisterOperation::CasMismatch),
         };
         calls.push(Call { id: OpId(number), operation, call: step.call, ret: step.ret });
     }
-    crate::common::sort::by_key(&mut calls, |call| call.call);
+    sort::by_key(&mut calls, |call| call.call);
     let problem = Problem { specification: &CasRegister::plain(), start: &start, calls: &calls };
     let (base, each) = LINEARIZATION_STEPS;
     let budget = budget.capped(base + each * calls.len() as u64);
@@ -155,7 +171,7 @@ fn is_valid_order(steps: &[Step], order: &[u32]) -> bool {
     };
     let replayed = verifier::verify(order.iter().copied(), steps.len(), call_at, |step| {
         let value = &mut values[step.key as usize];
-        if step.expects.is_some_and(|expected| expected != *value) {
+        if !step.is_possible_with(*value) {
             return Err(format!("{value:?}"));
         }
         *value = step.stores.unwrap_or(*value);
@@ -169,8 +185,19 @@ fn is_valid_order(steps: &[Step], order: &[u32]) -> bool {
     replayed.is_ok() && verifier::keeps_client_order(order.iter().map(of_client))
 }
 
+/// Whether the steps include the conditions that [refusals](super::objects::Refusal) reveal.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Refusals {
+    Checked,
+    Ignored,
+}
+
 /// Returns the reads and writes of `registers`, which start with the value `initial`.
-fn steps_of(registers: &[Object<'_>], initial: Option<ValueId>) -> Vec<Step> {
+pub(super) fn steps_of(
+    registers: &[Object<'_>],
+    initial: Option<ValueId>,
+    refusals: Refusals,
+) -> Vec<Step> {
     let mut steps = Vec::new();
     for (key, register) in (0u32..).zip(registers) {
         // Unless a write stores the initial value, the reads of it are recorded as reads of `NIL`.
@@ -184,11 +211,26 @@ fn steps_of(registers: &[Object<'_>], initial: Option<ValueId>) -> Vec<Step> {
             call: span.call,
             ret: span.ret,
             expects: expects.map(named),
+            differs_from: None,
             stores: stores.map(named),
             is_required: span.is_acknowledged,
             is_final_read: false,
         };
-        for write in &register.writes {
+        let mut refused = FxHashSet::default();
+        for refusal in register.refusals.iter().filter(|_| refusals == Refusals::Checked) {
+            refused.insert(refusal.span.id);
+            steps.push(match refusal.expected {
+                // A register with an initial value is not `nil` at the start.
+                Some(ValueId::NIL) if initial != Some(ValueId::NIL) => {
+                    Step { differs_from: Some(ValueId::NIL), ..step(refusal.span, None, None) }
+                }
+                Some(expected) => {
+                    Step { differs_from: Some(named(expected)), ..step(refusal.span, None, None) }
+                }
+                None => step(refusal.span, Some(ValueId::NIL), None),
+            });
+        }
+        for write in register.writes.iter().filter(|write| !refused.contains(&write.span.id)) {
             steps.push(step(write.span, write.found, Some(write.value)));
         }
         for read in &register.reads {
@@ -196,7 +238,7 @@ fn steps_of(registers: &[Object<'_>], initial: Option<ValueId>) -> Vec<Step> {
             steps.push(Step { is_final_read, ..step(read.span, Some(read.value()), None) });
         }
     }
-    crate::common::sort::by_key(&mut steps, |step| step.call);
-    crate::common::sort::by_key(&mut steps, |step| step.process);
+    sort::by_key(&mut steps, |step| step.call);
+    sort::by_key(&mut steps, |step| step.process);
     steps
 }

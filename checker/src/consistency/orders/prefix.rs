@@ -117,9 +117,11 @@ impl<'a> Prefix<'a> {
 
     /// Returns whether the register holds the value that `step` expects, if it expects one.
     pub(super) fn has_expected_value(&self, step: &Step) -> bool {
-        let write = self.steps.get(self.current_version(step.key) as usize);
-        let value = write.and_then(|write| write.stores).unwrap_or(INITIAL);
-        step.expects.is_none_or(|expected| expected == value)
+        step.is_possible_with(self.value_of(self.current_version(step.key)))
+    }
+
+    pub(super) fn value_of(&self, version: u32) -> ValueId {
+        self.steps.get(version as usize).and_then(|write| write.stores).unwrap_or(INITIAL)
     }
 
     /// Appends the head `step`, and then every read that can follow. A read changes nothing, so

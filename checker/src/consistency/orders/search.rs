@@ -203,6 +203,9 @@ impl<'a> Search<'a> {
         }
         let first_awaited = self.awaited.len();
         for &version in self.sources.candidates(step) {
+            if !step.is_possible_with(self.prefix.value_of(version)) {
+                continue;
+            }
             let write = self.prefix.write_of(version);
             match self.prefix.overwriter(version) {
                 Some(overwriter) => {

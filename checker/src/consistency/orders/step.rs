@@ -17,11 +17,20 @@ pub(in crate::consistency) struct Step {
     pub(in crate::consistency) ret: u32,
     /// The value that the register must hold before this step.
     pub(in crate::consistency) expects: Option<ValueId>,
+    /// A value that the register must not hold, for a compare-and-set that was refused.
+    pub(in crate::consistency) differs_from: Option<ValueId>,
     /// The value that the register holds after this step.
     pub(in crate::consistency) stores: Option<ValueId>,
     /// Whether an order must contain this step. It may omit an indeterminate write.
     pub(in crate::consistency) is_required: bool,
     pub(in crate::consistency) is_final_read: bool,
+}
+
+impl Step {
+    /// Returns whether the step is possible while its register holds `value`.
+    pub(super) fn is_possible_with(&self, value: ValueId) -> bool {
+        self.expects.is_none_or(|expected| expected == value) && self.differs_from != Some(value)
+    }
 }
 
 /// Selects the steps that must follow every step that completed before they were invoked.
@@ -36,10 +45,11 @@ pub(in crate::consistency) enum RealTime {
 
 impl RealTime {
     pub(super) fn applies_to(self, step: &Step) -> bool {
+        let is_update = step.stores.is_some() || step.differs_from.is_some();
         match self {
             RealTime::Ignored => false,
-            RealTime::Writes => step.stores.is_some(),
-            RealTime::WritesAndFinalReads => step.stores.is_some() || step.is_final_read,
+            RealTime::Writes => is_update,
+            RealTime::WritesAndFinalReads => is_update || step.is_final_read,
         }
     }
 }

@@ -244,5 +244,5 @@ fn replay(
         }
         Ok(())
     });
-    verified.ok().map(|()| revisions)
+    verified.ok().map(|_| revisions)
 }

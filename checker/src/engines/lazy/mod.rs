@@ -20,10 +20,13 @@
 //! - *Counting.* Identical indeterminate operations differ only in their invocation time, so a
 //!   configuration just counts how many have taken effect ([`packed_counters`]).
 //!
+//! Before it searches, the engine tries to refute the history by counting updates ([`count`]).
+//!
 //! The search chooses only which writes and compare-and-sets take effect, and before which return.
 //! The rest of the order is derived once the search succeeds ([`full_order`]).
 
 mod action;
+mod count;
 mod dominance_memo;
 mod full_order;
 mod last_use;
@@ -40,12 +43,44 @@ use crate::engines::{Budget, Outcome};
 use crate::history::ValueId;
 use crate::model::{Call, RegisterOperation};
 
+pub(super) use count::find_shortage;
 use preprocess::PreparedHistory;
 use solve::{LimitReached, PauseSettings, solve};
+
+/// Step limit for finding an earlier violation than one that counting has proved: a base amount, plus
+/// an amount per operation.
+const EARLIER_VIOLATION_STEPS: (u64, u64) = (50_000, 20);
 
 /// Checks whether `calls`, in invocation order, is linearizable on a register that initially holds
 /// `start`. Returns `None` if any of them is not a register operation.
 pub(crate) fn decide<O>(
+    start: ValueId,
+    calls: &[Call<O>],
+    as_register: impl Fn(&O) -> Option<RegisterOperation>,
+    budget: &Budget,
+) -> Option<Outcome<ValueId>> {
+    let Some(shortage) = find_shortage(start, calls, &as_register) else {
+        return search(start, calls, as_register, budget);
+    };
+    let (base, each) = EARLIER_VIOLATION_STEPS;
+    let short = budget.capped(base + each * calls.len() as u64);
+    let searched = search(start, calls, as_register, &short);
+    budget.spend(short.steps_used() as usize);
+    match searched? {
+        Outcome::Violation { stuck, states } if calls[stuck as usize].ret <= shortage.end => {
+            Some(Outcome::Violation { stuck, states })
+        }
+        // The verifier checks an order, but not the count.
+        order @ Outcome::Linearizable(_) => Some(order),
+        Outcome::Violation { .. } | Outcome::Exhausted { .. } => {
+            let stuck = calls.iter().position(|call| call.ret == shortage.end)? as u32;
+            Some(Outcome::Violation { stuck, states: Vec::new() })
+        }
+    }
+}
+
+/// Like [`decide`], without counting.
+fn search<O>(
     start: ValueId,
     calls: &[Call<O>],
     as_register: impl Fn(&O) -> Option<RegisterOperation>,

@@ -22,11 +22,11 @@ use super::written_pieces::{WrittenPieces, content_length};
 use super::{Contradiction, UniqueValuesError, register};
 use crate::engines::{Budget, BudgetMeter, Outcome, Problem, brute};
 use crate::history::{NEVER, ValueId};
-use crate::model::{Call, Content, Kv, KvOperation, RegisterOperation, Specification};
+use crate::model::{Call, Content, KeyOperation, Kv, Specification};
 
-use KvOperation::{Append, Get, Put};
+use KeyOperation::{Append, Cas, CasMismatch, Get, Put};
 
-type Op = Call<KvOperation>;
+type Op = Call<KeyOperation>;
 
 /// Limits for guessing: the number of appends with repeated values, and the number of guesses.
 const MAX_REPEATED_APPENDS: usize = 6;
@@ -91,25 +91,11 @@ impl Guess {
     }
 }
 
-/// Checks a key that has only puts and gets, by treating it as a register.
+/// Checks a key without appends, by treating it as a register.
 fn decide_as_register(calls: &[Op], start: ValueId, budget: &Budget) -> Option<Outcome<Content>> {
-    let translate = |call: &Op| {
-        let operation = match call.operation {
-            Get(Content::Whole(value)) => RegisterOperation::Read(value),
-            Put(Content::Whole(value)) => RegisterOperation::Write(value),
-            _ => return None,
-        };
-        Some(Call { id: call.id, operation, call: call.call, ret: call.ret })
-    };
+    let translate = |call: &Op| Some(call.with_operation(call.operation.as_register()?));
     let calls: Vec<_> = calls.iter().map(translate).collect::<Option<_>>()?;
-    Some(match register::decide_calls(&calls, start, budget)? {
-        Outcome::Linearizable(order) => Outcome::Linearizable(order),
-        Outcome::Violation { stuck, states } => {
-            let states = states.into_iter().map(Content::Whole).collect();
-            Outcome::Violation { stuck, states }
-        }
-        Outcome::Exhausted { resource, reached } => Outcome::Exhausted { resource, reached },
-    })
+    Some(register::decide_calls(&calls, start, budget)?.map_states(Content::Whole))
 }
 
 /// The history of one key with puts and appends. Each write gets a number, which also identifies
@@ -149,13 +135,17 @@ impl<'a> AppendHistory<'a> {
         let tokens = WrittenPieces::new(start, &calls)?;
         let mut writers = INITIAL_VALUE_INDEX;
         let slot = |call: &Op| match call.operation {
-            Get(_) => NONE,
+            Get(_) => Ok(NONE),
             Put(_) | Append(_) => {
                 writers += 1;
-                writers
+                Ok(writers)
             }
+            Cas(_) | CasMismatch(_) => Err(UniqueValuesError::Unsupported),
         };
-        let slots = calls.iter().map(slot).collect();
+        let mut slots = Vec::with_capacity(calls.len());
+        for slot in calls.iter().map(slot) {
+            slots.push(slot?);
+        }
         Ok(AppendHistory { calls, start, slots, tokens, guess: None, budget })
     }
 
@@ -170,7 +160,7 @@ impl<'a> AppendHistory<'a> {
     fn completed_gets(&self, horizon: u32) -> impl Iterator<Item = (usize, &Content)> {
         self.operations_invoked_up_to(horizon).filter_map(|(index, op, ret)| match &op.operation {
             Get(content) if ret != NEVER => Some((index, content)),
-            Get(_) | Put(_) | Append(_) => None,
+            _ => None,
         })
     }
 
@@ -218,7 +208,7 @@ impl<'a> AppendHistory<'a> {
     fn result_of_get(&self, get: u32) -> Option<&Content> {
         match &self.calls.get(get as usize)?.operation {
             Get(content) => Some(content),
-            Put(_) | Append(_) => None,
+            _ => None,
         }
     }
 

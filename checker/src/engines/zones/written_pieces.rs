@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 use super::UniqueValuesError;
 use super::value_index::INITIAL_VALUE_INDEX;
 use crate::history::ValueId;
-use crate::model::{Call, Content, KvOperation};
+use crate::model::{Call, Content, KeyOperation};
 
 /// The strings or list items that were put or appended to a key, each with the number of its write.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl WrittenPieces {
     /// `calls`. Writes are numbered from 1.
     pub(super) fn new(
         start: &Content,
-        calls: &[Call<KvOperation>],
+        calls: &[Call<KeyOperation>],
     ) -> Result<Self, UniqueValuesError> {
         let mut written: Vec<(&Content, u32)> = Vec::new();
         let mut roots = vec![false];
@@ -83,14 +83,15 @@ impl WrittenPieces {
             written.push((start, INITIAL_VALUE_INDEX));
         }
         for call in calls {
-            let (KvOperation::Put(content) | KvOperation::Append(content)) = &call.operation else {
+            let (KeyOperation::Put(content) | KeyOperation::Append(content)) = &call.operation
+            else {
                 continue;
             };
             if content_length(content) == 0 {
                 return Err(UniqueValuesError::Unsupported);
             }
             written.push((content, roots.len() as u32));
-            roots.push(matches!(call.operation, KvOperation::Put(_)));
+            roots.push(matches!(call.operation, KeyOperation::Put(_)));
         }
         let mut repeated = RepeatedAppends::default();
         let mut merge = |first: u32, other: u32| {

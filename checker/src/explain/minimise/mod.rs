@@ -28,6 +28,7 @@ use std::cell::OnceCell;
 
 use crate::engines::{Budget, Limit};
 use crate::history::{NEVER, OpId};
+use crate::model::problem::Shortage;
 use crate::model::{Call, Specification};
 use subject::{ReplaceablePrefix, StartingPoint, Subject, TypedSubject, kept_calls};
 
@@ -89,6 +90,16 @@ pub(super) struct MinimisedHistory<O> {
     pub(super) before: Vec<OpId>,
     /// Whether shrinking finished, so that no further operation can safely be removed.
     pub(super) is_minimal: bool,
+}
+
+impl<O: Clone> MinimisedHistory<O> {
+    /// Returns those of `calls` that the proof `shortage` counts.
+    pub(super) fn of_count(shortage: &Shortage, calls: &[Call<O>]) -> Self {
+        let mut counted = shortage.updates.clone();
+        counted.extend(shortage.observers.iter().chain(&shortage.openers));
+        let calls = calls.iter().filter(|call| counted.contains(&call.id)).cloned().collect();
+        MinimisedHistory { calls, truncated_at: 0, before: Vec::new(), is_minimal: false }
+    }
 }
 
 /// Shrinks a history that stops being linearizable at the completion of the operation `stuck`.

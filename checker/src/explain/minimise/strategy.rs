@@ -8,6 +8,7 @@ use super::{MAX_READABLE_LEN, MinimisedHistory, ShrinkBudgets, minimise};
 use crate::engines::{Budget, Limit, Prefix, Problem, decide};
 use crate::explain::{Cause, LONG_HISTORY, ProvenCause};
 use crate::history::OpId;
+use crate::model::problem::Shortage;
 use crate::model::{Call, Specification};
 
 /// The shrinker keeps every result as it was recorded, so its counterexample is preferred unless it is
@@ -25,6 +26,16 @@ pub(in crate::explain) struct Violation<'a, S: Specification> {
 }
 
 impl<S: Specification> Violation<'_, S> {
+    /// Returns a proof by counting, if `calls` is hard to read and the proof counts
+    /// indeterminate updates. With those, the shrinker keeps most of the history.
+    pub(in crate::explain) fn count(&self, calls: &[Call<S::Operation>]) -> Option<Shortage> {
+        if self.cause.is_some() || calls.len() <= MAX_READABLE_LEN {
+            return None;
+        }
+        let shortage = (S::ALGORITHMS.count)(self.specification, calls)?;
+        (shortage.end == self.stuck.ret && shortage.indeterminate > 0).then_some(shortage)
+    }
+
     /// Returns the model's own counterexample for `calls`, unless they are already easy to read.
     pub(in crate::explain) fn narrow(
         &self,

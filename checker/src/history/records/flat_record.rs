@@ -23,7 +23,7 @@ use crate::history::value::Value;
 pub(crate) const ROOT: usize = 0;
 
 /// The fields that a mapping may take from an outcome field.
-const SIGNAL_FIELDS: [(RecordField, Signal); 5] = [
+pub(crate) const SIGNAL_FIELDS: [(RecordField, Signal); 5] = [
     (RecordField::Outcome, Signal::Status),
     (RecordField::IsUnknown, Signal::Unknown),
     (RecordField::IsOk, Signal::Ok),

@@ -5,6 +5,7 @@
 
 use super::vocabulary::is_named;
 use crate::history::event::EventType;
+use crate::history::value::Value;
 
 /// What a field says about the outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -179,4 +180,10 @@ pub(crate) fn parse_phase(text: &str) -> Option<EventType> {
         }
         _ => None,
     }
+}
+
+/// Returns whether the message `error` speaks of a timeout.
+pub(crate) fn mentions_timeout(error: &Value) -> bool {
+    let message = error.name().to_lowercase();
+    ["timeout", "timed", "deadline"].iter().any(|word| message.contains(word))
 }

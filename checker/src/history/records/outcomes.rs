@@ -94,6 +94,10 @@ pub(crate) struct Conventions<'a> {
     writes_false_ok: bool,
     /// Whether `Found` is written only when it is true.
     omits_false_found: bool,
+    /// Whether `Found` is ever true for a delete.
+    has_found_delete: bool,
+    /// Whether `Found` is false for another update, such as a put, which shows that it may be unset.
+    has_unset_found: bool,
 }
 
 impl<'a> Conventions<'a> {
@@ -132,6 +136,22 @@ impl<'a> Conventions<'a> {
             writes_false_ok: any(&|it| it.signals.ok == Some(false)),
             omits_false_found: any(&|it| it.signals.found == Some(true))
                 && !any(&|it| it.signals.found == Some(false)),
+            has_found_delete: any(&|it| &*it.f == "delete" && it.signals.found == Some(true)),
+            has_unset_found: any(&|it| {
+                matches!(
+                    FunctionKind::of(&it.f),
+                    FunctionKind::Update | FunctionKind::CompareAndSet
+                ) && &*it.f != "delete"
+                    && it.signals.found == Some(false)
+            }),
+        }
+    }
+
+    /// Returns whether a delete with these `signals` found a value, if the history says so.
+    fn result_of_delete(&self, signals: &Signals) -> Option<bool> {
+        match self.has_found_delete {
+            true => signals.found.or(self.omits_false_found.then_some(false)),
+            false => signals.found.filter(|_| !self.has_unset_found),
         }
     }
 
@@ -169,7 +189,8 @@ impl<'a> Conventions<'a> {
             ) => Indeterminate,
             (Some(Status::Absent), Contains) => Returned(false),
             (Some(Status::Absent), Read) if is_mapped || is_zero || found == Some(false) => Absent,
-            (Some(Status::Absent), _) if kind == Read || &**f == "delete" => Succeeded,
+            (Some(Status::Absent), Read) => Succeeded,
+            (Some(Status::Absent), _) if &**f == "delete" => Returned(false),
             (Some(Status::Error | Status::Absent), _)
                 if is_mapped || !signals.is_stated || ok == Some(false) =>
             {
@@ -194,6 +215,7 @@ impl<'a> Conventions<'a> {
                     Indeterminate
                 }
                 (Read, _, Some(false)) => Absent,
+                _ if &**f == "delete" => self.result_of_delete(signals).map_or(Succeeded, Returned),
                 _ => Succeeded,
             },
         }

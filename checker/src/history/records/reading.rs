@@ -59,6 +59,9 @@ pub(crate) struct Reading {
     /// The number of records to which each rule applied.
     pub(crate) rules: BTreeMap<Rule, usize>,
     pub(crate) outcomes: OutcomeCounts,
+    /// The standard fields that the records have, but only with the value null. `None` if the reader
+    /// does not track that.
+    pub(crate) null_fields: Option<Vec<String>>,
     /// The aliases in `--map` that no record has, or `None` if no mapping was applied.
     pub(crate) unmatched: Option<Vec<String>>,
     /// Likewise, an error for each path in `--map` that no record has.
@@ -79,9 +82,11 @@ impl Reading {
         for (outcome, records) in &other.outcomes {
             *self.outcomes.entry(outcome.clone()).or_default() += records;
         }
-        for (ours, theirs) in
-            [(&mut self.unmatched, &other.unmatched), (&mut self.path_errors, &other.path_errors)]
-        {
+        for (ours, theirs) in [
+            (&mut self.unmatched, &other.unmatched),
+            (&mut self.path_errors, &other.path_errors),
+            (&mut self.null_fields, &other.null_fields),
+        ] {
             if let Some(theirs) = theirs {
                 ours.get_or_insert_with(|| theirs.clone()).retain(|entry| theirs.contains(entry));
             }

@@ -216,7 +216,10 @@ impl<'m> RowBuilder<'m> {
         let stated = |kind| RecordType { kind, is_stated: true };
         let unstated = |kind| RecordType { kind, is_stated: false };
         self.has_codes |= matches!(word, Datum::Int(_));
-        if let Some(Alias::Type(kind)) = self.type_alias(word) {
+        // An alias such as `fail=false` is meant for outcomes, not for the `Kind` of Porcupine's `Event`.
+        let is_detected_kind = self.mapping.is_detected(RecordField::Type)
+            && matches!(word, Datum::Other(Value::Bool(_)) | Datum::Int(0 | 1));
+        if !is_detected_kind && let Some(Alias::Type(kind)) = self.type_alias(word) {
             return Some(unstated(kind));
         }
         match word {

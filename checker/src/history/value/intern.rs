@@ -156,8 +156,7 @@ impl ValueTable {
         self.slots.len() < self.data.len()
     }
 
-    fn intern_text(&mut self, text: &str) -> ValueId {
-        let hash = FxBuildHasher.hash_one(text) as u32;
+    fn intern_text(&mut self, text: &str, hash: u32) -> ValueId {
         let is_equal = |entry: &TableEntry| matches!(entry, TableEntry::Atom(Value::Text(own)) if **own == *text);
         self.look_up(hash, is_equal)
             .unwrap_or_else(|| self.push(hash, TableEntry::Atom(Value::text(text))))
@@ -187,7 +186,7 @@ impl ValueTable {
 
     /// Loads the texts of `ids` into the CPU's cache. A loop this short waits for many loads at once,
     /// which the loop that compares the texts cannot.
-    fn preload(&self, ids: &[ValueId]) {
+    pub(crate) fn preload(&self, ids: &[ValueId]) {
         let ends = |id: &ValueId| match self.atom(*id)? {
             Value::Text(text) => {
                 Some(Arc::strong_count(text) + usize::from(text.bytes().next_back()?))
@@ -208,6 +207,7 @@ impl ValueTable {
         self.preload(
             &hashes.iter().filter_map(|hash| self.look_up(*hash, |_| true)).collect::<Vec<_>>(),
         );
+        let mut hashes = hashes.into_iter();
         for entry in other.data {
             let id = match entry {
                 // A list's items are interned before the list itself, so their ids are already
@@ -215,7 +215,10 @@ impl ValueTable {
                 TableEntry::List(items) => {
                     self.intern_items(items.iter().map(|item| ids.translate(*item)).collect())
                 }
-                TableEntry::Deferred(range) => self.intern_text(&other.deferred_text[range]),
+                TableEntry::Deferred(range) => {
+                    let hash = hashes.next().expect("each deferred text has a hash");
+                    self.intern_text(&other.deferred_text[range], hash)
+                }
                 atom @ TableEntry::Atom(_) => self.insert(atom),
             };
             ids.ids.push(id);

@@ -141,7 +141,10 @@ impl<'a> RegisterDecoder<'a> {
                 (value, _) => Read(value),
             }),
             (RegisterFunction::Write, _) => Some(Write(operation.input_id())),
-            (RegisterFunction::Cas, _) => Some(decode_cas(self.history, operation)?),
+            (RegisterFunction::Cas, _) => Some(match decode_cas(self.history, operation)? {
+                (expected, Some(new)) => Cas(expected, new),
+                (expected, None) => CasMismatch(expected),
+            }),
             (RegisterFunction::Unknown, _) => {
                 return Err(self.unsupported_function_error(operation));
             }
@@ -158,21 +161,22 @@ impl<'a> RegisterDecoder<'a> {
 }
 
 /// Decodes a `cas`, whose argument is `[expected new]`. A result of the same pair, `true` or `nil`
-/// means that it succeeded, and `false` that the comparison failed.
-fn decode_cas(
+/// means that it succeeded, and `false` that the comparison failed. Returns the expected value, and
+/// the new one unless the comparison failed.
+pub(super) fn decode_cas(
     history: &History,
     operation: Operation<'_>,
-) -> Result<RegisterOperation, ModelError> {
+) -> Result<(ValueId, Option<ValueId>), ModelError> {
     let Some(&[expected, new]) = history.values().items(operation.input_id()) else {
         return Err(malformed_argument_error(operation, "a pair [expected new]"));
     };
     let output = operation.output_id();
     match history.values().atom(output) {
         _ if operation.outcome() != Outcome::Ok || output == operation.input_id() => {
-            Ok(Cas(expected, new))
+            Ok((expected, Some(new)))
         }
-        Some(Value::Nil | Value::Bool(true)) => Ok(Cas(expected, new)),
-        Some(Value::Bool(false)) => Ok(CasMismatch(expected)),
+        Some(Value::Nil | Value::Bool(true)) => Ok((expected, Some(new))),
+        Some(Value::Bool(false)) => Ok((expected, None)),
         _ => Err(malformed_result_error(
             operation,
             "the result true, false, or its [expected new] argument",

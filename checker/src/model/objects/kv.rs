@@ -1,21 +1,23 @@
-//! Key-value store model with `get`, `put`, `append` and `delete`, checked one key at a time. It
-//! covers the MIT 6.824 labs and append-only lists.
+//! Key-value store model with `get`, `put`, `append`, `delete` and `cas`, checked one key at a
+//! time. It covers the MIT 6.824 labs and append-only lists.
 //!
 //! Stores differ in what `append` does to an empty key, so this is inferred per key. If a get
 //! returned a list or a put wrote one, the key holds lists, and a single value `x` means `[x]`.
 //! Otherwise appends concatenate text, and a number stands for its digits. If a key is never
 //! appended to, its values are compared as they are. `nil`, `""` and `[]` all denote an empty key.
+//!
+//! A `delete` that returned `false` found nothing, and so counts as a get of an empty key. That one
+//! found a value is not checked.
 
 use std::sync::Arc;
 
-use indexmap::IndexMap;
-use rustc_hash::FxBuildHasher;
-
 use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
 use crate::model::cause::{Case, Diagnosed, ProvenCause};
+use crate::model::objects::cas_register::decode_cas;
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
-    Call, ModelError, Part, RegisterOperation, Specification, split_by_key, unknown_function_error,
+    Call, CallsOfKey, ModelError, Part, RegisterOperation, Specification, calls_by_key,
+    unknown_function_error,
 };
 
 /// Specification of one key of a key-value store.
@@ -23,7 +25,7 @@ use crate::model::{
 #[doc(hidden)]
 pub struct Kv {
     content_type: ContentType,
-    /// The results of all gets, sorted, without any that is a prefix of another. `None` until
+    /// The contents that gets returned or that were compared, sorted, without any that is a prefix of another. `None` until
     /// [`Specification::focus`] sets it.
     seen: Option<Arc<[Content]>>,
 }
@@ -54,16 +56,31 @@ pub enum Content {
 /// An operation on a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[doc(hidden)]
-pub enum KvOperation {
+#[non_exhaustive]
+pub enum KeyOperation {
     /// A get that returned this content.
     Get(Content),
     /// A put that replaced the content.
     Put(Content),
     /// An append of this suffix.
     Append(Content),
+    /// A successful compare-and-set, with the expected content and the new one.
+    Cas(Box<[Content; 2]>),
+    /// A compare-and-set that expected this content but found another.
+    CasMismatch(Content),
 }
 
-use KvOperation::{Append, Get, Put};
+use KeyOperation::{Append, Cas, CasMismatch, Get, Put};
+
+/// An operation with the IDs of its values, whose content type is not known yet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RecordedOperation {
+    Get(ValueId),
+    Put(ValueId),
+    Append(ValueId),
+    Cas(ValueId, ValueId),
+    CasMismatch(ValueId),
+}
 
 /// The operation that a function name denotes.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +89,7 @@ enum KvFunction {
     Put,
     Append,
     Delete,
+    Cas,
     Unknown,
 }
 
@@ -82,73 +100,96 @@ impl KvFunction {
             "put" | "write" | "w" => KvFunction::Put,
             "append" => KvFunction::Append,
             "delete" => KvFunction::Delete,
+            "cas" => KvFunction::Cas,
             _ => KvFunction::Unknown,
         }
     }
 }
 
-/// The facts about a key's operations that determine its [`ContentType`].
-#[derive(Clone, Copy, Debug, Default)]
-struct KeyUsage {
-    has_append: bool,
-    has_list: bool,
-}
-
-impl KeyUsage {
-    fn specification(self) -> Kv {
-        let content_type = match self {
-            KeyUsage { has_append: false, .. } => ContentType::Whole,
-            KeyUsage { has_list: true, .. } => ContentType::List,
-            KeyUsage { has_list: false, .. } => ContentType::Text,
-        };
-        Kv { content_type, seen: None }
-    }
+/// Returns whether `operation` is a `delete` whose result says that it found nothing.
+pub(crate) fn found_nothing(history: &History, operation: Operation<'_>) -> bool {
+    operation.f() == "delete"
+        && operation.outcome() == Outcome::Ok
+        && operation.output_id() != operation.input_id()
+        && history.values().atom(operation.output_id()) == Some(&Value::Bool(false))
 }
 
 pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<Kv>>, ModelError> {
+    Ok(recorded_keys(history)?.into_iter().map(|key| decode_key(history, &key)).collect())
+}
+
+/// Groups the operations by key, for [`decode_key`].
+pub(crate) fn recorded_keys(
+    history: &History,
+) -> Result<Vec<CallsOfKey<RecordedOperation>>, ModelError> {
     let functions: Vec<KvFunction> = history.functions().map(KvFunction::named).collect();
-    let mut keys: IndexMap<Option<ValueId>, KeyUsage, FxBuildHasher> = IndexMap::default();
-    let is_list = |value| history.values().items(value).is_some();
-    for operation in history.operations() {
-        let usage = keys.entry(operation.key_id()).or_default();
-        match functions[operation.function_id()] {
-            KvFunction::Get => usage.has_list |= is_list(operation.output_id()),
-            KvFunction::Put => usage.has_list |= is_list(operation.input_id()),
-            KvFunction::Append => usage.has_append = true,
-            KvFunction::Delete | KvFunction::Unknown => {}
+    calls_by_key(history, |operation| {
+        Ok(Some(match functions[operation.function_id()] {
+            KvFunction::Get if operation.outcome() == Outcome::Info => return Ok(None),
+            KvFunction::Get => RecordedOperation::Get(operation.output_id()),
+            KvFunction::Put => RecordedOperation::Put(operation.input_id()),
+            KvFunction::Append => RecordedOperation::Append(operation.input_id()),
+            KvFunction::Delete if found_nothing(history, operation) => {
+                RecordedOperation::Get(ValueId::NIL)
+            }
+            KvFunction::Delete => RecordedOperation::Put(ValueId::NIL),
+            KvFunction::Cas => match decode_cas(history, operation)? {
+                (expected, Some(new)) => RecordedOperation::Cas(expected, new),
+                (expected, None) => RecordedOperation::CasMismatch(expected),
+            },
+            KvFunction::Unknown => return Err(unknown_function_error(operation, "kv")),
+        }))
+    })
+}
+
+/// Infers the content type of one key, and converts the values of its operations to that type.
+pub(crate) fn decode_key(history: &History, key: &CallsOfKey<RecordedOperation>) -> Part<Kv> {
+    let mut whole_values = Vec::with_capacity(key.calls.len());
+    let mut appended = Vec::new();
+    for call in key.calls.iter().chain(&key.failed) {
+        match call.operation {
+            RecordedOperation::Get(value)
+            | RecordedOperation::Put(value)
+            | RecordedOperation::CasMismatch(value) => whole_values.push(value),
+            RecordedOperation::Cas(expected, new) => whole_values.extend([expected, new]),
+            RecordedOperation::Append(value) => appended.push(value),
         }
     }
-    let mut parts = split_by_key(history, &KeyUsage::default().specification(), |operation| {
-        let kv = keys[&operation.key_id()].specification();
-        kv.decode_operation(history, functions[operation.function_id()], operation)
-    })?;
-    // Both lists have the keys in order of first occurrence.
-    for (part, usage) in parts.iter_mut().zip(keys.values()) {
-        part.specification = usage.specification();
+    let values = history.values();
+    if !appended.is_empty() {
+        values.preload(&whole_values);
+        values.preload(&appended);
     }
-    Ok(parts)
+    let content_type = if appended.is_empty() {
+        ContentType::Whole
+    } else if whole_values.iter().any(|value| values.items(*value).is_some()) {
+        ContentType::List
+    } else {
+        ContentType::Text
+    };
+    let kv = Kv { content_type, seen: None };
+    let decode = |call: &Call<RecordedOperation>| {
+        call.with_operation(kv.decode_operation(history, call.operation))
+    };
+    let calls = key.calls.iter().map(decode).collect();
+    let failed = key.failed.iter().map(decode).collect();
+    Part { key: key.key.clone(), specification: kv, calls, failed }
 }
 
 impl Kv {
-    fn decode_operation(
-        &self,
-        history: &History,
-        function: KvFunction,
-        operation: Operation<'_>,
-    ) -> Result<Option<KvOperation>, ModelError> {
-        let input = operation.input_id();
-        Ok(Some(match function {
-            KvFunction::Get if operation.outcome() == Outcome::Info => return Ok(None),
-            KvFunction::Get => Get(self.decode_content(history, operation.output_id())),
-            KvFunction::Put => Put(self.decode_content(history, input)),
+    fn decode_operation(&self, history: &History, operation: RecordedOperation) -> KeyOperation {
+        let content = |value| self.decode_content(history, value);
+        match operation {
+            RecordedOperation::Get(value) => Get(content(value)),
+            RecordedOperation::Put(value) => Put(content(value)),
             // The appended value is one item, even if it is itself a list.
-            KvFunction::Append if self.content_type == ContentType::List => {
-                Append(Content::List(Arc::from([input])))
+            RecordedOperation::Append(item) if self.content_type == ContentType::List => {
+                Append(Content::List(Arc::from([item])))
             }
-            KvFunction::Append => Append(self.decode_content(history, input)),
-            KvFunction::Delete => Put(self.init()),
-            KvFunction::Unknown => return Err(unknown_function_error(operation, "kv")),
-        }))
+            RecordedOperation::Append(value) => Append(content(value)),
+            RecordedOperation::Cas(expected, new) => Cas(Box::new([expected, new].map(content))),
+            RecordedOperation::CasMismatch(expected) => CasMismatch(content(expected)),
+        }
     }
 
     fn decode_content(&self, history: &History, value: ValueId) -> Content {
@@ -175,10 +216,13 @@ impl Kv {
     }
 }
 
-/// Returns the results of completed gets, sorted, without those that are a prefix of another.
-fn longest_get_results(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
-    let got = |call: &Call<KvOperation>| match &call.operation {
+/// Returns the results of completed gets and the contents that were compared, sorted, without those
+/// that are a prefix of another.
+fn longest_observed_contents(calls: &[Call<KeyOperation>]) -> Arc<[Content]> {
+    let got = |call: &Call<KeyOperation>| match &call.operation {
         Get(content) if call.ret != NEVER => Some(content.clone()),
+        Cas(pair) => Some(pair[0].clone()),
+        CasMismatch(expected) => Some(expected.clone()),
         Get(_) | Put(_) | Append(_) => None,
     };
     let mut gets: Vec<Content> = calls.iter().filter_map(got).collect();
@@ -205,12 +249,28 @@ impl Kv {
     }
 }
 
-impl KvOperation {
-    /// Converts a get or put of an opaque value to the equivalent register operation.
+impl KeyOperation {
+    /// Returns the content that the operation replaces the state with, if it does.
+    pub(crate) fn replacement(&self) -> Option<&Content> {
+        match self {
+            Put(content) => Some(content),
+            Cas(pair) => Some(&pair[1]),
+            Get(_) | Append(_) | CasMismatch(_) => None,
+        }
+    }
+
+    /// Converts an operation on opaque values to the equivalent register operation.
     pub(crate) fn as_register(&self) -> Option<RegisterOperation> {
         match *self {
             Get(Content::Whole(value)) => Some(RegisterOperation::Read(value)),
             Put(Content::Whole(value)) => Some(RegisterOperation::Write(value)),
+            Cas(ref pair) => match **pair {
+                [Content::Whole(expected), Content::Whole(new)] => {
+                    Some(RegisterOperation::Cas(expected, new))
+                }
+                _ => None,
+            },
+            CasMismatch(Content::Whole(expected)) => Some(RegisterOperation::CasMismatch(expected)),
             _ => None,
         }
     }
@@ -251,7 +311,7 @@ impl Content {
 }
 
 impl Specification for Kv {
-    type Operation = KvOperation;
+    type Operation = KeyOperation;
     type State = Content;
 
     const ALGORITHMS: Algorithms<Self> = Self::SPECIALISED;
@@ -264,42 +324,56 @@ impl Specification for Kv {
         }
     }
 
-    fn step(&self, state: &Content, operation: &KvOperation) -> Option<Content> {
+    fn step(&self, state: &Content, operation: &KeyOperation) -> Option<Content> {
         match operation {
             Get(content) => (state == content).then(|| state.clone()),
             Put(content) => Some(self.merge_if_unseen(content.clone())),
             Append(content) => Some(self.merge_if_unseen(state.concatenate(content))),
+            Cas(pair) => (*state == pair[0]).then(|| self.merge_if_unseen(pair[1].clone())),
+            CasMismatch(expected) => (state != expected).then(|| state.clone()),
         }
     }
 
-    fn replayer(&self, start: &Content) -> impl FnMut(&KvOperation) -> bool {
+    fn replayer(&self, start: &Content) -> impl FnMut(&KeyOperation) -> bool {
         // The content is `base`, followed by the appended `text` or `items`.
         let (mut base, mut text, mut items) = (start.clone(), String::new(), Vec::new());
         move |operation| {
-            match (operation, &base) {
-                (Get(Content::Text(got)), Content::Text(base)) => {
-                    return got.strip_prefix(&**base) == Some(&text);
+            let holds = |content: &Content| match (content, &base) {
+                (Content::Text(whole), Content::Text(base)) => {
+                    whole.strip_prefix(&**base) == Some(&text)
                 }
-                (Get(Content::List(got)), Content::List(base)) => {
-                    return got.strip_prefix(&**base) == Some(&items);
+                (Content::List(whole), Content::List(base)) => {
+                    whole.strip_prefix(&**base) == Some(&items)
                 }
-                (Get(got), base) => return got == base,
-                (Append(Content::Text(suffix)), _) => text += suffix,
-                (Append(Content::List(suffix)), _) => items.extend_from_slice(suffix),
-                (Put(content) | Append(content), _) => {
-                    base = content.clone();
-                    text.clear();
-                    items.clear();
+                (whole, base) => whole == base,
+            };
+            let replacement = match operation {
+                Get(got) => return holds(got),
+                CasMismatch(expected) => return !holds(expected),
+                Cas(pair) if !holds(&pair[0]) => return false,
+                Cas(pair) => &pair[1],
+                Append(Content::Text(suffix)) => {
+                    text += suffix;
+                    return true;
                 }
-            }
+                Append(Content::List(suffix)) => {
+                    items.extend_from_slice(suffix);
+                    return true;
+                }
+                Put(content) | Append(content) => content,
+            };
+            base = replacement.clone();
+            text.clear();
+            items.clear();
             true
         }
     }
 
     /// Shrinks the state space by merging all contents that no get can observe, even after appends,
     /// into the single state `Unseen`.
-    fn focus(&self, calls: &[Call<KvOperation>]) -> Option<Self> {
-        let seen = (self.content_type != ContentType::Whole).then(|| longest_get_results(calls))?;
+    fn focus(&self, calls: &[Call<KeyOperation>]) -> Option<Self> {
+        let seen =
+            (self.content_type != ContentType::Whole).then(|| longest_observed_contents(calls))?;
         Some(Kv { content_type: self.content_type, seen: Some(seen) })
     }
 
@@ -307,48 +381,56 @@ impl Specification for Kv {
         usize::from(*state == Content::Unseen)
     }
 
-    fn is_read(&self, operation: &KvOperation) -> bool {
+    fn is_read(&self, operation: &KeyOperation) -> bool {
+        matches!(operation, Get(_) | CasMismatch(_))
+    }
+
+    fn overwrites(&self, operation: &KeyOperation) -> bool {
+        operation.replacement().is_some()
+    }
+
+    fn is_unconditional(&self, operation: &KeyOperation) -> bool {
+        matches!(operation, Put(_) | Append(_))
+    }
+
+    fn returns_state(&self, operation: &KeyOperation) -> bool {
         matches!(operation, Get(_))
     }
 
-    fn overwrites(&self, operation: &KvOperation) -> bool {
-        matches!(operation, Put(_))
-    }
-
-    fn is_unconditional(&self, operation: &KvOperation) -> bool {
-        !self.is_read(operation)
-    }
-
-    fn returns_state(&self, operation: &KvOperation) -> bool {
-        self.is_read(operation)
-    }
-
     /// A get after a put starts with the put's value, and a get after an append contains the
-    /// appended value.
-    fn observes(&self, observer: &KvOperation, mutator: &KvOperation) -> bool {
-        match (observer, mutator) {
-            (Get(got), Put(put)) => got.starts_with(put),
-            (Get(got), Append(appended)) => got.contains(appended),
-            _ => false,
+    /// appended value. So does the expected value of a `cas`. One that failed may be due to any update.
+    fn observes(&self, observer: &KeyOperation, mutator: &KeyOperation) -> bool {
+        let got = match observer {
+            Get(got) => got,
+            Cas(pair) => &pair[0],
+            CasMismatch(_) => return !self.is_read(mutator),
+            Put(_) | Append(_) => return false,
+        };
+        match mutator {
+            Append(appended) => got.contains(appended),
+            _ => mutator.replacement().is_some_and(|new| got.starts_with(new)),
         }
     }
 
-    /// An indeterminate put or append can be dropped if no get result shows its value. In that case
-    /// no get can lie between that operation and the next put, so no result depends on it.
-    fn unneeded(&self, calls: &[Call<KvOperation>]) -> Vec<bool> {
-        let gets: Vec<KvOperation> = match self.content_type {
+    /// An indeterminate update can be dropped if no operation observes it. In that case nothing that
+    /// depends on the state can lie between it and the next put.
+    fn unneeded(&self, calls: &[Call<KeyOperation>]) -> Vec<bool> {
+        if calls.iter().any(|call| matches!(call.operation, CasMismatch(_))) {
+            return vec![false; calls.len()];
+        }
+        let observers: Vec<KeyOperation> = match self.content_type {
             ContentType::Whole => calls.iter().map(|call| call.operation.clone()).collect(),
             // Gets whose result is a prefix of another result can be skipped, because the longer
             // result contains everything that they contain.
             ContentType::Text | ContentType::List => {
-                longest_get_results(calls).iter().cloned().map(Get).collect()
+                longest_observed_contents(calls).iter().cloned().map(Get).collect()
             }
         };
-        let seen = |operation| gets.iter().any(|get| self.observes(get, operation));
+        let seen = |update| observers.iter().any(|observer| self.observes(observer, update));
         calls.iter().map(|call| call.ret == NEVER && !seen(&call.operation)).collect()
     }
 
-    fn diagnose(&self, case: &Case<'_, KvOperation>) -> Option<ProvenCause> {
+    fn diagnose(&self, case: &Case<'_, KeyOperation>) -> Option<ProvenCause> {
         self.proven_cause(case)
     }
 

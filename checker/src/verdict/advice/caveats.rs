@@ -2,10 +2,12 @@
 
 use rustc_hash::FxHashMap;
 
+use crate::consistency::Guarantee;
 use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
 use crate::model::Model;
+use crate::model::objects::kv::found_nothing;
 use crate::transactions::{Answer, Isolation, Level, Order, Report};
-use crate::verdict::guarantees::{Row, Status};
+use crate::verdict::guarantees::{LINEARIZABLE, Row, Status};
 use crate::verdict::input::results::{is_acknowledgement, is_refusal};
 use crate::verdict::input::subject::Subject;
 
@@ -68,6 +70,7 @@ pub(crate) fn unchecked_fields_warning(
             Ignored::Nothing => false,
             Ignored::Argument => contradicts(history, argument, result),
             Ignored::ArgumentAndResult if contradicts(history, argument, ValueId::NIL) => true,
+            Ignored::ArgumentAndResult if found_nothing(history, operation) => false,
             Ignored::Result | Ignored::ArgumentAndResult => has_own_result(history, operation),
             Ignored::Operation => !has_checked_releases,
         };
@@ -83,8 +86,39 @@ pub(crate) fn unchecked_fields_warning(
             Ignored::Operation | Ignored::Nothing => format!("every `{f}` ({call})"),
         });
     }
+    let found_a_value = |operation: &Operation<'_>| {
+        operation.f() == "delete" && operation.output() == Value::Bool(true)
+    };
+    if model == "kv"
+        && history.functions().any(|f| f == "delete")
+        && let Some(delete) = history.operations().find(found_a_value)
+    {
+        let place = delete.return_place().unwrap_or(delete.call_place());
+        unchecked.push(format!("whether a `delete` that returned true found a value ({place})"));
+    }
     (!unchecked.is_empty())
         .then(|| format!("not checked by the model {subject}: {}", unchecked.join(", ")))
+}
+
+/// Returns a warning if a `cas` or `delete` returned `false`, and none of the guarantees in `rows` has
+/// checked that.
+pub(crate) fn unchecked_refusals_warning(history: &History, rows: &[Row]) -> Option<String> {
+    let checking = [LINEARIZABLE, Guarantee::Sequential.as_str(), Guarantee::Coherence.as_str()];
+    if rows.iter().any(|row| row.verdict == Status::Held && checking.contains(&&*row.guarantee)) {
+        return None;
+    }
+    let refusal = history.operations().find(|operation| {
+        found_nothing(history, *operation)
+            || operation.f() == "cas"
+                && operation.outcome() == Outcome::Ok
+                && operation.output() == Value::Bool(false)
+    })?;
+    Some(format!(
+        "not checked by these guarantees: the result false of `{}` ({}); only {} check it",
+        refusal.f(),
+        refusal.return_place()?,
+        checking.join(", ")
+    ))
 }
 
 /// Returns whether the result of `operation` says more than whether it succeeded.

@@ -5,11 +5,15 @@ use rustc_hash::FxHashSet;
 
 use crate::engines::Budget;
 use crate::explain::Cause;
+use crate::history::records::outcome_words::mentions_timeout;
 use crate::history::{History, Operation, Outcome, Value, ValueId};
 use crate::linearizability::{Limit, Options};
+use crate::model::objects::kv::found_nothing;
 use crate::model::{Model, NilRead};
 use crate::transactions::Anomaly;
 use crate::verdict::guarantees::{first_violated, undecided};
+use crate::verdict::input::detect::RETRIED_DELETES;
+use crate::verdict::input::results::forget_results_of_deletes;
 use crate::verdict::input::subject::{Subject, Transactions};
 use crate::verdict::{Extra, Report, Spec, VerdictKind};
 
@@ -35,7 +39,9 @@ pub(crate) fn hint(
             (anomaly == Anomaly::ThinAirRead && *kind != Transactions::ListAppend)
                 .then(|| hint.to_owned())
         }
-        (_, VerdictKind::Violation) => keyed_hint(history).or_else(|| checked.violation_hint()),
+        (_, VerdictKind::Violation) => keyed_hint(history)
+            .or_else(|| checked.retried_deletes_hint())
+            .or_else(|| checked.violation_hint()),
         (Some(Subject::Object(model)), verdict)
             if verdict == VerdictKind::Valid || report.witness.is_some() =>
         {
@@ -80,9 +86,35 @@ struct Checked<'a> {
 impl Checked<'_> {
     /// Checks the history again as `model`, without explaining the result.
     fn check_as(&self, model: Model, limit: Limit) -> Option<Report> {
+        self.check_other(self.history, model, limit)
+    }
+
+    fn check_other(&self, history: &History, model: Model, limit: Limit) -> Option<Report> {
         let limits = Options { limit, explanation_limit: Limit::Steps(0), ..self.spec.limits };
         let spec = self.spec.clone().limits(limits).certify(false).extra(Extra::Nothing);
-        spec.check_as(&Subject::Object(model), self.history).ok()
+        spec.check_as(&Subject::Object(model), history).ok()
+    }
+
+    /// Returns a hint if the history has a violation only because of deletes that found nothing.
+    fn retried_deletes_hint(&self) -> Option<String> {
+        let history = self.history;
+        if self.report.subject != Some(Subject::Object(Model::Kv))
+            || !history.operations().any(|operation| found_nothing(history, operation))
+        {
+            return None;
+        }
+        let mut retried = history.clone();
+        forget_results_of_deletes(&mut retried);
+        let report = self.check_other(&retried, Model::Kv, self.budget.remaining())?;
+        let rests = match (first_violated(&report.guarantees), undecided(&report.guarantees)) {
+            (Some(_), _) => return None,
+            (None, Some(_)) => "may rest",
+            (None, None) => "rests",
+        };
+        Some(format!(
+            "this violation {rests} only on deletes that found nothing; if clients retry deletes, an \
+             earlier attempt may have removed the value, so use --model '{RETRIED_DELETES}'"
+        ))
     }
 
     /// Returns a hint if the history is valid only because its reads of `nil` are ignored.
@@ -146,7 +178,10 @@ impl Checked<'_> {
             }
             _ => initial_state_hint(name, history, suspect),
         };
-        key_type_hint(history, suspect).or_else(initial).or_else(|| nil_hint(model, suspect))
+        key_type_hint(history, suspect)
+            .or_else(|| failed_timeout_hint(history, suspect))
+            .or_else(initial)
+            .or_else(|| nil_hint(model, suspect))
     }
 
     /// Suggests an initial value for a register.
@@ -237,6 +272,24 @@ fn key_type_hint(history: &History, suspect: Operation<'_>) -> Option<String> {
     Some(format!(
         "{key} and {other} are different keys; if they are meant to be the same, \
          record them with the same type"
+    ))
+}
+
+/// Returns a hint if an update that `suspect` may have observed is recorded as failed, although its
+/// error is a timeout.
+fn failed_timeout_hint(history: &History, suspect: Operation<'_>) -> Option<String> {
+    let is_doubtful = |update: &Operation<'_>| {
+        update.outcome() == Outcome::Fail
+            && update.call() < suspect.ret()
+            && !is_read(update.f())
+            && update.error().is_some_and(|error| mentions_timeout(&error))
+    };
+    let update = on_same_key(history, suspect).filter(is_doubtful).last()?;
+    Some(format!(
+        "the {} ({}) is recorded as `fail`, but its error is a timeout; if it may have taken effect, \
+         record it as `info`",
+        update.f(),
+        update.return_place()?
     ))
 }
 

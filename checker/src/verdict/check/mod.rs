@@ -27,12 +27,13 @@ use super::{
     Spec, VerdictKind,
 };
 use crate::common::stopwatch::Stopwatch;
-use crate::consistency::Guarantee;
-use crate::engines::Budget;
+use crate::consistency::{self, Guarantee};
+use crate::engines::{Budget, witness};
 use crate::history::{Event, EventType, Format, History, Loaded, Process};
-use crate::linearizability::{self, Examined, Resource, Verdict};
+use crate::linearizability::{self, Checked, Examined, Resource, Verdict, WholeOrder};
 use crate::model::Model;
 use crate::transactions::{self, Level, Scanned};
+use crate::verifier::{Accepted, verify_sequential};
 
 impl Spec {
     /// Checks a history against the model `subject`, ignoring any model set on this `Spec`. Reads
@@ -127,6 +128,9 @@ impl Spec {
         if let Err(error) = results::take_written_values(&mut history) {
             return Err(CheckError::of(file, error.into()));
         }
+        if self.has_retried_deletes() {
+            results::forget_results_of_deletes(&mut history);
+        }
         let visibility = self.visibility().filter(|_| !self.has_requested_levels());
         let subject = match scanned {
             Some(scanned) => {
@@ -210,6 +214,10 @@ impl Spec {
             let unchecked = caveats::unchecked_fields_warning(&history, &subject, is_lock);
             let timeouts = caveats::timeouts_warning(&history, &subject).filter(|_| is_valid);
             history.file_warnings.extend(unchecked.into_iter().chain(timeouts));
+        }
+        if is_valid {
+            let unchecked = caveats::unchecked_refusals_warning(&history, &report.guarantees);
+            history.file_warnings.extend(unchecked);
         }
         report.attach_history(file, Loaded { history, format, warnings });
         report.record_durations(read, began);
@@ -353,11 +361,11 @@ impl Spec {
         let verify = || {
             isolation::verified_levels(history, &checked.report, self.certify, &budget.extended())
         };
-        for level in stopwatch.time(verify)? {
-            report.mark_verified(&level.to_string());
+        for (level, accepted) in stopwatch.time(verify)? {
+            report.mark_verified(&level.to_string(), accepted);
             for elle in self.elle_levels.iter().filter(|it| it.has_witness() && it.basis() == level)
             {
-                report.mark_verified(&elle.to_string());
+                report.mark_verified(&elle.to_string(), accepted);
             }
         }
         report.milliseconds.certify = stopwatch.total().map(milliseconds);
@@ -412,14 +420,14 @@ impl Spec {
             }
             Some(Verdict::Invalid(_)) | None => {}
         }
-        // Sequential consistency holds only if the verifier has accepted an order.
-        let sequential = Guarantee::Sequential;
-        let has_order = rows
-            .iter()
-            .any(|row| row.guarantee == sequential.as_str() && row.verdict == Status::Held);
+        let linearization = report.accepted_linearization;
+        let sequential_order = model.filter(|_| linearization.is_none()).and_then(|model| {
+            verify_sequential_row(&mut rows, history, model, (options, &budget.extended()))
+        });
         for guarantee in Guarantee::hierarchy() {
-            if report.is_verified(LINEARIZABLE) || has_order && sequential.implies(*guarantee) {
-                report.mark_verified(guarantee.as_str());
+            let implied = sequential_order.filter(|_| Guarantee::Sequential.implies(*guarantee));
+            if let Some(accepted) = linearization.or(implied) {
+                report.mark_verified(guarantee.as_str(), accepted);
             }
         }
         report.guarantees = rows;
@@ -437,8 +445,10 @@ impl Spec {
         budget: &Budget,
     ) -> Result<Option<Verdict>, EvaluationError> {
         let stopwatch = Stopwatch::new(self.certify && clock.is_some());
-        let Examined { verdict, parts, engines, memory } =
-            linearizability::examine_timed(history, model, &self.limits, &stopwatch)?;
+        let is_needed = !self.omits_witness || history.has_unordered_ties;
+        let order = if is_needed { WholeOrder::Needed } else { WholeOrder::Omitted };
+        let Checked { examined: Examined { verdict, parts, engines, memory }, mut accepted } =
+            linearizability::examine_timed(history, model, &self.limits, &stopwatch, order)?;
         (report.keys, report.engines, report.memory.engines) = (parts, engines, memory);
         let verdict = match verdict {
             Verdict::Valid(witness) if history.has_unordered_ties => {
@@ -455,15 +465,36 @@ impl Spec {
             Verdict::Valid(witness) => {
                 // The witness may have been reordered since it was verified.
                 if history.has_unordered_ties {
-                    stopwatch.time(|| linearizability::certify(history, model, witness))?;
+                    accepted = Some(stopwatch.time(|| witness::accept(history, model, witness))?);
                 }
                 report.milliseconds.certify = stopwatch.total().map(milliseconds);
-                client_order::record_verification(report, history, witness);
+                if let Some(accepted) = accepted {
+                    client_order::record_verification(report, history, witness, accepted);
+                }
             }
             Verdict::Unknown(_) => {}
         }
         Ok(Some(verdict))
     }
+}
+
+/// Has the verifier replay a sequential order with `model`, if sequential consistency holds in `rows`.
+/// It becomes undecided if the order is rejected.
+fn verify_sequential_row(
+    rows: &mut [Row],
+    history: &History,
+    model: &Model,
+    (options, budget): (&consistency::Options, &Budget),
+) -> Option<Accepted> {
+    let name = Guarantee::Sequential.as_str();
+    let row = rows.iter_mut().find(|row| row.guarantee == name && row.verdict == Status::Held)?;
+    let order = consistency::sequential_order(history, options, budget)?;
+    let accepted = verify_sequential(history, model, &order).ok()?;
+    if accepted.is_none() {
+        let why = format!("the order that was found does not explain every result as {model}");
+        *row = Row { why: Some(why), ..Row::new(name, row.given, Status::Unknown) };
+    }
+    accepted
 }
 
 impl Report {

@@ -74,9 +74,10 @@ impl Spec {
             confirm(&mut report.guarantees, (history, budget), &|_| false, &recheck);
             (report.witness, certified) = (None, None);
         }
-        certified.transpose()?;
-        if let Some(witness) = report.witness.take() {
-            record_verification(&mut report, history, &witness);
+        if let Some(accepted) = certified.transpose()?
+            && let Some(witness) = report.witness.take()
+        {
+            record_verification(&mut report, history, &witness, accepted);
             report.witness = Some(witness);
         }
         report.add_outcomes_and_findings(

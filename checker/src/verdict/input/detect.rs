@@ -11,6 +11,9 @@ use crate::model::{Model, NilRead};
 use crate::verdict::advice::unknown_functions;
 use crate::verdict::check::visibility::Visibility;
 
+/// The model for a key-value store whose clients retry deletes.
+pub(crate) const RETRIED_DELETES: &str = "kv(deletes=retried)";
+
 /// A model as given by the user, such as `cas-register(0)`, `bank` or `list-append`. The names that
 /// elle-cli uses are accepted too. The meaning of a read of `nil` depends on the file format,
 /// unless an option such as `nil=absent` specifies it.
@@ -19,6 +22,8 @@ pub struct ModelChoice {
     kind: ModelKind,
     /// Whether the user specified the meaning of a read of `nil`, as in `register(nil=absent)`.
     specifies_nil: bool,
+    /// Whether clients retry deletes, so that their results prove nothing.
+    pub(crate) has_retried_deletes: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,18 +39,24 @@ impl FromStr for ModelChoice {
         // Older versions of elle-cli prefix the model with the name of its checker.
         let prefixes = ["knossos-", "jepsen-", "elle-"];
         let name = prefixes.iter().find_map(|prefix| text.strip_prefix(prefix)).unwrap_or(text);
+        let has_retried_deletes = name.replace(' ', "") == RETRIED_DELETES;
         let kind = match Visibility::named(name) {
+            None if has_retried_deletes => ModelKind::Subject(Subject::Object(Model::Kv)),
             Some(visibility) => ModelKind::Visibility(visibility),
             None => ModelKind::Subject(name.parse()?),
         };
-        Ok(ModelChoice { kind, specifies_nil: text.contains("nil=") })
+        Ok(ModelChoice { kind, specifies_nil: text.contains("nil="), has_retried_deletes })
     }
 }
 
 impl From<Subject> for ModelChoice {
     /// Uses the model `subject` as it is, without adapting it to the file format's conventions.
     fn from(subject: Subject) -> Self {
-        ModelChoice { kind: ModelKind::Subject(subject), specifies_nil: true }
+        ModelChoice {
+            kind: ModelKind::Subject(subject),
+            specifies_nil: true,
+            has_retried_deletes: false,
+        }
     }
 }
 

@@ -61,6 +61,10 @@ pub(crate) fn confirm_violation(
 
 /// Returns the operations that may have been misread, by the reason.
 fn doubtful_operations(spec: &Spec, history: &History) -> BTreeMap<Rule, Vec<OpId>> {
+    if let Some(rule) = missing_field(spec, history) {
+        let known = history.operations().filter(|operation| operation.outcome() != Outcome::Info);
+        return BTreeMap::from([(rule, known.map(Operation::id).collect())]);
+    }
     let overruling = history.reading.rules.keys().filter(|rule| rule.overrules_field);
     let overruling =
         BTreeMap::from_iter(overruling.map(|rule| ((&*rule.subject, &*rule.recorded), rule)));
@@ -82,6 +86,27 @@ fn doubtful_operations(spec: &Spec, history: &History) -> BTreeMap<Rule, Vec<OpI
     }
     doubtful.extend(results.unread_results());
     doubtful
+}
+
+/// Returns a rule for all operations, if a field that they need is null in each of them.
+fn missing_field(spec: &Spec, history: &History) -> Option<Rule> {
+    if let Some(field) = history.reading.null_fields.iter().flatten().next() {
+        let mut rule = Rule::new("operations", format!("`{field}` null throughout"), INDETERMINATE);
+        rule.advise("that is intended", &format!("{field}=none"));
+        return Some(rule);
+    }
+    let is_write =
+        |operation: &Operation<'_>| matches!(operation.f(), "write" | "w" | "put" | "append");
+    let mut writes = history.operations().filter(is_write).peekable();
+    let lacks_values = !spec.has_model_program()
+        && !spec.map.as_ref().is_some_and(|map| map.is_disabled(RecordField::Value))
+        && writes.peek().is_some()
+        && writes.all(|write| write.input_id() == ValueId::NIL)
+        && !history.functions().any(|f| f == "cas");
+    let mut rule = Rule::new("operations", "no value in any write", INDETERMINATE);
+    rule.advise("another field has it", "value=FIELD");
+    rule.advise("that is intended", "value=none");
+    lacks_values.then_some(rule)
 }
 
 /// Finds the results that may report an outcome instead of a value.

@@ -11,8 +11,9 @@ use std::error::Error as _;
 
 use rustc_hash::FxHashSet;
 
-use crate::history::{History, Operation, Outcome, Value, ValueId};
+use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 use crate::model::ModelError;
+use crate::model::objects::kv::found_nothing;
 use crate::transactions::InvalidHistory;
 use crate::verdict::guarantees::first_violated;
 use crate::verdict::{EvaluationError, Report};
@@ -56,6 +57,13 @@ pub(crate) fn with_refusals_as_failures(history: &History) -> Cow<'_, History> {
         }
     }
     changed
+}
+
+/// Removes the results of the deletes that found nothing, which a retry can cause.
+pub(crate) fn forget_results_of_deletes(history: &mut History) {
+    let deletes = history.operations().filter(|operation| found_nothing(history, *operation));
+    let ids: Vec<OpId> = deletes.map(Operation::id).collect();
+    ids.iter().for_each(|id| history.forget_result(*id));
 }
 
 /// If no write has an argument, takes each write's value from its completion, as Knossos does.

@@ -20,6 +20,7 @@ use super::key_file::{BlockLocation, EventsByKeyFile};
 use crate::verdict::guarantees::{self, Guarantees, Row};
 use crate::verdict::input::subject::Subject;
 use crate::verdict::{EvaluationError, Finding, Report, Spec};
+use crate::verifier::Accepted;
 
 /// Rate limit for rechecking keys, in events: each new event and each call of `add` allow this many
 /// events to be rechecked. This leaves CPU time for the clients when keys have long histories.
@@ -47,6 +48,8 @@ pub struct ByKey {
     /// The index of the first key with a violation that no later events can undo, and that
     /// violation.
     violated: Option<(usize, Finding)>,
+    /// The verifier's acceptance, once [`finish`](Self::finish) has found an order for every key.
+    pub(super) accepted: Option<Accepted>,
 }
 
 #[derive(Debug, Default)]
@@ -89,6 +92,7 @@ impl ByKey {
             common: Vec::new(),
             operations: 0,
             violated: None,
+            accepted: None,
         })
     }
 
@@ -169,6 +173,7 @@ impl ByKey {
     /// As [`Self::add`].
     pub fn finish(&mut self) -> Result<StreamResult, EvaluationError> {
         let mut rows: Vec<Row> = Vec::new();
+        let mut acceptances = Vec::new();
         let (violated, count) = (self.violated.as_ref().map(|(index, _)| *index), self.keys.len());
         for index in violated.into_iter().chain((0..count).filter(|index| Some(*index) != violated))
         {
@@ -176,8 +181,10 @@ impl ByKey {
             if guarantees::first_violated(&report.guarantees).is_some() {
                 return Ok(StreamResult::Violation(events));
             }
+            acceptances.push(report.accepted_linearization);
             guarantees::merge(&mut rows, report.guarantees);
         }
+        self.accepted = acceptances.into_iter().reduce(Option::and).flatten();
         Ok(StreamResult::Rows(rows))
     }
 

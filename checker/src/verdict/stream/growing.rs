@@ -14,6 +14,7 @@ use crate::online::{Online, OnlineError, Violation};
 use crate::verdict::check::is_operation_of_named_process;
 use crate::verdict::guarantees::{Guarantees, LINEARIZABLE, Row, Status};
 use crate::verdict::{EvaluationError, Finding, FindingKind};
+use crate::verifier::Accepted;
 
 /// The result of checking a growing history.
 #[derive(Debug)]
@@ -239,32 +240,42 @@ impl Growing {
     ///
     /// # Errors
     /// As [`Self::poll`].
-    pub fn finish(mut self) -> Result<StreamResult, GrowingError> {
+    pub fn finish(self) -> Result<StreamResult, GrowingError> {
+        Ok(self.finish_with_acceptance()?.0)
+    }
+
+    /// Like [`finish`](Self::finish), and returns the verifier's acceptance of the linearizations.
+    pub(super) fn finish_with_acceptance(
+        mut self,
+    ) -> Result<(StreamResult, Option<Accepted>), GrowingError> {
         let held = self.reorder_buffer.flush();
         self.add(&held)?;
         let Tail { name: file, path, .. } = self.tail;
         let (mut online, violation) = match self.checker {
             IncrementalChecker::Registers(online, violation, _) => (online, violation),
             IncrementalChecker::Keys(mut keys) => {
-                return keys.finish().map_err(|why| GrowingError::Key(file, why.into()));
+                let result = keys.finish().map_err(|why| GrowingError::Key(file, why.into()))?;
+                return Ok((result, keys.accepted));
             }
         };
         let violation = if violation.is_some() { Ok(violation) } else { online.finish() };
-        Ok(match (violation.map_err(|source| GrowingError::Online { file, source })?, path) {
-            (Some(violation), Some(path)) => {
-                StreamResult::Violation(reread_key(&path, &violation)?)
-            }
-            (Some(violation), None) => StreamResult::Violation(violation.events),
-            (None, _) => StreamResult::Rows(vec![match online.undecided() {
-                Some(bound) => Row {
-                    why: Some(bound.to_string()),
-                    ..Row::new(LINEARIZABLE, true, Status::Unknown)
-                },
-                None => Row {
-                    tested: Some(if online.is_tested() { online.operations() } else { 0 }),
-                    ..Row::new(LINEARIZABLE, true, Status::Held)
-                },
-            }]),
-        })
+        let result =
+            match (violation.map_err(|source| GrowingError::Online { file, source })?, path) {
+                (Some(violation), Some(path)) => {
+                    StreamResult::Violation(reread_key(&path, &violation)?)
+                }
+                (Some(violation), None) => StreamResult::Violation(violation.events),
+                (None, _) => StreamResult::Rows(vec![match online.undecided() {
+                    Some(bound) => Row {
+                        why: Some(bound.to_string()),
+                        ..Row::new(LINEARIZABLE, true, Status::Unknown)
+                    },
+                    None => Row {
+                        tested: Some(if online.is_tested() { online.operations() } else { 0 }),
+                        ..Row::new(LINEARIZABLE, true, Status::Held)
+                    },
+                }]),
+            };
+        Ok((result, online.accepted))
     }
 }

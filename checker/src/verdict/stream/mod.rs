@@ -162,8 +162,13 @@ impl HistorySource {
     /// so that the history cannot be checked incrementally.
     fn needs_whole_file(&self, event: &Event) -> bool {
         let spec = &self.spec;
-        if spec.system.is_some() || event.kind != EventType::Invoke {
+        if spec.system.is_some() {
             return false;
+        } else if event.kind != EventType::Invoke {
+            // Only the check of a whole file names the results that it leaves unchecked.
+            let may_be_unchecked =
+                &*event.f == "delete" || &*event.f == "cas" && !spec.required().linearizable;
+            return may_be_unchecked && matches!(event.value, Value::Bool(_));
         }
         let pair = event.value.as_list().filter(|items| items.len() == 2);
         let may_be_keyed = event.key.is_none()
@@ -208,14 +213,18 @@ impl PerKeyCheck {
         let PerKeyCheck { model, growing, counter, recorded, ties } = self;
         let ((operations, keys), outcomes) = (growing.size(), counter.outcomes().clone());
         // If there are no operations, let the whole-file reader report what is wrong.
-        match growing.finish().ok().filter(|_| operations > 0)? {
+        let (result, accepted) =
+            growing.finish_with_acceptance().ok().filter(|_| operations > 0)?;
+        match result {
             StreamResult::Rows(_) if ties.has_competing_ties => None,
             StreamResult::Rows(rows) => {
                 let subject = Subject::Object(model);
                 let mut report =
                     Report::of_rows(subject, operations as usize, rows, outcomes, recorded);
                 (report.file, report.format, report.keys) = (name, Format::Jsonl.to_string(), keys);
-                report.mark_verified(LINEARIZABLE);
+                if let Some(accepted) = accepted {
+                    report.mark_verified(LINEARIZABLE, accepted);
+                }
                 report.update_verdict();
                 Some(report)
             }

@@ -2,6 +2,7 @@
 
 mod advice;
 mod combined_values;
+mod flat_records;
 mod outcomes;
 mod styles;
 mod touching_times;

@@ -144,7 +144,8 @@ impl Form {
             records.extend(has_return.then_some(Record { id, op, is_call: false }));
         }
         records.sort_by_key(|record| record.time());
-        let rows = || Vec::from_iter(records.iter().map(|record| self.fields(*record)));
+        let has_keys = ops.iter().any(|op| !op.key.is_empty());
+        let rows = || Vec::from_iter(records.iter().map(|record| self.fields(*record, has_keys)));
         match self.program {
             Program::JsonLines => rows().iter().map(|row| json_line(row)).collect(),
             Program::Go => {
@@ -179,10 +180,11 @@ impl Form {
         }
     }
 
-    fn fields(&self, record: Record<'_>) -> Row {
+    fn fields(&self, record: Record<'_>, has_keys: bool) -> Row {
         let Record { op, is_call, .. } = record;
         let key = if op.key.is_empty() { Value::Nil } else { op.key.into() };
-        let mut row = vec![("process", record.process()), ("f", op.f.into()), ("key", key)];
+        let mut row = vec![("process", record.process()), ("f", op.f.into())];
+        row.extend(has_keys.then_some(("key", key)));
         let field = self.spelling.field;
         if self.has_events {
             let value = if is_call { &op.input } else { &op.output };

@@ -57,7 +57,15 @@ impl RowCollector<'_> {
             .keys()
             .any(|it| it.kind == EventType::Ok && conventions.decide(it) != Decision::Succeeded);
         for (recorded, fields, positions) in groups {
-            let decision = conventions.decide(&recorded);
+            let decision = match conventions.decide(&recorded) {
+                // A user's model gets the result of a delete as it was recorded.
+                Decision::Returned(_)
+                    if self.mapping.is_for_own_model && &*recorded.f == "delete" =>
+                {
+                    Decision::Succeeded
+                }
+                decision => decision,
+            };
             let Some(mut rule) =
                 self.describe(&recorded, fields, (decision, &conventions), columns)
             else {

@@ -5,7 +5,7 @@ use super::RowCollector;
 use crate::history::event::EventType;
 use crate::history::formats::mapping::RecordField;
 use crate::history::records::flat_record::Column;
-use crate::history::records::outcome_words::{Signal, Status};
+use crate::history::records::outcome_words::{Signal, Status, mentions_timeout};
 use crate::history::records::outcomes::{Conventions, Decision, RecordedOutcome, ResultKind};
 use crate::history::records::reading::{INDETERMINATE, Rule};
 use crate::history::records::signals::{OutcomeFields, Source};
@@ -33,6 +33,7 @@ impl RowCollector<'_> {
         let meaning = match decision {
             Decision::Succeeded => "succeeded",
             Decision::Absent => "absent",
+            Decision::Returned(false) if &**f == "delete" => "found nothing",
             Decision::Returned(true) => "returned true",
             Decision::Returned(false) => "returned false",
             Decision::Failed | Decision::Indeterminate if is_read => "not checked",
@@ -43,8 +44,7 @@ impl RowCollector<'_> {
             flag.map_or(format!("no {name}"), |flag| format!("{name} {flag}"))
         };
         let mut rule = Rule::new(f, format!("{field} {reason}"), meaning);
-        let message = error.name().to_lowercase();
-        let is_timeout = ["timeout", "timed", "deadline"].iter().any(|word| message.contains(word));
+        let is_timeout = mentions_timeout(&error);
         let has_other_error = !error.is_nil() && error != reason;
         let is_zero_success = signals.status == Some(Status::Zero)
             && (decision != Decision::Indeterminate || signals.ok == Some(false));
@@ -118,6 +118,16 @@ impl RowCollector<'_> {
                 if rule.overrules_field {
                     rule.recorded += if is_read { " beside a result" } else { " and type ok" };
                     rule.advise_aliases(&reason, &["nil", "info", "ok"][usize::from(!is_read)..]);
+                }
+            }
+            Decision::Succeeded | Decision::Returned(_)
+                if &**f == "delete"
+                    && (signals.found.is_some() || decision != Decision::Succeeded)
+                    && !self.mapping.is_for_own_model =>
+            {
+                rule.recorded = flag(named(Signal::Found).unwrap_or("found"), signals.found);
+                if decision == Decision::Succeeded {
+                    rule.advice += "; the flag is not checked, because no delete sets it";
                 }
             }
             Decision::Succeeded if signals.ok != Some(false) => return None,

@@ -49,6 +49,13 @@ impl RowCollector<'_> {
             self.rows.iter_mut().for_each(|row| self.processes.number_client(row, names));
         }
         self.reading.is_foreign |= !self.operations.is_empty() || !self.mapping.is_empty();
+        let is_null = |field: &&RecordField| {
+            // Events do not use an `output`.
+            let is_used = **field != RecordField::Output || !self.operations.is_empty();
+            is_used && !self.mapping.has_entry_for(**field) && record.has_column(field.name())
+        };
+        let null_fields = self.valueless.iter().filter(is_null);
+        self.reading.null_fields = Some(null_fields.map(|field| field.name().to_owned()).collect());
         self.apply_outcomes(record.columns(), merged);
         let unmatched = self
             .builder

@@ -28,6 +28,10 @@ use crate::history::parsing::syntax::ParseError;
 use crate::history::parsing::time::{TimeUnit, has_fraction, is_unset, to_nanoseconds};
 use crate::history::value::intern::ValueId;
 
+/// The fields that cause false violations if a converter has left them null by mistake.
+const NEVER_ALWAYS_NULL: [RecordField; 3] =
+    [RecordField::Key, RecordField::Output, RecordField::Type];
+
 /// The place of a record in its file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RecordPlace {
@@ -85,6 +89,8 @@ pub(crate) struct RowCollector<'m> {
     needs_invocations: bool,
     /// The error for the first such completion, which applies if `needs_invocations`.
     uninvoked: Option<ParseError>,
+    /// Those of [`NEVER_ALWAYS_NULL`] that no record has had a value for.
+    valueless: Vec<RecordField>,
     unused: UnusedFields,
     combined: CombinedValues,
 }
@@ -113,6 +119,7 @@ impl<'m> RowCollector<'m> {
             first_anonymous: None,
             needs_invocations: false,
             uninvoked: None,
+            valueless: NEVER_ALWAYS_NULL.to_vec(),
             unused: UnusedFields::default(),
             combined: CombinedValues::default(),
         }
@@ -126,6 +133,7 @@ impl<'m> RowCollector<'m> {
         place: RecordPlace,
     ) -> Result<(), String> {
         let fields = Fields { record, text, place };
+        self.valueless.retain(|field| fields.get(*field).is_none());
         if let Some(call) = fields.get(RecordField::Call) {
             return self.add_operation(fields, &call);
         }

@@ -43,6 +43,7 @@ use crate::linearizability::{self, Limit, Options, Verdict, Witness};
 use crate::model::Model;
 use crate::verdict::Report;
 use crate::verdict::guarantees::LINEARIZABLE;
+use crate::verifier::Accepted;
 
 /// Maximum number of checks in the second stage.
 const MAX_ACCUMULATIONS: usize = 32;
@@ -95,11 +96,16 @@ pub(super) fn verdict_with_ties(
 }
 
 /// Marks linearizability as verified, or warns if `witness` may not keep each client's order, which a
-/// shard cannot know. The verifier must have accepted it otherwise.
-pub(super) fn record_verification(report: &mut Report, history: &History, witness: &Witness) {
+/// shard cannot know.
+pub(super) fn record_verification(
+    report: &mut Report,
+    history: &History,
+    witness: &Witness,
+    accepted: Accepted,
+) {
     match !history.has_unordered_ties || !history.is_share() && witness.keeps_client_order(history)
     {
-        true => report.mark_verified(LINEARIZABLE),
+        true => report.mark_verified(LINEARIZABLE, accepted),
         false => report.warnings.push(ONLY_ON_EACH_KEY.to_owned()),
     }
 }

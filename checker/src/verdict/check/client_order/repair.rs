@@ -124,7 +124,9 @@ pub(super) fn ties_across_objects(history: &History, witness: &Witness) -> Obser
 fn merge_in_client_order(history: &History, orders: Vec<Vec<OpId>>) -> Witness {
     let neighbours = orders.iter().flat_map(|order| order.windows(2));
     let mut edges: Vec<(u32, u32)> = neighbours.map(|pair| (pair[0].0, pair[1].0)).collect();
-    let merged = Witness::merge(history, orders);
+    let points: Vec<_> =
+        orders.into_iter().map(|order| Witness { order }.points(history)).collect();
+    let merged = Witness::merge(history, &points);
     edges.extend(
         history.ties_among(merged.order.clone()).iter().map(|tie| (tie.first.0, tie.second.0)),
     );

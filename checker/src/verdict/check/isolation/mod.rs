@@ -15,6 +15,7 @@ use crate::transactions::{
 
 use crate::verdict::OperationLine;
 use crate::verdict::guarantees::{Row, Status};
+use crate::verifier::Accepted;
 use crate::verifier::transactions::verify_within;
 
 pub use crate::deprecated::isolation::*;
@@ -169,7 +170,7 @@ pub(super) fn verified_levels(
     report: &Report,
     is_thorough: bool,
     budget: &Budget,
-) -> Result<Vec<Level>, Contradiction> {
+) -> Result<Vec<(Level, Accepted)>, Contradiction> {
     let mut levels = Vec::new();
     for witness in &report.witnesses {
         let work_left = Cell::new(VERIFIER_WORK.0 + VERIFIER_WORK.1 * history.operations());
@@ -179,8 +180,9 @@ pub(super) fn verified_levels(
             has_time.set(has_time.get() && (work_left.get() > 0 || budget.work(units).is_ok()));
             work_left.get() > 0 || has_time.get()
         };
-        if verify_within(history, witness, &may_work)? {
-            levels.extend(Level::all().filter(|level| history.implies(witness.level, *level)));
+        if let Some(accepted) = verify_within(history, witness, &may_work)? {
+            let implied = Level::all().filter(|level| history.implies(witness.level, *level));
+            levels.extend(implied.map(|level| (level, accepted)));
         }
     }
     Ok(levels)

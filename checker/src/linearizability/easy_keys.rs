@@ -1,0 +1,51 @@
+//! Decodes, checks and verifies each key of a key-value history in one go, while its values are in the
+//! processor's cache. Only the keys that this does not prove linearizable stay in memory.
+
+use crate::common::stopwatch::Stopwatch;
+use crate::common::threads;
+use crate::engines::{Budget, Engine, Outcome, Problem, witness};
+use crate::history::{History, OpId};
+use crate::model::objects::kv::{RecordedOperation, decode_key};
+use crate::model::{CallsOfKey, Kv, Part, Specification};
+use crate::verifier::{Accepted, CertificateError};
+
+/// The objects that are already proved linearizable.
+#[derive(Default)]
+pub(super) struct Proved {
+    /// The order of each, with its [linearization points](super::Witness::points).
+    pub(super) orders: Vec<Vec<(OpId, u32)>>,
+    pub(super) accepted: Option<Accepted>,
+}
+
+/// Returns the `keys` that the zones engine proves linearizable, and the others.
+pub(super) fn prove(
+    history: &History,
+    keys: &[CallsOfKey<RecordedOperation>],
+    budget: &Budget,
+    stopwatch: &Stopwatch,
+) -> Result<(Proved, Vec<Part<Kv>>), CertificateError> {
+    let is_timed = stopwatch.total().is_some();
+    let results = threads::map(keys, |key| {
+        let part = decode_key(history, key);
+        let Part { specification, calls, .. } = &part;
+        let problem = Problem { specification, start: &specification.init(), calls };
+        let decided = Kv::decide_with(Engine::Zones, &problem, &budget.for_object(calls.len()));
+        let Some(Outcome::Linearizable(order)) = decided else { return Err(Box::new(part)) };
+        let stopwatch = Stopwatch::new(is_timed);
+        let accepted = stopwatch.time(|| witness::verify_part(history, &part, &order));
+        Ok((witness::points_of(calls, &order), accepted, stopwatch.total()))
+    });
+    let mut proved = Proved::default();
+    let mut others = Vec::new();
+    for result in results {
+        match result {
+            Ok((order, accepted, duration)) => {
+                proved.orders.push(order);
+                proved.accepted = Some(accepted?);
+                stopwatch.add(duration);
+            }
+            Err(part) => others.push(*part),
+        }
+    }
+    Ok((proved, others))
+}

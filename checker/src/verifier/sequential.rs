@@ -1,0 +1,57 @@
+//! Verifies sequential consistency: an order of the history's own operations keeps each client's
+//! order, and the model explains every result in it.
+
+use super::{Accepted, ClientStep, keeps_client_order, verify};
+use crate::history::{History, NEVER, OpId};
+use crate::model::{Call, Model, ModelError, Part, Specification, Visitor};
+
+/// Verifies `order`. Returns `None` if it is rejected.
+///
+/// # Errors
+///
+/// If the model cannot decode the history.
+pub(crate) fn verify_sequential(
+    history: &History,
+    model: &Model,
+    order: &[OpId],
+) -> Result<Option<Accepted>, ModelError> {
+    let step_of_client = |id: &OpId| ClientStep {
+        process: history.operation(*id).process(),
+        number: id.0,
+        may_be_late: false,
+    };
+    let accepted = model.decode(history, Replay { operations: history.len(), order })?;
+    Ok(accepted.filter(|_| keeps_client_order(order.iter().map(step_of_client))))
+}
+
+struct Replay<'a> {
+    /// The number of operations in the history.
+    operations: usize,
+    order: &'a [OpId],
+}
+
+impl Visitor for Replay<'_> {
+    type Output = Option<Accepted>;
+
+    fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Option<Accepted> {
+        let mut calls = vec![None; self.operations];
+        for (object, part) in parts.iter().enumerate() {
+            for Call { id, operation, ret, .. } in &part.calls {
+                let model = &part.specification;
+                let fits_anywhere = model.is_read(operation) && model.is_unconditional(operation);
+                // Real time does not count, so all operations are concurrent.
+                let ret = if *ret == NEVER || fits_anywhere { NEVER } else { 0 };
+                calls[id.0 as usize] =
+                    Some(Call { id: *id, operation: (object, operation), call: 0, ret });
+            }
+        }
+        let mut states: Vec<S::State> =
+            parts.iter().map(|part| part.specification.init()).collect();
+        let step = |(object, operation): (usize, &S::Operation)| {
+            let next = parts[object].specification.step(&states[object], operation);
+            states[object] = next.ok_or_else(String::new)?;
+            Ok(())
+        };
+        verify(self.order.iter().map(|id| id.0), calls.len(), |id| calls[id], step).ok()
+    }
+}

@@ -1,0 +1,184 @@
+//! Tests the flat record of one operation, which is the way in for any log.
+
+use rashomon_checker::VerdictKind::{Unknown, Valid, Violation};
+use rashomon_checker::{Report, Spec};
+use serde_json::{Value as Json, json};
+
+use super::{check, try_check};
+
+/// Returns sequential operations on one key, each with the given fields.
+fn records(operations: &[Json]) -> Vec<Json> {
+    let record = |(number, fields): (i64, &Json)| {
+        let mut record =
+            json!({"process": number, "key": "x", "call": 10 * number, "return": 10 * number + 5});
+        record.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        record
+    };
+    (1..).zip(operations).map(record).collect()
+}
+
+fn lines(records: &[Json]) -> String {
+    records.iter().map(|record| format!("{record}\n")).collect()
+}
+
+fn in_every_syntax(records: &[Json]) -> [String; 4] {
+    let names = ["process", "type", "f", "key", "value", "output", "call", "return"];
+    let row = |record: &Json| {
+        let cell = |name| record[name].as_str().map_or(record[name].to_string(), str::to_owned);
+        names.map(cell).join(",").replace("null", "") + "\n"
+    };
+    let map = |record: &Json| {
+        let entry = |name| format!(":{name} {}", record[name]).replace("null", "nil");
+        format!("{{{}}}\n", names.map(entry).join(", "))
+    };
+    [
+        lines(records),
+        Json::from(records).to_string(),
+        names.join(",") + "\n" + &records.iter().map(row).collect::<String>(),
+        records.iter().map(map).collect(),
+    ]
+}
+
+#[test]
+fn the_record_is_read_in_every_syntax_with_every_form_of_time() {
+    let forms: [fn(i64) -> Json; 5] = [
+        |time| time.into(),
+        |time| (1_800_000_000_000_000_000 + time).into(),
+        |time| (1_800_000_000_000_000_000 + time).to_string().into(),
+        |time| (time as f64 + 0.25).into(),
+        |time| format!("2027-01-01T00:00:00.{time:03}Z").into(),
+    ];
+    for (form, (kind, verdict)) in forms.iter().flat_map(|form| {
+        [("ok", Violation), ("info", Valid), ("fail", Valid)].map(|outcome| (form, outcome))
+    }) {
+        let mut records = records(&[
+            json!({"type": "ok", "f": "put", "value": "a"}),
+            json!({"type": kind, "f": "put", "value": "b"}),
+            json!({"type": "ok", "f": "get", "output": "a"}),
+        ]);
+        for record in &mut records {
+            for name in ["call", "return"] {
+                record[name] = form(record[name].as_i64().unwrap());
+            }
+        }
+        for text in in_every_syntax(&records) {
+            assert_eq!(check(&text, "").verdict(), verdict, "{text}");
+        }
+    }
+}
+
+fn says(report: &Report, words: &str) -> bool {
+    let hint = report.hint.iter().map(String::as_str);
+    let others = report.warnings.iter().chain(&report.reading).map(String::as_str);
+    others.chain(hint).chain([report.why()]).any(|message| message.contains(words))
+}
+
+#[test]
+fn a_field_that_is_null_throughout_is_named_instead_of_a_violation() {
+    let correct = records(&[
+        json!({"type": "ok", "f": "put", "value": "a"}),
+        json!({"type": "ok", "f": "put", "key": "y", "value": "b"}),
+        json!({"type": "info", "f": "get", "output": null}),
+        json!({"type": "ok", "f": "get", "output": "a"}),
+    ]);
+    assert_eq!(check(&lines(&correct), "").verdict(), Valid);
+    for field in ["key", "output", "type", "value"] {
+        let mut misspelt = correct.clone();
+        misspelt.iter_mut().for_each(|record| record[field] = Json::Null);
+        for text in in_every_syntax(&misspelt) {
+            let report = check(&text, "");
+            assert_eq!(report.verdict(), Unknown, "{text}");
+            assert!(report.why().contains(field), "{}\n{text}", report.why());
+            if field != "value" {
+                assert_eq!(check(&text, &format!("{field}=none")).verdict(), Violation, "{text}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_delete_that_found_nothing_is_checked_unless_deletes_are_retried() {
+    let retried = Spec::new().model(Some("kv(deletes=retried)".parse().unwrap()));
+    for mut delete in [json!({"found": false}), json!({"output": false}), json!({"status": 404})] {
+        delete["f"] = "delete".into();
+        let put = json!({"f": "put", "value": "a"});
+        let absent = json!({"f": "get", "output": null});
+        let present = json!({"f": "get", "output": "a"});
+        let lost = lines(&records(&[put.clone(), present.clone(), delete.clone(), absent]));
+        let report = check(&lost, "");
+        assert_eq!(report.verdict(), Violation, "{lost}");
+        assert!(says(&report, "found nothing to delete") && says(&report, "kv(deletes=retried)"));
+        assert_eq!(try_check(&retried, &lost, "").unwrap().verdict(), Valid, "{lost}");
+
+        let weaker = Spec::new().guarantees(Some("regular".parse().unwrap()));
+        assert!(says(&try_check(&weaker, &lost, "").unwrap(), "not checked by these guarantees"));
+        let correct = lines(&records(&[delete.clone(), put.clone(), present]));
+        assert_eq!(check(&correct, "").verdict(), Valid, "{correct}");
+        let also_wrong = lines(&records(&[put, delete, json!({"f": "get", "output": "a"})]));
+        let report = check(&also_wrong, "");
+        assert!(report.verdict() == Violation && !says(&report, "retried"), "{also_wrong}");
+    }
+}
+
+#[test]
+fn the_empty_string_is_an_absent_key_under_every_guarantee_that_checks_refusals() {
+    for guarantee in ["linearizable", "sequential", "coherence"] {
+        let spec = Spec::new().guarantees(Some(guarantee.parse().unwrap()));
+        for (is_stored, read) in [(true, "a"), (false, "")] {
+            let text = lines(&records(&[
+                json!({"f": "cas", "value": ["", "a"], "output": is_stored}),
+                json!({"f": "get", "output": read}),
+            ]));
+            let verdict = try_check(&spec, &text, "").unwrap().verdict();
+            assert_eq!(verdict == Valid, is_stored, "{guarantee}: {verdict:?}\n{text}");
+        }
+    }
+}
+
+#[test]
+fn a_result_of_a_delete_that_is_not_checked_is_named() {
+    for (found, words) in [(false, "no delete sets it"), (true, "returned true found a value")] {
+        let text = lines(&records(&[
+            json!({"f": "put", "value": "a", "found": false}),
+            json!({"f": "get", "output": "a", "found": true}),
+            json!({"f": "delete", "found": found}),
+        ]));
+        let report = check(&text, "");
+        assert!(report.verdict() == Valid && says(&report, words), "{report:?}");
+    }
+}
+
+#[test]
+fn an_alias_for_false_leaves_the_kind_of_porcupines_events_alone() {
+    let event = |id: i64, kind: bool, value: Json| json!({"ClientId": 0, "Kind": kind, "Value": value, "Id": id});
+    let events = json!([
+        event(0, false, json!({"Op": "put", "Key": "x", "Value": "a"})),
+        event(0, true, json!({"Ok": false})),
+        event(1, false, json!({"Op": "get", "Key": "x"})),
+        event(1, true, json!({"Ok": true, "Value": "a"})),
+    ]);
+    assert_eq!(check(&events.to_string(), "fail=false").verdict(), Violation);
+}
+
+#[test]
+fn a_failure_with_a_timeout_as_its_error_gets_a_hint() {
+    let events = [
+        json!({"process": 0, "type": "invoke", "f": "write", "value": 1}),
+        json!({"process": 0, "type": "fail", "f": "write", "value": 1, "error": "timeout"}),
+        json!({"process": 1, "type": "invoke", "f": "read"}),
+        json!({"process": 1, "type": "ok", "f": "read", "value": 1}),
+    ];
+    let report = check(&lines(&events), "");
+    assert!(report.verdict() == Violation && says(&report, "record it as `info`"), "{report:?}");
+}
+
+#[test]
+fn a_value_that_was_never_held_is_not_called_old() {
+    let text = lines(&records(&[
+        json!({"f": "write", "value": 7}),
+        json!({"f": "cas", "value": [5, 9], "type": "info"}),
+        json!({"f": "read", "output": 9}),
+    ]));
+    let report = check(&text, "");
+    assert!(report.verdict() == Violation && !says(&report, "stale"), "{}", report.why());
+}
