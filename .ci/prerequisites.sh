@@ -39,7 +39,7 @@ install_prerequisites() {
   done
   [ -d /usr/lib/postgresql ] || databases+=(postgres)
   [ -e /usr/share/java/zookeeper.jar ] || databases+=(zookeeper)
-  for pair in curl:curl docker-registry:docker-registry go:golang-go ip:iproute2 losetup:mount \
+  for pair in curl:curl docker-registry:docker-registry go:golang-go ip:iproute2 jq:jq losetup:mount \
     mkfs.ext4:e2fsprogs newuidmap:uidmap nft:nftables node:nodejs npm:npm ps:procps skopeo:skopeo ssh:openssh-client sshd:openssh-server \
     c++:g++ javac:default-jdk-headless pytest-3:python3-pytest strace:strace umoci:umoci; do
     has "${pair%:*}" || packages+=("${pair#*:}")

@@ -97,8 +97,13 @@ fn write_testcase(xml: &mut String, suite: &str, case: &Case) {
     let _ =
         write!(xml, "    <testcase classname=\"{suite}\" name=\"{name}\" time=\"{seconds:.3}\"");
     let element = match case.ending {
-        CaseOutcome::Valid => {
+        CaseOutcome::Valid if case.details.is_empty() => {
             *xml += "/>\n";
+            return;
+        }
+        CaseOutcome::Valid => {
+            let details = escape_xml(&case.details);
+            let _ = writeln!(xml, ">\n      <system-out>{details}</system-out>\n    </testcase>");
             return;
         }
         CaseOutcome::Violation => "failure",

@@ -67,7 +67,9 @@ impl HistoryResult {
                     VerdictKind::Unknown => CaseOutcome::Unknown,
                 },
                 why: checked.report.why().to_owned(),
-                details: format_violation_proof(&checked.report),
+                details: format_violation_proof(&checked.report)
+                    + &format_reading(&checked.report)
+                    + &format_hint(&checked.report),
                 operations: checked.report.operations,
                 seconds: checked.report.milliseconds.total() / 1e3,
             },
@@ -199,7 +201,7 @@ pub(super) fn format_details(
     );
     let headline = look.labelled(ink, checked.verdict().as_str(), &headline);
     if look.detail == Detail::Quiet {
-        return headline;
+        return headline + format_reading(checked);
     }
     let mut details = Vec::new();
     // Omit the table of guarantees if only linearizability was checked.
@@ -235,9 +237,12 @@ pub(super) fn format_details(
         look,
     );
     let cause = cause.as_ref().map_or(Styled::default(), |cause| format_cause(cause, look));
-    let hint = checked.hint.as_ref().map_or(String::new(), |hint| format!("\nhint: {hint}\n"));
     let findings = format_findings(checked.findings(), look);
-    headline + details + cause + findings + format_reading(checked) + hint
+    headline + details + cause + findings + format_reading(checked) + format_hint(checked)
+}
+
+fn format_hint(checked: &Report) -> String {
+    checked.hint.as_ref().map_or(String::new(), |hint| format!("\nhint: {hint}\n"))
 }
 
 /// Formats what the reader made of the records that were no plain success.

@@ -124,13 +124,14 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     let width = names.max().unwrap_or(0).min(MAX_NAME_WIDTH);
     let (mut worst, mut entries, mut dot_message) = (Exit::Valid, Vec::new(), None);
     let mut single_clients = 0;
+    let spec = spec_arguments.spec();
+    let spec = if arguments.witness { spec } else { spec.omit_witness() };
     for source in &histories {
-        let checked = HistoryCheck::new(source, spec_arguments.spec()).and_then(|task| {
-            match arguments.merge {
+        let checked =
+            HistoryCheck::new(source, spec.clone()).and_then(|task| match arguments.merge {
                 true => Ok(task.attach_likely_cause(task.spec.check_merged(&merged)?)),
                 false => task.check(),
-            }
-        });
+            });
         let entry = match checked {
             Ok(mut checked) => {
                 single_clients += usize::from(has_one_client(&checked.report.history));

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_checker::history::{
-    Event, EventType, Format, ReadError, ReadOptions, Visited, Writer, visit_file,
+    Event, EventType, Format, ReadError, ReadOptions, Visited, Writer, describe_reading, visit_file,
 };
 use rashomon_checker::verdict::ignores_nil_reads;
 use rashomon_harness::run::run_dir::RunDir;
@@ -86,6 +86,10 @@ fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError>
     let (hashes, nil_reads, visited) = write_converted(input, options, &partial.path, format)?;
     for warning in &visited.warnings {
         print_stderr!("warning: {}: {warning}", one_line(input.display()));
+    }
+    // The output has only the outcomes, and no longer the fields that they were read from.
+    for line in describe_reading(input, options)? {
+        print_stderr!("warning: {}: {line}", one_line(input.display()));
     }
     let was_ignored = ignores_nil_reads(visited.format);
     if nil_reads > 0 && was_ignored != ignores_nil_reads(format) {

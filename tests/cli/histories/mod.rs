@@ -5,4 +5,5 @@ mod convert;
 mod first_use;
 mod multiple_files;
 mod other_checkers;
+mod recipes;
 mod recordings;
