@@ -26,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use crate::common::{sort, text};
 use crate::engines::{Budget, Limit};
 use crate::history::{History, NEVER, OpId, Place, Value, key_name};
+use crate::model::objects::kv::found_nothing;
 use crate::model::{Call, Part, Specification};
 
 #[doc(hidden)]
@@ -188,7 +189,11 @@ pub(crate) fn explain<S: Specification>(
         })
         .unwrap_or(ProvenCause { cause: Cause::NoOrder, proof: Vec::new() });
     let states = &listed.states[..listed.states.len().min(MAX_LISTED_STATES)];
-    let (states, legal) = part.specification.alternatives(history, states, &stuck.operation);
+    let (states, mut legal) = part.specification.alternatives(history, states, &stuck.operation);
+    // Such a delete counts as a read, but does not return the state.
+    if found_nothing(history, history.operation(stuck.id)) && legal == states {
+        legal.clear();
+    }
     let longest_list = listed.states.len().max(states.len()).max(legal.len());
     let has_unlisted_states = !listed.is_complete || longest_list > MAX_LISTED_STATES;
     let seen = part

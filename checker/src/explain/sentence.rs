@@ -231,9 +231,7 @@ impl SentenceBuilder<'_> {
         let failing =
             self.explanation.operations.iter().find(|it| it.id == self.explanation.operation);
         let seen = failing.map_or("", |record| &record.output);
-        // A delete that found nothing counts as a read, but does not return the state.
-        let is_delete = failing.is_some_and(|record| record.f == "delete");
-        match (join_with_or(states, ""), join_with_or(legal, seen).filter(|_| !is_delete)) {
+        match (join_with_or(states, ""), join_with_or(legal, seen)) {
             (None, _) => String::new(),
             // The first sentence of the explanation has already named the state.
             (_, None) if *cause == Cause::NoOrder && minimal.len() == 1 => String::new(),

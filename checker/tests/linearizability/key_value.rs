@@ -120,7 +120,8 @@ fn every_subset_of_operations_matches_the_definition() {
             assert_eq!(verdict, expected, "{context}");
             violations += u64::from(!expected);
         }
-        let observes = functions.iter().any(|f| ["get", "delete", "cas"].contains(f));
+        let observes = functions.iter().any(|f| ["get", "cas"].contains(f))
+            || functions.contains(&"delete") && functions.len() > 1;
         assert_eq!(violations > 0, observes, "{functions:?}");
     }
 }

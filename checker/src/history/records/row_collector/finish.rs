@@ -49,13 +49,7 @@ impl RowCollector<'_> {
             self.rows.iter_mut().for_each(|row| self.processes.number_client(row, names));
         }
         self.reading.is_foreign |= !self.operations.is_empty() || !self.mapping.is_empty();
-        let is_null = |field: &&RecordField| {
-            // Events do not use an `output`.
-            let is_used = **field != RecordField::Output || !self.operations.is_empty();
-            is_used && !self.mapping.has_entry_for(**field) && record.has_column(field.name())
-        };
-        let null_fields = self.valueless.iter().filter(is_null);
-        self.reading.null_fields = Some(null_fields.map(|field| field.name().to_owned()).collect());
+        self.reading.null_fields = Some(self.null_fields(record));
         self.apply_outcomes(record.columns(), merged);
         let unmatched = self
             .builder
@@ -124,6 +118,18 @@ impl RowCollector<'_> {
             reading: self.reading,
             ..EventBatch::with_capacity(0)
         }
+    }
+
+    /// Returns the names of the fields that whole operations need, and have only as null.
+    fn null_fields(&self, record: &FlatRecord<'_>) -> Vec<String> {
+        let is_read = |row: &EventRow| self.builder.function_kind(row.f) == FunctionKind::Read;
+        let is_null = |field: &&RecordField| {
+            !self.operations.is_empty()
+                && !self.mapping.has_entry_for(**field)
+                && record.has_column(field.name())
+                && (**field != RecordField::Output || self.rows.iter().any(is_read))
+        };
+        self.valueless.iter().filter(is_null).map(|field| field.name().to_owned()).collect()
     }
 
     /// Settles which operations returned, and their results.
