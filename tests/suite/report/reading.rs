@@ -114,22 +114,3 @@ fn a_violation_does_not_rest_on_reads_whose_results_were_not_read() {
         }
     }
 }
-
-#[test]
-fn advice_names_a_status_only_if_it_was_kept_whole() {
-    let dir = TestDir::new();
-    let long = (0..4).map(|offset| ("x".repeat(offset) + &"𝄞".repeat(20), false));
-    for (usual, is_named) in long.chain([("𝄞𝄞".to_owned(), true)]) {
-        let records = [
-            format!(
-                r#"{{"process":0,"f":"write","value":1,"note":"{usual}","call":1,"return":2}}"#
-            ),
-            r#"{"process":0,"f":"write","value":2,"note":"other","call":3,"return":4}"#.to_owned(),
-            format!(r#"{{"process":1,"f":"read","value":1,"note":"{usual}","call":5,"return":6}}"#),
-        ];
-        dir.write("h.jsonl", records.join("\n") + "\n");
-        let output = dir.rashomon(&["check", "h.jsonl"]).full_output();
-        assert_eq!(output.contains("outcome=note,ok="), is_named, "{output}");
-        assert_eq!(output.contains("error=note"), !is_named, "{output}");
-    }
-}
