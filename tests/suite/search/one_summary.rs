@@ -104,7 +104,9 @@ fn the_index_has_a_row_and_a_page_for_each_command() {
 
 #[test]
 fn the_printed_command_gives_the_printed_example_and_needs_each_step() {
-    for bug in ["stale-read", "amnesia", "ack-before-commit"] {
+    for (bug, cause) in
+        [("stale-read", "stale-read"), ("amnesia", "stale-read"), ("ack-before-commit", "no-order")]
+    {
         let dir = TestDir::new();
         let campaign = format!("campaign --sim --bug {bug} --seeds 4..6 --time-limit 4s --out c");
         let (text, summary) = (rashomon(&dir, &campaign).stdout, json(&dir, &campaign));
@@ -112,7 +114,8 @@ fn the_printed_command_gives_the_printed_example_and_needs_each_step() {
             |name: &str| text.lines().find_map(|line| line.strip_prefix(name)).expect(&text).trim();
         let (title, short) =
             (&summary["findings"][0]["title"], &summary["findings"][0]["minimised"]);
-        assert!(title.as_str().unwrap().starts_with("stale read (linearizable) "), "{text}");
+        let symptom = format!("{} (linearizable) ", cause.replace('-', " "));
+        assert!(title.as_str().unwrap().starts_with(&symptom), "{text}");
         let command = short["command"].as_str().unwrap();
         assert!(text.contains(command), "{text}");
         let replayed = json(&dir, command.trim_start_matches("rashomon "));
@@ -132,7 +135,7 @@ fn the_printed_command_gives_the_printed_example_and_needs_each_step() {
         for step in steps.iter().filter_map(Value::as_str).filter(|step| step.starts_with("at ")) {
             dir.write("without.toml", scenario.replacen(&format!("{step}\n"), "", 1));
             let without = json(&dir, "sim --scenario without.toml");
-            assert_ne!(without["finding"]["explanation"]["cause"], "stale-read", "{step}");
+            assert_ne!(without["finding"]["explanation"]["cause"], cause, "{step}");
         }
     }
 }
