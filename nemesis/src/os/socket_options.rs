@@ -19,8 +19,8 @@ fn set(socket: &impl AsFd, name: c_int, value: c_int) -> Result<()> {
     }
 }
 
-/// Binds `socket` to a source address, and lets `connect` choose the port. A port chosen by `bind`
-/// stays in `TIME_WAIT` for a minute, so many short connections would use up the ephemeral ports.
+/// Binds `socket` to a source address, and lets `connect` choose the port. If `bind` chose it, the
+/// kernel would reserve the port for 60 seconds after closing, and could run out of ephemeral ports.
 pub(crate) fn bind_without_port(socket: &impl AsFd, source: SocketAddr) -> Result<()> {
     set(socket, libc::IP_BIND_ADDRESS_NO_PORT, 1)?;
     rustix::net::bind(socket, &source)
