@@ -14,7 +14,8 @@ pub(crate) fn jobs_within_file_limit(nodes: u16, clients: u16) -> usize {
 fn jobs_within(open_files: u64, nodes: u16, clients: u16) -> usize {
     /// The descriptors for a run's files and pipes.
     const FIXED_FILES: u64 = 64;
-    let (nodes, clients) = (u64::from(nodes), u64::from(clients));
+    let nodes = u64::from(nodes);
+    let clients = u64::from(clients);
     // A link's proxy has a listener and both ends of a connection. A client has a connection or
     // the pipes of a program for each node.
     let files = FIXED_FILES + 4 * nodes * nodes + 2 * clients * nodes;

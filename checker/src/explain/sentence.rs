@@ -38,7 +38,8 @@ pub(super) fn of_count(
         let operation = history.operation(*id);
         operation.return_place().unwrap_or(operation.call_place()).to_string()
     };
-    let (first, last) = (shortage.observers.first(), shortage.observers.last());
+    let first = shortage.observers.first();
+    let last = shortage.observers.last();
     format!(
         "{}, but the value {} returned more often than its writes can explain. From {} to {}, it was \
          seen {} times, each time after another value. That takes as many writes, and there were at \

@@ -74,7 +74,8 @@ pub(crate) fn verify<O>(
     mut step: impl FnMut(O) -> Result<(), String>,
 ) -> Result<Accepted, CertificateError> {
     let mut is_placed = vec![false; count];
-    let (mut latest_call, mut latest_id) = (0, OpId(0));
+    let mut latest_call = 0;
+    let mut latest_id = OpId(0);
     for number in order {
         let index = number as usize;
         let Some(Call { id, operation, call, ret }) =
@@ -114,7 +115,8 @@ pub(crate) fn verify_object<S: Specification>(
         let mut earlier = order[..count].iter().map(|index| &calls[*index as usize].operation);
         earlier.try_fold(start.clone(), |state, operation| specification.step(&state, operation))
     };
-    let (mut apply, mut applied) = (specification.replayer(start), 0);
+    let mut apply = specification.replayer(start);
+    let mut applied = 0;
     let call_at = |index: usize| Some(calls[index].with_operation(&calls[index].operation));
     verify(order.iter().copied(), calls.len(), call_at, |operation| {
         if !apply(operation) {

@@ -67,7 +67,8 @@ impl ClientTask {
         mut operations: mpsc::UnboundedReceiver<Operation>,
         inputs: &mpsc::UnboundedSender<TaskResult>,
     ) {
-        let (knows_home, transcript) = (self.client.knows_node(), Transcript::current());
+        let knows_home = self.client.knows_node();
+        let transcript = Transcript::current();
         while let Some(operation) = operations.recv().await {
             self.worker.enter_session(self.client.next_session());
             let home = Arc::from(self.names.name_of(self.client.home()));
@@ -109,7 +110,7 @@ impl ClientTask {
 
     fn take_problems(&mut self) -> Vec<ClientProblem> {
         let mut problems = self.client.take_problems();
-        problems.iter_mut().for_each(|it| it.detail = redact(&it.detail));
+        problems.iter_mut().for_each(|problem| problem.detail = redact(&problem.detail));
         problems
     }
 

@@ -37,7 +37,8 @@ impl DelayProbe {
         let (stop, stopped) = mpsc::channel();
         let stalls = Stalls::new(Instant::now());
         let workload_end = Arc::new(OnceLock::new());
-        let (thread_stalls, thread_end) = (stalls.clone(), workload_end.clone());
+        let thread_stalls = stalls.clone();
+        let thread_end = workload_end.clone();
         let measure = move || {
             let mut delays = Delays::new();
             let mut slept_at = Instant::now();

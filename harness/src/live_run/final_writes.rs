@@ -74,8 +74,10 @@ impl AcceptedUpdates {
         let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // A custom update may rightly fail when it is repeated, so that alone proves nothing.
         let is_tested = |updates: &KeyUpdates| updates.is_suspect || workload.custom().is_none();
-        let mut keys: Vec<_> =
-            keys.drain().filter(|(_, it)| !it.accepted.is_empty() && is_tested(it)).collect();
+        let mut keys: Vec<_> = keys
+            .drain()
+            .filter(|(_, updates)| !updates.accepted.is_empty() && is_tested(updates))
+            .collect();
         rashomon_checker::sort::by(&mut keys, |(key, updates)| (!updates.is_suspect, key.clone()));
         keys.into_iter().take(MAX_KEYS).map(|(key, updates)| (key, updates.accepted)).collect()
     }
@@ -116,13 +118,14 @@ fn rejection(outcome: &Outcome) -> Option<&str> {
 /// Returns whether a quick check finds a violation in the history so far. The nodes' data is then
 /// evidence, which final writes must not change. A long history has only its check during the run.
 async fn has_violation(plan: &Plan, directory: &RunDir) -> bool {
-    let (plan, directory) = (plan.clone(), directory.clone());
+    let plan = plan.clone();
+    let directory = directory.clone();
     let check = move || {
         let scope = Scope { all: false, limits: Options::within(QUICK_CHECK_TIME) };
         let end = (Recovery { took_ms: Some(0), missing: None }, Findings::default());
         !plan.is_long()
             && judge_file(&plan, &directory, end, &scope)
-                .is_ok_and(|it| it.results.verdict == VerdictKind::Violation)
+                .is_ok_and(|judged| judged.results.verdict == VerdictKind::Violation)
     };
     tokio::task::spawn_blocking(check).await.unwrap_or(false)
 }

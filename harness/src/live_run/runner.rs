@@ -265,8 +265,9 @@ impl<'a> Runner<'a> {
 /// the last update beside it. A store file that misreads either causes a false violation.
 fn decisive_responses(results: &Results, transcript: &Transcript) -> Vec<String> {
     let proof = results.proof();
-    let is_stuck =
-        |line: &OperationLine| results.finding.as_ref().is_some_and(|it| it.is_stuck(line));
+    let is_stuck = |line: &OperationLine| {
+        results.finding.as_ref().is_some_and(|finding| finding.is_stuck(line))
+    };
     let failing = proof.iter().max_by_key(|line| (is_stuck(line), line.call));
     let is_update = |line: &OperationLine| {
         !results.plan.workload.is_read(&Operation::keyless(&line.f, Value::Nil))

@@ -225,7 +225,11 @@ impl Transcript {
     /// Returns the response to the operation that was invoked at `time`.
     pub(crate) fn response_to(&self, time: u64) -> Option<String> {
         let State { kept, sent, .. } = &*lock(&self.0);
-        kept.iter().chain(sent).find(|it| it.purpose == Purpose::Time(time))?.response.clone()
+        kept.iter()
+            .chain(sent)
+            .find(|request| request.purpose == Purpose::Time(time))?
+            .response
+            .clone()
     }
 
     /// Writes `server.json`, unless nothing is known about the server.

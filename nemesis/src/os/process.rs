@@ -213,7 +213,7 @@ impl NodeProcess {
     /// Whether the process has entered the node's host, which takes a moment after its start.
     /// Faults find a node's processes by their host, and miss one that is still outside.
     fn is_on_host(&self, pid: u32) -> bool {
-        self.host_processes.iter().all(|it| it.contains_process(&pid.to_string()))
+        self.host_processes.iter().all(|host| host.contains_process(&pid.to_string()))
     }
 
     /// Starts `command` inside the node. Returns `None` if the node is starting, paused or has exited.

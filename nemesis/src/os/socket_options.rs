@@ -9,7 +9,8 @@ use libc::c_int;
 use rustix::io::{Errno, Result};
 
 fn set(socket: &impl AsFd, name: c_int, value: c_int) -> Result<()> {
-    let (socket, length) = (socket.as_fd().as_raw_fd(), size_of::<c_int>() as libc::socklen_t);
+    let socket = socket.as_fd().as_raw_fd();
+    let length = size_of::<c_int>() as libc::socklen_t;
     // SAFETY: the kernel reads `length` bytes of `value`.
     match unsafe {
         libc::setsockopt(socket, libc::IPPROTO_IP, name, (&raw const value).cast(), length)

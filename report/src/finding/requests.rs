@@ -112,7 +112,8 @@ fn write_requests(page: &mut Page, sent: &Sent) {
     let requests: Vec<String> = sent.requests.chunk_by(|a, b| a == b).map(describe).collect();
     let omitted = requests.len().saturating_sub(MAX_REQUESTS);
     let note = (omitted > 0).then(|| format!("… {omitted} earlier requests\n"));
-    let response = sent.response.as_ref().map(|it| format!("\n→ {}", abbreviate_padding(it)));
+    let response =
+        sent.response.as_ref().map(|response| format!("\n→ {}", abbreviate_padding(response)));
     let text =
         note.unwrap_or_default() + &requests[omitted..].join("\n") + &response.unwrap_or_default();
     page.fold_if_long("Requests", &text, |page| page.block("text", &text));

@@ -73,7 +73,8 @@ impl SummaryView {
     pub fn to_styled(&self, look: &Look) -> Styled {
         // The facts are already wrapped, and the verdict stays on the last line.
         let render = |blocks: &[Block]| to_styled(blocks, &Look { width: None, ..*look });
-        let (mut text, mut blocks) = (Styled::default(), Vec::new());
+        let mut text = Styled::default();
+        let mut blocks = Vec::new();
         if look.detail != Detail::Quiet || !self.verdict.is_verdict() {
             text += to_styled(&[Block::line(&self.headline)], look);
             if let Some(grid) = &self.outcomes {

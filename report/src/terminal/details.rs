@@ -175,7 +175,8 @@ fn format_fault_kinds(coverage: &Coverage) -> String {
 /// Formats the number of faults, their kinds, and how many took effect. The kinds come last only if
 /// all faults took effect, as they would otherwise read as those that did.
 pub(super) fn format_faults(coverage: &Coverage) -> String {
-    let (faults, kinds) = (coverage.actual_faults().count(), format_fault_kinds(coverage));
+    let faults = coverage.actual_faults().count();
+    let kinds = format_fault_kinds(coverage);
     let effect = format_effect(coverage);
     match faults {
         0 => "none".to_owned(),

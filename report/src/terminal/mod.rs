@@ -179,7 +179,7 @@ fn format_properties(results: &Results, look: &Look) -> Styled {
     const MAX_ROWS: usize = 8;
     let has_directory = !results.run.as_os_str().is_empty();
     let table = has_directory.then(|| Properties::read(&RunDir::open(&results.run)));
-    let Some(table) = table.filter(|it| !it.is_empty()) else { return Styled::default() };
+    let Some(table) = table.filter(|table| !table.is_empty()) else { return Styled::default() };
     let rows = PropertyRow::of_run(&table);
     let limit = if look.detail == Detail::Verbose { usize::MAX } else { MAX_ROWS };
     let table = to_plain_text(&properties::terminal_table(&rows, limit));

@@ -84,7 +84,8 @@ impl CheckedRun {
     /// Adds the environment's faults and the clocks' offsets to the run's results.
     pub(crate) fn describe_environment(&mut self) {
         let kinds: Vec<&str> = self.effective_environment().collect();
-        let (offsets, compares_clocks) = (self.clock_offsets(), self.compares_clocks());
+        let offsets = self.clock_offsets();
+        let compares_clocks = self.compares_clocks();
         let results = &mut self.judged.results;
         if !kinds.is_empty() {
             results.figures.push(format!("{ENVIRONMENT_NOTE} {}", kinds.join(", ")));

@@ -190,7 +190,8 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     let cpus = thread::available_parallelism().map_or(1, usize::from);
     let requested =
         arguments.jobs.map(|jobs| usize::from(jobs.get())).or(is_simulated.then_some(1));
-    let (nodes, clients) = (options.nodes.unwrap_or(USUAL_NODES), Request::default().concurrency);
+    let nodes = options.nodes.unwrap_or(USUAL_NODES);
+    let clients = Request::default().concurrency;
     let max_jobs = jobs_within_file_limit(nodes, clients).min(MAX_DEFAULT_JOBS);
     let base_jobs = requested.unwrap_or(cpus.min(max_jobs));
     // Allow more jobs than CPUs, because runs are idle while they wait for elections.

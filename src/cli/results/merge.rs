@@ -121,7 +121,8 @@ fn print_campaign(
     arguments: &MergeArguments,
 ) -> Result<Exit, Failure> {
     let options = &arguments.summary_options;
-    let (baseline, path) = (options.baseline()?, common_directory(&paths));
+    let baseline = options.baseline()?;
+    let path = common_directory(&paths);
     if !options.known.is_given() && path.join(APPLIED_ISSUES_FILE).exists() {
         print_stderr!("note: without --known, the violations that were waived before count again");
     }

@@ -57,7 +57,8 @@ impl Raft {
         self.leader = None;
         out.note(Note::PreElectionStarted { term: self.hard.term + 1 });
         self.reset_election_timer(now, out);
-        let (last_index, last_term) = (self.log.last_index(), self.log.last_term());
+        let last_index = self.log.last_index();
+        let last_term = self.log.last_term();
         for to in &self.others {
             self.send(*to, Body::RequestPreVote { last_index, last_term }, out);
         }
@@ -82,7 +83,8 @@ impl Raft {
         granted: bool,
         out: &mut Effects<Self>,
     ) {
-        let (quorum, counts) = (self.quorum(), self.quorum_members().contains(&from));
+        let quorum = self.quorum();
+        let counts = self.quorum_members().contains(&from);
         let RoleState::PreCandidate(votes) = &mut self.state else { return };
         if granted && counts {
             votes.insert(from);
@@ -115,7 +117,8 @@ impl Raft {
     /// requests are harmless (§3.4 and the end of §3.7).
     fn request_votes(&mut self, now: Time, out: &mut Effects<Self>) {
         let RoleState::Candidate(candidate) = &self.state else { return };
-        let (last_index, last_term) = (self.log.last_index(), self.log.last_term());
+        let last_index = self.log.last_index();
+        let last_term = self.log.last_term();
         let transfer = candidate.transfer;
         for to in &candidate.unanswered {
             self.send(*to, Body::RequestVote { last_index, last_term, transfer }, out);
@@ -166,7 +169,8 @@ impl Raft {
         granted: bool,
         out: &mut Effects<Self>,
     ) {
-        let (quorum, counts) = (self.quorum(), self.quorum_members().contains(&from));
+        let quorum = self.quorum();
+        let counts = self.quorum_members().contains(&from);
         let RoleState::Candidate(candidate) = &mut self.state else { return };
         candidate.unanswered.retain(|node| *node != from);
         if granted && counts {
@@ -182,7 +186,8 @@ impl Raft {
     /// Becomes leader and appends a no-op entry. Once that entry is committed, all earlier entries
     /// are known to be committed too (§3.6.2, §6.4).
     fn become_leader(&mut self, now: Time, out: &mut Effects<Self>) {
-        let (term, last_index) = (self.hard.term, self.log.last_index());
+        let term = self.hard.term;
+        let last_index = self.log.last_index();
         let leader = Leader::new(&self.others, last_index, now);
         planted!(self.options, MatchRemembered
             => let leader = self.bug_state.with_old_matches(leader));

@@ -165,7 +165,8 @@ impl Raft {
 
     /// Appends an entry to the in-memory log. A configuration entry takes effect immediately.
     fn append_in_memory(&mut self, entry: Entry, out: &mut Effects<Self>) {
-        let (index, payload) = (entry.index, entry.payload.clone());
+        let index = entry.index;
+        let payload = entry.payload.clone();
         self.log.push(entry);
         self.adopt_configuration(index, &payload, out);
     }
@@ -313,7 +314,8 @@ impl Raft {
             match self.log.term_at(entry.index) {
                 Some(term) if term == entry.term => continue,
                 Some(_) => {
-                    let (from, to) = (entry.index, self.log.last_index());
+                    let from = entry.index;
+                    let to = self.log.last_index();
                     planted!(self.options, ConflictKept => continue);
                     planted!(self.options, LastEntryKept if from == to => continue);
                     out.note(Note::Truncated { from, to });

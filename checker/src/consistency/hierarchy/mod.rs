@@ -240,7 +240,8 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
         // The linear check of coherence lets other writes come between the halves of a compare-and-set.
         // It also ignores refusals.
         let has_cas = |register: &&Object<'_>| {
-            !register.refusals.is_empty() || register.writes.iter().any(|it| it.found.is_some())
+            !register.refusals.is_empty()
+                || register.writes.iter().any(|write| write.found.is_some())
         };
         // The other keys can guide the search to an order that it misses on one key.
         let is_sequential = LazyCell::new(|| {

@@ -188,12 +188,13 @@ impl<'a, R: OperationSource> RegisterHistory<'a, R> {
     /// Inserts the operations that neither read nor write a value into `order`, respecting real
     /// time.
     fn insert_no_ops(&self, order: &[u32], no_ops: &[u32]) -> Vec<u32> {
-        let (mut merged, mut now) = (Vec::with_capacity(order.len() + no_ops.len()), 0);
+        let mut merged = Vec::with_capacity(order.len() + no_ops.len());
+        let mut now = 0;
         let mut no_ops = no_ops.iter().copied().peekable();
         for &index in order {
             now = now.max(self.rows.call(index));
-            while let Some(no_ops) = no_ops.next_if(|&no_ops| self.rows.call(no_ops) < now) {
-                merged.push(no_ops);
+            while let Some(no_op) = no_ops.next_if(|&no_op| self.rows.call(no_op) < now) {
+                merged.push(no_op);
             }
             merged.push(index);
         }

@@ -136,13 +136,15 @@ impl<'a> Conventions<'a> {
             writes_false_ok: any(&|it| it.signals.ok == Some(false)),
             omits_false_found: any(&|it| it.signals.found == Some(true))
                 && !any(&|it| it.signals.found == Some(false)),
-            has_found_delete: any(&|it| &*it.f == "delete" && it.signals.found == Some(true)),
-            has_unset_found: any(&|it| {
+            has_found_delete: any(&|outcome| {
+                &*outcome.f == "delete" && outcome.signals.found == Some(true)
+            }),
+            has_unset_found: any(&|outcome| {
                 matches!(
-                    FunctionKind::of(&it.f),
+                    FunctionKind::of(&outcome.f),
                     FunctionKind::Update | FunctionKind::CompareAndSet
-                ) && &*it.f != "delete"
-                    && it.signals.found == Some(false)
+                ) && &*outcome.f != "delete"
+                    && outcome.signals.found == Some(false)
             }),
         }
     }

@@ -223,7 +223,7 @@ pub(crate) fn rewrite_as_key_reads(
                     keys.dedup();
                     for key in keys.into_iter().filter(|key| !is_collection[*key as usize]) {
                         let found = read.found.get(&key).copied();
-                        push_read(key, Some(op.datum as u32), found.filter(|it| *it != nil));
+                        push_read(key, Some(op.datum as u32), found.filter(|value| *value != nil));
                     }
                 }
                 OpKind::Read | OpKind::ReadInitial if record.outcome != Outcome::Ok => {

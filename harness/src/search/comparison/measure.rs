@@ -285,7 +285,7 @@ fn was_served(operation: Operation<'_>) -> bool {
         Outcome::Info => false,
         Outcome::Fail => {
             let error = operation.error();
-            error.as_ref().and_then(|it| it.as_text()).is_some_and(is_mismatch)
+            error.as_ref().and_then(|error| error.as_text()).is_some_and(is_mismatch)
         }
     }
 }

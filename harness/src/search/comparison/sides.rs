@@ -66,7 +66,9 @@ pub(super) fn side_of<'a, 'span: 'a>(
     at: u64,
 ) -> Option<Side> {
     let active = faults.into_iter().filter(|fault| fault.overlaps(at, at));
-    let (mut cuts, mut stopped, mut impaired) = (Vec::new(), Vec::new(), Vec::new());
+    let mut cuts = Vec::new();
+    let mut stopped = Vec::new();
+    let mut impaired = Vec::new();
     for action in active.filter_map(|fault| fault.action.as_ref()) {
         match action {
             Action::Link(fault, links) if fault.blocks_all_messages() => cuts.push(links),

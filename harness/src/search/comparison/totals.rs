@@ -64,7 +64,8 @@ impl Totals {
         let not_sent = all.iter().flat_map(|run| &run.phases).map(|load| load.left_out).sum();
         let age = staleness(&all);
         let reads_in_calm = runs.iter().map(|run| run.reads_in_calm).sum();
-        let (reads, writes) = (availability(&reads), availability(&writes));
+        let reads = availability(&reads);
+        let writes = availability(&writes);
         Totals { cost, reads, writes, age, reads_in_calm, not_sent }
     }
 }

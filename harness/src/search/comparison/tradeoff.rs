@@ -148,7 +148,8 @@ fn staleness_sentence(summary: &StoreSummary) -> String {
         0 => format!("None of {reads} was stale."),
         1 => format!("One of {reads} was stale, {}.", worst()),
         stale => {
-            let (stale, in_calm) = (count(stale as usize), count(age.stale_in_calm as usize));
+            let stale = count(stale as usize);
+            let in_calm = count(age.stale_in_calm as usize);
             format!("{stale} of {reads} were stale ({in_calm} outside faults), {}.", worst())
         }
     }

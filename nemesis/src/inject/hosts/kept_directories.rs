@@ -33,8 +33,9 @@ pub(super) fn kept_directories(program: &Path) -> BTreeSet<PathBuf> {
     for (paths, is_needed) in [(needed, true), (named, false)] {
         // A path that leads through a link needs the link's directory, and the link's target.
         let targets: Vec<PathBuf> = paths.iter().flat_map(|path| path.canonicalize()).collect();
-        let is_real =
-            |path: &&Path| path.is_dir() && path.canonicalize().is_ok_and(|it| it == *path);
+        let is_real = |path: &&Path| {
+            path.is_dir() && path.canonicalize().is_ok_and(|resolved| resolved == *path)
+        };
         let directories =
             paths.iter().chain(&targets).filter_map(|path| path.ancestors().find(is_real));
         kept.extend(directories.filter_map(|directory| widest(directory, is_needed)));

@@ -132,7 +132,7 @@ impl WrittenFiles {
     }
 
     fn processes(&self, hosts: &Hosts) -> BTreeSet<i32> {
-        hosts.processes(self.node).map(|it| it.processes()).unwrap_or_default()
+        hosts.processes(self.node).map(|host| host.processes()).unwrap_or_default()
     }
 
     fn is_covered(&self, path: &Path) -> bool {

@@ -125,7 +125,7 @@ impl ChangeNotifier {
             // The descriptor is read like a pipe.
             tokio::net::unix::pipe::Receiver::from_owned_fd_unchecked(descriptor).ok()
         });
-        let _ = inotify.as_ref().map(|it| add_watch(it, path, WatchFlags::MODIFY));
+        let _ = inotify.as_ref().map(|inotify| add_watch(inotify, path, WatchFlags::MODIFY));
     }
 
     /// Waits until a watched file has changed since the last call.

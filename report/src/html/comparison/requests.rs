@@ -39,7 +39,8 @@ impl fmt::Display for Share {
 pub(super) fn draw_requests_over_time(page: &mut String, comparison: &Comparison) {
     let stores = &comparison.standings;
     let length = comparison.plan.run_length();
-    let (seconds, length_ns) = (length.as_secs_f64(), length.as_nanos() as f64);
+    let seconds = length.as_secs_f64();
+    let length_ns = length.as_nanos() as f64;
     let bottom = TEXT_HEIGHT + LANE_HEIGHT * stores.len() as f64;
     // Writing to a string cannot fail.
     let _ = write!(
@@ -105,7 +106,8 @@ fn count_requests(timeline: &Timeline, length_ns: f64) -> Vec<[usize; 2]> {
 
 /// Draws the lane of `store` below `top`. A bucket of `fullest` requests has the whole height.
 fn draw_lane(page: &mut String, store: &StoreSummary, top: f64, fullest: usize, length_ns: f64) {
-    let (marks, bottom) = (top + TEXT_HEIGHT, top + LANE_HEIGHT);
+    let marks = top + TEXT_HEIGHT;
+    let bottom = top + LANE_HEIGHT;
     let _ = write!(
         page,
         r#"<text class="lane-title" y="{}">{}</text>"#,

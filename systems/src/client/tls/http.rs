@@ -46,9 +46,10 @@ impl HttpsClient {
                 if !error.is_connect() {
                     return SendError::Interrupted(why.unwrap_or_else(|| with_causes(&error)));
                 }
-                let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |it| {
-                    (*it).source()
-                });
+                let causes =
+                    std::iter::successors(Some(&error as &dyn std::error::Error), |cause| {
+                        (*cause).source()
+                    });
                 let kind =
                     causes.clone().find_map(|cause| cause.downcast_ref()).map(io::Error::kind);
                 let why = why.or(causes.last().map(ToString::to_string)).unwrap_or_default();

@@ -182,7 +182,8 @@ fn check_network(hosts: &Hosts) -> Result<(), SystemError> {
 
 /// Adds the possible causes that lie in the network or its sandbox to `error`.
 fn explain_failed_start(error: SystemError, hosts: &Hosts) -> SystemError {
-    let (text, mut causes) = (error.to_string(), hosts.warnings());
+    let text = error.to_string();
+    let mut causes = hosts.warnings();
     if !hosts::has_namespaces() && text.contains("ermission denied") {
         causes.push(
             "without namespaces, a confined node can write only to its data directory and $TMPDIR"

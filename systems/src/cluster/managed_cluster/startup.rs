@@ -142,7 +142,7 @@ impl ManagedCluster {
                        add directories with `private_directories` (docs/your-store.md#confinement)";
         }
         if quoted.contains("/run/")
-            && ["No such file", "not found"].iter().any(|it| quoted.contains(it))
+            && ["No such file", "not found"].iter().any(|words| quoted.contains(words))
         {
             reason += "\n  the sandbox hides most of /run; to keep a directory, add it to PATH";
         }

@@ -219,7 +219,11 @@ impl StoreFileCluster {
             .endpoints
             .get()
             .filter(|_| self.file.client.is_none() && self.file.sql.is_none())?;
-        let serving = endpoints.iter().copied().filter(|it| self.serves_clients(it.node)).collect();
+        let serving = endpoints
+            .iter()
+            .copied()
+            .filter(|endpoint| self.serves_clients(endpoint.node))
+            .collect();
         let connection =
             HttpConnection::new(self.http.clone(), serving, self.workload, self.next_id.clone());
         Some((connection, format!("{}{key}", self.prefix.as_deref().unwrap_or_default())))

@@ -109,13 +109,14 @@ impl Timeline {
     /// Moves random steps to the times that they had in a run, which may have waited for failovers.
     /// If it knew no leader, the steps also get the nodes that they hit.
     pub(crate) fn follow(&mut self, run: &Coverage) {
-        let mut faults = run.faults.iter().filter(|it| it.requested_fault().is_some()).peekable();
+        let mut faults =
+            run.faults.iter().filter(|span| span.requested_fault().is_some()).peekable();
         let mut healed_ns = None;
         let mut delay = Duration::ZERO;
         for Step { step, .. } in &mut self.steps {
             let mut actual_ns = healed_ns.take().filter(|_| !step.fault.is_injection());
             if let Some(fault) =
-                faults.next_if(|it| it.requested_fault().as_ref() == Some(&step.fault))
+                faults.next_if(|span| span.requested_fault().as_ref() == Some(&step.fault))
             {
                 (actual_ns, healed_ns) = (Some(fault.from_ns), fault.to_ns);
                 if let Some(action) = fault.action().filter(|_| run.leaders.is_empty()) {

@@ -69,7 +69,8 @@ impl Caller {
     }
 
     pub(super) fn is_udp(self, descriptor: i32) -> bool {
-        let (path, mut name) = (format!("/proc/{}/fd/{descriptor}", self.0), [0; 32]);
+        let path = format!("/proc/{}/fd/{descriptor}", self.0);
+        let mut name = [0; 32];
         rustix::fs::getxattr(path, "system.sockprotoname", &mut name[..]).is_ok()
             && name.starts_with(b"UDP")
     }

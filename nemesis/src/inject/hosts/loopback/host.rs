@@ -59,7 +59,8 @@ impl LoopbackHost {
         run: impl FnOnce() -> T + Send,
     ) -> io::Result<T> {
         let (sender, receiver) = mpsc::channel::<OwnedFd>();
-        let (routes, node) = (self.routes.clone(), self.node);
+        let routes = self.routes.clone();
+        let node = self.node;
         // Start this thread first, so that it does not inherit the filter.
         std::thread::Builder::new().name("sockets".into()).spawn(move || {
             seccomp::block_signals();

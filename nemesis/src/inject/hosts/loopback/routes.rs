@@ -239,7 +239,8 @@ impl Routes {
             return Vec::new();
         }
         let impact = |(&(from, to), faults): (&Link, &FaultyLink)| {
-            let (connections, bytes) = (faults.unanswered_connections, faults.dropped_bytes);
+            let connections = faults.unanswered_connections;
+            let bytes = faults.dropped_bytes;
             let mut total = LinkImpact { from, to, severed: 0, connections, bytes };
             for part in proxied {
                 let is_reverse = (part.to, part.from) == (from, to);

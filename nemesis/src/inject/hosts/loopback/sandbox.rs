@@ -72,7 +72,7 @@ pub fn sandbox_without_namespaces(program: &Path) -> io::Result<(Command, Sandbo
     guard
         .args(["-c", GUARD_SCRIPT])
         .env_clear()
-        .envs(std::env::var_os("PATH").map(|it| ("PATH", it)));
+        .envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     guard.env("NUMBER", number.to_string()).env("DIRECTORY", &directory).process_group(0);
     guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     let guard = SandboxGuard(guard.spawn()?);
@@ -129,9 +129,11 @@ pub(super) fn adopt_orphans() -> io::Result<()> {
 /// waits for elsewhere, are in its session, and either in its process group or in their own.
 pub(super) fn reap_orphans() {
     let Ok(own) = procfs::process::Process::myself().and_then(|own| own.stat()) else { return };
-    let names = fs::read_dir("/proc").into_iter().flatten().flatten().map(|it| it.file_name());
+    let names =
+        fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.file_name());
     for pid in names.filter_map(|name| name.to_str()?.parse().ok()) {
-        let Ok(other) = procfs::process::Process::new(pid).and_then(|it| it.stat()) else {
+        let Ok(other) = procfs::process::Process::new(pid).and_then(|process| process.stat())
+        else {
             continue;
         };
         let is_adopted = other.session != own.session || ![pid, own.pgrp].contains(&other.pgrp);

@@ -141,7 +141,8 @@ impl Transaction {
 
     /// Appends `rules` to the existing chain `name`.
     pub(super) fn append_rules(&mut self, name: &str, rules: &[Rule]) {
-        let (header, table) = (self.table.header(), self.table.name.as_bytes());
+        let header = self.table.header();
+        let table = self.table.name.as_bytes();
         for rule in rules {
             let request = self.messages.request().set_create().set_append();
             let mut message = request.op_newrule_do(&header);

@@ -93,7 +93,7 @@ impl HttpConnection {
             }
             let sample = self.http.absent.get();
             let is_usual =
-                |response: &Response| sample.is_none_or(|it| words(it) == words(response));
+                |response: &Response| sample.is_none_or(|sample| words(sample) == words(response));
             lacking.retain(|(_, response, _)| is_linearizable || !is_usual(response));
             if sample.is_some() && lacking.is_empty() || Instant::now() >= deadline {
                 let describe = |(node, response, rule): (_, Response, String)| {

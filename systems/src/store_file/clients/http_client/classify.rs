@@ -127,7 +127,8 @@ impl<'a> Rules<'a> {
         };
         let matches = |list: &'static str, lists: &[&'a [Condition]]| {
             let conditions = || lists.iter().copied().flatten();
-            let holding = conditions().filter(|it| doubt(it).is_none() && it.holds(response, name));
+            let holding = conditions()
+                .filter(|condition| doubt(condition).is_none() && condition.holds(response, name));
             let found: Vec<Match> = holding.map(|condition| Match { list, condition }).collect();
             match conditions().find_map(doubt).filter(|_| found.is_empty()) {
                 Some(doubt) => Err(problem_of(doubt)),
@@ -155,7 +156,8 @@ impl<'a> Rules<'a> {
                 absence.explains((nil.condition, rejection.condition), (response, name))
             };
             let mut rejections = redirects.iter().chain(&failures).flatten();
-            let rejection = rejections.find(|it| !nils.iter().any(|nil| explains(nil, it)));
+            let rejection =
+                rejections.find(|rejection| !nils.iter().any(|nil| explains(nil, rejection)));
             let Some(rejection) = rejection else {
                 return Ok(Classified::by(nil, Attempt::Done(Value::Nil)));
             };

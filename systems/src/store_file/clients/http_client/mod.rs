@@ -424,8 +424,9 @@ impl HttpConnection {
             self.smoke_test_response = Some(response.summary());
         }
         let problem = classified.problem.take();
-        self.redirect = leader
-            .filter(|_| problem.as_ref().is_some_and(|it| it.what == classify::AMBIGUOUS_REDIRECT));
+        self.redirect = leader.filter(|_| {
+            problem.as_ref().is_some_and(|problem| problem.what == classify::AMBIGUOUS_REDIRECT)
+        });
         self.problems.extend(problem);
         Ok((response, classified))
     }

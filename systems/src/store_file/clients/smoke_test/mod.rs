@@ -132,8 +132,9 @@ pub(crate) async fn read_at_every_node(
     store: &StoreFileCluster,
     plan: &Plan,
 ) -> Result<Vec<String>, SystemError> {
-    let read =
-        WriteReadCheck::of(plan.workload, 0).map(|check| check.read).filter(|it| it.key.is_some());
+    let read = WriteReadCheck::of(plan.workload, 0)
+        .map(|check| check.read)
+        .filter(|read| read.key.is_some());
     let (Some(read), Some((connection, key))) = (read, store.direct_connection(SMOKE_TEST_KEY))
     else {
         return Ok(Vec::new());
@@ -262,8 +263,11 @@ impl SmokeTest<'_> {
         if shows_write(&found) {
             return Ok(());
         }
-        let response =
-            self.client.smoke_test_response().map(|it| format!(", as in {it}")).unwrap_or_default();
+        let response = self
+            .client
+            .smoke_test_response()
+            .map(|response| format!(", as in {response}"))
+            .unwrap_or_default();
         Err(setup_error(&format!(
             "after `{write}`, reads should return {expected_value}, but return {found}{response}"
         )))

@@ -20,7 +20,9 @@ impl SocketCall<'_> {
             _ => (self.node, self.local_candidates(address).collect()),
         };
         let ports = self.routes.sockets.get(&owner).map(|sockets| &sockets.udp_ports);
-        Ok(candidates.into_iter().find(|it| ports.is_some_and(|ports| ports.contains(it))))
+        Ok(candidates
+            .into_iter()
+            .find(|candidate| ports.is_some_and(|ports| ports.contains(candidate))))
     }
 
     /// Returns the real address to which a UDP socket may connect for `address`. It then sends
@@ -70,8 +72,11 @@ impl SocketCall<'_> {
             return Ok(None);
         };
         let vectors = self.caller.words(vectors, 2 * count.min(libc::UIO_MAXIOV as u64))?;
-        let bytes =
-            vectors.iter().skip(1).step_by(2).fold(0, |sum: u64, it| sum.saturating_add(*it));
+        let bytes = vectors
+            .iter()
+            .skip(1)
+            .step_by(2)
+            .fold(0, |sum: u64, length| sum.saturating_add(*length));
         let is_dropped = self.is_dropped(self.caller.address(name, name_length)?, bytes, flags)?;
         Ok(is_dropped.then_some(bytes))
     }

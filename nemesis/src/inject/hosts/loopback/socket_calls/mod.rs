@@ -31,7 +31,8 @@ pub(super) use sockets::Sockets;
 
 /// Returns the filter that reports the calls which create a socket or name an address.
 pub(super) fn filter() -> Vec<sock_filter> {
-    let (allow, report) = (result(libc::SECCOMP_RET_ALLOW), result(libc::SECCOMP_RET_USER_NOTIF));
+    let allow = result(libc::SECCOMP_RET_ALLOW);
+    let report = result(libc::SECCOMP_RET_USER_NOTIF);
     let unknown = result(libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned());
     // The calls of a 32-bit program have other numbers, and those of io_uring cannot be seen.
     let is_native = instruction(libc::BPF_JMP | libc::BPF_JEQ, AUDIT_NUMBER, 1, 0);
@@ -40,7 +41,7 @@ pub(super) fn filter() -> Vec<sock_filter> {
         |number: c_long, body: &[sock_filter]| filter.extend(if_equal(number as u32, body));
     add(libc::SYS_io_uring_setup, &[unknown]);
     let families =
-        [libc::AF_INET, libc::AF_INET6].map(|it| if_equal(it as u32, &[report])).concat();
+        [libc::AF_INET, libc::AF_INET6].map(|family| if_equal(family as u32, &[report])).concat();
     add(libc::SYS_socket, &[&[load_argument(0)], &families[..], &[allow]].concat());
     add(libc::SYS_sendto, &[&[load_argument(5)], &if_equal(0, &[allow])[..], &[report]].concat());
     for number in [libc::SYS_bind, libc::SYS_listen, libc::SYS_connect, libc::SYS_getpeername] {
@@ -64,7 +65,8 @@ enum Destination {
 
 /// Answers `call`, which `listener` has reported for a process of `node`.
 pub(super) fn answer(routes: &mut Routes, node: Node, listener: &OwnedFd, call: &seccomp_notif) {
-    let (caller, arguments) = (Caller(call.pid), call.data.args);
+    let caller = Caller(call.pid);
+    let arguments = call.data.args;
     let number = c_long::from(call.data.nr);
     let descriptor = arguments[0] as i32;
     let mut socket_call = SocketCall { routes, node, caller, descriptor };
@@ -286,7 +288,8 @@ impl SocketCall<'_> {
             Destination::Outside => return Err(Errno::NETUNREACH),
             Destination::Own | Destination::Localhost => {
                 let mut candidates = self.local_candidates(address);
-                let listening = candidates.find(|it| self.routes.is_listening(self.node, *it));
+                let listening =
+                    candidates.find(|candidate| self.routes.is_listening(self.node, *candidate));
                 listening.ok_or(Errno::CONNREFUSED)?
             }
         };
