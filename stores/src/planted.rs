@@ -3,13 +3,19 @@
 /// Marks a statement that runs only if one of the named bugs is enabled. **Skip these statements to
 /// read the correct protocol**, which is what remains if all of them are deleted.
 ///
-/// The first argument has the field `bug`. A `let` replaces the value of an existing variable.
+/// The first argument has the field `bug`. A `let` replaces the value of an existing variable, and
+/// `_` stands for every bug.
 ///
 /// ```text
 /// planted!(self.options, FollowerRead if is_single_key => return self.serve_read(id, target, out));
 /// planted!(self.options, SecondVote => let can_vote = true);
 /// ```
 macro_rules! planted {
+    ($options:expr, _ => $action:expr) => {
+        if $options.bug.is_some() {
+            $action;
+        }
+    };
     ($options:expr, $($bug:ident)|+ $(if $guard:expr)? => let $name:ident = $value:expr) => {
         let $name = match $options.bug {
             Some($(Bug::$bug)|+) $(if $guard)? => $value,

@@ -10,7 +10,7 @@ use super::mutants::Bug;
 use super::quorum_contact::QuorumContact;
 use super::read::PendingReads;
 use super::snapshot::SnapshotTransfer;
-use super::{Leader, Note, Raft, RoleState, Timer, UnsyncedWrite, log, mutants};
+use super::{Leader, Note, Raft, RoleState, Timer, UnsyncedWrite, log};
 use crate::kv;
 use crate::replica::{Effects, NodeId, Refusal, RequestId, Time};
 
@@ -405,28 +405,23 @@ impl Raft {
             && let Some(entry) = self.log.get(self.applied + 1)
         {
             self.applied = entry.index;
-            let payload = &entry.payload;
-            planted!(self.options,
-                NoSessions | LeaderOnlySessions | SessionWithoutSequence | RepetitionByContent
-                => let payload = &self.altered_command(payload));
-            planted!(self.options, TransactionTwice | HalfTransaction | LeaderOnlyValidation
-                => let payload = &self.altered_transaction(entry));
-            planted!(self.options, NewestSessionDropped
-                => self.bug_state.sessions = self.store.sessions().clone());
-            let Some(output) = payload.execute(&mut self.store) else { continue };
-            planted!(self.options, NewestSessionDropped
-                => self.store.drop_new_session(std::mem::take(&mut self.bug_state.sessions)));
-            planted!(self.options, SessionlessTwice if !mutants::has_session(payload)
-                => payload.execute(&mut self.store));
-            planted!(self.options, ConflictWritten
-                => mutants::apply_aborted_writes(payload, &output, &mut self.store));
-            planted!(self.options, AnsweredByIndex => self.reply_to_stale_client(&output, out));
-            if let RoleState::Leader(leader) = &mut self.state
-                && let Some(id) = leader.writes.remove(&self.applied)
-            {
-                // The entry is durable on a majority, so the reply does not wait for the disk.
-                out.reply_at_once(id, Ok(output));
+            planted!(self.options, _ => {
+                self.apply_with_bug(out);
+                continue
+            });
+            if let Some(output) = entry.payload.execute(&mut self.store) {
+                self.reply_to_writer(output, out);
             }
+        }
+    }
+
+    /// Sends the `output` of the entry that was just applied to its client, if one waits here.
+    pub(super) fn reply_to_writer(&mut self, output: kv::Output, out: &mut Effects<Self>) {
+        if let RoleState::Leader(leader) = &mut self.state
+            && let Some(id) = leader.writes.remove(&self.applied)
+        {
+            // The entry is durable on a majority, so the reply does not wait for the disk.
+            out.reply_at_once(id, Ok(output));
         }
     }
 }

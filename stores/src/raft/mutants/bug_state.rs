@@ -17,8 +17,6 @@ pub(in crate::raft) struct BugState {
     pub(in crate::raft) last_quorum_check: Time,
     /// Match index of each follower when this node was last the leader.
     matched: BTreeMap<NodeId, Index>,
-    /// The session table before the entry that is being applied.
-    pub(in crate::raft) sessions: kv::Sessions,
     /// The last write of the transaction that is being proposed.
     pub(super) withheld_write: Option<kv::Step>,
 }

@@ -270,7 +270,6 @@ pub fn schedule(name: &str) -> Option<&'static str> {
 }
 
 pub(super) use bug_state::BugState;
-pub(super) use transactions::apply_aborted_writes;
 pub use transactions::isolation;
 
 /// Returns the descriptions of all planted bugs, grouped by protocol area, followed by those of the
@@ -319,7 +318,7 @@ pub(super) fn voters_and(members: &Membership, more: &[NodeId]) -> Cow<'static, 
 
 /// Returns `true` if the payload carries a client session, so that duplicates of it take effect
 /// only once.
-pub(super) fn has_session(payload: &Payload) -> bool {
+fn has_session(payload: &Payload) -> bool {
     match payload {
         Payload::Command(command) => command.session.is_some(),
         Payload::Transaction(transaction) => transaction.session.is_some(),
@@ -335,8 +334,31 @@ impl Raft {
         }
     }
 
+    /// Applies the entry at the index `applied`, as the enabled bug does, and replies to its client.
+    pub(super) fn apply_with_bug(&mut self, out: &mut Effects<Self>) {
+        let Some(entry) = self.log.get(self.applied) else { return };
+        let payload = &entry.payload;
+        planted!(self.options,
+            NoSessions | LeaderOnlySessions | SessionWithoutSequence | RepetitionByContent
+            => let payload = &self.altered_command(payload));
+        planted!(self.options, TransactionTwice | HalfTransaction | LeaderOnlyValidation
+            => let payload = &self.altered_transaction(entry));
+        let drops_session = self.options.bug == Some(Bug::NewestSessionDropped);
+        let earlier_sessions = drops_session.then(|| self.store.sessions().clone());
+        let Some(output) = payload.execute(&mut self.store) else { return };
+        if let Some(sessions) = earlier_sessions {
+            self.store.drop_new_session(sessions);
+        }
+        planted!(self.options, SessionlessTwice if !has_session(payload)
+            => payload.execute(&mut self.store));
+        planted!(self.options, ConflictWritten
+            => transactions::apply_aborted_writes(payload, &output, &mut self.store));
+        planted!(self.options, AnsweredByIndex => self.reply_to_stale_client(&output, out));
+        self.reply_to_writer(output, out);
+    }
+
     /// Returns `payload` with the session that the enabled bug gives its command.
-    pub(super) fn altered_command(&self, payload: &Payload) -> Payload {
+    fn altered_command(&self, payload: &Payload) -> Payload {
         let Payload::Command(command) = payload else { return payload.clone() };
         let session = match (self.options.bug, &command.session) {
             (Some(Bug::NoSessions), _) => None,
