@@ -404,4 +404,16 @@ mod tests {
         assert_eq!(findings.verdict(), VerdictKind::Unknown);
         assert!(findings.decisive().unwrap().message.contains("bad-weather"));
     }
+
+    #[test]
+    fn a_waived_violation_is_not_certain_and_hides_no_other() {
+        for kind in FindingKind::all().filter(|kind| kind.verdict() == VerdictKind::Violation) {
+            let waived = Finding { waived: true, ..Finding::new(kind, "n1 exited") };
+            let real = Finding::new(kind, "n2 exited");
+            assert!(real.is_certain_violation() && !waived.is_certain_violation());
+            let findings = Findings::from(vec![waived, real.clone(), real.clone()]);
+            assert_eq!(findings.decisive(), Some(&real));
+            assert_eq!(findings.iter().count(), 2);
+        }
+    }
 }

@@ -147,3 +147,80 @@ impl ClientTask {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+    use std::time::Instant;
+
+    use rashomon_checker::history::{EventType, Process, read_file};
+    use rashomon_nemesis::Node;
+
+    use super::*;
+    use crate::live_run::stalls::Stalls;
+    use crate::run::tests::plan;
+    use crate::run_files::recorder::Recorder;
+    use crate::system::BoxFuture;
+
+    /// Returns the given outcomes in turn, and hangs for `None`.
+    struct ScriptedClient {
+        outcomes: std::vec::IntoIter<Option<Outcome>>,
+        renewals: Arc<Mutex<Vec<Process>>>,
+    }
+
+    impl Client for ScriptedClient {
+        fn home(&self) -> Node {
+            Node(1)
+        }
+
+        fn renew(&mut self, process: u64) {
+            self.renewals.lock().unwrap().push(Process::Client(process));
+        }
+
+        fn perform<'a>(&'a mut self, _: &'a Operation) -> BoxFuture<'a, Answer> {
+            match self.outcomes.next().unwrap() {
+                Some(outcome) => Box::pin(async { Answer { outcome, node: Node(1) } }),
+                None => Box::pin(std::future::pending()),
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hung_write_is_indeterminate_and_each_such_outcome_renews_the_client() {
+        let ok = Some(Outcome::Ok(Value::Int(1)));
+        let failed = Some(Outcome::Fail("refused".into()));
+        let outcomes = vec![ok.clone(), None, failed, Some(Outcome::Info("lost".into())), ok];
+        let (sender, operations) = mpsc::unbounded_channel();
+        outcomes.iter().for_each(|_| sender.send("write x 1".parse().unwrap()).unwrap());
+        drop(sender);
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("history.jsonl");
+        let recorder = Arc::new(Recorder::create(&path).unwrap());
+        let journal =
+            FindingLog::new(recorder, NodeNames::default(), Stalls::none(), Instant::now());
+        let renewals = Arc::default();
+        let client =
+            ScriptedClient { outcomes: outcomes.into_iter(), renewals: Arc::clone(&renewals) };
+        let workload = WorkloadName::default();
+        let task = ClientTask {
+            client: Box::new(client),
+            worker: Worker::new(0, 1, workload),
+            workload,
+            names: NodeNames::default(),
+            operation_timeout: Duration::from_secs(1),
+            journal: Arc::new(journal),
+            problems: Arc::new(ClientProblems::new(&plan(""), Instant::now())),
+            tally: Arc::default(),
+            updates: Arc::default(),
+        };
+        let (inputs, _inbox) = mpsc::unbounded_channel();
+        task.run(0, operations, inputs, watch::channel(false).1).await;
+
+        let mut completions = read_file(&path).unwrap().events;
+        completions.retain(|event| event.kind != EventType::Invoke);
+        let kinds: Vec<_> = completions.iter().map(|event| event.kind.as_str()).collect();
+        assert_eq!(kinds, ["ok", "info", "fail", "info", "ok"]);
+        let new_processes = [2, 4].map(|index| completions[index].process.clone());
+        assert_eq!(*renewals.lock().unwrap(), new_processes);
+    }
+}

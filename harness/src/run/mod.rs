@@ -39,7 +39,7 @@ mod node_names;
 pub mod orders;
 mod recovery;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

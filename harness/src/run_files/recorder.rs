@@ -291,7 +291,64 @@ impl RecorderState {
 
 #[cfg(test)]
 mod tests {
+    use std::thread;
+
     use super::*;
+    use crate::run::fault_log::final_reads;
+
+    fn recorder() -> (tempfile::TempDir, Recorder) {
+        let dir = tempfile::tempdir().unwrap();
+        let recorder = Recorder::create(&dir.path().join("history.jsonl")).unwrap();
+        (dir, recorder)
+    }
+
+    /// Returns the times in the history, after checking that its indices have no gap.
+    fn recorded_times(recorder: &Recorder) -> Vec<u64> {
+        let events = rashomon_checker::history::read_file(recorder.path()).unwrap().events;
+        assert!((0..).zip(&events).all(|(index, event)| event.index == index));
+        events.iter().map(|event| event.time.unwrap()).collect()
+    }
+
+    #[test]
+    fn concurrent_events_are_written_in_the_order_of_their_times() {
+        let (_dir, recorder) = recorder();
+        thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| (0..500).for_each(|_| _ = recorder.record(final_reads())));
+            }
+        });
+        let times = recorded_times(&recorder);
+        assert_eq!(times.len(), 4_000);
+        assert!(times.is_sorted());
+    }
+
+    #[test]
+    fn nothing_is_written_after_a_failure_even_if_the_disk_recovers() {
+        let (_dir, recorder) = recorder();
+        let replace_file = |file| std::mem::replace(&mut recorder.state.lock().unwrap().file, file);
+        let first = recorder.record(final_reads());
+        let writable = replace_file(HistoryFile::Plain(File::open(recorder.path()).unwrap()));
+        recorder.record(final_reads());
+        replace_file(writable);
+        recorder.record(final_reads());
+        assert!(recorder.finish().is_err());
+        assert_eq!(recorded_times(&recorder), [first]);
+    }
+
+    #[test]
+    fn merged_events_are_kept_before_between_and_after_the_recorded_ones() {
+        for count in 0..3 {
+            let (_dir, recorder) = recorder();
+            let own: Vec<u64> = (0..count).map(|_| recorder.record(final_reads())).collect();
+            let merged = [&[0], &own[..], &[1 << 60, 1 << 61]].concat();
+            let events = merged.iter().map(|time| final_reads().event(0, *time));
+            recorder.merge_on_finish(events.collect());
+            recorder.finish().unwrap();
+            let mut expected = [own, merged].concat();
+            expected.sort_unstable();
+            assert_eq!(recorded_times(&recorder), expected);
+        }
+    }
 
     #[test]
     fn corrected_parts_that_cannot_be_moved_are_kept() {

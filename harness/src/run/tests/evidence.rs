@@ -59,3 +59,40 @@ fn operations_that_succeed_after_a_stop_do_not_count() {
         [FindingKind::NoReads, FindingKind::NoWrites]
     );
 }
+
+/// A simulated run does not record these problems as events, and nor did the first release.
+#[test]
+fn a_failed_recovery_and_a_saved_violation_count_without_an_event() {
+    let (plan, run) = run_with_outage("", 0);
+    let judge = |recovery| judge_events(&plan, &run.events, recovery, &Scope::live()).unwrap();
+    let failed = Recovery { took_ms: None, missing: Some("n1 serves nothing".into()) };
+    assert_eq!(finding_kinds(judge(failed).results.findings()), [FindingKind::NotRecovered]);
+
+    let dir = tempfile::tempdir().unwrap();
+    let directory = crate::run::run_dir::RunDir::open(dir.path());
+    std::fs::write(directory.remarks(), r#"{"broken": "n1 sent no JSON"}"#).unwrap();
+    let judged = crate::judge::complete(judge(run.recovery.clone()), &directory, None).unwrap();
+    assert_eq!(finding_kinds(judged.results.findings()), [FindingKind::Protocol]);
+}
+
+#[test]
+fn a_custom_workload_needs_a_success_after_its_first_fault_or_a_final_read() {
+    let (plan, run) = run_with_outage("at 1s kill n1 for 100ms", 0);
+    for (work_ends, final_read, missing) in [
+        (900 * MS, None, &[FindingKind::NoEffectiveFault][..]),
+        (900 * MS, Some("read".to_owned()), &[]),
+        (1_500 * MS, None, &[]),
+    ] {
+        let mut custom = crate::workload::Custom::new("own", "cas-register");
+        custom.writes = vec!["write".into()];
+        custom.final_read = final_read;
+        let mut evidence = Evidence::default();
+        for event in &run.events {
+            if event.time < Some(work_ends) || matches!(event.process, Process::Named(_)) {
+                evidence.add(event);
+            }
+        }
+        let plan = Plan { workload: custom.into(), ..plan.clone() };
+        assert_eq!(finding_kinds(evidence.findings(&plan)), missing);
+    }
+}

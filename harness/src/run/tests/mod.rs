@@ -35,7 +35,7 @@ struct HealthyCluster;
 impl ClusterBehaviour for HealthyCluster {}
 
 /// Returns a two-second plan with three clients and three linearizable nodes.
-fn plan(schedule: &str) -> Plan {
+pub(crate) fn plan(schedule: &str) -> Plan {
     Plan {
         version: String::new(),
         store: "memory".into(),

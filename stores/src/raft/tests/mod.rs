@@ -234,6 +234,15 @@ fn truncated_entries_do_not_count_as_durable() {
 }
 
 #[test]
+fn truncated_entries_do_not_return_after_a_restart() {
+    let mut node = TestNode::new(Options::default());
+    node.receive(N2, 1, append((0, 0), entries(1, &[1, 1, 1]), 0));
+    node.receive(N3, 2, append((1, 1), entries(2, &[2]), 0));
+    let restarted = TestNode::recovered(Options::default(), node.disk);
+    assert_eq!((restarted.raft.log.last_index(), restarted.raft.log.last_term()), (2, 2));
+}
+
+#[test]
 fn delayed_append_neither_truncates_nor_commits_later_entries() {
     let mut node = TestNode::new(Options::default());
     node.receive(N2, 1, append((0, 0), entries(1, &[1, 1, 1]), 0));
