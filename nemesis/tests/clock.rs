@@ -208,21 +208,21 @@ fn drift_starts_from_the_current_reading() {
     let mut reporter = ClockReporter::own();
     let mut clock = reporter.clock();
     clock.jump(HOUR).expect("change the clock");
-    clock.drift(Percent::new(1000).expect("a valid percentage")).expect("change the clock");
-    let [wall, monotonic] = reporter.query("clocks");
-    thread::sleep(Duration::from_millis(500));
-    let [later, after] = reporter.query("clocks");
-    // Measure the real elapsed time with the helper's monotonic clock, which the drift does not
-    // affect and which is read just after the wall clock.
-    let (reading, elapsed) = (later - wall, after - monotonic);
-    assert!(reading > elapsed * 3 && reading < elapsed * 30, "{reading} shown in {elapsed}");
-    assert!(wall - now() > HOUR - TOLERANCE, "the drift keeps the earlier jump");
-
-    clock.drift(Percent::new(1).expect("a valid percentage")).expect("change the clock");
-    let [wall, _] = reporter.query("clocks");
-    thread::sleep(Duration::from_millis(300));
-    let [later, _] = reporter.query("clocks");
-    assert!((0..200_000_000).contains(&(later - wall)), "{}", later - wall);
+    for percent in [1000, 1] {
+        clock.drift(Percent::new(percent).expect("a valid percentage")).expect("change the clock");
+        // Each reading lies between two of our own, which bounds the real time under any load.
+        let mut read = || (Instant::now(), reporter.query("clocks")[0], Instant::now());
+        let (before_first, first, after_first) = read();
+        thread::sleep(Duration::from_millis(300));
+        let (before_second, second, after_second) = read();
+        let scaled = |real: Duration| real.as_nanos() as f64 * f64::from(percent) / 100.0;
+        // The margin covers the rounding of the rate.
+        let least = 0.95 * scaled(before_second - after_first);
+        let most = 1.05 * scaled(after_second - before_first);
+        let shown = (second - first) as f64;
+        assert!((least..=most).contains(&shown), "{percent} %: {shown}, not {least} to {most}");
+        assert!(first - now() > HOUR - TOLERANCE, "the drift keeps the earlier jump");
+    }
 }
 
 #[tokio::test]

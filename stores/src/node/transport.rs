@@ -353,9 +353,9 @@ mod tests {
         items.into_iter().filter_map(message).collect()
     }
 
-    fn links(address: std::net::SocketAddr) -> PeerLinks {
+    fn links(address: std::net::SocketAddr, timeout: Duration) -> PeerLinks {
         let peers = [(NodeId(2), format!("http://{address}/"))].into();
-        PeerLinks::new("test", NodeId(1), &peers, TIMEOUT).expect("a client")
+        PeerLinks::new("test", NodeId(1), &peers, timeout).expect("a client")
     }
 
     /// Serves the HTTP API of node 2 without an event loop, and returns the channel that receives
@@ -391,7 +391,7 @@ mod tests {
     #[tokio::test]
     async fn messages_arrive_in_order_and_once() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let links = links(listener.local_addr().expect("an address"));
+        let links = links(listener.local_addr().expect("an address"), TEST_TIMEOUT);
         let mut inbox = serve(listener);
         let mut received = Vec::new();
         for number in 0..500_u32 {
@@ -408,7 +408,7 @@ mod tests {
     #[tokio::test]
     async fn full_queue_drops_new_messages() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let links = links(listener.local_addr().expect("an address"));
+        let links = links(listener.local_addr().expect("an address"), TEST_TIMEOUT);
         // The link's task cannot drain the queue until this task yields.
         for number in 0..LINK_QUEUE_CAPACITY as u32 + 7 {
             links.send(NodeId(2), outgoing(number));
@@ -420,12 +420,14 @@ mod tests {
     #[tokio::test]
     async fn link_recovers_after_a_hang() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let links = links(listener.local_addr().expect("an address"));
+        let links = links(listener.local_addr().expect("an address"), TEST_TIMEOUT);
         links.send(NodeId(2), outgoing(0_u32));
         let hung_connection =
             tokio::time::timeout(TEST_TIMEOUT, listener.accept()).await.expect("no timeout");
-        // The hung request times out during this sleep.
-        tokio::time::sleep(2 * TIMEOUT).await;
+        // Skip the hung request's timeout, so that the next connection can have a generous one.
+        tokio::time::pause();
+        tokio::time::sleep(2 * TEST_TIMEOUT).await;
+        tokio::time::resume();
         let mut inbox = serve(listener);
         links.send(NodeId(2), outgoing(1_u32));
         assert_eq!(receive(&mut inbox).await, [1], "nothing is sent twice");
@@ -438,7 +440,7 @@ mod tests {
     #[tokio::test]
     async fn connection_that_starts_hanging_is_dropped() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let links = links(listener.local_addr().expect("an address"));
+        let links = links(listener.local_addr().expect("an address"), TIMEOUT);
         let _unread_inbox = serve(listener);
         // Send too few messages to fill the link's queue or the socket buffers, so that only a
         // missing acknowledgement can cause a drop.

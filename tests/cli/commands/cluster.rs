@@ -2,8 +2,8 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use crate::support::TestDir;
 
@@ -20,22 +20,53 @@ fn http_request(url: &str, method: &str, body: &str) -> String {
     response
 }
 
+/// Waits until one of `urls` belongs to the leader, and returns the body of its response.
+fn request_at_leader(urls: &[String], method: &str, body: &str) -> serde_json::Value {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    for url in urls.iter().cycle().take_while(|_| Instant::now() < deadline) {
+        let response = http_request(url, method, body);
+        let (head, body) = response.split_once("\r\n\r\n").expect("an HTTP response");
+        match head.split(' ').nth(1) {
+            Some("200") => return serde_json::from_str(body).expect("JSON"),
+            Some("421" | "503" | "504") => std::thread::sleep(Duration::from_millis(20)),
+            _ => panic!("{response}"),
+        }
+    }
+    panic!("no leader was elected");
+}
+
+/// Stops the cluster if a test fails before it has.
+struct ClusterProcess(Child);
+
+impl Drop for ClusterProcess {
+    fn drop(&mut self) {
+        if let Ok(None) = self.0.try_wait() {
+            let _ = rashomon_prerequisite::kill().args(["-INT", &self.0.id().to_string()]).status();
+            let _ = self.0.wait();
+        }
+    }
+}
+
 #[test]
 fn a_cluster_serves_requests_until_it_is_interrupted() {
     let dir = TestDir::new();
-    let mut up = Command::new(env!("CARGO_BIN_EXE_rashomon"))
+    let ClusterProcess(up) = &mut Command::new(env!("CARGO_BIN_EXE_rashomon"))
         .args(["cluster", "up", "--store", "raft", "--nodes", "3"])
         .env("TMPDIR", dir.path())
         .stdout(Stdio::piped())
         .spawn()
+        .map(ClusterProcess)
         .expect("the binary starts");
     let lines = BufReader::new(up.stdout.take().expect("the stream is piped")).lines();
     let output: Vec<String> = lines.map_while(Result::ok).take(8).collect();
     assert!(output[0].starts_with("raft on 3 nodes"), "{output:#?}");
     assert_eq!(output.iter().filter(|line| line.ends_with("  leads")).count(), 1, "{output:#?}");
     let url = output[7].strip_prefix("curl ").expect("a sample curl command");
-    assert!(http_request(url, "PUT", r#"{"value": 5}"#).starts_with("HTTP/1.1 200"));
-    assert!(http_request(url, "GET", "").contains('5'));
+    let nodes = output.iter().filter_map(|line| line.strip_prefix('n')?.split_whitespace().nth(1));
+    let urls: Vec<String> = nodes.map(|node| format!("{node}/kv/x")).collect();
+    assert!(urls.iter().any(|known| known == url), "{output:#?}");
+    request_at_leader(&urls, "PUT", r#"{"value": 5}"#);
+    assert_eq!(request_at_leader(&urls, "GET", "")["value"], 5);
     let id = up.id().to_string();
     assert!(rashomon_prerequisite::kill().args(["-INT", &id]).status().expect("a shell").success());
     assert_eq!(up.wait().expect("the process exits").code(), Some(0));
@@ -48,12 +79,13 @@ fn a_cluster_serves_requests_until_it_is_interrupted() {
 fn a_dead_node_is_reported_and_restarts_with_its_data() {
     let dir = TestDir::new();
     let (reader, writer) = std::io::pipe().unwrap();
-    let mut up = Command::new(env!("CARGO_BIN_EXE_rashomon"))
+    let ClusterProcess(up) = &mut Command::new(env!("CARGO_BIN_EXE_rashomon"))
         .args(["cluster", "up", "--store", "single"])
         .env("TMPDIR", dir.path())
         .stdout(writer.try_clone().unwrap())
         .stderr(writer)
         .spawn()
+        .map(ClusterProcess)
         .unwrap();
     let (sender, lines) = std::sync::mpsc::channel();
     std::thread::spawn(move || {

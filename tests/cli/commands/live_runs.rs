@@ -18,8 +18,11 @@ fn json(path: &Path) -> Json {
 #[test]
 fn a_correct_cluster_under_partitions_and_kills_is_valid() {
     let dir = TestDir::new();
-    let run =
-        dir.rashomon(&["test", "--time-limit", "9s", "--seed", "1", "--nemesis", "partition,kill"]);
+    // The cut lasts until the election, for which the cluster has nearly the whole run.
+    let schedule = "then wait for 10 writes within 5s; then kill follower for 500ms; \
+                    then cut leader | rest; then wait for election within 15s; then heal";
+    let options = ["--time-limit", "15s", "--rate", "50", "--seed", "1", "--schedule", schedule];
+    let run = dir.rashomon(&[&["test"], &options[..]].concat());
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("VALID"), "{}", run.full_output());
     assert_eq!(dir.processes_after(CLEANUP_TIMEOUT), [""; 0]);

@@ -517,11 +517,18 @@ fn follow_checks_a_growing_collection_history() {
     let added = read("null").replace("read", "add").replace("null", "5");
     let path = dir.write("set.jsonl", added + &read("[5]") + &read("[]"));
     let mut file = fs::OpenOptions::new().append(true).open(&path).expect("the file exists");
-    let following = dir.start(&["check", "--follow", "set.jsonl", "--model", "set-full"]);
-    thread::sleep(Duration::from_secs(1));
+    let progress = dir.write("progress", "");
+    let script = r#"exec "$0" check --follow set.jsonl --model set-full 2>progress"#;
+    let mut shell = std::process::Command::new("sh");
+    let following = dir.spawn(shell.args(["-c", script, env!("CARGO_BIN_EXE_rashomon")]));
+    let has_reported = (0..1_200).any(|_| {
+        thread::sleep(Duration::from_millis(50));
+        fs::read_to_string(&progress).unwrap().contains("so far, no violation")
+    });
     file.write_all((read("[5]") + &read("[5, 7]")).as_bytes()).expect("the file is writable");
     let run = following.finish();
     assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(has_reported, "the check ended before the history grew: {}", run.stdout);
     assert!(run.stdout.contains("no-elements-from-nowhere violated"), "{}", run.stdout);
 }
 
