@@ -419,15 +419,21 @@ impl LiveDriver {
         if recovery.missing.is_some() {
             self.journal.fail_if_short(Shortage::of_ports().or_else(Shortage::probe));
         }
-        if let Some(obstacle) =
-            recovery.missing.take_if(|_| allowance.is_some_and(StallAllowance::is_used_up))
-        {
-            let message = format!(
+        let doubt = if allowance.is_some_and(StallAllowance::is_used_up) {
+            format!(
                 "the machine was too busy for over {} s to tell whether the store recovers; run \
-                 fewer programs or jobs at once: {}",
+                 fewer programs or jobs at once",
                 PATIENCE.as_secs(),
-                redact(&obstacle)
-            );
+            )
+        } else if self.journal.stalls.is_overloaded(Instant::now()) {
+            "the machine was too slow to tell whether the store recovers, as the nodes kept \
+             its CPUs busy even before any fault; use an optimised build, fewer nodes or a lower --rate"
+                .to_owned()
+        } else {
+            return recovery;
+        };
+        if let Some(obstacle) = recovery.missing.take() {
+            let message = format!("{doubt}: {}", redact(&obstacle));
             self.journal.record_finding(Finding::new(FindingKind::Interrupted, message));
         }
         recovery
@@ -709,6 +715,7 @@ async fn apply_queued_cluster_changes(
     while let Some(QueuedClusterChange { effect, kept }) = commands.recv().await {
         let applied = match effect {
             Effect::Apply { action, fault, ends } => {
+                journal.stalls.end_baseline();
                 // Leader queries hold the cluster's read lock. Request the write lock before
                 // interrupting them, so that they cannot restart until this change has been
                 // applied.

@@ -3,6 +3,10 @@
 //! Time is divided into short intervals. One is a *stall* if the thread of the
 //! [`DelayProbe`](super::delay_probe) spent most of it waiting for a CPU, or was suspended. It is no
 //! stall if the nodes themselves used most of the CPUs, because a store may fail by spinning.
+//!
+//! But if the nodes already *crowded* the machine before any fault, so that the probe had to wait for
+//! them, it may just be too slow. While they do so, it is *overloaded*, and a missed deadline proves
+//! nothing.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -14,6 +18,14 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// as [`LONGEST_CHARGE`].
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 const LONGEST_CHARGE: Duration = Duration::from_secs(1);
+/// The number of intervals in which the nodes' ordinary load is measured, unless a fault comes first.
+const BASELINE_INTERVALS: u32 = 5;
+/// The least share of the CPUs that nodes use if they crowd the machine. The clients use much of the rest.
+const CROWDED_CPU_SHARE: f64 = 1.0 / 3.0;
+/// The least share of the time for which the probe then waits. One busy thread causes less.
+const CROWDED_DELAY_SHARE: f64 = 0.2;
+/// The time for which an overload counts, because the load of starved nodes varies.
+const OVERLOAD_MEMORY: Duration = Duration::from_secs(3);
 
 /// The stalls of one run. Clones share their state.
 #[derive(Clone, Debug)]
@@ -26,9 +38,15 @@ struct State {
     interval_start: Instant,
     /// The probe's delay in the current interval.
     delay: Duration,
-    /// The nodes' CPU time at the start of the current interval, if the previous one was delayed.
+    /// The nodes' CPU time at the start of the current interval, if it was needed.
     cpu_time: Option<Duration>,
     node_pids: Vec<u32>,
+    /// The remainder of the [`BASELINE_INTERVALS`].
+    baseline_intervals: u32,
+    /// The number of those in which the nodes crowded the machine, minus the number of the others.
+    crowded_majority: i32,
+    /// The end of the latest interval in which they did.
+    crowded_at: Option<Instant>,
     /// Whether a probe reports its delays.
     is_measured: bool,
 }
@@ -41,6 +59,9 @@ impl Stalls {
             delay: Duration::ZERO,
             cpu_time: None,
             node_pids: Vec::new(),
+            baseline_intervals: BASELINE_INTERVALS,
+            crowded_majority: 0,
+            crowded_at: None,
             is_measured: true,
         };
         Stalls(Arc::new(Mutex::new(state)))
@@ -61,6 +82,18 @@ impl Stalls {
         self.state().node_pids = pids;
     }
 
+    /// Notes that a fault begins, which may make the nodes spin.
+    pub(super) fn end_baseline(&self) {
+        self.state().baseline_intervals = 0;
+    }
+
+    /// Returns whether the nodes crowd the machine at `now`, as they did before any fault.
+    pub(super) fn is_overloaded(&self, now: Instant) -> bool {
+        let state = self.state();
+        state.crowded_majority > 0
+            && state.crowded_at.is_some_and(|time| now < time + OVERLOAD_MEMORY)
+    }
+
     /// Adds a `delay` of the probe that ended at `now`. `cpu_time_of` measures the nodes.
     pub(super) fn add_delay(
         &self,
@@ -74,17 +107,32 @@ impl Stalls {
         if length < INTERVAL {
             return;
         }
-        let is_delayed = std::mem::take(&mut state.delay) > length / 2;
+        let waited = std::mem::take(&mut state.delay);
+        let is_delayed = waited > length / 2;
         let pids = state.node_pids.clone();
+        let is_baseline = state.baseline_intervals > 0 && !pids.is_empty();
+        // The first interval began before the nodes were known.
+        let counts_for_baseline = is_baseline && state.baseline_intervals < BASELINE_INTERVALS;
+        state.baseline_intervals -= u32::from(is_baseline);
+        let may_be_overloaded = is_baseline || state.crowded_majority > 0;
         // Measuring is slow on a busy machine, and must not block the run.
         drop(state);
-        let cpu_time = is_delayed.then(|| cpu_time_of(&pids)).flatten();
+        let cpu_time = (is_delayed || may_be_overloaded).then(|| cpu_time_of(&pids)).flatten();
         let cpus = thread::available_parallelism().map_or(1, usize::from);
         let mut state = self.state();
         let used = cpu_time.zip(state.cpu_time).map(|(now, before)| now.saturating_sub(before));
-        let is_own_load = used.is_some_and(|used| used >= length.mul_f64(cpus as f64 / 2.0));
+        let share = used.map_or(0.0, |used| used.div_duration_f64(length) / cpus as f64);
+        let is_own_load = share >= 0.5;
         if is_delayed && !is_own_load {
             state.total += length;
+        }
+        let is_crowded =
+            share >= CROWDED_CPU_SHARE && waited >= length.mul_f64(CROWDED_DELAY_SHARE);
+        if is_crowded {
+            state.crowded_at = Some(now);
+        }
+        if counts_for_baseline {
+            state.crowded_majority += if is_crowded { 1 } else { -1 };
         }
         (state.interval_start, state.cpu_time) = (now, cpu_time);
     }
@@ -175,6 +223,41 @@ mod tests {
             run(&stalls, &mut now, 10, waiting, used);
             assert_eq!(stalls.total(now).as_millis(), expected_ms, "{waiting}, {used}");
         }
+    }
+
+    #[test]
+    fn the_machine_is_overloaded_only_if_the_nodes_fill_it_at_first_and_at_last() {
+        for waiting in [0.1, 0.3, 0.9] {
+            for (first, last, expected) in
+                [(0.7, 0.9, true), (0.2, 0.9, false), (0.7, 0.1, false), (0.2, 0.1, false)]
+            {
+                for (calm_seconds, has_fault) in [(1, true), (3, false)] {
+                    let mut now = Instant::now();
+                    let stalls = Stalls::new(now);
+                    // The load of starting nodes is not their ordinary load.
+                    run(&stalls, &mut now, 5, waiting, 1.0);
+                    stalls.set_node_pids(vec![1]);
+                    run(&stalls, &mut now, calm_seconds, waiting, first);
+                    if has_fault {
+                        stalls.end_baseline();
+                    }
+                    run(&stalls, &mut now, 10, waiting, last);
+                    let expected = expected && waiting > 0.1;
+                    assert_eq!(stalls.is_overloaded(now), expected, "{waiting}, {first}, {last}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_short_warm_up_does_not_excuse_later_spinning() {
+        let mut now = Instant::now();
+        let stalls = Stalls::new(now);
+        stalls.set_node_pids(vec![1]);
+        for (seconds, load) in [(1, 0.9), (2, 0.1), (10, 0.9)] {
+            run(&stalls, &mut now, seconds, load, load);
+        }
+        assert!(!stalls.is_overloaded(now));
     }
 
     #[test]

@@ -30,6 +30,19 @@ fn a_store_that_hangs_or_spins_has_not_recovered() {
 }
 
 #[test]
+#[ignore = "slow tier"]
+fn nodes_that_always_fill_the_machine_leave_a_missed_deadline_undecided() {
+    let _cpus = CPUS.lock();
+    let Some(dir) = directory(&[]) else { return };
+    write_store(&dir, "s", "starved", &HTTP.replace("confine = true", ""));
+    let arguments = "test --store s.toml --nodes 2 --time-limit 4s --rate 20 \
+                     --schedule 'at 3s kill n2' --recovery-timeout 2s";
+    let run = run(&dir, r#""$@""#, arguments);
+    assert_eq!(run.code(), Some(3), "{}", run.full_output());
+    assert!(run.stdout.contains("the machine was too slow"), "{}", run.full_output());
+}
+
+#[test]
 fn a_machine_that_stays_busy_leaves_a_missed_deadline_undecided() {
     let Some(run) = recover("hang", r#"sh suspend.sh mostly "$@""#, "3s") else { return };
     assert_eq!(run.code(), Some(3), "{}", run.full_output());

@@ -2,6 +2,7 @@
 
 Usage: node.py ADDRESS NODES DATA [MODE]. With the mode `stale`, the other nodes cache what they read. The remaining
 modes change what a restarted node does before it listens: `hang`, `spin` on every CPU, or `wait` for the file `resume`.
+A `starved` node keeps every CPU busy from its first start, and then hangs.
 """
 
 import os
@@ -42,7 +43,11 @@ if marker.exists() and mode == "spin":
             break
     while True:
         pass
-while marker.exists() and (mode == "hang" or (mode == "wait" and not Path("resume").exists())):
+for _ in range(12 * len(os.sched_getaffinity(0)) if mode == "starved" else 0):
+    if os.fork() == 0:
+        while True:
+            pass
+while marker.exists() and (mode in ("hang", "starved") or (mode == "wait" and not Path("resume").exists())):
     time.sleep(0.05)
 if marker.exists() and mode == "wait":
     time.sleep(1.5)
