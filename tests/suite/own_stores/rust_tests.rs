@@ -13,6 +13,7 @@ use rashomon::prelude::*;
 use rashomon::{Network, Test};
 use tokio::task::JoinSet;
 
+use crate::covering::generator;
 use crate::support::TestDir;
 
 const CORRECT: u8 = 0;
@@ -222,6 +223,63 @@ async fn a_correct_store_passes_in_real_time_even_within_a_runtime() {
     let faults = "--schedule 'at 500ms cut n1 | rest for 1s; at 2s kill n2 for 200ms'";
     let options = format!("--seed 1 --rate 50 --time-limit 3s {faults}");
     Test::<Register<PANICS_WHEN_KILLED>>::new().options(&options).run();
+}
+
+/// Returns options in which every pair of these values occurs. Each ends with a cut that exposes
+/// local reads.
+fn covering_array() -> Vec<String> {
+    let faults = [
+        "cut n2 -> rest",
+        "hold n2 | rest",
+        "slow n2 | rest by 50ms",
+        "lose n2 | rest at 30%",
+        "kill n2",
+        "kill everyone",
+        "stop n2",
+        "pause majority",
+    ];
+    let schedules = faults.map(|fault| {
+        format!("--schedule 'at 300ms {fault} for 500ms; at 2s cut n1 | rest for 2s'")
+    });
+    let dimensions: [&[&str]; 5] = [
+        &schedules.each_ref().map(String::as_str),
+        &["--nodes 3", "--nodes 4"],
+        &["", "--roam"],
+        &["--operation-timeout 100ms", "--operation-timeout 300ms"],
+        &["--expect linearizable", "--expect regular"],
+    ];
+    let sizes = dimensions.map(<[_]>::len);
+    let values = |dimension: usize| (0..sizes[dimension]).map(move |value| (dimension, 1 << value));
+    let mut pairs = Vec::new();
+    for first in (0..sizes.len()).flat_map(values) {
+        pairs.extend((first.0 + 1..sizes.len()).flat_map(values).map(|second| vec![first, second]));
+    }
+    let options = |row: generator::Row| {
+        let chosen: Vec<&str> = dimensions.iter().zip(row).map(|(all, value)| all[value]).collect();
+        chosen.join(" ")
+    };
+    generator::generate(&sizes, &pairs, &[], 1).into_iter().map(options).collect()
+}
+
+#[test]
+fn a_correct_store_passes_with_every_pair_of_options_in_virtual_time() {
+    for options in covering_array() {
+        println!("{options}");
+        simulated::<CORRECT>().options(&options).run();
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn every_pair_of_options_gives_the_true_verdict_in_real_and_virtual_time() {
+    for options in covering_array() {
+        println!("{options}");
+        let options = format!("--time-limit 5s --rate 200 --seed 1 {options}");
+        Test::<Register<CORRECT>>::new().options(&options).run();
+        let stale = || Test::<Register<READS_LOCALLY>>::new().options(&options);
+        assert_fails(stale(), "VIOLATION", &["read"]);
+        assert_fails(stale().simulated(), "VIOLATION", &["read", "is deterministic"]);
+    }
 }
 
 #[test]
