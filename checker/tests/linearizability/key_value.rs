@@ -164,6 +164,40 @@ fn sequential_consistency_is_verified_only_if_an_order_explains_every_refusal() 
     assert!(impossible > held / 10 && undecided * 50 < held, "{held} {undecided} {impossible}");
 }
 
+/// Returns those of the weaker guarantees that `ops` violate.
+fn violated_guarantees(ops: &[Op]) -> Vec<String> {
+    let names = "regular,causal,pram,read-your-writes,monotonic-reads,monotonic-writes,\
+                 writes-follow-reads";
+    let spec = Spec::new().guarantees(Some(names.parse().unwrap()));
+    let rows = spec.check_as(&"kv".parse().unwrap(), &history(ops, None)).unwrap().guarantees;
+    let violated = rows.iter().filter(|row| row.given && row.outcome() == "violated");
+    violated.map(|row| row.guarantee.to_string()).collect()
+}
+
+#[test]
+fn a_delete_that_found_nothing_causes_no_violation_of_a_weaker_guarantee() {
+    for seed in 0..cases(10_000) {
+        let mut ops = generate(&["get", "put", "delete"], 8, 0.3, seed);
+        let with_deletes = violated_guarantees(&ops);
+        ops.retain(|op| op.kind != EventType::Ok || op.output != Value::Bool(false));
+        let without = violated_guarantees(&ops);
+        assert!(with_deletes.is_empty() || !without.is_empty(), "seed {seed}: {with_deletes:?}");
+    }
+}
+
+#[test]
+fn every_form_of_an_empty_key_is_the_same_under_weaker_guarantees() {
+    for seed in 0..cases(2_000) {
+        for empty in [Value::Nil, Value::text(""), Value::list([])] {
+            let mut ops = generate(&["get", "put", "delete"], 8, 0.0, seed);
+            for delete in ops.iter_mut().filter(|op| op.f == "delete") {
+                (delete.f, delete.input, delete.output) = ("put", empty.clone(), Value::Nil);
+            }
+            assert_eq!(violated_guarantees(&ops), [""; 0], "seed {seed}, {empty}");
+        }
+    }
+}
+
 /// Five values have 12 timed-out writes each, which makes the search exponential. Then reads alternate
 /// between the values.
 #[test]
