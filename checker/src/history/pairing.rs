@@ -20,7 +20,7 @@ pub enum HistoryError {
     /// A process completes an operation but has none pending.
     #[error(
         "{place}: process {process} completes ({kind}) `{f}`, but it has no operation pending; \
-         an invocation is missing before it"
+         an invocation is missing before it, or the record of a whole operation has no `call` time"
     )]
     NotInvoked {
         /// Location of the completion.

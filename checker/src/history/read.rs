@@ -30,7 +30,7 @@ use super::parsing::whole_text::{Interpretation, parse_text};
 use super::records::numbering::{
     in_records, is_one_line, problem_in_record, record_at, with_record_number,
 };
-use super::records::reading::Reading;
+use super::records::reading::{Reading, Rule};
 use super::value::Value;
 
 /// The raw events that were read from a history file, with the file's format and any warnings.
@@ -227,7 +227,8 @@ fn visit_events(
     Ok(Visited { format, warnings: assembled.all_warnings() })
 }
 
-/// Returns the lines that say how the records of a file are read, as in a check's report.
+/// Returns the lines that say how the records of a file are read, as in a check's report, but
+/// without the advice to use a mapping.
 ///
 /// # Errors
 ///
@@ -238,7 +239,11 @@ pub fn describe_reading(path: &Path, options: ReadOptions) -> Result<Vec<String>
     let file = &mut open_history_file(path, &name)?;
     let (read, _) =
         read_into_sink(file, &name, options, Interpretation::default(), MissingIndexDetector)?;
-    Ok(read.reading.lines())
+    let mut reading = Reading::default();
+    for (rule, records) in read.reading.rules {
+        reading.add(Rule { advice: String::new(), ..rule }, records);
+    }
+    Ok(reading.lines())
 }
 
 /// Reads a history from a file.

@@ -8,12 +8,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_checker::history::{
-    Event, EventType, Format, ReadError, ReadOptions, Visited, Writer, describe_reading, visit_file,
+    Event, EventType, Format, Problem, ReadError, ReadOptions, Visited, Writer, describe_reading,
+    visit_file,
 };
 use rashomon_checker::verdict::ignores_nil_reads;
 use rashomon_harness::run::run_dir::RunDir;
 
-use crate::cli::{fail, one_line, print};
+use crate::cli::{fail, one_line, print, print_error};
 use crate::exit::Exit;
 
 /// Convert a history to another format, and warn if information is lost
@@ -57,6 +58,12 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
         Ok(text) => {
             print(&text);
             Exit::Valid
+        }
+        Err(ConvertError::Read(error)) if matches!(error.problem, Problem::Event(_)) => {
+            let hint = "`convert` has no --map; to rename fields, see \
+                        docs/history.md#convert-your-log-with-jq";
+            print_error(&error, Some(hint));
+            Exit::Usage
         }
         Err(error) => fail(Exit::Usage, &error),
     }

@@ -136,3 +136,15 @@ fn a_conversion_that_changes_the_meaning_of_nil_names_the_remedy() {
     assert_eq!(check.code(), Some(1), "{}", check.full_output());
     assert_eq!(dir.rashomon(&["convert", "lost.jsonl", "lost.rash"]).stderr, "");
 }
+
+#[test]
+fn convert_does_not_send_the_user_to_an_option_that_it_lacks() {
+    let dir = TestDir::new();
+    let record = r#"{"process":1,"f":"put","value":1,"status":"odd","call":1,"return":2}"#;
+    dir.write("odd.jsonl", format!("{record}\n"));
+    let odd = dir.rashomon(&["convert", "odd.jsonl", "odd.edn"]).stderr;
+    assert!(odd.contains("indeterminate") && !odd.contains("--map"), "{odd}");
+    dir.write("renamed.jsonl", format!("{}\n", record.replace(r#""f""#, r#""verb""#)));
+    let renamed = dir.rashomon(&["convert", "renamed.jsonl", "renamed.edn"]).stderr;
+    assert!(renamed.contains("`convert` has no --map"), "{renamed}");
+}

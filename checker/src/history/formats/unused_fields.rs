@@ -226,6 +226,19 @@ impl UnusedFields {
     /// Fails if the value, key or time is missing from all events, and an unknown field may hold it
     /// under another name.
     pub(crate) fn reject_misnamed_fields(&self) -> Result<(), LocatedProblem> {
+        self.find_misnamed_field().map_err(|problem| {
+            // Whole operations without a call time are read as completions, so other fields go unread.
+            let ret = self.fields.iter().find(|field| field.name == RecordField::Return.name());
+            let message = "the record has a `return`, but no `call` time and no invocation; give \
+                           each operation the time at which it was sent";
+            match ret.filter(|_| self.invocations < self.completions) {
+                Some(field) => problem_at_first_value(field, message.to_owned()),
+                None => problem,
+            }
+        })
+    }
+
+    fn find_misnamed_field(&self) -> Result<(), LocatedProblem> {
         for (field, _) in Self::TRACKED_FIELDS.into_iter().zip(self.present).filter(|(_, is)| !is) {
             let is_suspect = |name: &str| match standard_field_for_synonym(name) {
                 Some(resembled) => resembled == field,

@@ -2,6 +2,7 @@
 
 pub(crate) mod detect;
 pub(crate) mod merge;
+mod null_fields;
 pub(crate) mod overruled;
 pub(crate) mod results;
 #[doc(hidden)]

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashSet;
 
+use super::null_fields::missing_field;
 use super::results::is_acknowledgement;
 use crate::common::text::one_line;
 use crate::history::formats::mapping::RecordField;
@@ -86,27 +87,6 @@ fn doubtful_operations(spec: &Spec, history: &History) -> BTreeMap<Rule, Vec<OpI
     }
     doubtful.extend(results.unread_results());
     doubtful
-}
-
-/// Returns a rule for all operations, if a field that they need is null in each of them.
-fn missing_field(spec: &Spec, history: &History) -> Option<Rule> {
-    if let Some(field) = history.reading.null_fields.iter().flatten().next() {
-        let mut rule = Rule::new("operations", format!("`{field}` null throughout"), INDETERMINATE);
-        rule.advise("that is intended", &format!("{field}=none"));
-        return Some(rule);
-    }
-    let is_write =
-        |operation: &Operation<'_>| matches!(operation.f(), "write" | "w" | "put" | "append");
-    let mut writes = history.operations().filter(is_write).peekable();
-    let lacks_values = !spec.has_model_program()
-        && !spec.map.as_ref().is_some_and(|map| map.is_disabled(RecordField::Value))
-        && writes.peek().is_some()
-        && writes.all(|write| write.input_id() == ValueId::NIL)
-        && !history.functions().any(|f| f == "cas");
-    let mut rule = Rule::new("operations", "no value in any write", INDETERMINATE);
-    rule.advise("another field has it", "value=FIELD");
-    rule.advise("that is intended", "value=none");
-    lacks_values.then_some(rule)
 }
 
 /// Finds the results that may report an outcome instead of a value.

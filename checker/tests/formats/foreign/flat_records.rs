@@ -97,6 +97,95 @@ fn a_field_that_is_null_throughout_is_named_instead_of_a_violation() {
 }
 
 #[test]
+fn missing_values_are_named_in_a_history_with_compare_and_set() {
+    let history = |put: Json, cas: Json| {
+        lines(&records(&[
+            json!({"f": "put", "value": put}),
+            json!({"f": "cas", "value": cas, "output": true}),
+            json!({"f": "get", "output": "b"}),
+        ]))
+    };
+    assert_eq!(check(&history(json!("a"), json!(["a", "b"])), "").verdict(), Valid);
+    for (put, cas, words) in [
+        (json!(null), json!(["a", "b"]), "no value in any write"),
+        (json!(null), json!([null, null]), "no value in any write"),
+        (json!("a"), json!(["a", null]), "no new value in any cas"),
+        (json!("a"), json!([null, null]), "no new value in any cas"),
+    ] {
+        let text = history(put, cas);
+        let report = check(&text, "");
+        assert_eq!(report.verdict(), Unknown, "{text}");
+        assert!(report.why().contains(words), "{}", report.why());
+        assert_eq!(check(&text, "value=value").verdict(), Violation, "{text}");
+    }
+}
+
+#[test]
+fn missing_values_are_named_even_if_a_later_or_refused_cas_has_them() {
+    let text = lines(&records(&[
+        json!({"f": "cas", "value": [2, 1], "output": false}),
+        json!({"f": "write", "value": null}),
+        json!({"f": "read", "output": 1}),
+        json!({"f": "cas", "value": [1, 2], "output": true}),
+        json!({"f": "cas", "value": [2, 1], "output": true}),
+    ]));
+    assert_eq!(check(&text, "").verdict(), Unknown);
+}
+
+#[test]
+fn storing_null_on_purpose_hides_no_violation() {
+    let cas = |pair: Json| json!({"f": "cas", "value": pair, "output": true});
+    let read = |value: Json| json!({"f": "read", "output": value});
+    let append = |value: &str| json!({"f": "append", "value": value});
+    let taken_twice = |free: Json, last: Json| {
+        let release = json!({"f": "write", "value": null});
+        [cas(json!([free, 1])), cas(json!([free, 2])), release, read(last)]
+    };
+    for (model, operations) in [
+        ("kv", taken_twice(json!(null), json!(""))),
+        ("kv", taken_twice(json!(null), json!([]))),
+        ("cas-register(0)", taken_twice(json!(0), json!(0))),
+        ("kv", [append("a"), append("b"), cas(json!(["ab", null])), read(json!("ab"))]),
+    ] {
+        let spec = Spec::new().model(Some(model.parse().unwrap()));
+        let text = lines(&records(&operations));
+        assert_eq!(try_check(&spec, &text, "").unwrap().verdict(), Violation, "{text}");
+    }
+}
+
+#[test]
+fn a_null_call_time_is_named() {
+    let correct = records(&[
+        json!({"type": "ok", "f": "put", "value": "a"}),
+        json!({"type": "ok", "f": "get", "output": "a"}),
+    ]);
+    for first_null in 0..correct.len() {
+        let mut misspelt = correct.clone();
+        misspelt[first_null..].iter_mut().for_each(|record| record["call"] = Json::Null);
+        for text in in_every_syntax(&misspelt) {
+            let error = try_check(&Spec::new(), &text, "").expect_err(&text);
+            let cause = std::error::Error::source(&error).map(ToString::to_string);
+            let message = format!("{error}: {}", cause.unwrap_or_default());
+            assert!(message.contains("`call` time"), "{message}\n{text}");
+        }
+    }
+}
+
+#[test]
+fn the_comparison_of_a_failed_compare_and_set_is_named_as_unchecked() {
+    for (field, outcome) in [("status", json!(412)), ("type", json!("fail"))] {
+        let text = lines(&records(&[
+            json!({"f": "put", "value": "a"}),
+            json!({"f": "cas", "value": ["a", "b"], field: outcome}),
+            json!({"f": "get", "output": "a"}),
+        ]));
+        let report = check(&text, "");
+        assert_eq!(report.verdict(), Valid, "{text}");
+        assert!(says(&report, "its comparison is not checked"), "{:?}", report.reading);
+    }
+}
+
+#[test]
 fn a_delete_that_found_nothing_is_checked_unless_deletes_are_retried() {
     let retried = Spec::new().model(Some("kv(deletes=retried)".parse().unwrap()));
     for mut delete in [json!({"found": false}), json!({"output": false}), json!({"status": 404})] {

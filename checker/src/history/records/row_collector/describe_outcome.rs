@@ -37,6 +37,9 @@ impl RowCollector<'_> {
             Decision::Returned(true) => "returned true",
             Decision::Returned(false) => "returned false",
             Decision::Failed | Decision::Indeterminate if is_read => "not checked",
+            Decision::Failed if function == FunctionKind::CompareAndSet => {
+                "no effect, and its comparison is not checked"
+            }
             Decision::Failed => "no effect",
             Decision::Indeterminate => INDETERMINATE,
         };
