@@ -392,6 +392,10 @@ fn operation_bar(line: &OperationLine, culprit: bool) -> Bar {
 
 /// Lists operations one per line, for counterexamples that are too wide to draw.
 fn list_operations<'a>(lines: impl Iterator<Item = (&'a OperationLine, bool)>) -> String {
+    const MAX_LABEL_WIDTH: usize = 32;
+    let lines: Vec<_> = lines.collect();
+    let longest = lines.iter().map(|(line, _)| line.label.chars().count()).max();
+    let width = longest.unwrap_or(0).min(MAX_LABEL_WIDTH);
     let mut text = String::new();
     for (line, culprit) in lines {
         let mark = if culprit { "  <- cannot be linearized" } else { "" };
@@ -403,7 +407,7 @@ fn list_operations<'a>(lines: impl Iterator<Item = (&'a OperationLine, bool)>) -
             (None, None) => "?".into(),
         };
         let process = client_name(line);
-        let _ = writeln!(text, "  {process:12} {:32} {from} .. {to}{mark}", line.label);
+        let _ = writeln!(text, "  {process:12} {:width$} {from} .. {to}{mark}", line.label);
     }
     text
 }

@@ -68,8 +68,8 @@ impl HistoryResult {
                 },
                 why: checked.report.why().to_owned(),
                 details: format_violation_proof(&checked.report)
-                    + &format_reading(&checked.report)
-                    + &format_hint(&checked.report),
+                    + &format_reading(&checked.report, &Look::default()).into_ansi()
+                    + &format_hint(&checked.report, &Look::default()).into_ansi(),
                 operations: checked.report.operations,
                 seconds: checked.report.milliseconds.total() / 1e3,
             },
@@ -201,7 +201,7 @@ pub(super) fn format_details(
     );
     let headline = look.labelled(ink, checked.verdict().as_str(), &headline);
     if look.detail == Detail::Quiet {
-        return headline + format_reading(checked);
+        return headline + format_reading(checked, look);
     }
     let mut details = Vec::new();
     // Omit the table of guarantees if only linearizability was checked.
@@ -238,19 +238,25 @@ pub(super) fn format_details(
     );
     let cause = cause.as_ref().map_or(Styled::default(), |cause| format_cause(cause, look));
     let findings = format_findings(checked.findings(), look);
-    headline + details + cause + findings + format_reading(checked) + format_hint(checked)
+    headline
+        + details
+        + cause
+        + findings
+        + format_reading(checked, look)
+        + format_hint(checked, look)
 }
 
-fn format_hint(checked: &Report) -> String {
-    checked.hint.as_ref().map_or(String::new(), |hint| format!("\nhint: {hint}\n"))
+fn format_hint(checked: &Report, look: &Look) -> Styled {
+    let Some(hint) = &checked.hint else { return Styled::default() };
+    Styled::from("\n") + to_styled(&[Block::line(format!("hint: {hint}"))], look)
 }
 
 /// Formats what the reader made of the records that were no plain success.
-fn format_reading(checked: &Report) -> String {
+fn format_reading(checked: &Report, look: &Look) -> Styled {
     let labels = ["reading"].into_iter().chain(std::iter::repeat(""));
     labels
         .zip(&checked.reading)
-        .map(|(label, line)| format!("{label:LABEL_WIDTH$}{}\n", one_line(line)))
+        .map(|(label, line)| look.labelled(Ink::Name, label, &one_line(line)))
         .collect()
 }
 
@@ -333,9 +339,10 @@ pub(super) fn format_table_row(entry: &HistoryResult, width: usize, certify: boo
         remark,
     ]);
     let (cells, reading) = match entry {
-        HistoryResult::Checked(checked) => {
-            (table_cells(&checked.report, certify), format_reading(&checked.report))
-        }
+        HistoryResult::Checked(checked) => (
+            table_cells(&checked.report, certify),
+            format_reading(&checked.report, &Look::default()).into_ansi(),
+        ),
         HistoryResult::Failed(failed) => {
             (vec!["ERROR".to_owned(), failed.file.clone()], String::new())
         }
