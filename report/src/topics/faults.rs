@@ -70,7 +70,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
          alternates between fast and slow."
     "clock-jump, leap":
         "A fault that moves a node's clock forward at once, as when a virtual machine resumes. \
-         Timeouts and leases on that node expire early."
+         Timeouts and leases on that node expire early. It can also set the wall clock back."
     "clock-offset, clock offsets":
         "The simulator starts the nodes' clocks up to 1,000 s apart. This counts as a fault only for \
          a store that orders writes by its clocks."
@@ -83,7 +83,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "The kind of fault that affects a node's storage: a slow disk, a full disk, an fsync \
          failure or a power loss."
     "stall, slow disk":
-        "A disk fault that delays every write before it becomes durable."
+        "A disk fault that delays every write before it becomes durable. A stall of the machine is a \
+         time in which Rashomon could not run, and does not count against a deadline."
     "full-disk, fill":
         "A disk fault in which writes fail because no space is left (ENOSPC)."
     "fsync-failure, balk":

@@ -9,7 +9,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A kind of violation: a client got a wrong result, or replicas differ, but no data is known \
          to be lost."
     "outage, no recovery":
-        "The least severe kind of violation: the store did not recover after all faults were healed."
+        "The least severe kind of violation: the store did not recover after all faults were healed. \
+         In a warning, an outage is a time without a successful operation."
     "data-missing":
         "A violation: after all faults were healed, a node responds but no longer has the test's \
          table, queue or stream, and no other node is known to have it."
@@ -21,19 +22,24 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A violation: the cluster did not come up after a node was killed during its first start."
     "term-went-back":
         "A leader reported a lower term than an earlier leader. This is evidence of a bug but no \
-         proof, because the reported term may lag or may not be stored."
+         proof, because the reported term may lag or may not be stored. With `raft = true` in a store \
+         file, a node that leads in a lower term than before is a violation."
     "two-leaders-in-a-term":
         "A violation: two nodes each reported being the leader of the same term."
     "revision-went-back":
         "A violation: an etcd node reported a lower revision than it had reported before."
-    "membership-unknown, log-patterns, unrecognised-exit, stored-violation":
-        "Reasons to doubt a run. In order: the cluster's members could not be determined; \
-         a node's log could not be searched completely; a node exited after an injected error, and \
-         that may or may not be deliberate; a repeated simulation no longer shows its violation."
-    "no-contact, misspelt-prefix, all-tests-skipped, skipped-after-recovery, command-output, command-timeout":
-        "Reasons why your own tests or commands gave no verdict. In order: they never reached the \
-         store; a file's name only resembles that of a command; all tests were skipped, throughout or \
-         after the recovery; a command printed too much; a command ran too long without a fault."
+    "membership-unknown": "A reason to doubt a run: the cluster's members could not be determined."
+    "log-patterns": "A reason to doubt a run: a node's log could not be searched completely."
+    "unrecognised-exit":
+        "A node exited after an injected error, and that may or may not be deliberate."
+    "stored-violation": "A repeated simulation no longer shows the violation that was stored."
+    "no-contact": "Your own tests gave no verdict, because they never reached the store."
+    "misspelt-prefix": "A file among your commands has a name that only resembles that of a command."
+    "all-tests-skipped, skipped-after-recovery":
+        "Your own tests gave no verdict, because all were skipped, throughout or after the recovery."
+    "command-output, command-timeout":
+        "Your own tests gave no verdict, because a command printed too much, or \
+         ran too long without a fault."
     "tests-not-run":
         "A reason why your own tests gave no verdict: some of them never ran."
     "client-problem, discarded-outcomes":
@@ -50,6 +56,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "contention run":
         "The second run of each store in a comparison. Its clients move between nodes and crowd on \
          a few keys, to provoke anomalies."
+    "kind": "A group of violations that a campaign attributes to one bug."
     "superseded":
         "A run in a campaign's directory whose options, inputs or binaries have since changed. It is \
          run again, and its violation no longer counts."

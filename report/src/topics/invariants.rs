@@ -7,7 +7,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "invariant":
         "A property of the nodes' internal state that must hold after every step. The simulator \
          checks invariants for the built-in stores, and so can detect a bug before any client \
-         observes it. If one is violated, the verdict is VIOLATION."
+         observes it. If one is violated, the verdict is VIOLATION. As a problem, it is also a failed \
+         assertion or command of your own tests."
     "read safety":
         "An invariant of Raft and Paxos: the state from which a read is served includes every \
          write that any node knew to be committed when the read arrived. A violation means that a \

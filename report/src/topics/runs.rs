@@ -130,6 +130,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "final reads, final read, final reader":
         "Reads of every key at every node, performed after the workload has ended and all faults \
          have been healed. They reveal lost writes and replicas that have not converged."
+    "final writes": "Updates after the final reads, which test that the keys accept writes again."
     "recovery":
         "The last phase of a run: after all faults are healed, every node must serve requests \
          again and all nodes must agree. As an invariant of simulated runs: a node must be able to \
@@ -176,10 +177,12 @@ pub(super) const TOPICS: &[Topic] = topics! {
          same run."
     "shrink, shrinking":
         "Reducing a failing simulated run to a smaller scenario, with fewer operations and faults, \
-         that still shows the violation."
+         that still shows the violation. A live run is reduced to a shorter fault schedule."
     "campaign":
         "A batch of runs over every combination of the given stores, workloads, faults and seeds. \
          It has one overall verdict, and groups violations by kind."
+    "drill":
+        "A run of a hunt that repeatedly provokes an activity, interrupts it and lets the store recover."
     "hunt":
         "A campaign that chooses its own runs. It varies the workload, settings, faults and crash \
          points, favouring those least tested so far, and reduces each finding to a short schedule \

@@ -93,7 +93,7 @@ pub(super) struct RunOptions {
     #[arg(long, value_name = "KINDS", action = ArgAction::Set, help_heading = "Faults")]
     pub(super) nemesis: Vec<String>,
     /// Mean duration of a random fault, and mean time between faults, such as 5s. Default: a fault
-    /// every 3 to 4 seconds
+    /// every 3 to 4 seconds, plus the time that real nodes need to fail over
     #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "schedule", help_heading = "Faults")]
     pub(super) nemesis_interval: Option<Duration>,
     /// Fault schedule, such as 'at 2s cut leader | rest for 2s'. Can also name a file that contains one
