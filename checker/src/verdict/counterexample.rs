@@ -181,8 +181,14 @@ fn push_value(text: &mut String, history: &History, value: ValueId) {
 fn label(f: &str, input: &Value, output: &Value, outcome: Outcome) -> String {
     let succeeded = outcome == Outcome::Ok;
     match (f, input.as_list()) {
+        ("cas", Some([expected, new])) if succeeded && *output == Value::Bool(false) => {
+            format!("cas {expected} -> {new}: false")
+        }
         ("cas", Some([expected, new])) => format!("cas {expected} -> {new}"),
         ("read" | "get" | "alive", _) if succeeded => format!("{f} -> {output}"),
+        ("delete", _) if succeeded && input.is_nil() && !output.is_nil() => {
+            format!("{f} -> {output}")
+        }
         ("dequeue" | "pop" | "poll", _) if succeeded && input.is_nil() && output.is_nil() => {
             format!("{f} -> nil")
         }
@@ -204,6 +210,8 @@ mod tests {
         assert_eq!(of("read", Value::Nil, 3.into(), Outcome::Ok), "read -> 3");
         assert_eq!(of("read", Value::Nil, Value::Nil, Outcome::Ok), "read -> nil");
         assert_eq!(of("read", Value::Nil, Value::Nil, Outcome::Fail), "read");
+        assert_eq!(of("cas", cas.clone(), Value::Bool(false), Outcome::Ok), "cas 1 -> 2: false");
+        assert_eq!(of("delete", Value::Nil, Value::Bool(false), Outcome::Ok), "delete -> false");
         assert_eq!(of("cas", cas.clone(), cas, Outcome::Info), "cas 1 -> 2");
         assert_eq!(of("append", 4.into(), Value::Nil, Outcome::Info), "append 4");
         assert_eq!(of("acquire", Value::Nil, Value::Nil, Outcome::Ok), "acquire");

@@ -33,7 +33,8 @@ pub enum CheckError {
     /// An operation's `process` field is a string, but clients must be identified by numbers.
     #[error(
         "{file}:{line}: process {name} is a string, but client processes must be numbers; \
-         use --map process=process to assign a number to each name"
+         use --map process=process to assign a number to each name, or give each whole operation its \
+         `call` time"
     )]
     NamedClient {
         /// The name of the history file.

@@ -75,6 +75,20 @@ fn keyed_hint(history: &History) -> Option<String> {
         .then(|| format!("every argument is a pair; {KEYED}"))
 }
 
+/// Returns a hint if `suspect` is one of several reads in converted records, none of which has a result.
+fn missing_results_hint(history: &History, suspect: Operation<'_>) -> Option<String> {
+    let f = suspect.f();
+    let reads =
+        || history.operations().filter(|read| read.f() == f && read.outcome() == Outcome::Ok);
+    let lacks_results = history.unused.has_whole_operations
+        && is_read(f)
+        && reads().count() > 1
+        && reads().all(|read| read.output().is_nil());
+    lacks_results.then(|| {
+        format!("every `{f}` returned null; check that its `output` is recorded correctly")
+    })
+}
+
 /// A finished check.
 struct Checked<'a> {
     spec: &'a Spec,
@@ -181,6 +195,7 @@ impl Checked<'_> {
         key_type_hint(history, suspect)
             .or_else(|| failed_timeout_hint(history, suspect))
             .or_else(initial)
+            .or_else(|| missing_results_hint(history, suspect))
             .or_else(|| nil_hint(model, suspect))
     }
 

@@ -154,6 +154,20 @@ fn storing_null_on_purpose_hides_no_violation() {
 }
 
 #[test]
+fn reads_without_results_get_a_hint_if_other_functions_have_results() {
+    for (last, has_hint) in [(json!(null), true), (json!("a"), false)] {
+        let text = lines(&records(&[
+            json!({"f": "cas", "value": [null, "a"], "output": true}),
+            json!({"f": "get", "output": null}),
+            json!({"f": "get", "output": last}),
+        ]));
+        let report = check(&text, "");
+        assert_eq!(report.verdict(), Violation);
+        assert_eq!(says(&report, "every `get` returned null"), has_hint, "{:?}", report.hint);
+    }
+}
+
+#[test]
 fn a_null_call_time_is_named() {
     let correct = records(&[
         json!({"type": "ok", "f": "put", "value": "a"}),
