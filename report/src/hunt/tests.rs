@@ -342,7 +342,8 @@ fn the_terminal_has_40_lines_and_12_for_each_finding_however_much_happened() {
 fn waived_violations_have_a_usable_command_and_no_repeated_bare_heading() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("report.html"), "").unwrap();
-    let long = with(full()["waived"][0].clone(), json!({"command": "then kill n1; ".repeat(700)}));
+    let command = format!("rashomon test --schedule '{}'", "then kill n1; ".repeat(700));
+    let long = with(full()["waived"][0].clone(), json!({"command": command}));
     let other = with(long.clone(), json!({"name": "other"}));
     let summary = parse(with(quiet(), json!({"waived": [long, long, long, other, other]})));
     let text = view(&summary, "galera", &|_| Some(directory.path().into()))

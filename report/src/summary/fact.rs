@@ -115,6 +115,8 @@ impl Fact {
     /// Like [`Fact::command`]. If the command is very long, a terminal shows the one that repeats
     /// the run in `directory`.
     pub(crate) fn command_of_run(command: &str, directory: Option<&Path>) -> Self {
+        // The binary cannot repeat a run of the user's own program.
+        let directory = directory.filter(|_| command.starts_with("rashomon "));
         let alternative = directory.map(|path| format!("rashomon again {}", quote(path.display())));
         Fact::new("again", Value::Command { text: command.to_owned(), alternative })
     }

@@ -360,6 +360,18 @@ fn the_printed_commands_repeat_the_violation() {
 }
 
 #[test]
+fn a_long_command_is_not_replaced_by_one_for_the_binary() {
+    let dir = TestDir::new();
+    let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
+    let schedule = "then wait 200ms; then kill everyone for 10ms;".repeat(100);
+    let options = format!("--time-limit 2s --schedule '{schedule}' --out runs");
+    let mut test = Command::new(std::env::current_exe().unwrap());
+    let output =
+        dir.spawn(test.args(["--exact", name]).env("RASHOMON_OPTIONS", options)).finish().stdout;
+    assert!(output.contains("VIOLATION") && !output.contains("rashomon again"), "{output}");
+}
+
+#[test]
 fn a_violation_that_is_not_deterministic_stands_with_its_rate() {
     let test =
         simulated::<READS_LOCALLY_AT_RANDOM>().options("--schedule 'at 0s cut n1 | rest for 4s'");

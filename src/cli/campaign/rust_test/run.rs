@@ -191,5 +191,9 @@ fn minimise(
         load.unwrap_or_default(),
     ));
     let text = reproduction_text(&signature, &found, &|run| find_run(run, &[directory.to_owned()]));
-    Some(format!("Minimised:\n{text}"))
+    let extent = match found.is_provisional {
+        true => ", but not fully; its command continues from here, and --release is faster",
+        false => "",
+    };
+    Some(format!("Minimised{extent}:\n{text}"))
 }

@@ -288,9 +288,7 @@ impl Outcome {
 
     /// Returns the indices of the steps that took effect before the run's first violation.
     pub(super) fn effective_before_violation(&self) -> impl Iterator<Item = usize> {
-        let violations = self.evidence.iter().flat_map(Evidence::counted);
-        let end = violations.filter_map(|violation| violation.at_ns).min().unwrap_or(u64::MAX)
-            / 1_000_000;
+        let end = self.violation_time().unwrap_or(u64::MAX);
         let is_early =
             move |position: usize| self.effective_at.get(position).is_none_or(|at| *at <= end);
         self.effective
@@ -298,6 +296,12 @@ impl Outcome {
             .enumerate()
             .filter(move |(position, _)| is_early(*position))
             .map(|(_, index)| *index)
+    }
+
+    /// Returns the time of the first violation in milliseconds, if that is known.
+    pub(super) fn violation_time(&self) -> Option<u64> {
+        let violations = self.evidence.iter().flat_map(Evidence::counted);
+        Some(violations.filter_map(|violation| violation.at_ns).min()? / 1_000_000)
     }
 }
 

@@ -7,6 +7,7 @@
 //! minimised form.
 
 mod cycles;
+mod fast_runs;
 mod timed;
 
 use rashomon_nemesis::{CrashPoint, Event};
@@ -55,6 +56,8 @@ pub(super) struct ScheduleShrinker<'a> {
     step_time: f64,
     /// Number of steps of the sequence that began after the violation.
     late_steps: usize,
+    /// The time of the violation in the original run, in milliseconds.
+    violation_time: Option<u64>,
     tried: Vec<Timeline>,
     candidates_left: usize,
 }
@@ -86,6 +89,7 @@ impl<'a> ScheduleShrinker<'a> {
             suspects: cycles::suspects(original, outcome),
             step_time: cycles::step_time(original, outcome),
             late_steps: first_late.map_or(0, |index| steps.len().saturating_sub(*index)),
+            violation_time: outcome.violation_time(),
             has_needed_kinds: best.steps.is_empty(),
             best,
             point: None,
@@ -101,7 +105,16 @@ impl<'a> ScheduleShrinker<'a> {
         self.has_needed_kinds.then(|| self.best.fault_kinds())
     }
 
+    /// Returns the steps without those that began after the violation.
+    fn early_steps(&self) -> &[Step] {
+        &self.steps[..self.steps.len().saturating_sub(self.late_steps)]
+    }
+
     pub(super) fn shrink(&mut self) -> Option<()> {
+        let has_fast_runs = self.attempts.has_fast_runs();
+        if has_fast_runs {
+            self.try_ending_at_violation()?;
+        }
         if !self.try_without_faults()? {
             if self.best.crashes_during_first_start() {
                 self.point = self.best.targeted_crash_points().next().cloned();
@@ -112,7 +125,7 @@ impl<'a> ScheduleShrinker<'a> {
             }
             if self.best.cycle.is_some() {
                 self.try_single_cycles()?;
-            } else {
+            } else if !(has_fast_runs && self.try_single_faults()?) {
                 self.try_plain_faults()?;
                 self.try_last_moves()?;
             }
@@ -121,7 +134,7 @@ impl<'a> ScheduleShrinker<'a> {
             if self.best.cycle.is_none() || self.steps.len() >= LONG_CYCLE {
                 self.try_removing_moves()?;
             }
-            if self.attempts.has_fast_runs() {
+            if has_fast_runs {
                 self.try_removing_single_steps()?;
             }
             self.check_crash_point()?;
@@ -177,7 +190,7 @@ impl<'a> ScheduleShrinker<'a> {
             self.try_candidate(steps.cloned().collect())?;
             return Some(());
         }
-        let early = self.steps[..self.steps.len().saturating_sub(self.late_steps)].to_vec();
+        let early = self.early_steps().to_vec();
         let stretches = if self.attempts.has_fast_runs() { STRETCHES } else { 0 };
         let earlier = (1..=stretches).map(|nth| (STRETCH_MOVES, nth * STRETCH_MOVES / 2));
         for (count, skipped) in LAST_MOVES.map(|count| (count, 0)).into_iter().chain(earlier) {
@@ -311,30 +324,6 @@ impl<'a> ScheduleShrinker<'a> {
                 }
             }
             size = if size == 1 { 0 } else { size.div_ceil(2) };
-        }
-        Some(())
-    }
-
-    /// Tries removing each step alone, also a wait, until none can be removed.
-    fn try_removing_single_steps(&mut self) -> Option<()> {
-        self.candidates_left = CANDIDATES_MAX;
-        let mut index = 0;
-        let mut needed = 0;
-        while needed < self.steps.len() {
-            index %= self.steps.len();
-            let before = self.steps.len();
-            let mut steps = self.steps.clone();
-            steps.remove(index);
-            if self.try_candidate(steps)? && self.steps.len() < before {
-                needed = 0;
-            } else {
-                needed += 1;
-                index += 1;
-            }
-        }
-        if self.best.repeated_cycle().is_some() {
-            let once = self.best.with_steps(self.steps.clone());
-            self.try_schedule(once, self.steps.clone())?;
         }
         Some(())
     }

@@ -207,3 +207,32 @@ fn trimming_keeps_a_crash_point_armed_until_it_fired() {
     let lines = outcome.trimmed(&Timeline::new(1, steps(text))).lines();
     assert_eq!(lines[1..], ["then wait 2.001s", "then cut n1 | rest"]);
 }
+
+struct FastRuns<F>(F);
+
+impl<F: FnMut(&Timeline) -> bool> Attempts for FastRuns<F> {
+    fn attempt(&mut self, timeline: &Timeline, _: Phase) -> Option<bool> {
+        Some(self.0(timeline))
+    }
+
+    fn has_fast_runs(&self) -> bool {
+        true
+    }
+}
+
+/// As in virtual time, any change to the walk shifts its timing, and so loses the violation.
+#[test]
+fn fast_runs_find_the_one_fault_whose_repetition_is_enough() {
+    let faults = ["kill follower", "cut leader | rest", "pause leader"];
+    let moves = faults.map(|fault| format!("then {fault}; then wait 20ms;")).concat();
+    let walk = steps(&format!("then wait for 25 writes within 5s; {moves} then heal"));
+    let (timeline, outcome) = with_all_steps_effective(Timeline::new(1, walk).with_length(20_000));
+    for fault in faults {
+        let shows = |tried: &Timeline| {
+            let cycle = tried.repeated_cycle().unwrap_or_default();
+            *tried == timeline || cycle.len() == 4 && cycle[0].to_string().ends_with(fault)
+        };
+        let lines = minimise(&timeline, &outcome, &mut FastRuns(shows)).timeline.lines();
+        assert_eq!((lines.len(), &lines[0]), (5, &format!("then {fault}")), "{lines:?}");
+    }
+}
