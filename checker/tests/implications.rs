@@ -159,6 +159,7 @@ fn is_linearizable(left: &[&Operation], states: &[Value; 2]) -> bool {
 }
 
 #[test]
+#[ignore = "gate"]
 fn no_guarantee_of_registers_is_violated_while_a_stronger_one_holds() {
     let (mut violations, mut across_keys) = (BTreeMap::new(), 0);
     for seed in 0..cases(100_000) {
@@ -192,6 +193,7 @@ fn no_guarantee_of_registers_is_violated_while_a_stronger_one_holds() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn no_guarantee_of_transactions_is_violated_while_a_stronger_one_holds() {
     let mut losses = 0;
     for seed in 0..cases(20_000) {

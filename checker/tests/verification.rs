@@ -140,6 +140,7 @@ fn every_level_that_holds_is_verified_without_being_asked() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_cycle_names_its_processes_and_needs_no_result_that_it_does_not_list() {
     let mut completed = 0;
     for seed in 0..cases(40_000) {

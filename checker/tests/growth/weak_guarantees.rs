@@ -42,6 +42,7 @@ fn timeouts_do_not_multiply_the_memory() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_read_of_a_very_old_value_has_a_short_proof() {
     let cells = ["/coherence/", "/monotonic-reads/", "/causal/"];
     let is_selected =

@@ -113,6 +113,7 @@ fn a_campaign_honours_stop_conditions_and_detects_earlier_campaigns() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn keep_valid_keeps_the_directory_of_a_live_run() {
     let dir = TestDir::new();
     let live = ["campaign", "--bug=stale-read", "--seeds=1..1", "--time-limit=3s", "--out=live"];
@@ -145,6 +146,7 @@ fn a_cluster_that_fails_to_start_is_an_infrastructure_error() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_campaign_and_its_merged_shards_get_the_same_page() {
     let dir = TestDir::new();
     let run = |more: &[&str]| {

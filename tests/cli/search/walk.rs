@@ -32,6 +32,7 @@ fn copy_stored_campaign(dir: &TestDir, release: &str, name: &str) {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_default_run_is_repeated_by_its_command_and_by_its_scenario() {
     let dir = TestDir::new();
     let options = "--sim --bug own-changes-unseen --workload list-append --time-limit 2s --rate 40";

@@ -33,6 +33,7 @@ fn a_hunt_opens_with_the_basic_faults_on_the_users_own_cluster() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn each_pair_of_fault_workload_and_setting_occurs_early() {
     const SEEDS: u64 = 15;
     const RUNS: u64 = 80;

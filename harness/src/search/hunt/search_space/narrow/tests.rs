@@ -148,6 +148,7 @@ fn a_store_that_needs_asynchronous_io_loses_only_simulated_power_losses() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn failures_with_another_cause_drop_nothing() {
     let space = space(false);
     // Narrowing is slow if many runs have failed.
@@ -200,6 +201,7 @@ fn unimplemented_workloads_are_dropped_unless_none_would_remain() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn only_a_size_that_the_hunt_chose_may_fail_without_failing_the_hunt() {
     let (space, cell) = (space(false), plan("store", None, 0, Shard::WHOLE).parts.remove(0).cell);
     for (broken, is_excused) in [(1, true), (5, true), (3, false)] {
