@@ -46,6 +46,7 @@ use serde::{Deserialize, Serialize};
 use crate::engines::Budget;
 use crate::history::{History, OpId, Value, ValueId};
 use crate::linearizability::Resource;
+use crate::model::objects::kv::found_nothing;
 use crate::model::{Model, NilRead};
 use hierarchy::{ConsistencyModel, HierarchyChecker, regular};
 use objects::ObjectsByKey;
@@ -394,7 +395,43 @@ pub(crate) fn check_within(
     let find = |guarantee| {
         checker.check_guarantee(guarantee, &budget.for_object(GRACE_WORK_FACTOR * history.len()))
     };
-    guarantees.iter().map(|&promise| Row { promise, finding: find(promise) }).collect()
+    let mut rows: Vec<Row> =
+        guarantees.iter().map(|&promise| Row { promise, finding: find(promise) }).collect();
+    confirm_without_empty_deletes(&mut rows, history, options, budget);
+    rows
+}
+
+/// Makes each violation in `rows` unknown, unless it also exists if the deletes that found nothing had
+/// no effect. Some stores write a tombstone for such a delete, and others do not.
+fn confirm_without_empty_deletes(
+    rows: &mut [Row],
+    history: &History,
+    options: &Options,
+    budget: &Budget,
+) {
+    // In a total order, such a delete removes nothing either way.
+    let may_depend = |row: &&mut Row| {
+        matches!(row.finding, GuaranteeResult::Violated(_))
+            && !matches!(row.promise, Guarantee::Sequential | Guarantee::Coherence)
+    };
+    let violated: Vec<&mut Row> = rows.iter_mut().filter(may_depend).collect();
+    let mut deletes =
+        history.operations().filter(|delete| found_nothing(history, *delete)).peekable();
+    if violated.is_empty() || deletes.peek().is_none() {
+        return;
+    }
+    let mut without = history.clone();
+    deletes.for_each(|delete| without.mark_failed(delete.id()));
+    let guarantees: Vec<Guarantee> = violated.iter().map(|row| row.promise).collect();
+    for (row, again) in
+        violated.into_iter().zip(check_within(&without, &guarantees, options, budget))
+    {
+        if !matches!(again.finding, GuaranteeResult::Violated(_)) {
+            let why = "it is violated if a `delete` that returned false still writes a tombstone; if \
+                       so, leave out its result, and otherwise record it as `fail`";
+            row.finding = GuaranteeResult::Unknown { why: why.to_owned() };
+        }
+    }
 }
 
 /// Searches for an order of the operations that proves sequential consistency.

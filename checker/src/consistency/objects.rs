@@ -12,7 +12,7 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::Options;
-use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
+use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 use crate::model::NilRead;
 use crate::model::objects::kv::found_nothing;
 
@@ -78,7 +78,7 @@ pub(super) struct OperationSpan {
     pub(super) id: OpId,
     pub(super) process: u64,
     pub(super) call: u32,
-    /// Position of the completion in the history, or [`NEVER`] for an
+    /// Position of the completion in the history, or [`NEVER`](crate::history::NEVER) for an
     /// indeterminate operation.
     pub(super) ret: u32,
     pub(super) is_acknowledged: bool,
@@ -304,11 +304,6 @@ impl<'h> Object<'h> {
             || found_nothing(history, operation)
         {
             self.refusals.push(Refusal { span, expected: write.found });
-        }
-        if found_nothing(history, operation) {
-            // Some stores write a tombstone anyway, and others do nothing.
-            write.span = OperationSpan { ret: NEVER, is_acknowledged: false, ..span };
-            write.node = None;
         }
         if operation.outcome() != Outcome::Fail && !is_mismatch {
             self.writes.push(write);

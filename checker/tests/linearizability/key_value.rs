@@ -166,7 +166,7 @@ fn sequential_consistency_is_verified_only_if_an_order_explains_every_refusal() 
 
 /// Returns those of the weaker guarantees that `ops` violate.
 fn violated_guarantees(ops: &[Op]) -> Vec<String> {
-    let names = "regular,causal,pram,read-your-writes,monotonic-reads,monotonic-writes,\
+    let names = "regular,safe,causal,pram,read-your-writes,monotonic-reads,monotonic-writes,\
                  writes-follow-reads";
     let spec = Spec::new().guarantees(Some(names.parse().unwrap()));
     let rows = spec.check_as(&"kv".parse().unwrap(), &history(ops, None)).unwrap().guarantees;
@@ -175,13 +175,17 @@ fn violated_guarantees(ops: &[Op]) -> Vec<String> {
 }
 
 #[test]
-fn a_delete_that_found_nothing_causes_no_violation_of_a_weaker_guarantee() {
+fn a_weaker_guarantee_is_violated_if_it_is_whether_or_not_empty_deletes_write() {
+    let found_nothing = |op: &Op| op.kind == EventType::Ok && op.output == Value::Bool(false);
     for seed in 0..cases(10_000) {
         let mut ops = generate(&["get", "put", "delete"], 8, 0.3, seed);
-        let with_deletes = violated_guarantees(&ops);
-        ops.retain(|op| op.kind != EventType::Ok || op.output != Value::Bool(false));
-        let without = violated_guarantees(&ops);
-        assert!(with_deletes.is_empty() || !without.is_empty(), "seed {seed}: {with_deletes:?}");
+        let actual = violated_guarantees(&ops);
+        ops.iter_mut().filter(|op| found_nothing(op)).for_each(|op| op.output = Value::Nil);
+        let mut expected = violated_guarantees(&ops);
+        ops.retain(|op| op.f != "delete" || !op.output.is_nil());
+        let without_tombstones = violated_guarantees(&ops);
+        expected.retain(|guarantee| without_tombstones.contains(guarantee));
+        assert_eq!(actual, expected, "seed {seed}");
     }
 }
 

@@ -126,7 +126,7 @@ fn kind_of_size(size: usize) -> Entry {
             Fact::logged(&lines),
             Fact::lines("failed in", lines.clone()),
             Fact::schedule(&lines, false),
-            Fact::command_of_run(&text, Some("out/run".as_ref())),
+            Fact::command_of_run(&format!("rashomon {text}"), Some("out/run".as_ref())),
             Fact::text("rate", "x".repeat(size)),
             Fact::command("rashomon again out/run --repeat 9").labelled("repeat"),
             Fact::report(Some("run"), &|run| format!("out/{run}/report.html")),

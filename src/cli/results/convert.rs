@@ -60,7 +60,7 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
             Exit::Valid
         }
         Err(ConvertError::Read(error)) if matches!(error.problem, Problem::Event(_)) => {
-            let hint = "`convert` has no --map; to rename fields, see \
+            let hint = "`convert` has no --map; to change the records, see \
                         docs/history.md#convert-your-log-with-jq";
             print_error(&error, Some(hint));
             Exit::Usage

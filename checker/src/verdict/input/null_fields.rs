@@ -39,12 +39,9 @@ pub(super) fn missing_field(spec: &Spec, history: &History) -> Option<Rule> {
         return None;
     }
     let mut rule = Rule::new("operations", missing, INDETERMINATE);
-    if has_cas {
-        rule.advise("another field has it, or to confirm this one", "value=FIELD");
-    } else {
-        rule.advise("another field has it", "value=FIELD");
-        rule.advise("that is intended", "value=none");
-    }
+    rule.advise("another field has it", "value=FIELD");
+    // A `cas` still needs its argument.
+    rule.advise("that is intended", if has_cas { "value=value" } else { "value=none" });
     Some(rule)
 }
 

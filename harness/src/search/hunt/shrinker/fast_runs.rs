@@ -4,7 +4,7 @@ use super::{CANDIDATES_MAX, ScheduleShrinker};
 use crate::search::hunt::timeline::step::{self, Step, StepExt};
 use crate::search::hunt::timeline::{COOL_DOWN, Timeline};
 
-/// The length to which a run is cut at most, in milliseconds. A repeated cycle needs some time to be
+/// The shortest length to which a run is cut, in milliseconds. A repeated cycle needs some time to be
 /// lucky.
 const CUT_LENGTH_MIN: u64 = 8_000;
 /// The number of different faults that are tried alone.
