@@ -32,7 +32,6 @@ use judge::{CellResult, Size};
 const SLOW_CELLS: &[(&str, &str)] = &[
     ("model/stack/many-repeats/", "repeated items make the check NP-complete"),
     ("queue/timeouts-2/late$", "the proof needs an item for each removal that timed out"),
-    ("txn/predicates*/many-keys/", "each predicate read selects a version of every key"),
     ("txn/predicates/*/clients-50/late$", AMBIGUOUS_READS),
     ("txn/predicates/causal/timeouts-2/", AMBIGUOUS_READS),
     ("txn/predicates+*/rw-register/baseline/", AMBIGUOUS_READS),
