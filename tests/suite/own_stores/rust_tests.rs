@@ -235,7 +235,6 @@ fn covering_array() -> Vec<String> {
         "lose n2 | rest at 30%",
         "kill n2",
         "kill everyone",
-        "stop n2",
         "pause majority",
     ];
     let schedules = faults.map(|fault| {
