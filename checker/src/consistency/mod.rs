@@ -430,6 +430,10 @@ fn confirm_without_empty_deletes(
             let why = "it is violated if a `delete` that returned false still writes a tombstone; if \
                        so, leave out its result, and otherwise record it as `fail`";
             row.finding = GuaranteeResult::Unknown { why: why.to_owned() };
+        } else if let GuaranteeResult::Violated(first) = &row.finding
+            && first.proof.iter().any(|id| found_nothing(history, history.operation(*id)))
+        {
+            row.finding = again.finding;
         }
     }
 }

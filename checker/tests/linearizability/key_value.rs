@@ -175,6 +175,27 @@ fn violated_guarantees(ops: &[Op]) -> Vec<String> {
 }
 
 #[test]
+fn no_proof_against_a_weaker_guarantee_needs_a_tombstone() {
+    use rashomon_checker::consistency::{self, GuaranteeResult};
+
+    let guarantees = ["regular", "causal", "read-your-writes"].map(|name| name.parse().unwrap());
+    let mut proofs = 0;
+    for seed in 0..cases(10_000) {
+        let history = history(&generate(&["get", "put", "delete"], 16, 0.4, seed), None);
+        for row in consistency::check(&history, &guarantees, &consistency::Options::default()) {
+            let GuaranteeResult::Violated(violation) = row.finding else { continue };
+            let mut results = violation.proof.iter().map(|id| history.operation(*id).output());
+            assert!(
+                results.all(|result| result != Value::Bool(false)),
+                "seed {seed}: {violation:?}"
+            );
+            proofs += 1;
+        }
+    }
+    assert!(proofs > 0);
+}
+
+#[test]
 fn a_weaker_guarantee_is_violated_if_it_is_whether_or_not_empty_deletes_write() {
     let found_nothing = |op: &Op| op.kind == EventType::Ok && op.output == Value::Bool(false);
     for seed in 0..cases(10_000) {
