@@ -122,6 +122,8 @@ pub struct Mapping {
     types: Vec<(Alias, String)>,
     /// Whether the user's own model gets the results, which must then stay as they were recorded.
     pub(crate) is_for_own_model: bool,
+    /// Whether the fields of `value=OLD+NEW` stay a pair, even in a file without compare-and-sets.
+    pub(crate) keeps_pairs: bool,
     /// The unit of numeric times, if it is given.
     pub(crate) unit: Option<TimeUnit>,
 }

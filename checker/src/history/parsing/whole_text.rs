@@ -39,7 +39,7 @@ pub(crate) fn parse_text(
     let text = || FileBlock::rest_of_file(bytes, 0).text(bytes);
     let single_batch = |(batch, warnings)| (vec![batch], warnings);
     let general = |mapping: &Mapping| {
-        read_records(text()?, format, mapping, interpretation.merged).map(single_batch)
+        read_records(text()?, format, mapping.clone(), interpretation).map(single_batch)
     };
     let fast = match (format, interpretation.map) {
         (Format::PorcupineEtcd | Format::JepsenLog, None) => {
@@ -95,8 +95,9 @@ fn has_whole_operations(batch: &EventBatch) -> bool {
 /// Reads Porcupine's operations or events. The user's mapping adds to their usual field names.
 fn read_porcupine(
     text: &str,
-    Interpretation { map, is_for_own_model, merged }: Interpretation<'_>,
+    interpretation: Interpretation<'_>,
 ) -> Result<(EventBatch, Vec<Warning>), ParseError> {
+    let Interpretation { map, is_for_own_model, .. } = interpretation;
     let given = map.cloned().unwrap_or_default();
     let first = records::first_json_record(text).unwrap_or_default();
     let is_etcd = etcd::is_operations_file(text);
@@ -121,8 +122,9 @@ fn read_porcupine(
     } else {
         given.adding_to(Mapping::built_in("process=ClientId"))
     };
-    mapping.is_for_own_model = is_for_own_model;
-    read_records(text, Format::Operations, &mapping, merged)
+    // A model that was ported from Porcupine may expect the pairs.
+    mapping.keeps_pairs = is_for_own_model;
+    read_records(text, Format::Operations, mapping, interpretation)
 }
 
 /// Splits `text` into records, and converts them to events with `mapping`. This accepts more than
@@ -130,13 +132,14 @@ fn read_porcupine(
 fn read_records(
     text: &str,
     format: Format,
-    mapping: &Mapping,
-    merged: Option<&OutcomeCounts>,
+    mut mapping: Mapping,
+    interpretation: Interpretation<'_>,
 ) -> Result<(EventBatch, Vec<Warning>), ParseError> {
-    let mut reader = RecordReader::new(mapping);
-    reader.merged = merged;
+    mapping.is_for_own_model = interpretation.is_for_own_model;
+    let mut reader = RecordReader::new(&mapping);
+    reader.merged = interpretation.merged;
     reader.numbers_records = is_one_line(text.as_bytes());
-    let table = CsvLayout::detect(text, mapping).filter(|_| format == Format::Jsonl);
+    let table = CsvLayout::detect(text, &mapping).filter(|_| format == Format::Jsonl);
     let (rest, last_row) = match (table, format) {
         (Some(table), _) => table.stream_records(text, &mut reader)?,
         (None, Format::Edn | Format::PorcupineKv) => {
@@ -154,4 +157,31 @@ fn read_records(
     let (batch, mut warnings) = reader.finish(rest)?;
     warnings.extend(unterminated.map(|line| Warning::Unterminated { line }));
     Ok((batch, warnings))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{ReadOptions, Value, load_interpreted};
+
+    #[test]
+    fn only_a_built_in_model_gets_false_for_a_delete_that_found_nothing() {
+        let map = Mapping::default();
+        for text in [
+            r#"{"process":0,"f":"delete","key":"x","call":1,"return":2,"status":404}"#,
+            r#"[{"process":0,"f":"delete","key":"x","call":1,"return":2,"status":404}]"#,
+            r#"{:process 0, :f :delete, :key "x", :call 1, :return 2, :status 404}"#,
+            "process,f,key,call,return,status\n0,delete,x,1,2,404\n",
+            r#"[{"ClientId":0,"Input":{"Op":"delete","Key":"x"},"Call":1,"Output":{"Status":404},"Return":2}]"#,
+        ] {
+            for is_for_own_model in [false, true] {
+                let interpretation =
+                    Interpretation { is_for_own_model, ..Interpretation::of(Some(&map)) };
+                let options = ReadOptions::default();
+                let loaded = load_interpreted(&mut text.as_bytes(), "h", options, interpretation);
+                let result = loaded.unwrap().history.operations().next().unwrap().output();
+                assert_eq!(result == Value::Bool(false), !is_for_own_model, "{text}");
+            }
+        }
+    }
 }
