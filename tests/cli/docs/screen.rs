@@ -31,8 +31,11 @@ fn screen_of(dir: &TestDir, command: &str, columns: u16) -> (Option<i32>, String
     assert!(!screen.lines().any(has_joined_events), "{command} joins lines:\n{screen}");
     // The terminal wraps commands and paths, so that they can be copied.
     let is_copied = |line: &str| line.contains("rashomon ") || line.contains("runs/");
-    // It also wraps the lines of progress before the results.
-    let starts = ["VALID ", "VIOLATION ", "Comparing ", "Coverage"];
+    // It also wraps the lines of progress before the results. Those of a hunt may start with a verdict.
+    let starts: &[&str] = match command.starts_with("rashomon hunt") {
+        true => &["Coverage"],
+        false => &["VALID ", "VIOLATION ", "Comparing "],
+    };
     let begins = |line: &&str| starts.iter().any(|start| line.starts_with(start));
     let is_progress = |line: &&str| line.starts_with("minimising ") || line.contains(" steps; ");
     let results = screen.lines().skip_while(|line| !begins(line)).filter(|line| !is_progress(line));
