@@ -55,3 +55,25 @@ impl Visitor for Replay<'_> {
         verify(self.order.iter().map(|id| id.0), calls.len(), |id| calls[id], step).ok()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::read_bytes;
+
+    #[test]
+    fn an_order_must_be_complete_explain_each_read_and_keep_the_order_of_each_client() {
+        let text = r#"{"process":0,"f":"put","key":"x","value":1,"call":1,"return":2}
+                  {"process":0,"f":"put","key":"x","value":2,"call":3,"return":4}
+                  {"process":1,"f":"get","key":"x","output":1,"call":5,"return":6}"#;
+        let events = read_bytes(text.as_bytes(), "h.jsonl", None).unwrap().events;
+        let history = History::from_events(&events).unwrap();
+        for (order, expected) in
+            [(&[0, 2, 1][..], true), (&[0, 2], false), (&[0, 1, 2], false), (&[1, 0, 2], false)]
+        {
+            let order: Vec<OpId> = order.iter().copied().map(OpId).collect();
+            let accepted = verify_sequential(&history, &Model::Kv, &order).unwrap();
+            assert_eq!(accepted.is_some(), expected, "{order:?}");
+        }
+    }
+}

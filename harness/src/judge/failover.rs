@@ -172,3 +172,57 @@ pub(crate) fn missed_failover(
         warning(&format!("`[leader]` or {longer_run}"), &why)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::fault_log::LeaderChange;
+
+    fn loss_of_n1() -> Loss {
+        Loss { nodes: ["n1".to_owned()].into(), from: 100, to: 200, is_partition: true }
+    }
+
+    #[test]
+    fn only_the_election_of_another_node_during_the_fault_is_a_failover() {
+        for (time_ns, node, expected) in [
+            (50, "n2", None),
+            (150, "n1", Some(false)),
+            (150, "n2", Some(true)),
+            (200, "n2", Some(true)),
+            (201, "n2", Some(false)),
+        ] {
+            let leaders = vec![
+                LeaderChange { time_ns: 0, node: "n1".into(), term: 1 },
+                LeaderChange { time_ns, node: node.into(), term: 2 },
+            ];
+            let coverage = Coverage {
+                faults: Vec::new(),
+                leaders,
+                memory: Vec::new(),
+                overlapping: 0,
+                successful_reads: 0,
+            };
+            assert_eq!(loss_of_n1().had_election(&coverage), expected, "{node} at {time_ns}");
+        }
+    }
+
+    #[test]
+    fn only_a_write_at_another_node_within_the_fault_is_a_failover() {
+        for (from, to, node, expected) in [
+            (101, 105, "n2", None),
+            (150, 160, "n2", Some(true)),
+            (101, 105, "n1", Some(false)),
+            (150, 160, "n1", Some(false)),
+            (90, 160, "n2", Some(false)),
+            (150, 201, "n2", Some(false)),
+        ] {
+            let writes =
+                [Write { from: 0, to: 1, node: None }, Write { from, to, node: Some(node) }];
+            assert_eq!(
+                loss_of_n1().resumed_writes(&writes, 20),
+                expected,
+                "{from}..{to} at {node}"
+            );
+        }
+    }
+}

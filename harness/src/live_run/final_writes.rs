@@ -197,3 +197,26 @@ pub(super) async fn write_keys(
         untried.map(|text| format!("; {text}")).unwrap_or_default(),
     ))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_written_first_if_its_last_update_was_not_served() {
+        let workload = WorkloadName::default();
+        for (outcome, first) in [
+            (Outcome::Ok(Value::Nil), "a"),
+            (Outcome::Fail(format!("{}3", rashomon_checker::consistency::MISMATCH)), "a"),
+            (Outcome::Fail("locked".into()), "b"),
+            (Outcome::Info("timeout".into()), "b"),
+        ] {
+            let updates = AcceptedUpdates::default();
+            for write in ["write a 1", "write b 1"] {
+                updates.record(workload, &write.parse().unwrap(), &Outcome::Ok(Value::Nil));
+            }
+            updates.record(workload, &"cas b 1 2".parse().unwrap(), &outcome);
+            assert_eq!(updates.take(workload)[0].0, Value::text(first), "{outcome:?}");
+        }
+    }
+}

@@ -159,4 +159,12 @@ mod tests {
             assert_eq!(Shortage::behind(&io::Error::other(plain().to_string())), None, "{number}");
         }
     }
+
+    #[test]
+    fn a_shortage_does_not_count_for_a_run_that_starts_later() {
+        let start = Instant::now();
+        Shortage::note(&io::Error::from(Errno::MFILE));
+        assert!(Shortage::since(start).is_some());
+        assert_eq!(Shortage::since(start + std::time::Duration::from_secs(3_600)), None);
+    }
 }

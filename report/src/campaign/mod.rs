@@ -337,4 +337,17 @@ mod tests {
         assert!(xml.contains("<testsuite name=\"paxos\" tests=\"10\" failures=\"0\""), "{xml}");
         assert!(xml.contains("classname=\"paxos\" name=\"register all seed 7\""), "{xml}");
     }
+
+    #[test]
+    fn junit_skips_an_untested_run_only_if_one_with_the_same_settings_is_valid() {
+        let (plan, _) = sample_campaign();
+        let run = |part: usize, seed, ending| {
+            Record::new(&plan.parts[part].cell, seed, ending, String::new(), String::new())
+        };
+        let untested = Record { untested: true, ..run(0, 1, Ending::Unknown) };
+        for (part, element) in [(0, "<skipped"), (1, "<error"), (2, "<error")] {
+            let xml = junit(&[&untested, &run(part, 2, Ending::Valid)]);
+            assert!(xml.contains(element), "{xml}");
+        }
+    }
 }

@@ -239,4 +239,18 @@ mod tests {
         assert!(narrow.contains("median") && narrow.contains(" 0.1 %"), "{narrow}");
         assert!(!narrow.contains("p99"), "{narrow}");
     }
+
+    #[test]
+    fn undecided_guarantees_are_not_shown_as_violated() {
+        for (held, violated, expected) in
+            [(0, 0, "undecided"), (0, 1, "none"), (1, 0, "linearizable")]
+        {
+            let mut store = sample_comparison().standings.remove(0);
+            for guarantee in &mut store.ladder.0 {
+                guarantee.held = held;
+                guarantee.violated = violated;
+            }
+            assert_eq!(strongest_observed(&store), expected);
+        }
+    }
 }

@@ -195,3 +195,28 @@ fn the_stack_of_a_crash_point_before_the_violation_is_shown() {
     let page = crate::html::render(&results, &crate::html::Operations::of(&history, None));
     assert!(page.contains("<pre>wal.&lt;sync&gt;\nwal.Save</pre>"));
 }
+
+#[test]
+fn a_violation_does_not_hide_that_another_guarantee_is_undecided() {
+    let mut results = check_history(STALE_READ_HISTORY, "raft", "linearizable,monotonic-writes");
+    for (status, is_named) in
+        [(guarantees::Status::Held, false), (guarantees::Status::Unknown, true)]
+    {
+        let row = results.guarantees.iter_mut().find(|row| row.guarantee == "monotonic-writes");
+        row.unwrap().verdict = status;
+        let text = render(&results, &colourless_look(None, Detail::Normal));
+        assert_eq!(text.contains("some guarantees are undecided"), is_named, "{text}");
+    }
+}
+
+#[test]
+fn a_further_problem_says_whether_it_is_waived() {
+    for (is_waived, label) in [(false, "also "), (true, "waived ")] {
+        let mut second = Finding::new(FindingKind::Crash, "n2 crashed");
+        second.waived = is_waived;
+        let findings =
+            [Finding::new(FindingKind::Crash, "n1 crashed"), second].into_iter().collect();
+        let text = format_findings(&findings, &colourless_look(None, Detail::Normal)).into_ansi();
+        assert!(text.starts_with(label) && text.contains("n2 crashed"), "{text}");
+    }
+}

@@ -5,6 +5,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::os::unix::net::UnixListener;
 use std::time::{Duration, Instant};
 
+use rashomon_nemesis::hosts::Protection;
 use serde_json::Value as Json;
 
 use super::{command, directory, run};
@@ -156,8 +157,13 @@ fn clients_never_reach_a_service_that_has_the_stores_port() {
 
 #[test]
 fn a_confined_node_changes_no_file() {
-    let changes = "echo x >> kept; rm kept; mkdir new; touch {data}/own $TMPDIR/own || exit;";
+    let changes = "sh changes.sh; touch {data}/own $TMPDIR/own || exit;";
     let Some(dir) = store(changes, "tcp", "", "confine = true") else { return };
+    let truncate = format!("{} -c 'import os; os.truncate(\"kept\", 1)'", dir.python());
+    // Landlock covers truncation from Linux 6.2 on.
+    let truncate =
+        if Protection::of_machine() == Protection::Contents { &truncate } else { "true" };
+    dir.write("changes.sh", format!("{truncate}; echo x >> kept; rm kept; mkdir new"));
     let kept = dir.write("kept", "original");
     assert_shows(&run(&dir, LOOPBACK, SHORT_RUN), 0, &[]);
     assert_eq!(std::fs::read_to_string(kept).unwrap(), "original");

@@ -32,6 +32,7 @@ const PANICS_WHEN_KILLED: u8 = 11;
 const CANNOT_RESTART: u8 = 12;
 const CHECKS_ORDER: u8 = 13;
 const PANICS_IN_MESSAGE: u8 = 14;
+const MEASURES_PAUSES: u8 = 15;
 
 /// A value with its version: a counter, and the seed and number of its writer's operation.
 type Versioned = ((u64, u64), Value);
@@ -101,6 +102,18 @@ async fn send_numbers<const FLAW: u8>(network: Network<Register<FLAW>>, sender: 
     }
 }
 
+/// The length of each pause by its node's own clock, in tenths of a second.
+static PAUSES: Mutex<Vec<(Node, u128)>> = Mutex::new(Vec::new());
+
+async fn measure_pauses(node: Node) {
+    loop {
+        let start = tokio::time::Instant::now();
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        let tenths = (start.elapsed().as_millis() + 50) / 100;
+        PAUSES.lock().unwrap().extend((tenths > 0).then_some((node, tenths)));
+    }
+}
+
 struct PanicsWhenDropped;
 
 impl Drop for PanicsWhenDropped {
@@ -123,6 +136,7 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
             CHECKS_ORDER | PANICS_IN_MESSAGE => {
                 drop(tokio::spawn(send_numbers::<FLAW>(setup.network(), setup.node)));
             }
+            MEASURES_PAUSES => drop(tokio::spawn(measure_pauses(setup.node))),
             OPENS_SOCKET => drop(tokio::net::TcpListener::bind(setup.address).await?),
             PANICS_WHEN_KILLED => drop(tokio::spawn(async {
                 let _guard = PanicsWhenDropped;
@@ -359,6 +373,19 @@ fn the_printed_commands_repeat_the_violation() {
 }
 
 #[test]
+fn a_valid_test_keeps_its_runs_on_request() {
+    let dir = TestDir::new();
+    let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
+    let mut test = Command::new(std::env::current_exe().unwrap());
+    test.args(["--nocapture", "--exact", name]).env("RASHOMON_OPTIONS", "--keep-valid");
+    let output = dir.spawn(&mut test).finish().full_output();
+    let page = output.split_whitespace().find_map(|word| word.strip_suffix("/index.html"));
+    let campaign = dir.path().join(page.expect(&output));
+    assert_eq!(histories(&campaign).len(), 1);
+    fs::remove_dir_all(campaign).unwrap();
+}
+
+#[test]
 fn a_long_command_is_not_replaced_by_one_for_the_binary() {
     let dir = TestDir::new();
     let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
@@ -408,6 +435,13 @@ fn messages_keep_their_order_through_delays_and_pauses() {
                    at 1s hold rest -> n1 for 500ms; at 2s pause n1 for 500ms'";
     simulated::<CHECKS_ORDER>().options(options).run();
     Test::<Register<CHECKS_ORDER>>::new().options(options).run();
+}
+
+#[test]
+fn overlapping_pauses_have_their_own_lengths_on_the_clocks_of_their_nodes() {
+    let schedule = "--schedule 'at 1s pause n1 for 2s; at 1500ms pause n2 for 300ms'";
+    simulated::<MEASURES_PAUSES>().options(schedule).run();
+    assert_eq!(*PAUSES.lock().unwrap(), [(Node(2), 3), (Node(1), 20)]);
 }
 
 #[test]

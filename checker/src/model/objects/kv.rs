@@ -454,3 +454,27 @@ impl Specification for Kv {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_verifier_rejects_each_result_that_the_content_contradicts() {
+        let text = |text: &str| Content::Text(text.into());
+        let model = Kv { content_type: ContentType::Text, seen: None };
+        for claimed in ["", "a", "b", "ab", "abc"] {
+            let is_held = claimed == "ab";
+            for (operation, expected) in [
+                (Get(text(claimed)), is_held),
+                (Cas(Box::new([text(claimed), text("new")])), is_held),
+                (CasMismatch(text(claimed)), !is_held),
+            ] {
+                let start = text("a");
+                let mut replay = model.replayer(&start);
+                assert!(replay(&Append(text("b"))));
+                assert_eq!(replay(&operation), expected, "{operation:?}");
+            }
+        }
+    }
+}

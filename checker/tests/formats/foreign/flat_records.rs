@@ -252,6 +252,22 @@ fn a_result_of_a_delete_that_is_not_checked_is_named() {
 }
 
 #[test]
+fn a_delete_whose_completion_repeats_its_argument_has_no_result() {
+    for (argument, verdict) in [(json!(false), Valid), (json!(null), Violation)] {
+        let event = |kind, f, value: &Json| json!({"process": 0, "type": kind, "f": f, "key": "x", "value": value});
+        let events = [
+            event("invoke", "put", &json!(1)),
+            event("ok", "put", &json!(1)),
+            event("invoke", "get", &json!(null)),
+            event("ok", "get", &json!(1)),
+            event("invoke", "delete", &argument),
+            event("ok", "delete", &json!(false)),
+        ];
+        assert_eq!(check(&lines(&events), "").verdict(), verdict, "{argument}");
+    }
+}
+
+#[test]
 fn an_alias_for_false_leaves_the_kind_of_porcupines_events_alone() {
     let event = |id: i64, kind: bool, value: Json| json!({"ClientId": 0, "Kind": kind, "Value": value, "Id": id});
     let events = json!([

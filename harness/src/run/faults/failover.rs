@@ -207,3 +207,40 @@ impl FaultScheduler {
         self.pacing = Pacing::of(plan, system);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failover_is_expected_only_if_a_majority_remains() {
+        for (size, tolerated) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (6, 2)] {
+            for count in 1..=size {
+                let pause = Action::Node(NodeFault::Pause, Node::first(count).collect());
+                let lost = lost_minority(&pause, &Node::first(size).collect());
+                assert_eq!(lost.is_some(), count <= tolerated, "{count} of {size}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_new_write_at_another_node_ends_the_wait() {
+        for (invoked_at, is_write, node, end) in [
+            (100, true, 2, 300),
+            (99, true, 2, 1_100),
+            (100, false, 2, 1_100),
+            (100, true, 1, 1_100),
+        ] {
+            let wait = FailoverWait {
+                lost: [Node(1)].into(),
+                since: 100,
+                awaits_election: false,
+                first_write: None,
+            };
+            let mut pacing =
+                Pacing { wait: Some(wait), timeout: 1_000, time_limit: 5_000, ..Pacing::default() };
+            pacing.on_operation_succeeded(&Completion { invoked_at, is_write }, Node(node), 300);
+            assert_eq!(pacing.time_of_next_step(200), end, "{invoked_at} {is_write} {node}");
+        }
+    }
+}

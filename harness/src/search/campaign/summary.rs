@@ -456,4 +456,30 @@ mod tests {
             Summary::merged(&Loaded { plan: plan.clone(), records, complete: left.collect() });
         assert_eq!((merged.verdict, merged.missing), (Ending::Unknown, vec![lost]));
     }
+
+    #[test]
+    fn a_valid_run_of_another_store_does_not_make_up_for_an_untested_one() {
+        let plan = plan(&["raft", "paxos"], 1);
+        let untested = Record { untested: true, ..record(&plan, 0, 1, Ending::Unknown) };
+        let records = [untested, record(&plan, 1, 1, Ending::Valid)];
+        assert_eq!(Summary::of(&plan, Shard::WHOLE, &records).verdict, Ending::Unknown);
+    }
+
+    #[test]
+    fn the_rate_of_a_violation_counts_only_runs_with_a_verdict() {
+        let plan = plan(&["raft"], 2);
+        for (ending, runs) in [
+            (Ending::Valid, 2),
+            (Ending::Unknown, 1),
+            (Ending::Infrastructure, 1),
+            (Ending::Bug, 1),
+        ] {
+            let records = [record(&plan, 0, 1, Ending::Violation), record(&plan, 0, 2, ending)];
+            assert_eq!(
+                Summary::of(&plan, Shard::WHOLE, &records).kinds[0].runs,
+                runs,
+                "{ending:?}"
+            );
+        }
+    }
 }

@@ -208,4 +208,23 @@ mod tests {
         let sentence = partition_sentence(&summary);
         assert!(sentence.contains("served too few requests before the first fault"), "{sentence}");
     }
+
+    #[test]
+    fn a_store_is_available_only_if_its_minority_was_in_every_run_with_enough_requests() {
+        for (due, availability, expected) in [
+            (20, 1.0, Choice::Availability),
+            (20, 0.0, Choice::Neither),
+            (19, 0.0, Choice::Availability),
+        ] {
+            let mut summary = StoreSummary::new(&candidate(), WorkloadName::default());
+            summary.ladder.0.iter_mut().for_each(|guarantee| guarantee.violated = 1);
+            summary.cost.minority.due = 1_000;
+            summary.cost.minority.availability = Some(0.98);
+            let mut run = summary.totals();
+            run.cost.minority.due = due;
+            run.cost.minority.availability = Some(availability);
+            summary.by_run = vec![summary.totals(), run];
+            assert_eq!(Tradeoff::of(&summary).partition, expected, "{availability} of {due}");
+        }
+    }
 }

@@ -61,3 +61,24 @@ impl MessageLink {
         }));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inject::link::Links;
+    use crate::{LinkFault, Node};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_message_in_flight_survives_a_hold_but_not_a_cut() {
+        let link = (Node(1), Node(2));
+        for (fault, arrives) in [(LinkFault::Hold, true), (LinkFault::Cut, false)] {
+            let mut links = Links::empty();
+            let mut messages: MessageLink = links.message_link(link, 1);
+            let (sender, receiver) = tokio::sync::oneshot::channel();
+            messages.send(move || sender.send(()).unwrap());
+            links.inject(fault, &[link].into_iter().collect()).unwrap();
+            links.heal();
+            assert_eq!(receiver.await.is_ok(), arrives, "{fault:?}");
+        }
+    }
+}

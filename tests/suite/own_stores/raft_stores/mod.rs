@@ -109,6 +109,26 @@ fn a_key_that_stays_locked_gives_a_warning_and_one_that_is_released_does_not() {
 }
 
 #[test]
+fn a_final_write_that_one_node_rejects_goes_to_the_next() {
+    let top = "fail = ['/Err']\nguarantees = 'no-values-from-nowhere'";
+    let Some(dir) = store("frozen", top, "nil = ['/Ok/entry = null']") else { return };
+    let run = test(&dir, "--nodes 2 --time-limit 2s --recovery-timeout 30s", Some(RESTART));
+    assert_shows(&run, 0, &[]);
+    assert!(!run.stdout.contains("did not recover"), "{}", run.stdout);
+}
+
+#[test]
+fn a_node_that_lacks_the_written_key_gives_a_warning_only_for_a_linearizable_store() {
+    for (guarantee, has_warning) in [("linearizable", true), ("no-values-from-nowhere", false)] {
+        let top = format!("guarantees = '{guarantee}'");
+        let Some(dir) = store("lagging", &top, "nil = ['/Ok/entry = null']") else { return };
+        let options = "--nodes 2 --nemesis none --time-limit 1s --recovery-timeout 1s";
+        let output = test(&dir, options, None).full_output();
+        assert_eq!(output.contains("answers a read of a written key"), has_warning, "{output}");
+    }
+}
+
+#[test]
 fn final_writes_leave_the_evidence_of_a_loss_alone() {
     let top = "guarantees = 'no-lost-writes'";
     let Some(dir) = store("amnesia", top, "nil = ['/Ok/entry = null']") else { return };

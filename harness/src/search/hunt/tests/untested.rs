@@ -78,3 +78,18 @@ fn runs_and_their_waits_are_longer_than_the_command() {
         assert!(waits > 0);
     }
 }
+
+#[test]
+fn a_run_without_a_verdict_covers_nothing() {
+    let (_, log) = hunt(&store(false), 5, |_| false);
+    for ending in [Ending::Valid, Ending::Unknown, Ending::Infrastructure, Ending::Bug] {
+        let mut hunt = Hunt::default();
+        for mut entry in log.iter().cloned() {
+            entry.record.ending = ending;
+            hunt.add(entry);
+        }
+        let Covered { tested, effective_faults, .. } = hunt.coverage();
+        assert_eq!(tested.workloads.is_empty(), ending != Ending::Valid, "{ending:?}");
+        assert_eq!(effective_faults.is_empty(), ending != Ending::Valid, "{ending:?}");
+    }
+}

@@ -255,3 +255,27 @@ impl Routes {
         self.faulty.iter().map(impact).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_cut_blocks_tcp_in_both_directions_whatever_other_fault_the_link_has() {
+        let lose = LinkFault::Lose(Percent::WHOLE);
+        let grudge: Grudge = [(Node(1), Node(2))].into_iter().collect();
+        for (faults, is_blocked) in [
+            ([lose, lose], false),
+            ([lose, LinkFault::Cut], true),
+            ([LinkFault::Cut, lose], true),
+            ([LinkFault::Hold, lose], true),
+        ] {
+            let mut routes = Routes::new(Subnet(0));
+            Node::first(3).for_each(|node| routes.add(node));
+            faults.iter().for_each(|fault| routes.inject(*fault, &grudge).unwrap());
+            let blocked = [(1, 2), (2, 1), (1, 3)]
+                .map(|(from, to)| routes.blocks_tcp((Node(from), Node(to))));
+            assert_eq!(blocked, [is_blocked, is_blocked, false], "{faults:?}");
+        }
+    }
+}

@@ -351,8 +351,13 @@ value = "/steps"
         );
         let refused = classify_test_response("cas x 5 6", 200, r#"{"done":false}"#);
         assert!(matches!(refused, Some(Attempt::Refused(why)) if why.starts_with(MISMATCH)));
-        let full = classify_test_response("write x 5", 200, r#"{"error":"full"}"#);
-        assert!(matches!(full, Some(Attempt::Refused(why)) if why.contains("full")));
+        for update in ["write x 5", "cas x 5 6"] {
+            let full = classify_test_response(update, 200, r#"{"error":"full"}"#);
+            assert!(
+                matches!(full, Some(Attempt::Refused(why)) if why.contains("full")),
+                "{update}"
+            );
+        }
         let elsewhere = classify_test_response("write x 5", 503, r#"{"error":"not leader"}"#);
         assert!(matches!(elsewhere, Some(Attempt::Elsewhere { .. })));
     }
