@@ -47,7 +47,7 @@ pub use read::{
     LoadError, Loaded, ReadOptions, Recording, Visited, describe_reading, load_file, load_mapped,
     load_reader, read_bytes, read_bytes_with, read_file, read_file_with, visit_file,
 };
-pub(crate) use read::{Part, load_interpreted, read_part};
+pub(crate) use read::{Part, load_for_typed_model, load_interpreted, read_part};
 pub(crate) use ties::Tie;
 pub use value::Value;
 pub use value::intern::ValueId;

@@ -112,6 +112,14 @@ pub fn load_file(path: &Path, options: ReadOptions) -> Result<Loaded, LoadError>
     load_reader(open_history_file(path, &name)?, &name, options)
 }
 
+/// Like [`load_file`], for a user's model in Rust.
+pub(crate) fn load_for_typed_model(path: &Path) -> Result<Loaded, LoadError> {
+    let name = path.display().to_string();
+    let mut file = open_history_file(path, &name)?;
+    let interpretation = Interpretation { keeps_delete_results: true, ..Interpretation::default() };
+    load_interpreted(&mut file, &name, ReadOptions::default(), interpretation)
+}
+
 /// Reads the operations of a stream. `name` is used in messages, and its extension is a fallback
 /// for format detection.
 ///

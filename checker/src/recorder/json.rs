@@ -18,8 +18,8 @@ use super::TypedHistory;
 use super::typed::event;
 use crate::history::formats::jsonl;
 use crate::history::{
-    Event, EventType, History, LoadError, Operation, Outcome, Place, Process, ReadOptions, Value,
-    load_file,
+    Event, EventType, History, LoadError, Operation, Outcome, Place, Process, Value,
+    load_for_typed_model,
 };
 
 /// The `f` field written for an operation that serialises as neither an enum variant nor a string.
@@ -98,7 +98,7 @@ impl<Op: DeserializeOwned, Ret: DeserializeOwned> TypedHistory<Op, Ret> {
     ///
     /// [`TypedError`] with the file or line that is invalid.
     pub fn read(path: impl AsRef<Path>) -> Result<Self, TypedError> {
-        TypedHistory::from_history(load_file(path.as_ref(), ReadOptions::default())?.history)
+        TypedHistory::from_history(load_for_typed_model(path.as_ref())?.history)
     }
 
     /// Deserialises the operations of `history` as `Op` and `Ret`. The value of a keyed operation

@@ -298,6 +298,7 @@ impl Spec {
         Interpretation {
             map: self.map.as_ref(),
             is_for_own_model: self.has_model_program(),
+            keeps_delete_results: self.has_model_program(),
             merged: None,
         }
     }

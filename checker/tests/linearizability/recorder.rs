@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use rashomon_checker::history::OpId;
+use rashomon_checker::history::{OpId, Value};
 use rashomon_checker::linearizability::{Limit, Options, Resource, Verdict, Witness};
 use rashomon_checker::recorder::{Failure, Tested};
 use rashomon_checker::{Model, Recorder, SequentialModel, TypedHistory, check};
@@ -177,6 +177,20 @@ fn saved_histories_round_trip_and_work_with_built_in_models() {
     let error =
         TypedHistory::<bool, i64>::read(&path).expect_err("the operations are not Booleans");
     assert!(error.to_string().starts_with("line 1: "), "{error}");
+}
+
+#[test]
+fn a_delete_keeps_the_type_of_its_recorded_result() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("history.csv");
+    for (fields, row, expected) in
+        [("status,output", "404,", Value::Nil), ("found,output", "true,5", Value::Int(5))]
+    {
+        let text = format!("process,f,call,return,{fields}\n0,delete,1,2,{row}\n");
+        std::fs::write(&path, text).expect("a writable directory");
+        let history = TypedHistory::<String, Option<i64>>::read(&path).expect(row);
+        assert_eq!(history.events().expect("JSON")[1].value, expected);
+    }
 }
 
 #[test]

@@ -379,7 +379,8 @@ fn a_valid_test_keeps_its_runs_on_request() {
     let mut test = Command::new(std::env::current_exe().unwrap());
     test.args(["--nocapture", "--exact", name]).env("RASHOMON_OPTIONS", "--keep-valid");
     let output = dir.spawn(&mut test).finish().full_output();
-    let page = output.split_whitespace().find_map(|word| word.strip_suffix("/index.html"));
+    let page =
+        output.lines().find_map(|line| line.split_once("; see ")?.1.strip_suffix("/index.html"));
     let campaign = dir.path().join(page.expect(&output));
     assert_eq!(histories(&campaign).len(), 1);
     fs::remove_dir_all(campaign).unwrap();

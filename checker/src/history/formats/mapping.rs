@@ -120,10 +120,11 @@ pub struct Mapping {
     functions: Vec<(String, String)>,
     /// Aliases of event types and outcomes, with their recorded names.
     types: Vec<(Alias, String)>,
-    /// Whether the user's own model gets the results, which must then stay as they were recorded.
+    /// Whether a model program gets Porcupine's `Input` and `Output`, which must then stay as they were
+    /// recorded.
     pub(crate) is_for_own_model: bool,
-    /// Whether the fields of `value=OLD+NEW` stay a pair, even in a file without compare-and-sets.
-    pub(crate) keeps_pairs: bool,
+    /// Whether a `delete` keeps its recorded result, instead of returning whether it found a value.
+    pub(crate) keeps_delete_results: bool,
     /// The unit of numeric times, if it is given.
     pub(crate) unit: Option<TimeUnit>,
 }

@@ -18,8 +18,11 @@ use crate::history::records::outcomes::OutcomeCounts;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Interpretation<'m> {
     pub(crate) map: Option<&'m Mapping>,
-    /// Whether the user's own model gets the results, which must then stay as they were recorded.
+    /// Whether a model program gets Porcupine's `Input` and `Output`, which must then stay as they were
+    /// recorded.
     pub(crate) is_for_own_model: bool,
+    /// Whether a `delete` keeps its recorded result, instead of returning whether it found a value.
+    pub(crate) keeps_delete_results: bool,
     /// The outcomes of all files, if this is one of several.
     pub(crate) merged: Option<&'m OutcomeCounts>,
 }
@@ -27,6 +30,12 @@ pub(crate) struct Interpretation<'m> {
 impl<'m> Interpretation<'m> {
     pub(crate) fn of(map: Option<&'m Mapping>) -> Self {
         Interpretation { map, ..Interpretation::default() }
+    }
+
+    fn apply_to(self, mapping: &Mapping) -> Mapping {
+        let mut mapping = mapping.clone();
+        mapping.keeps_delete_results = self.keeps_delete_results;
+        mapping
     }
 }
 
@@ -39,14 +48,16 @@ pub(crate) fn parse_text(
     let text = || FileBlock::rest_of_file(bytes, 0).text(bytes);
     let single_batch = |(batch, warnings)| (vec![batch], warnings);
     let general = |mapping: &Mapping| {
-        read_records(text()?, format, mapping.clone(), interpretation).map(single_batch)
+        let mapping = interpretation.apply_to(mapping);
+        read_records(text()?, format, &mapping, interpretation.merged).map(single_batch)
     };
     let fast = match (format, interpretation.map) {
         (Format::PorcupineEtcd | Format::JepsenLog, None) => {
             return jepsen_log::read_log(text()?).map(single_batch);
         }
         (Format::PorcupineEtcd | Format::JepsenLog, Some(map)) => {
-            return jepsen_log::read_mapped(text()?, map).map(single_batch);
+            return jepsen_log::read_mapped(text()?, &interpretation.apply_to(map))
+                .map(single_batch);
         }
         (Format::Operations, _) => {
             return read_porcupine(text()?, interpretation).map(single_batch);
@@ -95,9 +106,8 @@ fn has_whole_operations(batch: &EventBatch) -> bool {
 /// Reads Porcupine's operations or events. The user's mapping adds to their usual field names.
 fn read_porcupine(
     text: &str,
-    interpretation: Interpretation<'_>,
+    interpretation @ Interpretation { map, is_for_own_model, merged, .. }: Interpretation<'_>,
 ) -> Result<(EventBatch, Vec<Warning>), ParseError> {
-    let Interpretation { map, is_for_own_model, .. } = interpretation;
     let given = map.cloned().unwrap_or_default();
     let first = records::first_json_record(text).unwrap_or_default();
     let is_etcd = etcd::is_operations_file(text);
@@ -122,9 +132,8 @@ fn read_porcupine(
     } else {
         given.adding_to(Mapping::built_in("process=ClientId"))
     };
-    // A model that was ported from Porcupine may expect the pairs.
-    mapping.keeps_pairs = is_for_own_model;
-    read_records(text, Format::Operations, mapping, interpretation)
+    mapping.is_for_own_model = is_for_own_model;
+    read_records(text, Format::Operations, &interpretation.apply_to(&mapping), merged)
 }
 
 /// Splits `text` into records, and converts them to events with `mapping`. This accepts more than
@@ -132,14 +141,13 @@ fn read_porcupine(
 fn read_records(
     text: &str,
     format: Format,
-    mut mapping: Mapping,
-    interpretation: Interpretation<'_>,
+    mapping: &Mapping,
+    merged: Option<&OutcomeCounts>,
 ) -> Result<(EventBatch, Vec<Warning>), ParseError> {
-    mapping.is_for_own_model = interpretation.is_for_own_model;
-    let mut reader = RecordReader::new(&mapping);
-    reader.merged = interpretation.merged;
+    let mut reader = RecordReader::new(mapping);
+    reader.merged = merged;
     reader.numbers_records = is_one_line(text.as_bytes());
-    let table = CsvLayout::detect(text, &mapping).filter(|_| format == Format::Jsonl);
+    let table = CsvLayout::detect(text, mapping).filter(|_| format == Format::Jsonl);
     let (rest, last_row) = match (table, format) {
         (Some(table), _) => table.stream_records(text, &mut reader)?,
         (None, Format::Edn | Format::PorcupineKv) => {
@@ -166,21 +174,22 @@ mod tests {
 
     #[test]
     fn only_a_built_in_model_gets_false_for_a_delete_that_found_nothing() {
-        let map = Mapping::default();
+        let map = "nil=missing".parse().unwrap();
         for text in [
+            "INFO jepsen.util - 0 :invoke :delete nil\nINFO jepsen.util - 0 :ok :delete :missing\n",
             r#"{"process":0,"f":"delete","key":"x","call":1,"return":2,"status":404}"#,
             r#"[{"process":0,"f":"delete","key":"x","call":1,"return":2,"status":404}]"#,
             r#"{:process 0, :f :delete, :key "x", :call 1, :return 2, :status 404}"#,
             "process,f,key,call,return,status\n0,delete,x,1,2,404\n",
             r#"[{"ClientId":0,"Input":{"Op":"delete","Key":"x"},"Call":1,"Output":{"Status":404},"Return":2}]"#,
         ] {
-            for is_for_own_model in [false, true] {
+            for keeps_delete_results in [false, true] {
                 let interpretation =
-                    Interpretation { is_for_own_model, ..Interpretation::of(Some(&map)) };
+                    Interpretation { keeps_delete_results, ..Interpretation::of(Some(&map)) };
                 let options = ReadOptions::default();
                 let loaded = load_interpreted(&mut text.as_bytes(), "h", options, interpretation);
                 let result = loaded.unwrap().history.operations().next().unwrap().output();
-                assert_eq!(result == Value::Bool(false), !is_for_own_model, "{text}");
+                assert_eq!(result == Value::Bool(false), !keeps_delete_results, "{text}");
             }
         }
     }

@@ -53,19 +53,18 @@ impl RowCollector<'_> {
                 (recorded, fields, positions)
             }));
         let conventions = Conventions::of(merged.filter(|all| !all.is_empty()).unwrap_or(&counts));
-        self.reading.is_foreign |= counts
-            .keys()
-            .any(|it| it.kind == EventType::Ok && conventions.decide(it) != Decision::Succeeded);
+        let keeps_delete_results = self.mapping.keeps_delete_results;
+        let decide = |recorded: &RecordedOutcome| match conventions.decide(recorded) {
+            Decision::Returned(_) if keeps_delete_results && &*recorded.f == "delete" => {
+                Decision::Succeeded
+            }
+            decision => decision,
+        };
+        self.reading.is_foreign |= counts.keys().any(|recorded| {
+            recorded.kind == EventType::Ok && decide(recorded) != Decision::Succeeded
+        });
         for (recorded, fields, positions) in groups {
-            let decision = match conventions.decide(&recorded) {
-                // A user's model gets the result of a delete as it was recorded.
-                Decision::Returned(_)
-                    if self.mapping.is_for_own_model && &*recorded.f == "delete" =>
-                {
-                    Decision::Succeeded
-                }
-                decision => decision,
-            };
+            let decision = decide(&recorded);
             let Some(mut rule) =
                 self.describe(&recorded, fields, (decision, &conventions), columns)
             else {

@@ -171,7 +171,8 @@ impl RowCollector<'_> {
     /// field: the combined fields add nothing to it, it is another field that updates have, or reads
     /// do not return pairs.
     fn is_single_meant(&self, plain: &[PlainOperation], alternatives: &Alternatives) -> bool {
-        if self.mapping.keeps_pairs || alternatives.single.is_empty() {
+        // A user's model may expect the pairs.
+        if self.mapping.is_for_own_model || alternatives.single.is_empty() {
             return false;
         }
         let tables = &self.builder.tables;

@@ -126,7 +126,7 @@ impl RowCollector<'_> {
             Decision::Succeeded | Decision::Returned(_)
                 if &**f == "delete"
                     && (signals.found.is_some() || decision != Decision::Succeeded)
-                    && !self.mapping.is_for_own_model =>
+                    && !self.mapping.keeps_delete_results =>
             {
                 rule.recorded = flag(named(Signal::Found).unwrap_or("found"), signals.found);
                 if decision == Decision::Succeeded {
