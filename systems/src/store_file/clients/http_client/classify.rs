@@ -239,7 +239,7 @@ impl<'a> Rules<'a> {
             Some(path) => {
                 format!(r#"if that means an absent key, add `nil = ["{path} = null"]`; "#)
             }
-            None => "if that means an absent key, list it in `nil`; ".to_owned(),
+            None => "check `value`; if that means an absent key, list it in `nil`; ".to_owned(),
         };
         let invalid = |why: &str| ClientProblem {
             what: "a successful response had no valid result",
