@@ -1,6 +1,6 @@
 //! Warns if faults took out the leader, but no other node took over while they lasted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_checker::history::{History, Outcome};
@@ -16,6 +16,10 @@ use crate::results::Coverage;
 use crate::run::{longest_failover, lost_minority, nanoseconds};
 use crate::system::System;
 use crate::text::figures::span;
+
+/// The time in nanoseconds at which the healing of each fault began, by the fault's ID. The history has
+/// only the time at which it was complete, and the old leader may serve before that.
+pub(crate) type HealingStarts = BTreeMap<u64, u64>;
 
 /// Returns the nodes that count towards a majority.
 fn counted_nodes(plan: &Plan, coverage: &Coverage) -> BTreeSet<Node> {
@@ -33,17 +37,18 @@ struct Loss {
 }
 
 impl Loss {
-    fn all(plan: &Plan, coverage: &Coverage) -> Vec<Loss> {
+    fn all(plan: &Plan, coverage: &Coverage, healing_starts: &HealingStarts) -> Vec<Loss> {
         let names = coverage.node_names();
         let members = counted_nodes(plan, coverage);
         let limit = nanoseconds(plan.time_limit());
         let losses = coverage.faults.iter().filter_map(|fault| {
             let action = fault.action()?;
             let lost = lost_minority(&action, &members)?;
+            let end = healing_starts.get(&fault.id).copied().or(fault.to_ns);
             Some(Loss {
                 nodes: lost.into_iter().map(|node| names.name_of(node)).collect(),
                 from: injection_end(fault),
-                to: fault.to_ns.unwrap_or(limit).min(limit),
+                to: end.unwrap_or(limit).min(limit),
                 is_partition: matches!(action, Action::Link(..)),
             })
         });
@@ -112,11 +117,12 @@ fn successful_writes<'a>(plan: &Plan, history: &'a History) -> Vec<Write<'a>> {
 pub(crate) fn missed_failover(
     (system, plan): (&dyn System, &Plan),
     (coverage, history): (&Coverage, &History),
+    healing_starts: &HealingStarts,
     is_paced: bool,
 ) -> Option<(NoteKind, String)> {
     let has_leader = !coverage.leaders.is_empty();
     let writes = if has_leader { Vec::new() } else { successful_writes(plan, history) };
-    let losses = Loss::all(plan, coverage);
+    let losses = Loss::all(plan, coverage, healing_starts);
     let mut missed = Vec::new();
     for loss in &losses {
         let has_failed_over = match has_leader {

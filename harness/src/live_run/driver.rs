@@ -24,7 +24,7 @@ use super::memory::MemoryMonitor;
 use super::stalls::{PATIENCE, StallAllowance, Stalls};
 use super::timeouts::{CallTimeouts, with_timeout};
 use crate::facts::at_time;
-use crate::judge::FIRST_START;
+use crate::judge::{FIRST_START, HealingStarts};
 use crate::operation::Operation;
 use crate::plan::Plan;
 use crate::run::RecoveryBlocker;
@@ -179,6 +179,7 @@ pub(super) struct LiveDriver {
     is_over: watch::Sender<bool>,
     client_problems: Arc<ClientProblems>,
     pub(super) updates: Arc<AcceptedUpdates>,
+    pub(super) healing_starts: HealingStarts,
     /// Operation queues, indexed by client.
     clients: Vec<mpsc::UnboundedSender<Operation>>,
     /// Queue of changes to apply to the cluster.
@@ -273,6 +274,7 @@ impl LiveDriver {
             is_over: watch::Sender::new(false),
             client_problems: Arc::new(ClientProblems::new(plan, recorder.began())),
             updates: Arc::default(),
+            healing_starts: HealingStarts::new(),
             interrupt,
             latest_leader: watch::Sender::new(None),
             cluster,
@@ -588,6 +590,10 @@ impl LiveDriver {
                 });
             }
             effect => {
+                if let Effect::Apply { ends, .. } = &effect {
+                    let now = nanoseconds(self.recorder.elapsed());
+                    self.healing_starts.extend(ends.iter().map(|fault| (*fault, now)));
+                }
                 let kept = run.kept_faults().clone();
                 let _ = self.commands.send(QueuedClusterChange { effect, kept });
             }

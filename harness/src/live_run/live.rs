@@ -19,7 +19,7 @@ use super::memory::MemoryMonitor;
 use super::stalls::Stalls;
 use super::timeouts::{CallTimeouts, with_timeout};
 use crate::facts::UnsettledKind;
-use crate::judge::remarks;
+use crate::judge::{HealingStarts, remarks};
 use crate::logs::fatal::find_panic;
 use crate::operation::Outcome;
 use crate::plan::models::is_maelstrom;
@@ -175,6 +175,7 @@ pub(crate) struct RecordedRun {
     pub(crate) notes: Vec<String>,
     /// The limits of a VALID verdict that need no warning.
     pub(crate) caveats: Vec<String>,
+    pub(crate) healing_starts: HealingStarts,
 }
 
 /// Starts the system, runs the plan, records its findings, and always stops the system afterwards.
@@ -292,6 +293,7 @@ pub(crate) async fn run_and_record(
             warning = write_keys((&cluster, plan, directory), &driver.updates, limit, report) => unwritable = warning,
         }
     }
+    let healing_starts = std::mem::take(&mut driver.healing_starts);
     let is_stopped_by_violation = driver.shut_down().await;
     let CommandsOutcome { missing_evidence, warnings, caveats } =
         commands.finish(&journal, directory);
@@ -348,6 +350,7 @@ pub(crate) async fn run_and_record(
         data,
         notes,
         caveats,
+        healing_starts,
     }))
 }
 

@@ -191,6 +191,7 @@ impl<'a> Runner<'a> {
             data,
             notes,
             caveats,
+            healing_starts,
         } = ending?.ok_or(RunnerError::Stopped)?;
         // The check during the run has seen any outcomes that were discarded later.
         let is_corrected = findings.iter().any(|it| it.name.as_deref() == Some(DISCARDED_OUTCOMES));
@@ -226,7 +227,8 @@ impl<'a> Runner<'a> {
                 |caveat: &String| Note { kind: NoteKind::Caveat, text: caveat }.to_string();
             results.figures.extend(caveats.iter().map(as_figure));
             let tested = (&results.coverage, &judged.history);
-            let missed = missed_failover((system, plan), tested, file.awaits_failovers);
+            let missed =
+                missed_failover((system, plan), tested, &healing_starts, file.awaits_failovers);
             results
                 .figures
                 .extend(missed.map(|(kind, text)| Note { kind, text: &text }.to_string()));

@@ -58,6 +58,8 @@ struct ElectingCluster {
     lost: BTreeSet<Node>,
     lost_since: u64,
     failovers: usize,
+    /// The time between the effect of an action and the report that it is complete.
+    action_ms: u64,
 }
 
 impl ElectingCluster {
@@ -70,6 +72,7 @@ impl ElectingCluster {
             lost: BTreeSet::new(),
             lost_since: 0,
             failovers: 0,
+            action_ms: 1,
         }
     }
 
@@ -104,6 +107,10 @@ impl ClusterBehaviour for ElectingCluster {
         };
     }
 
+    fn action_latency(&mut self) -> u64 {
+        self.action_ms * MS
+    }
+
     fn paced_system(&self) -> Option<&dyn System> {
         self.store.as_ref().map(|store| store as &dyn System)
     }
@@ -125,7 +132,8 @@ fn run(plan: &Plan, cluster: &mut ElectingCluster) -> (Vec<FaultSpan>, Option<St
     let tested = (&judged.results.coverage, &judged.history);
     (
         run.faults(),
-        missed_failover((&store, plan), tested, cluster.store.is_some()).map(|(_, text)| text),
+        missed_failover((&store, plan), tested, &run.healing_starts, cluster.store.is_some())
+            .map(|(_, text)| text),
     )
 }
 
@@ -176,6 +184,18 @@ fn a_run_without_a_known_leader_says_what_it_could_not_see() {
     };
     let (_, note) = run(&plan, &mut ElectingCluster::new(0, false));
     assert!(note.unwrap().starts_with("failover was not tested, or went unseen"));
+}
+
+#[test]
+fn a_write_while_the_fault_is_being_healed_is_no_failover() {
+    for kinds in ["partition", "kill", "pause"] {
+        for (seed, action_ms) in (0..).zip([20, 200, 800]) {
+            let mut cluster =
+                ElectingCluster { action_ms, ..ElectingCluster::new(u64::MAX, false) };
+            let (faults, warning) = run(&random_plan(kinds, seed, 60), &mut cluster);
+            assert!(warning.is_some(), "{kinds}, {action_ms} ms: {faults:#?}");
+        }
+    }
 }
 
 #[test]
@@ -236,6 +256,7 @@ fn chosen_times_and_the_times_of_stored_plans_stay() {
         let warning = missed_failover(
             (&Store(None), &plan),
             (&judged.results.coverage, &judged.history),
+            &run.healing_starts,
             is_paced,
         );
         assert!(warning.unwrap().1.contains(remedy));
