@@ -33,6 +33,8 @@ struct Loss {
     nodes: BTreeSet<String>,
     from: u64,
     to: u64,
+    /// The time from which the lost nodes may be back.
+    healing_from: u64,
     is_partition: bool,
 }
 
@@ -44,11 +46,12 @@ impl Loss {
         let losses = coverage.faults.iter().filter_map(|fault| {
             let action = fault.action()?;
             let lost = lost_minority(&action, &members)?;
-            let end = healing_starts.get(&fault.id).copied().or(fault.to_ns);
+            let to = fault.to_ns.unwrap_or(limit).min(limit);
             Some(Loss {
                 nodes: lost.into_iter().map(|node| names.name_of(node)).collect(),
                 from: injection_end(fault),
-                to: end.unwrap_or(limit).min(limit),
+                to,
+                healing_from: healing_starts.get(&fault.id).map_or(to, |start| to.min(*start)),
                 is_partition: matches!(action, Action::Link(..)),
             })
         });
@@ -75,7 +78,7 @@ impl Loss {
         let before = coverage.leaders.partition_point(|leader| leader.time_ns <= self.from);
         let (earlier, later) = coverage.leaders.split_at(before);
         earlier.last().filter(|leader| self.nodes.contains(&leader.node))?;
-        let mut during = later.iter().take_while(|leader| leader.time_ns <= self.to);
+        let mut during = later.iter().take_while(|leader| leader.time_ns <= self.healing_from);
         Some(during.any(|leader| !self.nodes.contains(&leader.node)))
     }
 
@@ -90,7 +93,7 @@ impl Loss {
             |write: &&Write<'_>| write.node.is_none_or(|node| !self.nodes.contains(node));
         let during = later.iter().take_while(|write| write.from <= self.to);
         let first = during.filter(is_elsewhere).map(|write| write.to).min().unwrap_or(u64::MAX);
-        (first.min(self.to) >= self.from + outage_ns).then_some(first <= self.to)
+        (first.min(self.to) >= self.from + outage_ns).then_some(first <= self.healing_from)
     }
 }
 
@@ -185,7 +188,13 @@ mod tests {
     use crate::run::fault_log::LeaderChange;
 
     fn loss_of_n1() -> Loss {
-        Loss { nodes: ["n1".to_owned()].into(), from: 100, to: 200, is_partition: true }
+        Loss {
+            nodes: ["n1".to_owned()].into(),
+            from: 100,
+            to: 210,
+            healing_from: 200,
+            is_partition: true,
+        }
     }
 
     #[test]
