@@ -80,7 +80,13 @@ fn resumed_and_sharded_campaigns_match_an_uninterrupted_one() {
     assert!(partial.stdout.contains("incomplete: shard 2/3"), "{}", partial.full_output());
     campaign(&dir, &["--out=other", "--shard=2/3"]);
     let merged = dir.rashomon(&["merge", "shards", "other", "--json"]);
-    let merged_summary = without_directories(json(&merged));
+    let mut merged_summary = without_directories(json(&merged));
+    // With several directories, the path of a run starts with that of its shard.
+    for kind in merged_summary["kinds"].as_array_mut().expect("a list") {
+        let run = kind["first"]["run"].as_str().expect("a run directory").to_owned();
+        assert!(dir.path().join(&run).join("report.html").is_file(), "{run}");
+        kind["first"]["run"] = run.split_once('/').expect(&run).1.into();
+    }
     assert_eq!((merged_summary, merged.code()), (summary, Some(1)), "{}", merged.full_output());
 }
 
