@@ -14,6 +14,7 @@ x-node: &node
   image: IMAGE
   entrypoint: [PYTHON, -BES, /app/journal.py]
   volumes: [./journal.py:/app/journal.py:ro]
+  expose: [7000]
   stop_grace_period: 100ms
 services:
   new: {<<: *node, command: [/home/db/new.db, $mode]}

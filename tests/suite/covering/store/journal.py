@@ -6,6 +6,7 @@ image's file, and removes others.
 import json
 import mmap
 import os
+import socket
 import sys
 import time
 
@@ -87,6 +88,8 @@ count, contents = len(read(ACKNOWLEDGED)), read(PATH)
 always(contents.startswith(INITIAL + RECORD * count), "keeps acknowledged writes")
 always(contents.startswith(INITIAL), "keeps the image's contents")
 always(not os.path.exists("/home/db/removed.db") and not os.listdir("/home/db/emptied"), "keeps removals")
+# Recovery waits for this port, so a slow start cannot end the run before the assertions.
+listener = socket.create_server(("", 7000), backlog=1024)
 report({"antithesis_setup": {"status": "complete"}})
 while MODE == "none-until-restart" and count > 0:
     time.sleep(1)
