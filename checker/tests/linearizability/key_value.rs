@@ -152,7 +152,8 @@ fn sequential_consistency_is_verified_only_if_an_order_explains_every_refusal() 
             let spec = Spec::new().guarantees(Some(guarantee.parse().unwrap()));
             let report = spec.check_as(&subject, &history(&ops, None)).unwrap();
             let row = report.guarantees.iter().find(|row| row.guarantee == guarantee).unwrap();
-            assert_ne!(row.outcome(), if expected { "violated" } else { "held" }, "seed {seed}");
+            let wrong = if expected { "violated" } else { "held" };
+            assert_ne!(row.outcome(), wrong, "{guarantee}, seed {seed}: {ops:?}");
             if guarantee == "sequential" {
                 assert_eq!(report.is_verified(guarantee), row.outcome() == "held", "seed {seed}");
                 held += u64::from(row.outcome() == "held");
@@ -162,6 +163,33 @@ fn sequential_consistency_is_verified_only_if_an_order_explains_every_refusal() 
         }
     }
     assert!(impossible > held / 10 && undecided * 50 < held, "{held} {undecided} {impossible}");
+}
+
+#[test]
+fn an_indeterminate_cas_from_a_value_that_was_never_written_explains_no_read() {
+    use rashomon_checker::consistency::{self, GuaranteeResult};
+
+    let names =
+        ["sequential", "causal-memory", "causal-convergence", "causal", "pram", "coherence"];
+    let guarantees = names.map(|name| name.parse().unwrap());
+    let options = consistency::Options::default();
+    let check = |ops: &[Op]| consistency::check(&history(ops, None), &guarantees, &options);
+    let mut violations = 0;
+    for seed in 0..cases(10_000) {
+        let mut ops = generate(&["get", "get", "put", "cas"], 6, 0.4, seed);
+        let without_cas = check(&ops);
+        let input = Value::list(["never written", "a"].map(Value::text));
+        let concurrent = ops[seed as usize % ops.len()].clone();
+        ops.push(Op { process: 100, f: "cas", input, kind: EventType::Info, ..concurrent });
+        for (before, after) in without_cas.iter().zip(check(&ops)) {
+            if matches!(before.finding, GuaranteeResult::Violated(_)) {
+                let holds = matches!(after.finding, GuaranteeResult::Held { .. });
+                assert!(!holds, "{}, seed {seed}: {ops:?}", after.promise);
+                violations += 1;
+            }
+        }
+    }
+    assert!(violations > 0);
 }
 
 /// Returns those of the weaker guarantees that `ops` violate.

@@ -312,8 +312,11 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             (CheckResult::Holds, None, None) => GuaranteeResult::Held { tested: reads_from.reads },
             (CheckResult::Holds, None, Some(why)) => {
                 let guessed = self.checker_with_guessed_reads();
+                // A guessed write may be a compare-and-set from a value that was never written.
+                let is_guess_possible = guessed.reads_from.thin_air.is_none();
                 let holds = self.has_order_for(model, budget)
-                    || matches!(guessed.check(model, budget), CheckResult::Holds);
+                    || (is_guess_possible
+                        && matches!(guessed.check(model, budget), CheckResult::Holds));
                 match holds {
                     true => GuaranteeResult::Held { tested: guessed.reads_from.reads },
                     false => GuaranteeResult::Unknown { why: why.clone() },
