@@ -14,7 +14,7 @@ use crate::mutation::subjects::{self, Subject};
 use crate::scribe::Op;
 use crate::thorough::cases;
 
-const UNCHECKED_WRITE: &str = "the result of `write`";
+const UNCHECKED_RESULT: &str = "the result of `";
 
 /// Returns the parts of a report that do not depend on lines or on the names of keys.
 fn summary(checked: Result<Report, CheckError>) -> String {
@@ -107,7 +107,7 @@ fn summaries(spec: &Spec, ops: &[Op], has_plain_keys: bool) -> Vec<(String, Stri
         if let ("records", Ok(report)) = (name, &mut checked)
             && report.verdict() == VerdictKind::Violation
         {
-            report.warnings.retain(|it| !it.contains(UNCHECKED_WRITE));
+            report.warnings.retain(|it| !it.contains(UNCHECKED_RESULT));
         }
         all.push((name.to_owned(), summary(checked)));
     };
@@ -195,7 +195,7 @@ fn a_violation_warns_about_the_result_of_a_write_only_in_records() {
             let report =
                 Spec::default().check_reader(file.as_bytes(), "history").expect("a report");
             assert_eq!(report.verdict(), verdict, "{file}");
-            report.warnings.iter().filter(|it| it.contains(UNCHECKED_WRITE)).count()
+            report.warnings.iter().filter(|it| it.contains(UNCHECKED_RESULT)).count()
         });
         assert_eq!(counts, warnings, "the write returned {result}, and the read {read}");
     }

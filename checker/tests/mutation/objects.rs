@@ -73,6 +73,7 @@ fn execute(workload: &str, state: &mut State, op: &Op) -> Option<Value> {
     let is_ok = op.kind == EventType::Ok;
     let or_nil =
         |empty: bool, result: Value| if empty && recorded.is_nil() { Value::Nil } else { result };
+    let is_absent = |value: &Value| value.is_nil() || workload == "kv" && *value == Value::text("");
     match (workload, op.f) {
         ("etcd", _) => return server.execute(op),
         ("kv", "append") => {
@@ -83,7 +84,7 @@ fn execute(workload: &str, state: &mut State, op: &Op) -> Option<Value> {
             return Some(or_nil(text.is_empty(), text.into()));
         }
         ("kv", "delete") if is_ok && recorded == Value::Bool(false) => {
-            return Some(Value::Bool(!std::mem::take(value).is_nil()));
+            return Some(Value::Bool(!is_absent(&std::mem::take(value))));
         }
         ("set", f) => {
             let had = items.contains(&input);
@@ -142,7 +143,7 @@ fn execute(workload: &str, state: &mut State, op: &Op) -> Option<Value> {
         (_, "write" | "put" | "delete") => *value = input,
         (_, "cas") => {
             let [expected, new] = input.as_list()? else { return None };
-            if expected != value {
+            if expected != value && !(is_absent(expected) && is_absent(value)) {
                 return Some(Value::Bool(false));
             }
             *value = new.clone();
