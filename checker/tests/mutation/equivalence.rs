@@ -14,8 +14,6 @@ use crate::mutation::subjects::{self, Subject};
 use crate::scribe::Op;
 use crate::thorough::cases;
 
-const UNCHECKED_RESULT: &str = "the result of `";
-
 /// Returns the parts of a report that do not depend on lines or on the names of keys.
 fn summary(checked: Result<Report, CheckError>) -> String {
     let report = match checked {
@@ -107,7 +105,7 @@ fn summaries(spec: &Spec, ops: &[Op], has_plain_keys: bool) -> Vec<(String, Stri
         if let ("records", Ok(report)) = (name, &mut checked)
             && report.verdict() == VerdictKind::Violation
         {
-            report.warnings.retain(|it| !it.contains(UNCHECKED_RESULT));
+            report.warnings.retain(|it| !it.contains("the result of `"));
         }
         all.push((name.to_owned(), summary(checked)));
     };
@@ -195,7 +193,7 @@ fn a_violation_warns_about_the_result_of_a_write_only_in_records() {
             let report =
                 Spec::default().check_reader(file.as_bytes(), "history").expect("a report");
             assert_eq!(report.verdict(), verdict, "{file}");
-            report.warnings.iter().filter(|it| it.contains(UNCHECKED_RESULT)).count()
+            report.warnings.iter().filter(|it| it.contains("the result of `write`")).count()
         });
         assert_eq!(counts, warnings, "the write returned {result}, and the read {read}");
     }
