@@ -157,7 +157,7 @@ impl LostWriteCheck<'_, '_> {
         let mut candidates = BTreeSet::new();
         for read in self.final_reads {
             let writers = self.object.writers(read.value());
-            if writers.is_empty() && !read.seen.is_empty() {
+            if writers.is_empty() && !self.object.may_predate_writes(read.value()) {
                 // The read returned a value that was never written, so no write is known to be
                 // newer than it.
                 return Ok(None);

@@ -389,9 +389,7 @@ pub(crate) fn check_within(
         return Vec::new();
     }
     let objects = ObjectsByKey::new(history, options);
-    let initial = options.initial_in(history);
-    let checker =
-        GuaranteeChecker { objects: &objects, options, initial, hierarchy: OnceCell::new() };
+    let checker = GuaranteeChecker { objects: &objects, options, hierarchy: OnceCell::new() };
     let find = |guarantee| {
         checker.check_guarantee(guarantee, &budget.for_object(GRACE_WORK_FACTOR * history.len()))
     };
@@ -445,8 +443,7 @@ pub(crate) fn sequential_order(
     budget: &Budget,
 ) -> Option<Vec<OpId>> {
     let objects = ObjectsByKey::new(history, options);
-    let initial = options.initial_in(history);
-    HierarchyChecker::new(&objects, &objects.all, initial).sequential_order(budget)
+    HierarchyChecker::new(&objects, &objects.all).sequential_order(budget)
 }
 
 /// After the deadline, the check of each guarantee may still do work equal to this factor times the
@@ -457,17 +454,15 @@ const GRACE_WORK_FACTOR: usize = 4;
 struct GuaranteeChecker<'a, 'h> {
     objects: &'a ObjectsByKey<'h>,
     options: &'a Options,
-    /// The initial value of registers, if that value occurs in the history.
-    initial: Option<ValueId>,
     hierarchy: OnceCell<HierarchyChecker<'a, 'h>>,
 }
 
 impl GuaranteeChecker<'_, '_> {
     fn check_guarantee(&self, guarantee: Guarantee, budget: &Budget) -> GuaranteeResult {
-        let &GuaranteeChecker { objects, options, initial, .. } = self;
+        let &GuaranteeChecker { objects, options, .. } = self;
         let check_model = |model| {
             self.hierarchy
-                .get_or_init(|| HierarchyChecker::new(objects, &objects.all, initial))
+                .get_or_init(|| HierarchyChecker::new(objects, &objects.all))
                 .check(model, budget)
         };
         match guarantee {
@@ -477,10 +472,8 @@ impl GuaranteeChecker<'_, '_> {
             Guarantee::Causal => check_model(ConsistencyModel::Causal),
             Guarantee::Pram => check_model(ConsistencyModel::Pram),
             Guarantee::Coherence => check_model(ConsistencyModel::Coherence),
-            Guarantee::Regular => {
-                regular::check(objects, initial, regular::RegisterSemantics::Regular)
-            }
-            Guarantee::Safe => regular::check(objects, initial, regular::RegisterSemantics::Safe),
+            Guarantee::Regular => regular::check(objects, regular::RegisterSemantics::Regular),
+            Guarantee::Safe => regular::check(objects, regular::RegisterSemantics::Safe),
             Guarantee::Convergence => convergence::check(objects),
             Guarantee::NoLostWrites => {
                 lost_writes::check(objects, lost_writes::LostWriteKind::Writes, options, budget)

@@ -57,6 +57,8 @@ pub(super) enum DataType {
 pub(super) struct Object<'h> {
     pub(super) key: Option<Value>,
     pub(super) kind: DataType,
+    /// The initial value of a register, if it occurs in the history.
+    initial: Option<ValueId>,
     /// Successful and indeterminate writes, in invocation order.
     pub(super) writes: Vec<Write<'h>>,
     /// Writes that definitely had no effect.
@@ -196,6 +198,21 @@ impl<'h> ObjectsByKey<'h> {
         format!("{action} ({place})")
     }
 
+    /// Explains why the `value` that `read` observed does not identify one write.
+    pub(super) fn describe_ambiguous_read(
+        &self,
+        object: &Object<'_>,
+        read: OpId,
+        value: ValueId,
+    ) -> String {
+        let why = match (object.is_initial(value), value) {
+            (true, ValueId::NIL) => "it may be the initial value or the result of a delete",
+            (true, _) => "it may be the initial value or the result of a write",
+            (false, _) => "that value was written more than once",
+        };
+        format!("{}{}, which is ambiguous: {why}", self.key_prefix(object), self.describe(read))
+    }
+
     /// Returns the message prefix `key x: ` for `object`, or an empty string if the history has no
     /// keys.
     pub(super) fn key_prefix(&self, object: &Object<'_>) -> String {
@@ -225,6 +242,7 @@ impl<'h> Object<'h> {
         let kind = infer_data_type(history, operations);
         let mut object = Object {
             key,
+            initial: options.initial_in(history).filter(|_| kind == DataType::Register),
             kind,
             writes: Vec::new(),
             failed: Vec::new(),
@@ -243,7 +261,7 @@ impl<'h> Object<'h> {
         for (index, write) in object.writes.iter().enumerate() {
             object.writers.entry(write.value).or_default().push(index);
         }
-        object.normalise_initial_reads(history, options);
+        object.normalise_counter_reads(history, options);
         object
     }
 
@@ -316,19 +334,31 @@ impl<'h> Object<'h> {
         self.failed.push(write);
     }
 
-    /// Rewrites reads of the initial value as reads of an absent key, unless some write also stores
-    /// the initial value.
-    fn normalise_initial_reads(&mut self, history: &History, options: &Options) {
-        let Some(initial) = options.initial_in(history) else { return };
+    /// Rewrites reads of 0 as reads of an absent key if the key may be a counter that is only read,
+    /// which looks like a register.
+    fn normalise_counter_reads(&mut self, history: &History, options: &Options) {
+        let is_register_write = |f| matches!(f, "write" | "put" | "w" | "cas" | "delete");
         if self.kind != DataType::Register
-            || initial == ValueId::NIL
-            || self.writers.contains_key(&initial)
+            || options.initial != Value::Int(0)
+            || history.functions().any(is_register_write)
         {
             return;
         }
-        for read in self.reads.iter_mut().filter(|read| read.value() == initial) {
+        for read in self.reads.iter_mut().filter(|read| Some(read.value()) == self.initial) {
             read.seen = Cow::Borrowed(&[]);
         }
+        self.initial = Some(ValueId::NIL);
+    }
+
+    /// Returns whether `value` is the initial value of this register.
+    pub(super) fn is_initial(&self, value: ValueId) -> bool {
+        self.initial == Some(value)
+    }
+
+    /// Returns whether a replica without any of the writes can return `value`: it has the initial
+    /// value, or lacks the key. Either state is older than every write.
+    pub(super) fn may_predate_writes(&self, value: ValueId) -> bool {
+        value == ValueId::NIL || self.is_initial(value)
     }
 
     /// Returns the indexes of the writes of `value`.

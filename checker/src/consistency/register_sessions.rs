@@ -32,8 +32,8 @@ use crate::history::{OpId, ValueId};
 enum ReadSource<'a> {
     /// The read returned exactly this version: a write, or the initial value.
     Known(NodeIndex),
-    /// The read returned one of these writes. If the key was absent, it may also have returned the
-    /// initial state.
+    /// The read returned one of these writes. It may also have returned the initial state, if its
+    /// value allows that.
     OneOf(&'a [usize]),
     /// No write explains the value. The `no-values-from-nowhere` check reports such reads.
     NeverWritten,
@@ -46,9 +46,9 @@ fn find_read_source<'a>(
 ) -> ReadSource<'a> {
     let value = read.value();
     let invoked = object.writers_before(value, read.span.ret);
-    match (value, invoked) {
-        (ValueId::NIL, []) => ReadSource::Known(versions.initial_node()),
-        (ValueId::NIL, _) => ReadSource::OneOf(invoked),
+    match (object.may_predate_writes(value), invoked) {
+        (true, []) => ReadSource::Known(versions.initial_node()),
+        (true, _) => ReadSource::OneOf(invoked),
         (_, []) => ReadSource::NeverWritten,
         (_, [write]) => ReadSource::Known(versions.node_of_write(*write)),
         (_, _) => ReadSource::OneOf(invoked),
@@ -104,7 +104,7 @@ pub(super) fn check(
     if let Some(cycle) = checker.versions.find_violating_cycle() {
         return Some(checker.cycle_violation(&cycle));
     }
-    let Some(read) = checker.ambiguous else {
+    let Some((read, value)) = checker.ambiguous else {
         tally.tested += checker.tested;
         return None;
     };
@@ -115,10 +115,9 @@ pub(super) fn check(
         let holds = checker.ambiguous.is_none() && !checker.versions.is_cyclic();
         holds.then_some(checker.tested)
     };
-    let initial = options.initial_in(objects.history);
     let guess = || {
         tested_if_holds(GuessedSources::default())
-            .or_else(|| orders::guess_sources(object, initial, budget).find_map(tested_if_holds))
+            .or_else(|| orders::guess_sources(object, budget).find_map(tested_if_holds))
     };
     // Hybrid clocks order the writes by the reads that saw them, and that order omits guessed reads.
     let depends_on_hybrid_clocks = options.clocks == Clocks::Hybrid
@@ -126,13 +125,7 @@ pub(super) fn check(
     let tested = if depends_on_hybrid_clocks { None } else { guess() };
     match tested {
         Some(tested) => tally.tested += tested,
-        None => tally.mark_unknown(|| {
-            format!(
-                "{}{}, which is ambiguous: that value was written more than once",
-                objects.key_prefix(object),
-                objects.describe(read)
-            )
-        }),
+        None => tally.mark_unknown(|| objects.describe_ambiguous_read(object, read, value)),
     }
     None
 }
@@ -146,9 +139,8 @@ struct SessionChecker<'a, 'h> {
     /// that can certainly take effect. It is ambiguous only if there is none.
     guesses: Option<GuessedSources>,
     tested: u64,
-    /// The first read that cannot be matched to one write, because its value was written more than
-    /// once.
-    ambiguous: Option<OpId>,
+    /// The first read that cannot be matched to one write, and its value.
+    ambiguous: Option<(OpId, ValueId)>,
     /// The violation found when a read matches several writes, and all of them are too old for the
     /// guarantee.
     stale_read: Option<Violation>,
@@ -368,7 +360,7 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
                         write.span.is_acknowledged || write.found.is_none()
                     });
                     if latest.is_none() {
-                        self.ambiguous.get_or_insert(read.span.id);
+                        self.ambiguous.get_or_insert((read.span.id, read.value()));
                         return source;
                     }
                     latest
@@ -378,7 +370,7 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
             return ReadSource::Known(node.unwrap_or(self.versions.initial_node()));
         }
         if let (ReadSource::OneOf(_), true) = (&source, read.value() != ValueId::NIL) {
-            self.ambiguous.get_or_insert(read.span.id);
+            self.ambiguous.get_or_insert((read.span.id, read.value()));
         }
         source
     }
@@ -434,7 +426,8 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
     fn describe_step(&self, step: &CycleStep, proof: &mut Vec<OpId>) -> String {
         let name = |version| match version {
             VersionNode::Of(write) => self.objects.format_value(self.object.writes[write].value),
-            VersionNode::Initial | VersionNode::Auxiliary => "nothing".to_owned(),
+            _ if self.object.is_initial(ValueId::NIL) => "nothing".to_owned(),
+            _ => "the initial state".to_owned(),
         };
         for version in [step.older, step.newer] {
             if let VersionNode::Of(write) = version {

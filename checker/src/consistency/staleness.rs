@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::Options;
 use super::objects::{DataType, Object, ObjectsByKey, Read, is_read};
-use crate::history::{History, OpId, Operation, Outcome, ValueId};
+use crate::history::{History, OpId, Operation, Outcome};
 
 /// The staleness of the reads in a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -120,8 +120,8 @@ fn measure_key(history: &History, object: &Object<'_>, all: &mut Staleness) {
 fn completion_of_write_read(object: &Object<'_>, read: &Read<'_>) -> Option<u32> {
     let writers = object.writers(read.value()).iter().map(|write| object.writes[*write].span);
     let ends = writers.filter(|span| span.call < read.span.ret).map(|span| span.ret);
-    match (read.value(), object.writers(read.value())) {
-        (ValueId::NIL, _) => Some(ends.max().unwrap_or(0)),
+    match (object.may_predate_writes(read.value()), object.writers(read.value())) {
+        (true, _) => Some(ends.max().unwrap_or(0)),
         (_, [_]) => ends.max(),
         _ => None,
     }

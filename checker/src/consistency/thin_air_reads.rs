@@ -30,7 +30,7 @@ pub(super) fn check(objects: &ObjectsByKey<'_>) -> GuaranteeResult {
     tally.finish()
 }
 
-/// Returns a violation if no write explains the `value` that `read` returned.
+/// Returns a violation if `read` returned a `value` that is neither initial nor explained by a write.
 fn check_value(
     objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
@@ -40,7 +40,7 @@ fn check_value(
     let writes = object.writers(value).iter().map(|place| &object.writes[*place]);
     let mut writes = writes.peekable();
     let later = writes.peek().copied();
-    if writes.any(|write| write.span.call < read.span.ret) {
+    if object.is_initial(value) || writes.any(|write| write.span.call < read.span.ret) {
         return None;
     }
     let failed: Option<&Write<'_>> = object.failed.iter().find(|write| write.value == value);

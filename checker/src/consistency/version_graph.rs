@@ -76,15 +76,13 @@ impl<'a, 'h> VersionGraph<'a, 'h> {
         let initial = graph.add_node(VersionNode::Initial);
         let nodes: Vec<NodeIndex> =
             (0..object.writes.len()).map(|write| graph.add_node(VersionNode::Of(write))).collect();
-        for (write, node) in object.writes.iter().zip(&nodes) {
+        for ((write, node), took_effect) in
+            object.writes.iter().zip(&nodes).zip(certain_effects(object))
+        {
             graph.add_edge(initial, *node, OrderReason::Initial);
-            // An expected value of `NIL` is ambiguous: it may be the initial value or the result of
-            // a delete.
-            let found = write.found.filter(|found| *found != ValueId::NIL);
-            let found = found.and_then(|found| unique_write_of(object, found));
-            // An indeterminate compare-and-set may not have taken effect, and none can observe a
-            // later write.
-            if let Some(found) = found.filter(|_| write.span.is_acknowledged)
+            let found = write.found.and_then(|found| only_source(object, found));
+            // No compare-and-set can observe a later write.
+            if let Some(found) = found.filter(|_| took_effect)
                 && object.writes[found].span.call < write.span.ret
                 && nodes[found] != *node
             {
@@ -145,7 +143,7 @@ impl<'a, 'h> VersionGraph<'a, 'h> {
             }
         }
         for read in &self.object.reads {
-            let seen = unique_write_of(self.object, read.value()).filter(|_| !read.seen.is_empty());
+            let seen = only_source(self.object, read.value());
             if let (Some(at), Some(seen)) = (read.node, seen)
                 && self.object.writes[seen].span.call < read.span.ret
             {
@@ -298,6 +296,29 @@ impl<'a, 'h> VersionGraph<'a, 'h> {
         }
         steps
     }
+}
+
+/// Returns the write that is the only possible source of `value`.
+fn only_source(object: &Object<'_>, value: ValueId) -> Option<usize> {
+    unique_write_of(object, value).filter(|_| !object.may_predate_writes(value))
+}
+
+/// Returns, for each write, whether it certainly took effect: it was acknowledged, or its value was
+/// observed by a read, or by a compare-and-set that took effect.
+fn certain_effects(object: &Object<'_>) -> Vec<bool> {
+    let writes = &object.writes;
+    let acknowledged = (0..writes.len()).filter(|write| writes[*write].span.is_acknowledged);
+    let observed = object.reads.iter().filter_map(|read| {
+        only_source(object, read.value()).filter(|write| writes[*write].span.call < read.span.ret)
+    });
+    let mut next: Vec<usize> = acknowledged.chain(observed).collect();
+    let mut took_effect = vec![false; writes.len()];
+    while let Some(write) = next.pop() {
+        if !std::mem::replace(&mut took_effect[write], true) {
+            next.extend(writes[write].found.and_then(|found| only_source(object, found)));
+        }
+    }
+    took_effect
 }
 
 /// Maximum number of cycles to compare when looking for the shortest.

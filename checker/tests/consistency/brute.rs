@@ -84,13 +84,25 @@ impl Facts {
                     }
                     _ => false,
                 };
-                let found = found && self.is_acknowledged(new) && other.call < write.ret;
+                let is_in_time = other.call < write.ret || !self.is_acknowledged(new);
+                let found = found && is_in_time && self.took_effect(new, self.writes.len());
                 if old != new && (found || (by_clock && clock)) {
                     pairs.push((old, new));
                 }
             }
         }
         pairs
+    }
+
+    /// Returns whether `write` was acknowledged or observed, directly or through a chain of at most
+    /// `depth` compare-and-sets.
+    fn took_effect(&self, write: usize, depth: usize) -> bool {
+        let value = Some(written_value(&self.writes[write]));
+        let replaced_it =
+            |cas: usize| expected(&self.writes[cas]) == value && self.took_effect(cas, depth - 1);
+        self.is_acknowledged(write)
+            || self.reads.iter().any(|read| self.sources(read) == [Some(write)])
+            || depth > 0 && (0..self.writes.len()).any(replaced_it)
     }
 
     /// Returns whether the node that handled write `new` had already written or read write `old`.

@@ -6,6 +6,8 @@ pub(crate) mod brute;
 mod collections;
 mod figures;
 pub(crate) mod hierarchy;
+mod indeterminate_cas;
+mod initial_values;
 mod orders;
 pub(crate) mod scribe;
 mod staleness;
@@ -54,6 +56,7 @@ fn random_history(rng: &mut ChaCha8Rng, siblings: bool) -> (Vec<Op>, u64) {
         }
         let kind = match rng.random_range(0..10) {
             0 if f != "read" => EventType::Info,
+            2..5 if f == "cas" => EventType::Info,
             1 => EventType::Fail,
             _ => EventType::Ok,
         };

@@ -169,8 +169,15 @@ fn sequential_consistency_is_verified_only_if_an_order_explains_every_refusal() 
 fn an_indeterminate_cas_from_a_value_that_was_never_written_explains_no_read() {
     use rashomon_checker::consistency::{self, GuaranteeResult};
 
-    let names =
-        ["sequential", "causal-memory", "causal-convergence", "causal", "pram", "coherence"];
+    let names = [
+        "sequential",
+        "causal-memory",
+        "causal-convergence",
+        "causal",
+        "pram",
+        "coherence",
+        "regular",
+    ];
     let guarantees = names.map(|name| name.parse().unwrap());
     let options = consistency::Options::default();
     let check = |ops: &[Op]| consistency::check(&history(ops, None), &guarantees, &options);

@@ -54,12 +54,7 @@ pub struct Bounds<T> {
 /// Measures the k-atomicity and Δ-atomicity of the registers in `history`.
 pub fn atomicity(history: &History, options: &Options) -> Atomicity {
     let objects = ObjectsByKey::new(history, options);
-    let reads_from = ReadsFromHistory::new(
-        &objects,
-        &objects.all,
-        options.initial_in(history),
-        AmbiguousReads::Omitted,
-    );
+    let reads_from = ReadsFromHistory::new(&objects, &objects.all, AmbiguousReads::Omitted);
     let is_complete = reads_from.ambiguous_read.is_none()
         && reads_from.unsupported.is_none()
         && reads_from.thin_air.is_none();

@@ -47,7 +47,7 @@ use super::objects::{Object, ObjectsByKey};
 use super::orders::{self, RealTime, Refusals, SearchResult};
 use super::{Edge, GuaranteeResult, Violation};
 use crate::engines::Budget;
-use crate::history::{OpId, ValueId};
+use crate::history::OpId;
 use crate::linearizability::{Limit, Resource};
 use causal::CausalOrder;
 use constraint_graph::{ConstraintGraph, EdgeLabel, PathStep};
@@ -172,7 +172,6 @@ pub(super) struct HierarchyChecker<'a, 'h> {
     objects: &'a ObjectsByKey<'h>,
     /// Those of `objects` that are checked.
     registers: &'a [Object<'h>],
-    initial: Option<ValueId>,
     /// A checker that omits every read whose value was written more than once. Omitting reads
     /// cannot create a violation, so any violation that it finds is real.
     certain: CachedModelChecker,
@@ -202,21 +201,15 @@ const MAX_SEARCH_EFFORT: usize = 20_000_000;
 const SHRINK_LIMITS: (usize, usize) = (256, 200_000);
 
 impl<'a, 'h> HierarchyChecker<'a, 'h> {
-    pub(super) fn new(
-        objects: &'a ObjectsByKey<'h>,
-        registers: &'a [Object<'h>],
-        initial: Option<ValueId>,
-    ) -> Self {
+    pub(super) fn new(objects: &'a ObjectsByKey<'h>, registers: &'a [Object<'h>]) -> Self {
         let certain = CachedModelChecker::new(ReadsFromHistory::new(
             objects,
             registers,
-            initial,
             AmbiguousReads::Omitted,
         ));
         HierarchyChecker {
             objects,
             registers,
-            initial,
             certain,
             guessed: OnceCell::new(),
             has_order: OnceCell::new(),
@@ -251,8 +244,7 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             if matches!(result, GuaranteeResult::Violated(_)) {
                 break;
             }
-            let key =
-                HierarchyChecker::new(self.objects, std::slice::from_ref(register), self.initial);
+            let key = HierarchyChecker::new(self.objects, std::slice::from_ref(register));
             match key.check(ConsistencyModel::Sequential, budget) {
                 GuaranteeResult::Held { .. } => {}
                 GuaranteeResult::Unknown { .. } if *is_sequential => break,
@@ -268,7 +260,7 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
 
     /// Searches for a sequential order of all operations, including the refused ones.
     pub(super) fn sequential_order(&self, budget: &Budget) -> Option<Vec<OpId>> {
-        let mut steps = orders::steps_of(self.registers, self.initial, Refusals::Checked);
+        let mut steps = orders::steps_of(self.registers, Refusals::Checked);
         let order = orders::easy_order(&steps, budget).or_else(|| {
             if !self.has_refusals() {
                 // The search is complete if each read has one write.
@@ -330,7 +322,7 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
     fn has_order_for(&self, model: ConsistencyModel, budget: &Budget) -> bool {
         let registers = self.registers;
         let are_sequential = |registers| {
-            let steps = orders::steps_of(registers, self.initial, Refusals::Ignored);
+            let steps = orders::steps_of(registers, Refusals::Ignored);
             orders::easy_order(&steps, budget).is_some()
         };
         *self.has_order.get_or_init(|| are_sequential(registers))
@@ -342,7 +334,6 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             CachedModelChecker::new(ReadsFromHistory::new(
                 self.objects,
                 self.registers,
-                self.initial,
                 AmbiguousReads::Guessed,
             ))
         })

@@ -127,12 +127,11 @@ pub(super) enum AmbiguousReads {
 /// `until`. For a compare-and-set, `exclude` is its own write, which it cannot have observed.
 fn candidate_writes(
     object: &Object<'_>,
-    initial: Option<ValueId>,
     value: ValueId,
     until: u32,
     exclude: Option<usize>,
 ) -> CandidateWrites {
-    let is_initial = value == ValueId::NIL || Some(value) == initial;
+    let is_initial = object.is_initial(value);
     let mut writers = object.writers(value).iter().copied().filter(|write| Some(*write) != exclude);
     match (is_initial, writers.next(), writers.next()) {
         (false, None, _) => CandidateWrites::None,
@@ -152,12 +151,10 @@ impl ReadsFromHistory {
     pub(super) fn new(
         objects: &ObjectsByKey<'_>,
         registers: &[Object<'_>],
-        initial: Option<ValueId>,
         ambiguous: AmbiguousReads,
     ) -> Self {
         let mut builder = ReadsFromBuilder {
             objects,
-            initial,
             ambiguous,
             unsupported: None,
             steps: Vec::new(),
@@ -430,7 +427,6 @@ impl ReadsFromHistory {
 /// Collects the reads and writes of all keys to build a [`ReadsFromHistory`].
 struct ReadsFromBuilder<'a, 'h> {
     objects: &'a ObjectsByKey<'h>,
-    initial: Option<ValueId>,
     ambiguous: AmbiguousReads,
     unsupported: Option<String>,
     steps: Vec<UnnumberedNode>,
@@ -463,10 +459,8 @@ impl ReadsFromBuilder<'_, '_> {
     /// observed.
     fn writes_that_took_effect(&mut self, object: &Object<'_>) -> Vec<usize> {
         let mut writes_that_took_effect: FxHashSet<usize> = FxHashSet::default();
-        let (initial, guesses) = (self.initial, self.ambiguous == AmbiguousReads::Guessed);
-        let seen = |value, until, exclude| match candidate_writes(
-            object, initial, value, until, exclude,
-        ) {
+        let guesses = self.ambiguous == AmbiguousReads::Guessed;
+        let seen = |value, until, exclude| match candidate_writes(object, value, until, exclude) {
             CandidateWrites::One(UnnumberedSource::Write(write)) => Some(write),
             CandidateWrites::Many(UnnumberedSource::Write(write)) if guesses => Some(write),
             _ => None,
@@ -502,7 +496,7 @@ impl ReadsFromBuilder<'_, '_> {
         value: ValueId,
         exclude: Option<usize>,
     ) {
-        match candidate_writes(object, self.initial, value, span.ret, exclude) {
+        match candidate_writes(object, value, span.ret, exclude) {
             CandidateWrites::One(origin) => {
                 self.steps.push(UnnumberedNode {
                     span,
@@ -525,22 +519,8 @@ impl ReadsFromBuilder<'_, '_> {
                     });
                 }
                 let objects = self.objects;
-                self.ambiguous_read.get_or_insert_with(|| {
-                    let (prefix, read_text) =
-                        (objects.key_prefix(object), objects.describe(span.id));
-                    match value {
-                        ValueId::NIL => {
-                            format!(
-                                "{prefix}{read_text}, which is ambiguous: it may be the initial \
-                                 value or the result of a delete"
-                            )
-                        }
-                        _ => format!(
-                            "{prefix}{read_text}, which is ambiguous: that value was written \
-                             more than once"
-                        ),
-                    }
-                });
+                self.ambiguous_read
+                    .get_or_insert_with(|| objects.describe_ambiguous_read(object, span.id, value));
             }
         }
     }

@@ -8,11 +8,12 @@
 //! requires this only of reads that overlap no write; other reads may return anything.
 //!
 //! Only real-time order is used, so values may repeat: a read is valid if any write of its value
-//! explains it. The check takes O(n log n) time.
+//! explains it. An indeterminate compare-and-set counts as a write only if a read in its place could
+//! have returned its expected value. The check takes O(n log n) time.
 
 use rustc_hash::FxHashMap;
 
-use super::super::objects::{DataType, Object, ObjectsByKey, OperationSpan};
+use super::super::objects::{DataType, Object, ObjectsByKey, OperationSpan, Write};
 use super::super::{Edge, GuaranteeResult, ResultAccumulator, Violation};
 use super::describe::ViolationFormatter;
 use super::{Anomaly, Reason};
@@ -31,7 +32,6 @@ pub(in crate::consistency) enum RegisterSemantics {
 /// Checks that every register in `objects` is regular or safe, as `semantics` selects.
 pub(in crate::consistency) fn check(
     objects: &ObjectsByKey<'_>,
-    initial: Option<ValueId>,
     semantics: RegisterSemantics,
 ) -> GuaranteeResult {
     let mut tally = ResultAccumulator::default();
@@ -40,7 +40,7 @@ pub(in crate::consistency) fn check(
             tally.mark_unknown(|| object.not_a_register_message(objects));
             continue;
         }
-        let register = RegisterIndex::new(object, initial);
+        let register = RegisterIndex::new(object);
         for observation in collect_observations(object) {
             if semantics == RegisterSemantics::Safe && register.overlaps_write(&observation) {
                 continue;
@@ -49,7 +49,7 @@ pub(in crate::consistency) fn check(
             if let Some(error) = register.find_read_error(&observation) {
                 return GuaranteeResult::Violated(read_violation(
                     objects,
-                    object,
+                    &register,
                     &observation,
                     error,
                 ));
@@ -92,24 +92,19 @@ enum ReadError {
 
 struct RegisterIndex<'a, 'h> {
     object: &'a Object<'h>,
-    initial: Option<ValueId>,
-    /// For each write, the latest completion (as a position in the history) of that write and all
-    /// earlier-invoked writes of the same value.
-    latest: Vec<u32>,
+    /// For each write, the position of its completion in the history, or `None` if it cannot have
+    /// taken effect.
+    completions: Vec<Option<u32>>,
+    /// For each write, the latest completion of that write and all earlier-invoked writes of the same
+    /// value.
+    latest: Vec<Option<u32>>,
     /// One entry per acknowledged write, in completion order: the position of its completion in the
     /// history, and the last-invoked write among those completed by then.
     ended: Vec<(u32, usize)>,
 }
 
 impl<'a, 'h> RegisterIndex<'a, 'h> {
-    fn new(object: &'a Object<'h>, initial: Option<ValueId>) -> Self {
-        let mut ends: FxHashMap<ValueId, u32> = FxHashMap::default();
-        let latest = object.writes.iter().map(|write| {
-            let end = ends.entry(write.value).or_default();
-            *end = write.span.ret.max(*end);
-            *end
-        });
-        let latest = latest.collect();
+    fn new(object: &'a Object<'h>) -> Self {
         let acknowledged = object.writes.iter().enumerate().filter(|it| it.1.span.is_acknowledged);
         let mut ended: Vec<(u32, usize)> =
             acknowledged.map(|(at, write)| (write.span.ret, at)).collect();
@@ -120,7 +115,44 @@ impl<'a, 'h> RegisterIndex<'a, 'h> {
             last = last.max(*at);
             *at = last;
         }
-        RegisterIndex { object, initial, latest, ended }
+        let completion = |write: &Write<'_>| {
+            (write.span.is_acknowledged || write.found.is_none()).then_some(write.span.ret)
+        };
+        let completions = object.writes.iter().map(completion).collect();
+        let mut index = RegisterIndex { object, completions, latest: Vec::new(), ended };
+        index.update_latest();
+        index.add_indeterminate_cas();
+        index
+    }
+
+    fn update_latest(&mut self) {
+        let mut ends: FxHashMap<ValueId, Option<u32>> = FxHashMap::default();
+        let latest = self.object.writes.iter().zip(&self.completions).map(|(write, completion)| {
+            let end = ends.entry(write.value).or_default();
+            *end = (*completion).max(*end);
+            *end
+        });
+        self.latest = latest.collect();
+    }
+
+    /// Adds each indeterminate compare-and-set that can have found its expected value.
+    fn add_indeterminate_cas(&mut self) {
+        let mut possible = Vec::new();
+        let mut waiting_for: FxHashMap<ValueId, Vec<usize>> = FxHashMap::default();
+        for (cas, write) in self.object.writes.iter().enumerate() {
+            let Some(value) = write.found.filter(|_| !write.span.is_acknowledged) else { continue };
+            match self.find_read_error(&Observation { span: write.span, value, own: None }) {
+                None => possible.push(cas),
+                Some(_) => waiting_for.entry(value).or_default().push(cas),
+            }
+        }
+        // None of them completes, so each can find the value that any other one stored.
+        while let Some(cas) = possible.pop() {
+            let write = &self.object.writes[cas];
+            self.completions[cas] = Some(write.span.ret);
+            possible.extend(waiting_for.remove(&write.value).unwrap_or_default());
+        }
+        self.update_latest();
     }
 
     /// Returns whether a write by another operation overlaps `observation`.
@@ -157,17 +189,15 @@ impl<'a, 'h> RegisterIndex<'a, 'h> {
         // A compare-and-set cannot observe its own write.
         let is_own = observation.own.is_some_and(|own| all[..invoked].binary_search(&own).is_ok());
         let end = match is_own {
-            false => invoked.checked_sub(1).map(|last| self.latest[all[last]]),
+            false => invoked.checked_sub(1).and_then(|last| self.latest[all[last]]),
             true => {
                 let own = all.partition_point(|it| Some(*it) < observation.own);
-                let later = all[own + 1..invoked].iter().map(|it| self.object.writes[*it].span.ret);
-                later.chain(own.checked_sub(1).map(|last| self.latest[all[last]])).max()
+                let later =
+                    all[own + 1..invoked].iter().filter_map(|write| self.completions[*write]);
+                later.chain(own.checked_sub(1).and_then(|last| self.latest[all[last]])).max()
             }
         };
-        let is_initial =
-            observation.value == ValueId::NIL || Some(observation.value) == self.initial;
-        let future = || all.iter().copied().find(|it| Some(*it) != observation.own);
-        match (end, is_initial, future()) {
+        match (end, self.object.is_initial(observation.value), all.get(invoked).copied()) {
             (Some(end), ..) => Ok(Some(end)),
             (None, true, _) => Ok(None),
             (None, false, Some(write)) => Err(ReadError::Future { write }),
@@ -178,14 +208,15 @@ impl<'a, 'h> RegisterIndex<'a, 'h> {
 
 fn read_violation(
     objects: &ObjectsByKey<'_>,
-    object: &Object<'_>,
+    register: &RegisterIndex<'_, '_>,
     observation: &Observation,
     error: ReadError,
 ) -> Violation {
+    let object = register.object;
     let formatter = ViolationFormatter::new(objects);
     let read = observation.span.id;
     let edge = |from, to, reason| Edge { from, to, reason, by: None };
-    match error {
+    let mut violation = match error {
         ReadError::Overwritten { by } => {
             let newer = object.writes[by].span.id;
             let sentence = format!(
@@ -217,5 +248,13 @@ fn read_violation(
             let anomaly = Some(Anomaly::ThinAirRead);
             Violation { anomaly, ..Violation::new(sentence, vec![read]) }
         }
+    };
+    let invoked = object.writers_before(observation.value, observation.span.ret);
+    if let Some(cas) = invoked.iter().rfind(|write| register.completions[**write].is_none()) {
+        let place = objects.history.operation(object.writes[*cas].span.id).call_place();
+        violation.sentence += &format!(
+            "; an indeterminate `cas` to that value ({place}) cannot have found the value that it expected"
+        );
     }
+    violation
 }

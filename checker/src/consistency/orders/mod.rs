@@ -90,10 +90,9 @@ fn combined_linearizations(steps: &[Step], budget: &Budget) -> Option<Vec<u32>> 
 /// which the writes respect real time, and is computed on demand.
 pub(super) fn guess_sources(
     register: &Object<'_>,
-    initial: Option<ValueId>,
     budget: &Budget,
 ) -> impl Iterator<Item = GuessedSources> {
-    let steps = steps_of(std::slice::from_ref(register), initial, Refusals::Ignored);
+    let steps = steps_of(std::slice::from_ref(register), Refusals::Ignored);
     let attempts = [Some(RealTime::WritesAndFinalReads), Some(RealTime::Writes), None];
     attempts.into_iter().filter_map(move |attempt| {
         let order = match attempt {
@@ -192,18 +191,11 @@ pub(super) enum Refusals {
     Ignored,
 }
 
-/// Returns the reads and writes of `registers`, which start with the value `initial`.
-pub(super) fn steps_of(
-    registers: &[Object<'_>],
-    initial: Option<ValueId>,
-    refusals: Refusals,
-) -> Vec<Step> {
+/// Returns the reads and writes of `registers`.
+pub(super) fn steps_of(registers: &[Object<'_>], refusals: Refusals) -> Vec<Step> {
     let mut steps = Vec::new();
     for (key, register) in (0u32..).zip(registers) {
-        // Unless a write stores the initial value, the reads of it are recorded as reads of `NIL`.
-        let start = initial.filter(|initial| !register.writers(*initial).is_empty());
-        let start = start.unwrap_or(ValueId::NIL);
-        let named = |value| if value == start || Some(value) == initial { INITIAL } else { value };
+        let named = |value| if register.is_initial(value) { INITIAL } else { value };
         let step = |span: OperationSpan, expects: Option<ValueId>, stores: Option<ValueId>| Step {
             id: span.id,
             process: span.process,
@@ -220,10 +212,6 @@ pub(super) fn steps_of(
         for refusal in register.refusals.iter().filter(|_| refusals == Refusals::Checked) {
             refused.insert(refusal.span.id);
             steps.push(match refusal.expected {
-                // A register with an initial value is not `nil` at the start.
-                Some(ValueId::NIL) if initial != Some(ValueId::NIL) => {
-                    Step { differs_from: Some(ValueId::NIL), ..step(refusal.span, None, None) }
-                }
                 Some(expected) => {
                     Step { differs_from: Some(named(expected)), ..step(refusal.span, None, None) }
                 }

@@ -53,6 +53,7 @@ pub(crate) fn holds(ops: &[Op], model: Guarantee) -> bool {
 fn holds_for_all(ops: &[Op], model: Guarantee) -> bool {
     let whole = PartialOrder::of(ops, false);
     let split = PartialOrder::of(ops, true);
+    let mut completed = (0..split.nodes.len()).filter(|node| split.nodes[*node].ret != u64::MAX);
     match model {
         Guarantee::Sequential => whole.has_order(whole.all(), whole.all()),
         Guarantee::Pram => split.processes().into_iter().all(|process| {
@@ -68,11 +69,29 @@ fn holds_for_all(ops: &[Op], model: Guarantee) -> bool {
         Guarantee::CausalConvergence => {
             split.causal_orders().iter().any(PartialOrder::is_convergent)
         }
-        Guarantee::Regular => (0..split.nodes.len()).all(|read| split.is_regular(read, ops)),
-        Guarantee::Safe => (0..split.nodes.len())
-            .all(|read| split.overlaps_a_write(read) || split.is_regular(read, ops)),
+        Guarantee::Regular => {
+            completed.all(|read| split.is_regular(read)) && can_all_take_effect(ops)
+        }
+        Guarantee::Safe => {
+            completed.all(|read| split.overlaps_a_write(read) || split.is_regular(read))
+        }
         _ => panic!("{model} is not a model of the hierarchy"),
     }
+}
+
+/// Returns whether the indeterminate compare-and-sets have an order in which each one reads its
+/// expected value from a regular register, without the help of the later ones.
+fn can_all_take_effect(ops: &[Op]) -> bool {
+    let split = PartialOrder::of(ops, true);
+    let is_condition =
+        |node: &usize| split.nodes[*node].read.is_some() && split.nodes[*node].ret == u64::MAX;
+    let conditions: Vec<usize> = (0..split.nodes.len()).filter(is_condition).collect();
+    conditions.is_empty()
+        || conditions.into_iter().any(|last| {
+            let mut others = ops.to_vec();
+            others.remove(split.nodes[last].op);
+            split.is_regular(last) && can_all_take_effect(&others)
+        })
 }
 
 impl PartialOrder {
@@ -254,11 +273,10 @@ impl PartialOrder {
         *value == last.and_then(|last| self.nodes[*last].write.clone()).unwrap_or(Value::Nil)
     }
 
-    /// Returns whether some order of the writes that respects real time explains `read`. Only
-    /// successful reads are checked.
-    fn is_regular(&self, read: usize, ops: &[Op]) -> bool {
+    /// Returns whether some order of the writes that respects real time explains `read`.
+    fn is_regular(&self, read: usize) -> bool {
         let node = &self.nodes[read];
-        if node.read.is_none() || ops[node.op].kind != EventType::Ok {
+        if node.read.is_none() {
             return true;
         }
         let mut partial = self.clone();

@@ -1,0 +1,136 @@
+//! Tests registers whose initial value is not `nil`.
+
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+use rashomon_checker::consistency::{
+    Clocks, Guarantee, GuaranteeResult, Options, check, staleness,
+};
+use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::model::Model;
+
+use super::hierarchy::{MODELS, generator};
+use super::random_history;
+use crate::scribe::{NODES, Op, history};
+use crate::thorough::cases;
+
+/// Returns `ops` with `nil` and `other` exchanged. A delete is a write of `nil`.
+fn exchange_nil(ops: &[Op], other: &Value) -> Vec<Op> {
+    fn exchange(value: &Value, other: &Value) -> Value {
+        match value.as_list() {
+            Some(pair) => Value::list(pair.iter().map(|value| exchange(value, other))),
+            None if value.is_nil() => other.clone(),
+            None if value == other => Value::Nil,
+            None => value.clone(),
+        }
+    }
+    let exchanged = |op: &Op| {
+        let input = if op.f == "read" { Value::Nil } else { exchange(&op.input, other) };
+        let f = match op.f {
+            "write" | "delete" if input.is_nil() => "delete",
+            "delete" => "write",
+            f => f,
+        };
+        Op { f, input, output: exchange(&op.output, other), ..op.clone() }
+    };
+    ops.iter().map(exchanged).collect()
+}
+
+fn violates(ops: &[Op], end: Option<u64>, guarantees: &[Guarantee], options: &Options) -> bool {
+    let rows = check(&history(ops, end), guarantees, options);
+    rows.iter().any(|row| matches!(row.finding, GuaranteeResult::Violated(_)))
+}
+
+#[test]
+fn the_name_of_the_initial_value_changes_no_consistency_model() {
+    let models = MODELS.map(|(model, _)| model);
+    for seed in 0..cases(10_000) {
+        let ops = generator::generate(&mut ChaCha8Rng::seed_from_u64(seed), 8);
+        if ops.iter().all(|op| op.f == "read") {
+            continue;
+        }
+        // The generator never uses 0, often writes 1, and only reads 99.
+        let initial = Value::Int([0, 1, 99][seed as usize % 3]);
+        let renamed = exchange_nil(&ops, &initial);
+        let expected = check(&history(&ops, None), &models, &Options::default());
+        let options = Options { initial, ..Options::default() };
+        for (row, expected) in
+            check(&history(&renamed, None), &models, &options).iter().zip(expected)
+        {
+            assert_eq!(
+                std::mem::discriminant(&row.finding),
+                std::mem::discriminant(&expected.finding),
+                "seed {seed}: {row:?}, but expected {expected:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_name_of_the_initial_value_changes_no_eventual_or_session_guarantee() {
+    let groups: [&[Guarantee]; 7] = [
+        &[Guarantee::Convergence],
+        // A lost delete becomes a lost write.
+        &[Guarantee::NoLostWrites, Guarantee::NoResurrection],
+        &[Guarantee::NoValuesFromNowhere],
+        &[Guarantee::ReadYourWrites],
+        &[Guarantee::MonotonicReads],
+        &[Guarantee::MonotonicWrites],
+        &[Guarantee::WritesFollowReads],
+    ];
+    for seed in 0..cases(40_000) {
+        let (ops, end) = random_history(&mut ChaCha8Rng::seed_from_u64(seed), false);
+        let clocks = [Clocks::PERFECT, Clocks::Hybrid, Clocks::Unknown][seed as usize % 3];
+        let absent = Options { clocks, ..Options::default() };
+        let zero = Options { initial: Value::Int(0), ..absent.clone() };
+        let renamed = exchange_nil(&ops, &zero.initial);
+        for group in groups {
+            let expected = violates(&ops, Some(end), group, &absent);
+            assert_eq!(
+                violates(&renamed, Some(end), group, &zero),
+                expected,
+                "seed {seed}: {group:?}"
+            );
+        }
+        let expected = staleness(&history(&ops, None), &absent);
+        assert_eq!(staleness(&history(&renamed, None), &zero), expected, "seed {seed}");
+    }
+}
+
+/// Returns successive operations of one process, on alternating nodes. Operation n starts at 10 n.
+fn sequence(steps: &[(&'static str, Option<i64>)]) -> Vec<Op> {
+    let op = |(number, &(f, value)): (usize, &(&'static str, Option<i64>))| {
+        let output = value.map_or(Value::Nil, Value::Int);
+        let input = if f == "read" { Value::Nil } else { output.clone() };
+        let call = 10 * (number as u64 + 1);
+        let node = NODES[number % 2];
+        let kind = EventType::Ok;
+        Op { process: 0, node, f, key: "x", input, output, kind, error: None, call, ret: call + 1 }
+    };
+    steps.iter().enumerate().map(op).collect()
+}
+
+#[test]
+fn the_initial_value_differs_from_an_absent_key() {
+    let options = Options { initial: Value::Int(0), ..Options::default() };
+    for (guarantee, steps) in [
+        (Guarantee::NoResurrection, [("delete", None), ("read", Some(0)), ("read", Some(0))]),
+        (Guarantee::ReadYourWrites, [("delete", None), ("read", Some(0)), ("read", Some(0))]),
+        (Guarantee::Convergence, [("delete", None), ("read", Some(0)), ("read", None)]),
+        (Guarantee::NoLostWrites, [("write", Some(1)), ("read", None), ("read", None)]),
+        (Guarantee::ReadYourWrites, [("write", Some(1)), ("read", None), ("read", None)]),
+    ] {
+        assert!(violates(&sequence(&steps), Some(15), &[guarantee], &options), "{guarantee}");
+    }
+}
+
+#[test]
+fn a_counter_that_is_only_read_may_be_absent_or_zero() {
+    let options = Options::of(&Model::Counter, Clocks::PERFECT);
+    for second in [None, Some(0), Some(1)] {
+        let mut ops = sequence(&[("add", Some(1)), ("read", None), ("read", second)]);
+        ops[0].key = "other";
+        for ops in [&ops[..], &ops[1..]] {
+            assert_eq!(violates(ops, Some(15), &Guarantee::ALL, &options), second == Some(1));
+        }
+    }
+}
