@@ -10,7 +10,7 @@ use std::borrow::Cow;
 
 use super::objects::{DataType, Object, ObjectsByKey, Read};
 use super::{GuaranteeResult, ResultAccumulator, Violation};
-use crate::history::{OpId, ValueId};
+use crate::history::{OpId, Value, ValueId};
 
 pub(super) fn check(objects: &ObjectsByKey<'_>) -> GuaranteeResult {
     if !objects.has_final_reads {
@@ -54,7 +54,7 @@ fn find_divergence(
     // Each distinct result, with the reads that returned it.
     let mut results: Vec<(ReadResult<'_>, Vec<&Read<'_>>)> = Vec::new();
     for read in reads {
-        let result = normalise_read(object, read);
+        let result = normalise_read(objects, object, read);
         match results.iter_mut().find(|(known, _)| *known == result) {
             Some((_, nodes)) => nodes.push(read),
             None => results.push((result, vec![read])),
@@ -128,10 +128,21 @@ fn describe_set_difference(
 /// The result of a read, normalised for comparison: sets and siblings are sorted.
 type ReadResult<'a> = (Cow<'a, [ValueId]>, i128);
 
-fn normalise_read<'a>(object: &Object<'_>, read: &'a Read<'_>) -> ReadResult<'a> {
+fn normalise_read<'a>(
+    objects: &ObjectsByKey<'_>,
+    object: &Object<'_>,
+    read: &'a Read<'_>,
+) -> ReadResult<'a> {
     let mut seen = Cow::Borrowed(&*read.seen);
-    if let DataType::Siblings | DataType::Collection { is_ordered: false } = object.kind {
-        seen.to_mut().sort_unstable();
+    match object.kind {
+        DataType::Siblings | DataType::Collection { is_ordered: false } => {
+            seen.to_mut().sort_unstable()
+        }
+        // An absent counter is 0.
+        DataType::Counter if seen.is_empty() => {
+            seen.to_mut().extend(objects.history.values().find(&Value::Int(0)));
+        }
+        _ => {}
     }
     (seen, read.number)
 }

@@ -239,7 +239,7 @@ impl<'h> Object<'h> {
         options: &Options,
         is_final: impl Fn(Operation<'_>) -> bool,
     ) -> Self {
-        let kind = infer_data_type(history, operations);
+        let kind = infer_data_type(history, operations, options);
         let mut object = Object {
             key,
             initial: options.initial_in(history).filter(|_| kind == DataType::Register),
@@ -261,7 +261,7 @@ impl<'h> Object<'h> {
         for (index, write) in object.writes.iter().enumerate() {
             object.writers.entry(write.value).or_default().push(index);
         }
-        object.normalise_counter_reads(history, options);
+        object.normalise_counter_reads(options);
         object
     }
 
@@ -336,12 +336,9 @@ impl<'h> Object<'h> {
 
     /// Rewrites reads of 0 as reads of an absent key if the key may be a counter that is only read,
     /// which looks like a register.
-    fn normalise_counter_reads(&mut self, history: &History, options: &Options) {
-        let is_register_write = |f| matches!(f, "write" | "put" | "w" | "cas" | "delete");
-        if self.kind != DataType::Register
-            || options.initial != Value::Int(0)
-            || history.functions().any(is_register_write)
-        {
+    fn normalise_counter_reads(&mut self, options: &Options) {
+        let is_only_read = self.writes.is_empty() && self.failed.is_empty();
+        if self.kind != DataType::Register || !is_only_read || options.initial != Value::Int(0) {
             return;
         }
         for read in self.reads.iter_mut().filter(|read| Some(read.value()) == self.initial) {
@@ -418,9 +415,10 @@ fn counter_delta(operation: Operation<'_>) -> i128 {
 }
 
 /// Infers the data type of a key from its operations and the results of its reads.
-fn infer_data_type(history: &History, operations: &[Operation<'_>]) -> DataType {
+fn infer_data_type(history: &History, operations: &[Operation<'_>], options: &Options) -> DataType {
     let values = history.values();
-    let mut usage = OperationUsage::default();
+    let starts_as_list = options.initial.as_list().is_some();
+    let mut usage = OperationUsage { stores_lists: starts_as_list, ..OperationUsage::default() };
     // A key that is only read gives no hint of its type. If the history increments or decrements
     // other keys, assume that this key is a counter too.
     if operations.iter().all(|it| is_read(it.f())) {
@@ -436,9 +434,14 @@ fn infer_data_type(history: &History, operations: &[Operation<'_>]) -> DataType 
             f if is_read(f) => {}
             "write" | "put" | "w" => {
                 usage.writes = true;
-                usage.list_writes |= values.items(operation.input_id()).is_some();
+                usage.stores_lists |= values.items(operation.input_id()).is_some();
             }
-            "cas" | "delete" => usage.writes = true,
+            "cas" => {
+                usage.writes = true;
+                let new = values.items(operation.input_id()).and_then(<[ValueId]>::last);
+                usage.stores_lists |= new.is_some_and(|new| values.items(*new).is_some());
+            }
+            "delete" => usage.writes = true,
             "append" => usage.appends = true,
             "add" => usage.adds = true,
             "increment" | "decrement" => usage.counts = true,
@@ -474,7 +477,7 @@ fn infer_data_type(history: &History, operations: &[Operation<'_>]) -> DataType 
             adds: false,
             counts: false,
             list_reads: true,
-            list_writes: false,
+            stores_lists: false,
             ..
         } => DataType::Siblings,
         OperationUsage { appends: false, adds: false, counts: false, .. } => DataType::Register,
@@ -493,5 +496,5 @@ struct OperationUsage {
     numbers: bool,
     text: bool,
     list_reads: bool,
-    list_writes: bool,
+    stores_lists: bool,
 }

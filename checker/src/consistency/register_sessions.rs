@@ -91,11 +91,17 @@ pub(super) fn check(
     tally: &mut ResultAccumulator,
     budget: &Budget,
 ) -> Option<Violation> {
-    let mut checker = SessionChecker::new(objects, object, guarantee, options.clocks, None);
+    let checker_for = |versions, guesses| {
+        SessionChecker::new(objects, object, versions, guarantee, options.clocks, guesses)
+    };
+    let mut checker = checker_for(VersionGraph::new(object), None);
     if checker.versions.is_cyclic() {
-        // The version order is cyclic even without session constraints, so a different guarantee is
-        // violated.
-        return None;
+        // No session is to blame for this cycle. A violation that needs no compare-and-set is still real.
+        tally.mark_unknown(|| {
+            let prefix = objects.key_prefix(object);
+            format!("{prefix}a `cas` was undone or observed a later write, so the order of the writes is unknown")
+        });
+        checker = checker_for(VersionGraph::without_cas(object), None);
     }
     checker.add_session_constraints(guarantee);
     if checker.stale_read.is_some() {
@@ -109,8 +115,7 @@ pub(super) fn check(
         return None;
     };
     let tested_if_holds = |guesses: GuessedSources| {
-        let mut checker =
-            SessionChecker::new(objects, object, guarantee, options.clocks, Some(guesses));
+        let mut checker = checker_for(VersionGraph::new(object), Some(guesses));
         checker.add_session_constraints(guarantee);
         let holds = checker.ambiguous.is_none() && !checker.versions.is_cyclic();
         holds.then_some(checker.tested)
@@ -151,6 +156,7 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
     fn new(
         objects: &'a ObjectsByKey<'h>,
         object: &'a Object<'h>,
+        versions: VersionGraph<'a, 'h>,
         guarantee: SessionGuarantee,
         clocks: Clocks,
         guesses: Option<GuessedSources>,
@@ -158,7 +164,7 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
         let mut checker = SessionChecker {
             objects,
             object,
-            versions: VersionGraph::new(object),
+            versions,
             clocks,
             guesses,
             tested: 0,

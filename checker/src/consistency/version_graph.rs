@@ -72,22 +72,33 @@ pub(super) struct VersionGraph<'a, 'h> {
 impl<'a, 'h> VersionGraph<'a, 'h> {
     /// Builds the graph with the constraints from the initial value and from compare-and-sets.
     pub(super) fn new(object: &'a Object<'h>) -> Self {
+        let mut versions = VersionGraph::without_cas(object);
+        let took_effect = certain_effects(object);
+        for (cas, write) in object.writes.iter().enumerate() {
+            let found = write.found.and_then(|found| only_source(object, found));
+            // No compare-and-set can observe a later write.
+            if let Some(found) = found.filter(|_| took_effect[cas])
+                && object.writes[found].span.call < write.span.ret
+                && found != cas
+            {
+                versions.add_edge(
+                    versions.nodes[found],
+                    versions.nodes[cas],
+                    OrderReason::Replaced,
+                );
+            }
+        }
+        versions
+    }
+
+    /// Builds the graph with the constraints from the initial value alone.
+    pub(super) fn without_cas(object: &'a Object<'h>) -> Self {
         let mut graph = DiGraph::new();
         let initial = graph.add_node(VersionNode::Initial);
         let nodes: Vec<NodeIndex> =
             (0..object.writes.len()).map(|write| graph.add_node(VersionNode::Of(write))).collect();
-        for ((write, node), took_effect) in
-            object.writes.iter().zip(&nodes).zip(certain_effects(object))
-        {
+        for node in &nodes {
             graph.add_edge(initial, *node, OrderReason::Initial);
-            let found = write.found.and_then(|found| only_source(object, found));
-            // No compare-and-set can observe a later write.
-            if let Some(found) = found.filter(|_| took_effect)
-                && object.writes[found].span.call < write.span.ret
-                && nodes[found] != *node
-            {
-                graph.add_edge(nodes[found], *node, OrderReason::Replaced);
-            }
         }
         VersionGraph { object, graph, initial, nodes, required_edges: Vec::new() }
     }

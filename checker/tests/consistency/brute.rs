@@ -208,13 +208,7 @@ impl Facts {
             }
             _ => true,
         };
-        // If no order of the writes explains the final value, even without session constraints,
-        // that is a lost write and does not count against this guarantee.
-        let certain = self.certain(false);
-        if !self.has_order(&certain, &explains_final_value) {
-            return true;
-        }
-        self.has_order(&certain, &|positions| {
+        self.has_order(&self.certain(false), &|positions| {
             explains_final_value(positions)
                 && (0..positions.len()).all(|at| {
                     let write = &self.writes[at];

@@ -5,6 +5,8 @@ use rashomon_checker::history::{EventType, Value};
 
 use crate::scribe::{NODES, Op, history};
 
+const FINAL_READS: u64 = 100;
+
 fn op(process: u64, f: &'static str, value: i64, call: u64) -> Op {
     let output = Value::Int(value);
     let input = if f == "read" { Value::Nil } else { output.clone() };
@@ -34,7 +36,10 @@ fn chain(values: &[i64], start: u64) -> Vec<Op> {
 
 /// Returns the description of the violation, or `None` if `guarantee` holds.
 fn violation(ops: &[Op], guarantee: Guarantee) -> Option<String> {
-    match check(&history(ops, None), &[guarantee], &Options::default()).remove(0).finding {
+    match check(&history(ops, Some(FINAL_READS)), &[guarantee], &Options::default())
+        .remove(0)
+        .finding
+    {
         GuaranteeResult::Held { .. } => None,
         GuaranteeResult::Violated(violation) => Some(violation.sentence),
         GuaranteeResult::Unknown { why } => panic!("{why}"),
@@ -59,6 +64,25 @@ fn an_observed_cas_is_newer_than_the_value_that_it_replaced() {
             );
         }
     }
+}
+
+#[test]
+fn a_cas_that_contradicts_the_order_of_writes_hides_no_violation() {
+    let cas = |from, to, call| Op { kind: EventType::Ok, ..chain(&[from, to], call).remove(0) };
+    let mut rollback = chain(&[1, 3], 30);
+    rollback.extend([op(0, "write", 1, 10), op(0, "write", 2, 20), cas(3, 4, 40)]);
+    rollback.push(op(1, "read", 1, FINAL_READS + 10));
+    assert!(violation(&rollback, Guarantee::MonotonicWrites).is_some());
+
+    let mut stale = chain(&[3, 1], 10);
+    stale.extend([
+        cas(1, 2, 20),
+        op(0, "write", 3, 30),
+        op(0, "read", 3, 40),
+        op(0, "read", 2, 50),
+    ]);
+    assert!(violation(&stale, Guarantee::ReadYourWrites).is_some());
+    assert!(violation(&stale, Guarantee::MonotonicReads).is_some());
 }
 
 #[test]

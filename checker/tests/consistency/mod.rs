@@ -7,11 +7,11 @@ mod collections;
 mod figures;
 pub(crate) mod hierarchy;
 mod indeterminate_cas;
-mod initial_values;
 mod orders;
 pub(crate) mod scribe;
 mod staleness;
 mod stores;
+mod values;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

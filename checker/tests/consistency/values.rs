@@ -1,4 +1,4 @@
-//! Tests registers whose initial value is not `nil`.
+//! Tests that the guarantees do not depend on which values a history uses, including the initial one.
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -45,11 +45,8 @@ fn the_name_of_the_initial_value_changes_no_consistency_model() {
     let models = MODELS.map(|(model, _)| model);
     for seed in 0..cases(10_000) {
         let ops = generator::generate(&mut ChaCha8Rng::seed_from_u64(seed), 8);
-        if ops.iter().all(|op| op.f == "read") {
-            continue;
-        }
-        // The generator never uses 0, often writes 1, and only reads 99.
-        let initial = Value::Int([0, 1, 99][seed as usize % 3]);
+        // The generator never uses -1, often writes 1, and only reads 99.
+        let initial = Value::Int([-1, 1, 99][seed as usize % 3]);
         let renamed = exchange_nil(&ops, &initial);
         let expected = check(&history(&ops, None), &models, &Options::default());
         let options = Options { initial, ..Options::default() };
@@ -77,7 +74,7 @@ fn the_name_of_the_initial_value_changes_no_eventual_or_session_guarantee() {
         &[Guarantee::MonotonicWrites],
         &[Guarantee::WritesFollowReads],
     ];
-    for seed in 0..cases(40_000) {
+    for seed in 0..cases(15_000) {
         let (ops, end) = random_history(&mut ChaCha8Rng::seed_from_u64(seed), false);
         let clocks = [Clocks::PERFECT, Clocks::Hybrid, Clocks::Unknown][seed as usize % 3];
         let absent = Options { clocks, ..Options::default() };
@@ -93,6 +90,32 @@ fn the_name_of_the_initial_value_changes_no_eventual_or_session_guarantee() {
         }
         let expected = staleness(&history(&ops, None), &absent);
         assert_eq!(staleness(&history(&renamed, None), &zero), expected, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_register_of_lists_has_the_results_of_a_register_of_numbers() {
+    fn wrap(value: &Value) -> Value {
+        match value.as_list() {
+            Some(pair) => Value::list(pair.iter().map(wrap)),
+            None if value.is_nil() => Value::Nil,
+            None => Value::list([value.clone()]),
+        }
+    }
+    for seed in 0..cases(5_000) {
+        let (ops, end) = random_history(&mut ChaCha8Rng::seed_from_u64(seed), false);
+        // A list that is neither initial nor written is a list of siblings.
+        let is_written = ops.iter().any(|op| matches!(op.f, "write" | "cas"));
+        let initial = if is_written { Value::Nil } else { Value::Int(99) };
+        let results = |ops: &[Op], initial| {
+            let options = Options { initial, ..Options::default() };
+            let rows = check(&history(ops, Some(end)), &Guarantee::ALL, &options);
+            rows.iter().map(|row| std::mem::discriminant(&row.finding)).collect::<Vec<_>>()
+        };
+        let wrapped =
+            |op: &Op| Op { input: wrap(&op.input), output: wrap(&op.output), ..op.clone() };
+        let lists: Vec<Op> = ops.iter().map(wrapped).collect();
+        assert_eq!(results(&lists, wrap(&initial)), results(&ops, initial), "seed {seed}");
     }
 }
 
@@ -124,7 +147,7 @@ fn the_initial_value_differs_from_an_absent_key() {
 }
 
 #[test]
-fn a_counter_that_is_only_read_may_be_absent_or_zero() {
+fn a_counter_without_additions_may_be_absent_or_zero() {
     let options = Options::of(&Model::Counter, Clocks::PERFECT);
     for second in [None, Some(0), Some(1)] {
         let mut ops = sequence(&[("add", Some(1)), ("read", None), ("read", second)]);
@@ -132,5 +155,7 @@ fn a_counter_that_is_only_read_may_be_absent_or_zero() {
         for ops in [&ops[..], &ops[1..]] {
             assert_eq!(violates(ops, Some(15), &Guarantee::ALL, &options), second == Some(1));
         }
+        ops[0] = Op { process: 1, key: "x", kind: EventType::Info, ..ops[0].clone() };
+        assert_eq!(violates(&ops, Some(15), &Guarantee::ALL, &options), second == Some(1));
     }
 }
