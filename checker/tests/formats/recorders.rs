@@ -108,6 +108,20 @@ fn the_hint_about_reads_of_nil_keeps_the_initial_values() {
 }
 
 #[test]
+fn following_the_hint_about_an_initial_value_makes_the_history_valid() {
+    for value in ["0", "true", "\"a\"", "\"7\"", "\"a=b\"", "1.5", "[0]", "{:a,1}"] {
+        let history = format!("0 ok read nil {value}; 0 ok write 1 1");
+        let hint = check("register", &history).expect("a report").hint.expect("a hint");
+        if let Some(suggested) = hint.split('\'').nth(1) {
+            expect(suggested, &history, Valid, "");
+        } else {
+            assert!(hint.ends_with("begin the history with a write of it"), "{hint}");
+            expect("register", &format!("0 ok write {value} {value}; {history}"), Valid, "");
+        }
+    }
+}
+
+#[test]
 fn a_valid_verdict_says_when_timeouts_can_explain_most_reads() {
     let rest = "0 ok write 1 1; 0 ok read nil 1; 0 ok write 2 2; 0 ok read nil 2";
     expect("", &format!("1 info write 1 1; 2 info write 2 2; {rest}"), Valid, "2 of 2 reads");

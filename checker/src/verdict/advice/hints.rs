@@ -201,14 +201,25 @@ impl Checked<'_> {
 
     /// Suggests an initial value for a register.
     fn initial_value_hint(&self, model: &Model, suspect: Operation<'_>) -> Option<String> {
-        let name = model.name();
+        let remedy = |value: &Value| {
+            let option = format!("{}({value})", model.name());
+            match option.parse() {
+                Ok(Model::Register { initial, .. } | Model::CasRegister { initial, .. })
+                    if initial == *value =>
+                {
+                    format!("use --model '{option}'")
+                }
+                _ => "begin the history with a write of it".to_owned(),
+            }
+        };
         if let Some(value) = self.find_initial_value(model, suspect) {
             let holds = match self.report.counterexample {
                 Some(_) => "the history is linearizable",
                 None => "the guarantees hold",
             };
             return Some(format!(
-                "{holds} if {value} is the initial value; if so, use --model '{name}({value})'"
+                "{holds} if {value} is the initial value; if so, {}",
+                remedy(&value)
             ));
         }
         let (Model::Register { initial, .. } | Model::CasRegister { initial, .. }) = model else {
@@ -220,8 +231,8 @@ impl Checked<'_> {
             && is_unwritten(self.history, suspect, &observed);
         is_initial.then(|| {
             format!(
-                "nothing had been written yet; if {observed} is the initial value, \
-                 use --model '{name}({observed})'"
+                "nothing had been written yet; if {observed} is the initial value, {}",
+                remedy(&observed)
             )
         })
     }
