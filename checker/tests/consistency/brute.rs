@@ -191,14 +191,17 @@ impl Facts {
         })
     }
 
-    /// Checks writes-follow-reads if `of_reads` is set, and monotonic writes otherwise. Returns
-    /// whether the guarantee holds.
-    pub(crate) fn writes_in_order(&self, of_reads: bool) -> bool {
+    /// Returns whether no order of the writes explains the final value, whatever the sessions did.
+    pub(crate) fn has_undone_cas(&self) -> bool {
+        !self.has_order(&self.certain(false), &self.explains_final_value())
+    }
+
+    fn explains_final_value(&self) -> impl Fn(&[usize]) -> bool {
         let finals: Vec<&Op> = self.reads.iter().filter(|read| read.call > self.end).collect();
         let agreed = finals.windows(2).all(|pair| pair[0].output == pair[1].output);
         let final_value =
             finals.first().filter(|_| agreed).map(|read| (self.sources(read), read.call));
-        let explains_final_value = |positions: &[usize]| match &final_value {
+        move |positions: &[usize]| match &final_value {
             Some((sources, since)) if sources.len() == 1 && sources[0].is_some() => {
                 let newest = position(positions, sources[0]);
                 (0..positions.len()).all(|at| {
@@ -207,7 +210,13 @@ impl Facts {
                 })
             }
             _ => true,
-        };
+        }
+    }
+
+    /// Checks writes-follow-reads if `of_reads` is set, and monotonic writes otherwise. Returns
+    /// whether the guarantee holds.
+    pub(crate) fn writes_in_order(&self, of_reads: bool) -> bool {
+        let explains_final_value = self.explains_final_value();
         self.has_order(&self.certain(false), &|positions| {
             explains_final_value(positions)
                 && (0..positions.len()).all(|at| {

@@ -31,7 +31,10 @@ pub(crate) fn holds(guarantee: Guarantee, ops: &[Op]) -> Option<bool> {
     each_key(ops, |ops| {
         let facts =
             Facts::of(ops, FINAL, if has_siblings { Clocks::Unknown } else { Clocks::PERFECT });
-        facts.is_satisfiable().then(|| match guarantee {
+        let orders_writes =
+            matches!(guarantee, Guarantee::MonotonicWrites | Guarantee::WritesFollowReads);
+        let is_defined = facts.is_satisfiable() && !(orders_writes && facts.has_undone_cas());
+        is_defined.then(|| match guarantee {
             Guarantee::Convergence => facts.converged(),
             Guarantee::NoLostWrites => facts.nothing_lost(false),
             Guarantee::NoResurrection => facts.nothing_lost(true),
