@@ -136,7 +136,7 @@ fn normalise_read<'a>(
     let mut seen = Cow::Borrowed(&*read.seen);
     match object.kind {
         DataType::Siblings | DataType::Collection { is_ordered: false } => {
-            seen.to_mut().sort_unstable()
+            seen.to_mut().sort_unstable();
         }
         // An absent counter is 0.
         DataType::Counter if seen.is_empty() => {

@@ -280,13 +280,10 @@ impl<'h> Object<'h> {
             is_acknowledged: operation.outcome() == Outcome::Ok,
         };
         let values = history.values();
-        let has_empty_text = self.kind == DataType::Register && options.is_empty_text_absent();
-        let is_empty = |value: ValueId| {
-            values.atom(value).and_then(Value::as_text) == Some("")
-                || values.items(value) == Some(&[])
+        let is_register = self.kind == DataType::Register;
+        let canonical = |value: ValueId| {
+            if is_register && means_absent(history, options, value) { ValueId::NIL } else { value }
         };
-        let canonical =
-            |value: ValueId| if has_empty_text && is_empty(value) { ValueId::NIL } else { value };
         if is_read(operation.f()) {
             let output = operation.output_id();
             let is_uninformative = output == ValueId::NIL && options.nil == NilRead::Unknown;
@@ -396,6 +393,14 @@ pub(super) fn is_read(f: &str) -> bool {
     matches!(f, "read" | "get" | "r")
 }
 
+/// Returns whether `value` is another spelling of `nil`, as `""` and `[]` are in the model `kv`.
+fn means_absent(history: &History, options: &Options, value: ValueId) -> bool {
+    let values = history.values();
+    options.is_empty_text_absent()
+        && (values.atom(value).and_then(Value::as_text) == Some("")
+            || values.items(value) == Some(&[]))
+}
+
 /// Returns the value that a failed compare-and-set found, if its error reports one.
 fn value_found_by_failed_cas(history: &History, operation: Operation<'_>) -> Option<ValueId> {
     let error = operation.error()?;
@@ -414,11 +419,13 @@ fn counter_delta(operation: Operation<'_>) -> i128 {
     }
 }
 
-/// Infers the data type of a key from its operations and the results of its reads.
+/// Infers the data type of a key from its initial value, its operations and the results of its reads.
 fn infer_data_type(history: &History, operations: &[Operation<'_>], options: &Options) -> DataType {
     let values = history.values();
-    let starts_as_list = options.initial.as_list().is_some();
-    let mut usage = OperationUsage { stores_lists: starts_as_list, ..OperationUsage::default() };
+    let mut usage = OperationUsage {
+        stores_lists: options.initial.as_list().is_some(),
+        ..OperationUsage::default()
+    };
     // A key that is only read gives no hint of its type. If the history increments or decrements
     // other keys, assume that this key is a counter too.
     if operations.iter().all(|it| is_read(it.f())) {
@@ -428,7 +435,8 @@ fn infer_data_type(history: &History, operations: &[Operation<'_>], options: &Op
         match operation.f() {
             f if is_read(f) && operation.outcome() == Outcome::Ok => {
                 usage.text |= operation.output().as_text().is_some();
-                usage.list_reads |= values.items(operation.output_id()).is_some();
+                usage.list_reads |= values.items(operation.output_id()).is_some()
+                    && !means_absent(history, options, operation.output_id());
                 usage.numbers |= operation.output().as_int().is_some();
             }
             f if is_read(f) => {}
@@ -442,7 +450,10 @@ fn infer_data_type(history: &History, operations: &[Operation<'_>], options: &Op
                 usage.stores_lists |= new.is_some_and(|new| values.items(*new).is_some());
             }
             "delete" => usage.writes = true,
-            "append" => usage.appends = true,
+            "append" => {
+                usage.appends = true;
+                usage.text |= means_absent(history, options, operation.input_id());
+            }
             "add" => usage.adds = true,
             "increment" | "decrement" => usage.counts = true,
             f => {
@@ -452,6 +463,8 @@ fn infer_data_type(history: &History, operations: &[Operation<'_>], options: &Op
             }
         }
     }
+    // A counter at 0 may be read as `nil`, like an empty set.
+    let is_numeric = usage.numbers || (options.initial == Value::Int(0) && !usage.list_reads);
     match usage {
         OperationUsage { appends: true, writes: false, adds: false, counts: false, .. }
             if usage.numbers || usage.text =>
@@ -465,7 +478,7 @@ fn infer_data_type(history: &History, operations: &[Operation<'_>], options: &Op
             DataType::Collection { is_ordered: true }
         }
         OperationUsage { appends: false, writes: false, adds, counts, .. }
-            if counts || (adds && usage.numbers) =>
+            if counts || (adds && is_numeric) =>
         {
             DataType::Counter
         }

@@ -159,3 +159,27 @@ fn a_counter_without_additions_may_be_absent_or_zero() {
         assert_eq!(violates(&ops, Some(15), &Guarantee::ALL, &options), second == Some(1));
     }
 }
+
+#[test]
+fn the_spelling_of_an_empty_value_does_not_change_the_data_type() {
+    let empty_text = [Value::Nil, Value::text(""), Value::list([])];
+    let zero = [Value::Nil, Value::Int(0)];
+    for (model, f, input, spellings) in [
+        (Model::Kv, "write", Value::text(""), &empty_text[..]),
+        (Model::Kv, "write", Value::list([]), &empty_text),
+        (Model::Kv, "append", Value::text(""), &empty_text),
+        (Model::Counter, "add", Value::Int(0), &zero),
+        (Model::Counter, "increment", Value::Int(0), &zero),
+    ] {
+        let options = Options::of(&model, Clocks::PERFECT);
+        let mut ops = sequence(&[(f, None), ("read", None), ("read", None)]);
+        ops[0].input = input;
+        for first in spellings {
+            for second in spellings {
+                ops[1].output = first.clone();
+                ops[2].output = second.clone();
+                assert!(!violates(&ops, Some(15), &Guarantee::ALL, &options), "{model}: {ops:?}");
+            }
+        }
+    }
+}
