@@ -251,8 +251,10 @@ impl<'h> Object<'h> {
             refusals: Vec::new(),
             writers: FxHashMap::default(),
         };
-        if !matches!(object.kind, DataType::Unsupported(_)) {
-            for &operation in operations {
+        let is_supported = !matches!(object.kind, DataType::Unsupported(_));
+        for &operation in operations {
+            // The final reads of an unsupported key leave the eventual guarantees undecided.
+            if is_supported || is_read(operation.f()) {
                 object.add_operation(history, operation, options, is_final(operation));
             }
         }
@@ -452,7 +454,7 @@ fn infer_data_type(history: &History, operations: &[Operation<'_>], options: &Op
             "delete" => usage.writes = true,
             "append" => {
                 usage.appends = true;
-                usage.text |= means_absent(history, options, operation.input_id());
+                usage.empty_appends |= means_absent(history, options, operation.input_id());
             }
             "add" => usage.adds = true,
             "increment" | "decrement" => usage.counts = true,
@@ -467,7 +469,7 @@ fn infer_data_type(history: &History, operations: &[Operation<'_>], options: &Op
     let is_numeric = usage.numbers || (options.initial == Value::Int(0) && !usage.list_reads);
     match usage {
         OperationUsage { appends: true, writes: false, adds: false, counts: false, .. }
-            if usage.numbers || usage.text =>
+            if usage.numbers || usage.text || (usage.empty_appends && !usage.list_reads) =>
         {
             DataType::Unsupported(
                 "this guarantee can be checked only for `append` to a list, not to a string"
@@ -504,6 +506,7 @@ fn infer_data_type(history: &History, operations: &[Operation<'_>], options: &Op
 struct OperationUsage {
     writes: bool,
     appends: bool,
+    empty_appends: bool,
     adds: bool,
     counts: bool,
     numbers: bool,

@@ -13,6 +13,7 @@ pub(super) fn check(objects: &ObjectsByKey<'_>) -> GuaranteeResult {
     for object in &objects.all {
         if let Some(why) = object.unsupported_reason() {
             tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
+            continue;
         }
         let bounds =
             if object.kind == DataType::Counter { counter_bounds(object) } else { Vec::new() };

@@ -183,3 +183,34 @@ fn the_spelling_of_an_empty_value_does_not_change_the_data_type() {
         }
     }
 }
+
+#[test]
+fn a_healthy_key_does_not_hide_a_lost_append() {
+    let options = Options::of(&Model::Kv, Clocks::PERFECT);
+    let [a, b, empty] = ["a", "b", ""].map(Value::text);
+    let list = Value::list([a.clone()]);
+    for (first, kind) in [(&a, EventType::Ok), (&empty, EventType::Ok), (&empty, EventType::Fail)] {
+        for result in [&a, &list] {
+            let writes = [("append", None), ("append", None), ("write", Some(1))];
+            let reads = [("read", Some(1)), ("read", Some(1)), ("read", None), ("read", None)];
+            let mut ops = sequence(&[&writes[..], &reads].concat());
+            ops[0] = Op { input: first.clone(), kind, ..ops[0].clone() };
+            ops[1].input = b.clone();
+            ops[2..5].iter_mut().for_each(|op| op.key = "healthy");
+            ops[5].output = result.clone();
+            if *result == a {
+                assert!(!violates(&ops, Some(35), &Guarantee::ALL, &options));
+            }
+            let guarantees = [Guarantee::Convergence, Guarantee::NoLostWrites];
+            for row in check(&history(&ops, Some(35)), &guarantees, &options) {
+                match row.finding {
+                    GuaranteeResult::Violated(_) if *result == list => {}
+                    GuaranteeResult::Unknown { why } if *result == a => {
+                        assert!(why.contains("not to a string"), "{why}");
+                    }
+                    other => panic!("{}: {other:?} for {ops:?}", row.promise),
+                }
+            }
+        }
+    }
+}
