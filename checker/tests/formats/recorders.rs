@@ -1,6 +1,7 @@
 //! Small histories in the forms that other tools and clients record.
 
 use std::fs;
+use std::process::Command;
 
 use rashomon_checker::VerdictKind::{self, Unknown, Valid, Violation};
 use rashomon_checker::verdict::CheckError;
@@ -92,31 +93,93 @@ fn every_step_that_can_show_a_violation_tests_a_multi_register() {
 #[test]
 fn the_hint_about_reads_of_nil_keeps_the_initial_values() {
     let register = ["0 ok read nil 0", "0 ok read nil nil"];
+    let apostrophe = ["0 ok read nil \"it's\"", "0 ok read nil nil"];
     let transactions =
         ["0 ok txn [[:r,:x,nil]] [[:r,:x,0]]", "0 ok txn [[:r,:x,nil]] [[:r,:x,nil]]"];
     for (model, [initial, absent]) in [
         ("register(0)", register),
         ("cas-register(0)", register),
+        ("register(\"it's\")", apostrophe),
         ("multi-register(x=0)", transactions),
     ] {
         let both = format!("{initial}; {absent}");
         let hint = check(model, &both).expect("a report").hint.expect("a hint");
-        let suggested = hint.split('\'').nth(1).expect("a quoted model");
-        expect(suggested, initial, Valid, "");
-        expect(suggested, &both, Violation, "");
+        let suggested = pasted_model(&hint).expect("a model");
+        expect(&suggested, initial, Valid, "");
+        expect(&suggested, &both, Violation, "");
+    }
+}
+
+/// Returns the argument that `--model` gets if the end of `hint` is pasted into a shell.
+fn pasted_model(hint: &str) -> Option<String> {
+    let (_, argument) = hint.split_once("use --model ")?;
+    let script = format!("printf %s {argument}");
+    let shell = Command::new("sh").args(["-c", &script]).output().expect("a shell");
+    assert!(shell.status.success(), "{hint}");
+    Some(String::from_utf8(shell.stdout).expect("UTF-8"))
+}
+
+/// Returns an operation of `model` that reads `value` from a register, and one that writes it.
+fn read_and_write(model: &str, value: &str) -> (String, String) {
+    match model.starts_with("multi-register") {
+        true => (
+            format!("0 ok txn [[:r,:x,nil]] [[:r,:x,{value}]]"),
+            format!("0 ok txn [[:w,:x,{value}]] [[:w,:x,{value}]]"),
+        ),
+        false => (format!("0 ok read nil {value}"), format!("0 ok write {value} {value}")),
     }
 }
 
 #[test]
 fn following_the_hint_about_an_initial_value_makes_the_history_valid() {
-    for value in ["0", "true", "\"a\"", "\"7\"", "\"a=b\"", "1.5", "[0]", "{:a,1}"] {
-        let history = format!("0 ok read nil {value}; 0 ok write 1 1");
-        let hint = check("register", &history).expect("a report").hint.expect("a hint");
-        if let Some(suggested) = hint.split('\'').nth(1) {
-            expect(suggested, &history, Valid, "");
-        } else {
-            assert!(hint.ends_with("begin the history with a write of it"), "{hint}");
-            expect("register", &format!("0 ok write {value} {value}; {history}"), Valid, "");
+    let expressible = ["0", "true", "\"a\"", "\"7\"", "\"it's\"", "\"$HOME\""];
+    let others = ["\"a=b\"", "\"a,b\"", "1.5", "[0]", "{:a,1}"];
+    for model in ["register", "cas-register", "multi-register"] {
+        for value in expressible.into_iter().chain(others) {
+            let (read, write) = read_and_write(model, value);
+            let history = format!("{read}; {}", read_and_write(model, "1").1);
+            let hint = check(model, &history).expect("a report").hint.expect("a hint");
+            if let Some(suggested) = pasted_model(&hint) {
+                expect(&suggested, &history, Valid, "");
+            } else {
+                assert!(others.contains(&value), "{hint}");
+                assert!(hint.contains("begin the history with a write of"), "{hint}");
+                expect(model, &format!("{write}; {history}"), Valid, "");
+            }
+        }
+    }
+}
+
+#[test]
+fn only_the_first_step_on_a_register_shows_its_initial_value() {
+    for (steps, initial) in [
+        ("[:expect,:x,7]", "\"x\"=7"),
+        ("[:expect,:x,7],[:r,:y,0]", "\"x\"=7, \"y\"=0"),
+        ("[:w,:y,1],[:r,:y,1],[:r,:x,0]", "\"x\"=0"),
+        ("[:r,:x,0],[:w,:x,1],[:r,:x,1]", "\"x\"=0"),
+    ] {
+        let history = format!("0 ok txn [{steps}] [{steps}]");
+        let hint = check("multi-register", &history).expect("a report").hint.expect("a hint");
+        let suggested = pasted_model(&hint).expect("a model");
+        assert_eq!(suggested, format!("multi-register({initial})"));
+        expect(&suggested, &history, Valid, "");
+    }
+    let unexplained = "0 ok txn [[:w,:x,1],[:r,:x,nil]] [[:w,:x,1],[:r,:x,7]]";
+    let report = check("multi-register", unexplained).expect("a report");
+    assert_eq!((report.verdict(), report.hint), (Violation, None));
+}
+
+#[test]
+fn following_the_hint_about_an_initial_value_keeps_the_meaning_of_nil() {
+    for name in ["register", "cas-register", "multi-register"] {
+        for (nil, verdict) in [("absent", Violation), ("unknown", Valid)] {
+            let model = format!("{name}(nil={nil})");
+            let [initial, lost] = ["0", "nil"].map(|value| read_and_write(name, value).0);
+            let history = format!("{initial}; {}; {lost}", read_and_write(name, "1").1);
+            let hint = check(&model, &history).expect("a report").hint.expect("a hint");
+            let suggested = pasted_model(&hint).expect("a model");
+            expect(&suggested, &initial, Valid, "");
+            expect(&suggested, &history, verdict, "");
         }
     }
 }

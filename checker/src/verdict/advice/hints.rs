@@ -3,6 +3,7 @@
 
 use rustc_hash::FxHashSet;
 
+use crate::common::text::quote;
 use crate::engines::Budget;
 use crate::explain::Cause;
 use crate::history::records::outcome_words::mentions_timeout;
@@ -134,13 +135,7 @@ impl Checked<'_> {
     /// Returns a hint if the history is valid only because its reads of `nil` are ignored.
     fn ignored_nil_reads_hint(&self, model: &Model) -> Option<String> {
         let mut strict = model.clone();
-        let (Model::Register { nil, .. }
-        | Model::CasRegister { nil, .. }
-        | Model::MultiRegister { nil, .. }) = &mut strict
-        else {
-            return None;
-        };
-        if std::mem::replace(nil, NilRead::Absent) == NilRead::Absent {
+        if std::mem::replace(meaning_of_nil(&mut strict)?, NilRead::Absent) == NilRead::Absent {
             return None;
         }
         let reads: usize = self.history.operations().map(count_nil_reads).sum();
@@ -161,7 +156,8 @@ impl Checked<'_> {
         let noun = if reads == 1 { "read" } else { "reads" };
         Some(format!(
             "this verdict {depends} on ignoring {reads} {noun} of nil, as Knossos does; if nil means \
-             that there was no value, use --model '{suggestion}'"
+             that there was no value, use --model {}",
+            quote(suggestion)
         ))
     }
 
@@ -185,10 +181,12 @@ impl Checked<'_> {
             Some(model @ (Model::Register { .. } | Model::CasRegister { .. })) => {
                 self.initial_value_hint(model, suspect)
             }
-            Some(Model::MultiRegister { initial, .. }) => {
+            Some(Model::MultiRegister { initial, nil }) => {
                 let cause = report.counterexample.as_ref()?.explanation.cause;
-                (cause == Cause::ValueFromNowhere && initial.is_empty())
-                    .then(|| initial_values_hint(suspect))
+                if cause != Cause::ValueFromNowhere || !initial.is_empty() {
+                    return None;
+                }
+                initial_values_hint(history, suspect, *nil)
             }
             _ => initial_state_hint(name, history, suspect),
         };
@@ -202,15 +200,8 @@ impl Checked<'_> {
     /// Suggests an initial value for a register.
     fn initial_value_hint(&self, model: &Model, suspect: Operation<'_>) -> Option<String> {
         let remedy = |value: &Value| {
-            let option = format!("{}({value})", model.name());
-            match option.parse() {
-                Ok(Model::Register { initial, .. } | Model::CasRegister { initial, .. })
-                    if initial == *value =>
-                {
-                    format!("use --model '{option}'")
-                }
-                _ => "begin the history with a write of it".to_owned(),
-            }
+            suggest_model(self.history, with_initial_value(model, value))
+                .unwrap_or_else(|| "begin the history with a write of it".to_owned())
         };
         if let Some(value) = self.find_initial_value(model, suspect) {
             let holds = match self.report.counterexample {
@@ -260,20 +251,44 @@ impl Checked<'_> {
         }
         let within_budget = candidates.into_iter().take_while(|_| !self.budget.is_exhausted());
         within_budget.filter(|value| !value.is_nil()).find(|value| {
-            let mut other = model.clone();
-            if let Model::Register { initial, .. } | Model::CasRegister { initial, .. } = &mut other
-            {
-                *initial = value.clone();
-            }
             let limit = match self.report.counterexample {
                 Some(_) => Limit::Steps(100_000),
                 None => self.budget.quarter().remaining(),
             };
-            self.check_as(other, limit).is_some_and(|it| {
+            self.check_as(with_initial_value(model, value), limit).is_some_and(|it| {
                 first_violated(&it.guarantees).or(undecided(&it.guarantees)).is_none()
             })
         })
     }
+}
+
+/// Returns `model`, a register, with the initial value `value`.
+fn with_initial_value(model: &Model, value: &Value) -> Model {
+    let mut other = model.clone();
+    if let Model::Register { initial, .. } | Model::CasRegister { initial, .. } = &mut other {
+        *initial = value.clone();
+    }
+    other
+}
+
+/// Returns what a read of `nil` means in `model`, if that is an option of the model.
+fn meaning_of_nil(model: &mut Model) -> Option<&mut NilRead> {
+    match model {
+        Model::Register { nil, .. }
+        | Model::CasRegister { nil, .. }
+        | Model::MultiRegister { nil, .. } => Some(nil),
+        _ => None,
+    }
+}
+
+/// Suggests checking `history` as `model`, which has initial values, if `--model` can express them.
+fn suggest_model(history: &History, mut model: Model) -> Option<String> {
+    // Without reads of `nil`, its meaning is irrelevant, so use the default and omit `nil=`.
+    if history.operations().all(|operation| count_nil_reads(operation) == 0) {
+        *meaning_of_nil(&mut model)? = NilRead::Unknown;
+    }
+    let option = model.to_string();
+    (option.parse() == Ok(model)).then(|| format!("use --model {}", quote(option)))
 }
 
 /// Returns whether the initial value `value` could affect linearizability on the key of `suspect`.
@@ -388,28 +403,43 @@ fn initial_state_hint(model: &str, history: &History, suspect: Operation<'_>) ->
     })
 }
 
-/// Suggests a `--model` option that sets the registers' initial values to those that `transaction`
-/// read.
-fn initial_values_hint(transaction: Operation<'_>) -> String {
-    let read = |(register, value): (Value, Value)| format!("{register}={value}");
-    let read = Vec::from_iter(read_steps(transaction).into_iter().map(read)).join(", ");
-    format!("if the values read are the initial values, use --model 'multi-register({read})'")
+/// Suggests setting the registers' initial values to those that `transaction` observed before it
+/// wrote to them.
+fn initial_values_hint(
+    history: &History,
+    transaction: Operation<'_>,
+    nil: NilRead,
+) -> Option<String> {
+    let mut registers = FxHashSet::default();
+    let mut initial = Vec::new();
+    for (f, register, value) in steps(&transaction.output()) {
+        if registers.insert(register) && (is_read(f) || f == "expect") {
+            initial.push((register.clone(), value.clone()));
+        }
+    }
+    if initial.is_empty() {
+        return None;
+    }
+    let remedy = suggest_model(history, Model::MultiRegister { initial, nil })
+        .unwrap_or_else(|| "begin the history with a write of them".to_owned());
+    Some(format!("if the values read are the initial values, {remedy}"))
 }
 
-/// Returns the register and the result of each read in `transaction`.
-fn read_steps(transaction: Operation<'_>) -> Vec<(Value, Value)> {
-    let read = |step: &Value| match step.as_list()? {
-        [f, register, value] if is_read(f.as_text()?) => Some((register.clone(), value.clone())),
+/// Returns the function, the register and the value of each step in the `result` of a transaction.
+fn steps(result: &Value) -> impl Iterator<Item = (&str, &Value, &Value)> {
+    result.as_list().unwrap_or_default().iter().filter_map(|step| match step.as_list()? {
+        [f, register, value] => Some((f.as_text()?, register, value)),
         _ => None,
-    };
-    transaction.output().as_list().unwrap_or_default().iter().filter_map(read).collect()
+    })
 }
 
 /// Counts the reads of `nil` in an operation, which may be a transaction.
 fn count_nil_reads(operation: Operation<'_>) -> usize {
     match operation.f() {
         _ if operation.outcome() != Outcome::Ok => 0,
-        "txn" => read_steps(operation).iter().filter(|(_, value)| value.is_nil()).count(),
+        "txn" => {
+            steps(&operation.output()).filter(|(f, _, value)| is_read(f) && value.is_nil()).count()
+        }
         f => usize::from(is_read(f) && operation.output_id() == ValueId::NIL),
     }
 }
