@@ -218,12 +218,10 @@ pub(super) fn format_details(
     if certify || look.detail == Detail::Verbose {
         details.extend(verification_lines(checked).into_iter().map(Block::line));
     }
-    let mut table =
-        Table::new([Column::new("").min_width(MIN_GUARANTEE_WIDTH).gap(1), Column::new("")]);
-    for row in rows {
-        table.push([row.guarantee.to_string(), row.summary()]);
-    }
-    details.push(Block::Table(table));
+    let name_width =
+        rows.iter().map(|row| row.guarantee.len()).fold(MIN_GUARANTEE_WIDTH, usize::max);
+    let rows = rows.iter().map(|row| Row::text(&*row.guarantee, row.summary())).collect();
+    details.push(Block::Rows { rows, label_width: name_width + 1 });
     let width = look.width.map(|width| width.saturating_sub(LABEL_WIDTH));
     let counterexample = match (checked.verdict(), look.detail) {
         (VerdictKind::Valid, Detail::Verbose) => format_allowed_anomaly(checked, width),

@@ -119,6 +119,22 @@ fn every_kind_of_summary_is_the_same_on_a_terminal() {
 }
 
 #[test]
+fn the_results_of_guarantees_fit_a_narrow_terminal() {
+    let dir = TestDir::with(&[]).expect("nothing is needed");
+    let events = |operation| format!("0 :invoke :{operation}\n0 :ok :{operation}\n");
+    dir.write("history.txt", ["write 1", "write 2", "read 1"].map(events).concat());
+    let command = "rashomon check history.txt --guarantees sequential,regular,convergence";
+    let (code, screen) = screen_of(&dir, command, NARROW);
+    assert_eq!(code, Some(1), "{screen}");
+    // The headline has the time that the check took.
+    let piped = run_in_shell(&dir, command).stdout;
+    let (_, details) = piped.split_once('\n').expect("a headline");
+    let rows: Vec<&str> = details.lines().take(3).collect();
+    assert!(rows.iter().any(|row| row.len() > NARROW.into()), "{piped}");
+    assert!(words(&screen).join(" ").contains(&words(&rows.join(" ")).join(" ")), "{screen}");
+}
+
+#[test]
 #[ignore = "gate"]
 fn the_commands_of_the_readme_leave_a_tidy_screen() {
     Directories::with(&[]).expect("nothing is needed").run_page("README.md");
