@@ -67,7 +67,15 @@ pub(super) fn check(
             object.writes.iter().filter(|it| loss.must_appear_in_final_reads(it)).count() as u64;
         let violation = match (&object.kind, target) {
             (DataType::Register, _) => {
-                tally.violation_or_unknown(loss.check_register(options, budget))
+                let lost = tally.violation_or_unknown(loss.check_register(options, budget));
+                // A value that was never written may be newer than the missing write.
+                match (lost, loss.unexplained_read()) {
+                    (Some(_), Some(read)) => {
+                        tally.mark_unknown(|| objects.describe_unexplained_read(object, read));
+                        None
+                    }
+                    (lost, _) => lost,
+                }
             }
             (DataType::Siblings, LostWriteKind::Writes) => {
                 let causality = PossibleReplacements::new(object, budget);
@@ -138,6 +146,15 @@ impl LostWriteCheck<'_, '_> {
             && self.final_reads.iter().all(|read| span.ret < read.span.call)
     }
 
+    /// Returns a final read of a register whose value is neither initial nor ever written.
+    fn unexplained_read(&self) -> Option<OpId> {
+        let object = self.object;
+        let is_explained =
+            |value| object.may_predate_writes(value) || !object.writers(value).is_empty();
+        let read = self.final_reads.iter().find(|read| !is_explained(read.value()))?;
+        Some(read.span.id)
+    }
+
     fn check_register(
         &self,
         options: &Options,
@@ -154,16 +171,8 @@ impl LostWriteCheck<'_, '_> {
             .enumerate()
             .filter(|(_, it)| self.must_appear_in_final_reads(it));
         let mut lost: FxHashSet<usize> = expected.map(|(at, _)| at).collect();
-        let mut candidates = BTreeSet::new();
-        for read in self.final_reads {
-            let writers = self.object.writers(read.value());
-            if writers.is_empty() && !self.object.may_predate_writes(read.value()) {
-                // The read returned a value that was never written, so no write is known to be
-                // newer than it.
-                return Ok(None);
-            }
-            candidates.extend(writers);
-        }
+        let writers = self.final_reads.iter().flat_map(|read| self.object.writers(read.value()));
+        let candidates: BTreeSet<usize> = writers.copied().collect();
         // Start with the newest write that a final read may have returned. Usually no write is
         // newer, so the loop ends at once.
         for &candidate in candidates.iter().rev() {

@@ -213,6 +213,16 @@ impl<'h> ObjectsByKey<'h> {
         format!("{}{}, which is ambiguous: {why}", self.key_prefix(object), self.describe(read))
     }
 
+    /// Explains why `read`, whose value no write explains, cannot be ordered among the writes.
+    pub(super) fn describe_unexplained_read(&self, object: &Object<'_>, read: OpId) -> String {
+        format!(
+            "{}{}, which is neither the initial value nor that of an earlier write, so its age is \
+             unknown",
+            self.key_prefix(object),
+            self.describe(read)
+        )
+    }
+
     /// Returns the message prefix `key x: ` for `object`, or an empty string if the history has no
     /// keys.
     pub(super) fn key_prefix(&self, object: &Object<'_>) -> String {

@@ -35,7 +35,8 @@ enum ReadSource<'a> {
     /// The read returned one of these writes. It may also have returned the initial state, if its
     /// value allows that.
     OneOf(&'a [usize]),
-    /// No write explains the value. The `no-values-from-nowhere` check reports such reads.
+    /// No write explains the value. The `no-values-from-nowhere` check reports such reads, and a
+    /// guarantee that constrains one is undecided.
     NeverWritten,
 }
 
@@ -110,6 +111,10 @@ pub(super) fn check(
     if let Some(cycle) = checker.versions.find_violating_cycle() {
         return Some(checker.cycle_violation(&cycle));
     }
+    if let Some(read) = checker.unexplained {
+        tally.mark_unknown(|| objects.describe_unexplained_read(object, read));
+        return None;
+    }
     let Some((read, value)) = checker.ambiguous else {
         tally.tested += checker.tested;
         return None;
@@ -117,7 +122,8 @@ pub(super) fn check(
     let tested_if_holds = |guesses: GuessedSources| {
         let mut checker = checker_for(VersionGraph::new(object), Some(guesses));
         checker.add_session_constraints(guarantee);
-        let holds = checker.ambiguous.is_none() && !checker.versions.is_cyclic();
+        let is_complete = checker.ambiguous.is_none() && checker.unexplained.is_none();
+        let holds = is_complete && !checker.versions.is_cyclic();
         holds.then_some(checker.tested)
     };
     let guess = || {
@@ -146,6 +152,8 @@ struct SessionChecker<'a, 'h> {
     tested: u64,
     /// The first read that cannot be matched to one write, and its value.
     ambiguous: Option<(OpId, ValueId)>,
+    /// The first read that the guarantee constrains, but whose value no write explains.
+    unexplained: Option<OpId>,
     /// The violation found when a read matches several writes, and all of them are too old for the
     /// guarantee.
     stale_read: Option<Violation>,
@@ -169,6 +177,7 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
             guesses,
             tested: 0,
             ambiguous: None,
+            unexplained: None,
             stale_read: None,
         };
         match guarantee {
@@ -240,7 +249,9 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
         self.tested += 1;
         let id = |write: usize| self.object.writes[write].span.id;
         match self.identify_write_read(read) {
-            ReadSource::NeverWritten => {}
+            ReadSource::NeverWritten => {
+                self.unexplained.get_or_insert(read.span.id);
+            }
             ReadSource::OneOf(writes) => self.check_ambiguous_read(writes, *last, id(*last), read),
             ReadSource::Known(node) => {
                 let write = self.versions.write_at(node);
@@ -287,7 +298,10 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
                         self.check_ambiguous_read(writes, older, first, read);
                     }
                 }
-                (ReadSource::OneOf(_) | ReadSource::NeverWritten, _) => {}
+                (ReadSource::NeverWritten, Some(_)) => {
+                    self.unexplained.get_or_insert(read.span.id);
+                }
+                (ReadSource::OneOf(_) | ReadSource::NeverWritten, None) => {}
             }
         }
     }
@@ -432,8 +446,7 @@ impl<'a, 'h> SessionChecker<'a, 'h> {
     fn describe_step(&self, step: &CycleStep, proof: &mut Vec<OpId>) -> String {
         let name = |version| match version {
             VersionNode::Of(write) => self.objects.format_value(self.object.writes[write].value),
-            _ if self.object.is_initial(ValueId::NIL) => "nothing".to_owned(),
-            _ => "the initial state".to_owned(),
+            VersionNode::Initial | VersionNode::Auxiliary => "the initial state".to_owned(),
         };
         for version in [step.older, step.newer] {
             if let VersionNode::Of(write) = version {

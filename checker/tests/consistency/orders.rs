@@ -187,8 +187,11 @@ fn session_guarantees_match_the_definitions_when_values_repeat() {
         ];
         for (verdict, holds) in verdicts(&ops, &SESSION_GUARANTEES).into_iter().zip(expected) {
             assert_ne!(verdict, Some(!holds), "seed {seed}: {expected:?}");
-            held += u64::from(holds);
-            undecided += u64::from(holds && verdict.is_none());
+            // A value from nowhere has no known age.
+            if holds && facts.nothing_from_nowhere() {
+                held += 1;
+                undecided += u64::from(verdict.is_none());
+            }
         }
     }
     assert!(undecided * 100 < held, "{undecided} of {held} are undecided");

@@ -94,6 +94,32 @@ fn the_name_of_the_initial_value_changes_no_eventual_or_session_guarantee() {
 }
 
 #[test]
+fn no_guarantee_holds_only_because_the_initial_value_was_not_named() {
+    let mut violations = 0;
+    for seed in 0..cases(15_000) {
+        let (ops, end) = random_history(&mut ChaCha8Rng::seed_from_u64(seed), false);
+        let recorded = history(&ops, Some(end));
+        let clocks = [Clocks::PERFECT, Clocks::Hybrid, Clocks::Unknown][seed as usize % 3];
+        let unnamed = Options { clocks, ..Options::default() };
+        // The generator only reads 99.
+        let named = Options { initial: Value::Int(99), ..unnamed.clone() };
+        if ops.iter().all(|op| op.output != named.initial) {
+            continue;
+        }
+        let guarantees = Guarantee::outside_hierarchy();
+        let rows = check(&recorded, guarantees, &unnamed);
+        for (row, expected) in rows.iter().zip(check(&recorded, guarantees, &named)) {
+            if matches!(expected.finding, GuaranteeResult::Violated(_)) {
+                let holds = matches!(row.finding, GuaranteeResult::Held { .. });
+                assert!(!holds, "seed {seed}: {row:?}, but with its initial value: {expected:?}");
+                violations += 1;
+            }
+        }
+    }
+    assert!(violations > 100, "{violations}");
+}
+
+#[test]
 fn a_register_of_lists_has_the_results_of_a_register_of_numbers() {
     fn wrap(value: &Value) -> Value {
         match value.as_list() {
