@@ -164,9 +164,33 @@ fn only_the_first_step_on_a_register_shows_its_initial_value() {
         assert_eq!(suggested, format!("multi-register({initial})"));
         expect(&suggested, &history, Valid, "");
     }
-    let unexplained = "0 ok txn [[:w,:x,1],[:r,:x,nil]] [[:w,:x,1],[:r,:x,7]]";
-    let report = check("multi-register", unexplained).expect("a report");
-    assert_eq!((report.verdict(), report.hint), (Violation, None));
+}
+
+#[test]
+fn no_initial_values_are_suggested_if_the_violation_would_remain() {
+    for (model, transactions) in [
+        ("multi-register", &["[:w,:x,1],[:r,:x,7]"][..]),
+        ("multi-register", &["[:w,:x,1]", "[:r,:y,0],[:r,:x,7]"]),
+        ("multi-register(x=0)", &["[:r,:x,5],[:r,:y,3]"]),
+    ] {
+        let history: Vec<String> =
+            transactions.iter().map(|steps| format!("0 ok txn [{steps}] [{steps}]")).collect();
+        let report = check(model, &history.join("; ")).expect("a report");
+        assert_eq!((report.verdict(), report.hint), (Violation, None), "{history:?}");
+    }
+}
+
+#[test]
+fn hints_add_the_initial_values_of_registers_one_transaction_at_a_time() {
+    let transactions = ["[:w,:w,1]", "[:r,:w,1],[:r,:x,0]", "[:r,:x,0],[:r,:y,5]", "[:r,:z,7]"];
+    let history = transactions.map(|steps| format!("0 ok txn [{steps}] [{steps}]")).join("; ");
+    let mut model = "multi-register".to_owned();
+    for _ in ["x", "y", "z"] {
+        let hint = check(&model, &history).expect("a report").hint.expect("a hint");
+        model = pasted_model(&hint).expect("a model");
+    }
+    assert_eq!(model, r#"multi-register("x"=0, "y"=5, "z"=7)"#);
+    expect(&model, &history, Valid, "");
 }
 
 #[test]

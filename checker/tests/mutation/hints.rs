@@ -75,6 +75,10 @@ fn every_guarantee_that_a_hint_could_change_has_that_hint() {
             assert!(found.contains("'register(7)'"), "{guarantee}: {found}");
             hinted[0] += 1;
         }
+        if guarantee == Guarantee::NoValuesFromNowhere {
+            let found = hint(&strict, "write 1 1; read nil 7; write 7 7", VerdictKind::Violation);
+            assert!(found.contains("'register(7)'"), "{found}");
+        }
         if is_violated("write 1; read 1; read 1; read nil") {
             let history = "write 1 1; read nil 1; read nil 1; read nil nil";
             assert!(
@@ -89,6 +93,23 @@ fn every_guarantee_that_a_hint_could_change_has_that_hint() {
         }
     }
     assert!(hinted.iter().all(|count| *count >= 9), "{hinted:?}");
+}
+
+#[test]
+fn no_guarantee_suggests_an_initial_value_that_was_read_only_after_it_was_written() {
+    let operations = [(0, "write 1"), (0, "write 2"), (1, "read 2"), (1, "read 1")];
+    let events = |(process, operation)| {
+        format!("{process} :invoke :{operation}\n{process} :ok :{operation}\n")
+    };
+    let text = operations.map(events).concat();
+    let mut violated = 0;
+    for guarantee in Guarantee::ALL {
+        let spec = spec("register").guarantees(Some(guarantee.as_str().parse().expect("a name")));
+        let report = spec.check_reader(text.as_bytes(), "history").expect("a report");
+        violated += usize::from(report.verdict() == VerdictKind::Violation);
+        assert_eq!(report.hint, None, "{guarantee}");
+    }
+    assert!(violated >= 9, "{violated}");
 }
 
 /// With detection turned off, a history of pairs must be accepted, or must suggest `--keyed`.

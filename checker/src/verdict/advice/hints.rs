@@ -183,10 +183,10 @@ impl Checked<'_> {
             }
             Some(Model::MultiRegister { initial, nil }) => {
                 let cause = report.counterexample.as_ref()?.explanation.cause;
-                if cause != Cause::ValueFromNowhere || !initial.is_empty() {
+                if cause != Cause::ValueFromNowhere {
                     return None;
                 }
-                initial_values_hint(history, suspect, *nil)
+                initial_values_hint(history, suspect, initial, *nil)
             }
             _ => initial_state_hint(name, history, suspect),
         };
@@ -246,9 +246,16 @@ impl Checked<'_> {
                 candidates.push(value);
             }
         }
-        if self.report.counterexample.is_some() {
-            candidates.retain(|value| may_observe_as_initial(self.history, suspect, value));
-        }
+        // A weaker guarantee may also allow a late read of the initial value.
+        let allows_stale_reads = self.report.counterexample.is_none();
+        let is_written = |value: &Value| {
+            let mut sources = possible_sources(self.history, suspect);
+            sources.any(|source| !is_read(source.f()) && written_value(source) == *value)
+        };
+        candidates.retain(|value| {
+            may_observe_as_initial(self.history, suspect, value)
+                || (allows_stale_reads && !is_written(value))
+        });
         let within_budget = candidates.into_iter().take_while(|_| !self.budget.is_exhausted());
         within_budget.filter(|value| !value.is_nil()).find(|value| {
             let limit = match self.report.counterexample {
@@ -403,21 +410,34 @@ fn initial_state_hint(model: &str, history: &History, suspect: Operation<'_>) ->
     })
 }
 
-/// Suggests setting the registers' initial values to those that `transaction` observed before it
-/// wrote to them.
+/// Suggests adding to the `known` initial values of registers those that `transaction` observed and
+/// that no write explains.
 fn initial_values_hint(
     history: &History,
     transaction: Operation<'_>,
+    known: &[(Value, Value)],
     nil: NilRead,
 ) -> Option<String> {
+    let result = transaction.output();
     let mut registers = FxHashSet::default();
-    let mut initial = Vec::new();
-    for (f, register, value) in steps(&transaction.output()) {
-        if registers.insert(register) && (is_read(f) || f == "expect") {
-            initial.push((register.clone(), value.clone()));
+    let mut initial = known.to_vec();
+    for (f, register, value) in steps(&result) {
+        let observes_state = registers.insert(register) && (is_read(f) || f == "expect");
+        if !observes_state || value.is_nil() {
+            continue;
         }
+        let pair = (register.clone(), value.clone());
+        let others = possible_sources(history, transaction);
+        if known.contains(&pair) || writes_to(register, others).any(|written| written == *value) {
+            continue;
+        }
+        let is_overwritten = writes_to(register, earlier(history, transaction)).next().is_some();
+        if is_overwritten || known.iter().any(|(named, _)| named == register) {
+            return None;
+        }
+        initial.push(pair);
     }
-    if initial.is_empty() {
+    if initial.len() == known.len() {
         return None;
     }
     let remedy = suggest_model(history, Model::MultiRegister { initial, nil })
@@ -425,9 +445,22 @@ fn initial_values_hint(
     Some(format!("if the values read are the initial values, {remedy}"))
 }
 
-/// Returns the function, the register and the value of each step in the `result` of a transaction.
-fn steps(result: &Value) -> impl Iterator<Item = (&str, &Value, &Value)> {
-    result.as_list().unwrap_or_default().iter().filter_map(|step| match step.as_list()? {
+/// Returns the values that `transactions` write to `register`.
+fn writes_to<'h>(
+    register: &Value,
+    transactions: impl Iterator<Item = Operation<'h>>,
+) -> impl Iterator<Item = Value> {
+    transactions.flat_map(move |transaction| {
+        steps(&transaction.input())
+            .filter(|(f, target, _)| matches!(*f, "write" | "w") && *target == register)
+            .map(|(_, _, value)| value.clone())
+            .collect::<Vec<_>>()
+    })
+}
+
+/// Returns the function, the register and the value of each step in a `transaction`.
+fn steps(transaction: &Value) -> impl Iterator<Item = (&str, &Value, &Value)> {
+    transaction.as_list().unwrap_or_default().iter().filter_map(|step| match step.as_list()? {
         [f, register, value] => Some((f.as_text()?, register, value)),
         _ => None,
     })
@@ -460,6 +493,26 @@ fn observed_value(operation: Operation<'_>) -> Value {
     }
 }
 
+/// Returns the argument of an operation, or the new value of a compare-and-set.
+fn written_value(operation: Operation<'_>) -> Value {
+    match (operation.f(), operation.input()) {
+        ("cas", Value::List(pair)) => pair.last().cloned().unwrap_or_default(),
+        (_, argument) => argument,
+    }
+}
+
+/// Returns the other operations on the key of `observer` whose effect it can have observed.
+fn possible_sources<'h>(
+    history: &'h History,
+    observer: Operation<'h>,
+) -> impl Iterator<Item = Operation<'h>> {
+    on_same_key(history, observer).filter(move |other| {
+        other.id() != observer.id()
+            && other.outcome() != Outcome::Fail
+            && other.call() < observer.ret()
+    })
+}
+
 fn on_same_key<'h>(
     history: &'h History,
     operation: Operation<'h>,
@@ -479,10 +532,7 @@ fn earlier<'h>(
 /// Returns whether no operation on the key of `observer` tried to write `observed`, one of its
 /// items, or the start of its text.
 fn is_unwritten(history: &History, observer: Operation<'_>, observed: &Value) -> bool {
-    let written = on_same_key(history, observer).map(|it| match (it.f(), it.input()) {
-        ("cas", Value::List(pair)) => pair.last().cloned().unwrap_or_default(),
-        (_, argument) => argument,
-    });
+    let written = on_same_key(history, observer).map(written_value);
     let written: FxHashSet<Value> = written.chain([Value::Nil, Value::text("")]).collect();
     let begins = |text: &str, it: &Value| *it != Value::text("") && text.starts_with(&it.name());
     let appends = history.functions().any(|f| f == "append");
