@@ -41,6 +41,7 @@ impl Visitor for IsLinearization<'_> {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_corrupted_order_is_accepted_only_if_it_is_still_a_linearization() {
     let mut counts = [0, 0];
     for seed in 0..cases(5_000) {

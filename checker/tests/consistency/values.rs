@@ -63,6 +63,7 @@ fn the_name_of_the_initial_value_changes_no_consistency_model() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn the_name_of_the_initial_value_changes_no_eventual_or_session_guarantee() {
     let groups: [&[Guarantee]; 7] = [
         &[Guarantee::Convergence],

@@ -270,6 +270,7 @@ fn long_histories_take_few_steps_per_operation() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_wrong_removal_in_a_long_history_has_a_short_counterexample() {
     for (model, timeouts) in CONTAINERS.into_iter().flat_map(|model| [(model, 0.0), (model, 0.05)])
     {

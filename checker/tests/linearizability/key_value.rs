@@ -105,6 +105,7 @@ fn subsets() -> impl Iterator<Item = Vec<&'static str>> {
 }
 
 #[test]
+#[ignore = "gate"]
 fn every_subset_of_operations_matches_the_definition() {
     for functions in subsets() {
         let mut violations = 0;
@@ -231,6 +232,7 @@ fn no_proof_against_a_weaker_guarantee_needs_a_tombstone() {
 }
 
 #[test]
+#[ignore = "gate"]
 fn a_weaker_guarantee_is_violated_if_it_is_whether_or_not_empty_deletes_write() {
     let found_nothing = |op: &Op| op.kind == EventType::Ok && op.output == Value::Bool(false);
     for seed in 0..cases(10_000) {

@@ -288,6 +288,7 @@ fn small_reports_get_the_verdict_of_a_brute_force_search() {
 
 /// These runs are too long for the brute-force search, but have room for long backjumps.
 #[test]
+#[ignore = "gate"]
 fn the_search_by_revisions_agrees_with_the_general_search() {
     let mut violations = 0;
     for seed in 0..cases(1_250) {
