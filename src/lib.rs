@@ -72,14 +72,14 @@ pub mod exit;
 pub mod home;
 mod output;
 pub mod prelude;
+mod rust_test;
 #[cfg(feature = "schema")]
 pub mod schema;
 pub mod zoo;
 
 #[doc(inline)]
-pub use cli::Test;
-#[doc(inline)]
 pub use rashomon_systems::embedded::Network;
+pub use rust_test::Test;
 
 #[doc(hidden)]
 #[allow(deprecated)]

@@ -20,7 +20,7 @@ use rashomon_simulator::pool;
 use super::jobs::{Job, JobKind, build_live_run_plan};
 use super::records::record_with_error;
 use super::simulated::simulate_seed;
-use super::{CampaignLimits, Environment};
+use super::{CampaignLimits, Environment, Repeated};
 
 /// Worker pool that executes the runs of a campaign.
 pub(crate) struct CampaignExecutor<'a> {
@@ -34,7 +34,13 @@ pub(crate) struct CampaignExecutor<'a> {
     pub(super) ordinary: Ordinary,
     /// Whether any run has found a violation that is not a known issue.
     has_violation: AtomicBool,
+    /// Whether any run could not be executed.
+    has_error: AtomicBool,
     pub(super) delays: ObservedDelays,
+    /// Whether a run in virtual time has waited in real time, to see if its nodes use threads.
+    pub(super) has_looked_for_threads: AtomicBool,
+    /// What the repetitions of each violation in virtual time showed, by the name of its run.
+    pub(super) repeated: Mutex<BTreeMap<String, Repeated>>,
 }
 
 /// The result of executing a shard.
@@ -69,8 +75,15 @@ impl<'a> CampaignExecutor<'a> {
             known,
             ordinary: Ordinary::default(),
             has_violation: AtomicBool::new(false),
+            has_error: AtomicBool::new(false),
             delays: ObservedDelays::default(),
+            has_looked_for_threads: AtomicBool::new(false),
+            repeated: Mutex::default(),
         }
+    }
+
+    pub(super) fn into_repeated(self) -> BTreeMap<String, Repeated> {
+        self.repeated.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Executes the runs of `shard`, skipping those that already have a verdict in `earlier`, the
@@ -115,6 +128,7 @@ impl<'a> CampaignExecutor<'a> {
             self.known.waive(&mut line, &directories);
             observer.run_finished(&line.record);
             self.has_violation.fetch_or(is_violation(&line), Ordering::Relaxed);
+            self.has_error.fetch_or(!line.record.ending.is_verdict(), Ordering::Relaxed);
             lines.push(line);
         };
         let run =
@@ -146,6 +160,7 @@ impl<'a> CampaignExecutor<'a> {
             |job: &Job| matches!(&job.work, JobKind::Hunt(hunter) if hunter.is_finished());
         is_past_deadline
             || self.limits.until_violation && self.has_violation.load(Ordering::Relaxed)
+            || self.limits.until_error && self.has_error.load(Ordering::Relaxed)
             || self.is_stopped()
             || self.jobs.iter().any(is_finished_hunt)
     }

@@ -15,6 +15,7 @@ use rashomon_harness::triage::Ordinary;
 use rashomon_report::save;
 use rashomon_simulator::verdict::CheckedRun;
 
+use super::live::Purpose;
 use super::records::{record_with_error, record_with_verdict};
 use super::{CampaignExecutor, Failure};
 
@@ -26,7 +27,7 @@ impl Executor for CampaignExecutor<'_> {
         early_end: EarlyEnd<'_>,
         review: &mut dyn FnMut(&RunDir, &Results, &mut Record) -> bool,
     ) -> Option<Record> {
-        CampaignExecutor::run_live(self, cell, system, plan, early_end, review)
+        CampaignExecutor::run_live(self, cell, system, plan, Purpose::Trial(early_end), review)
     }
 
     fn simulate(&self, cell: &Cell, plan: &Plan, review: &mut dyn FnMut(&Judged)) -> Record {

@@ -38,6 +38,11 @@ impl Job {
         };
         Basis::of(&self.part, store, recovery_timeout)
     }
+
+    /// Returns whether the job's store is a Rust library in virtual time.
+    pub(crate) fn has_virtual_time(&self) -> bool {
+        matches!(&self.work, JobKind::Live(store, _) if store.has_virtual_time())
+    }
 }
 
 /// The way a job's runs are executed.

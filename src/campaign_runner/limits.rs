@@ -31,6 +31,8 @@ pub(crate) struct CampaignLimits {
     pub(crate) deadline: Option<Instant>,
     /// Whether the campaign stops at the first violation.
     pub(crate) until_violation: bool,
+    /// Whether it stops at the first run that cannot be executed, because the others would fail alike.
+    pub(crate) until_error: bool,
     /// Maximum number of attempts for a run that hits an infrastructure failure.
     pub(crate) tries: u32,
     /// Whether to keep the directories of valid runs.
@@ -51,10 +53,17 @@ impl CampaignLimits {
             jobs,
             deadline: None,
             until_violation: false,
+            until_error: false,
             tries: 3,
             keep_valid: false,
             recovery_timeout: None,
         }
+    }
+
+    /// Returns the limits of a campaign in virtual time. Each run has one thread, and another attempt
+    /// would fail alike.
+    pub(crate) fn for_virtual_time() -> Self {
+        CampaignLimits { tries: 1, ..CampaignLimits::for_campaign(Mode::Sim) }
     }
 
     /// Returns the limits for a hunt, which decides for itself when to stop.
@@ -63,6 +72,7 @@ impl CampaignLimits {
             jobs,
             deadline: None,
             until_violation: false,
+            until_error: false,
             tries: 2,
             keep_valid: false,
             recovery_timeout,

@@ -10,7 +10,7 @@ use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
-use rashomon_harness::system::System;
+use rashomon_harness::system::{Pace, System};
 use rashomon_harness::triage::{Evidence, Line};
 use rashomon_report::save;
 use tokio::sync::watch;
@@ -20,6 +20,15 @@ use super::{CampaignExecutor, Failure};
 
 /// Interval at which a run is checked for a reason to stop it.
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The reason for a run.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose<'a> {
+    /// It is one of a campaign's seeds.
+    Seed,
+    /// A hunt or a minimiser has chosen it, and may end it early.
+    Trial(EarlyEnd<'a>),
+}
 
 /// An attempt at a run that ended without a verdict.
 struct FailedAttempt {
@@ -49,7 +58,7 @@ impl CampaignExecutor<'_> {
             evidence.measures_mut().supported = profile.map(|profile| profile.faults);
             self.limits.keep_valid
         };
-        let record = self.run_live(cell, system, plan, EarlyEnd::default(), &mut review)?;
+        let record = self.run_live(cell, system, plan, Purpose::Seed, &mut review)?;
         Some(Line { record, evidence })
     }
 
@@ -61,14 +70,14 @@ impl CampaignExecutor<'_> {
         cell: &Cell,
         system: &dyn System,
         plan: &Plan,
-        early_end: EarlyEnd<'_>,
+        purpose: Purpose<'_>,
         review: &mut dyn FnMut(&RunDir, &Results, &mut Record) -> bool,
     ) -> Option<Record> {
         let mut tries = 1;
         loop {
             let directory = RunDir::create_for(plan, self.directory);
             let ended = match &directory {
-                Ok(directory) => self.run_live_once(system, plan, early_end, directory),
+                Ok(directory) => self.run_live_once(system, plan, purpose, directory),
                 Err(error) => Err(FailedAttempt::infrastructure(error.to_string())),
             };
             let name = || directory.as_ref().map_or(String::new(), RunDir::name);
@@ -125,30 +134,21 @@ impl CampaignExecutor<'_> {
         &self,
         system: &dyn System,
         plan: &Plan,
-        early_end: EarlyEnd<'_>,
+        purpose: Purpose<'_>,
         directory: &RunDir,
     ) -> Result<Option<Judged>, FailedAttempt> {
-        let (sender, stop) = watch::channel(false);
-        let stop_when_done = async {
-            while !self.is_stopped() && !early_end.is_done.is_some_and(|is_done| is_done(directory))
-            {
-                tokio::time::sleep(STOP_POLL_INTERVAL).await;
+        let finished = match (purpose, system.has_virtual_time()) {
+            (Purpose::Seed, true) => {
+                self.simulate_and_repeat(&self.virtual_runs(system, plan), directory)
             }
-            sender.send_replace(true);
-            std::future::pending().await
-        };
-        let runner =
-            Runner::new(system, plan).stop_on(stop).until_violation(early_end.at_violation);
-        let runner = runner.sharing(&self.delays, early_end.is_done.is_some());
-        let run = runner.recovery_timeout(self.limits.recovery_timeout).run(directory);
-        let run = async {
-            tokio::select! {
-                finished = run => finished,
-                never = stop_when_done => never,
+            (Purpose::Trial(_), true) => self.virtual_runs(system, plan).run(directory, Pace::Fast),
+            (Purpose::Seed, false) => {
+                self.run_in_real_time(system, plan, EarlyEnd::default(), directory)
+            }
+            (Purpose::Trial(early_end), false) => {
+                self.run_in_real_time(system, plan, early_end, directory)
             }
         };
-        let simulated = system.simulate(plan, directory);
-        let finished = simulated.unwrap_or_else(|| self.environment.runtime.block_on(run));
         let Finished { judged, failure, .. } = match finished {
             Ok(finished) => finished,
             Err(RunnerError::Stopped) => return Ok(None),
@@ -167,5 +167,33 @@ impl CampaignExecutor<'_> {
             }
             _ => Ok(Some(judged)),
         }
+    }
+
+    fn run_in_real_time(
+        &self,
+        system: &dyn System,
+        plan: &Plan,
+        early_end: EarlyEnd<'_>,
+        directory: &RunDir,
+    ) -> Result<Finished, RunnerError> {
+        let (sender, stop) = watch::channel(false);
+        let stop_when_done = async {
+            while !self.is_stopped() && !early_end.is_done.is_some_and(|is_done| is_done(directory))
+            {
+                tokio::time::sleep(STOP_POLL_INTERVAL).await;
+            }
+            sender.send_replace(true);
+            std::future::pending().await
+        };
+        let runner =
+            Runner::new(system, plan).stop_on(stop).until_violation(early_end.at_violation);
+        let runner = runner.sharing(&self.delays, early_end.is_done.is_some());
+        let run = runner.recovery_timeout(self.limits.recovery_timeout).run(directory);
+        self.environment.runtime.block_on(async {
+            tokio::select! {
+                finished = run => finished,
+                never = stop_when_done => never,
+            }
+        })
     }
 }

@@ -5,18 +5,22 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `campaign` | runs a whole campaign, for the command and for Rust tests |
 //! | `jobs` | the combinations of store, workload and faults that can be run |
 //! | `limits` | concurrency, stop conditions and retries |
 //! | `directory` | opens the log, and sets aside the files of superseded runs |
 //! | `executor` | runs a shard in parallel, and logs each run |
 //! | `live`, `simulated` | one run on real processes, or in the simulator |
+//! | `virtual_time` | one run of a Rust library in virtual time, and the repetitions of its violation |
 //! | `minimised` | minimises one simulated run of each kind, and stores the result |
+//! | `minimised_schedule` | minimises a violation in virtual time |
 //! | `hunt` | executes the runs that a hunt's scheduler chooses |
 //! | `page` | writes the page, and rewrites it during the runs |
 //! | `records` | the record of a finished run |
 //! | `reported` | the summary of a directory, which every command shows |
 //! | `stored` | the runs in a log, with their known issues waived |
 
+mod campaign;
 mod directory;
 mod executor;
 mod hunt;
@@ -24,11 +28,13 @@ pub(crate) mod jobs;
 pub(crate) mod limits;
 mod live;
 mod minimised;
+mod minimised_schedule;
 mod page;
 mod records;
 mod reported;
 mod simulated;
 mod stored;
+mod virtual_time;
 
 use rashomon_harness::campaign::{Cell, Record};
 use rashomon_harness::hunt::scheduler::Progress;
@@ -36,14 +42,15 @@ use rashomon_harness::results::Results;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
+pub(crate) use campaign::{Campaign, CampaignResult, CampaignSettings};
 pub(crate) use directory::{SUPERSEDED, open_log};
 pub(crate) use executor::{CampaignExecutor, ShardRuns};
 pub(crate) use limits::CampaignLimits;
 pub(crate) use page::{APPLIED_ISSUES_FILE, PAGE_FILE, RunningPage, render_page, write_page};
 pub(crate) use records::record_with_verdict;
 pub(crate) use reported::{applied_issues, common_directory, find_run};
-pub(crate) use simulated::write_violation_reports;
 pub(crate) use stored::{Stored, load_hunt};
+pub(crate) use virtual_time::Repeated;
 
 pub(crate) type Failure = Box<dyn std::error::Error>;
 
@@ -63,6 +70,9 @@ pub(crate) trait Observer: Sync {
 
     /// Called for each run that finishes, after its known issues have been waived.
     fn run_finished(&self, _record: &Record) {}
+
+    /// Called once a campaign's runs have finished, before their violations are minimised.
+    fn all_runs_finished(&self) {}
 
     /// Called when a hunt's scheduler has something to report.
     fn hunt_progressed(&self, _progress: Progress<'_>) {}

@@ -40,7 +40,7 @@ pub(super) fn simulate_seed(cell: &Cell, settings: &Settings, seed: u64) -> Line
 
 /// Saves an HTML report for each kind of violation that has none yet, by simulating its example
 /// again.
-pub(crate) fn write_violation_reports(
+pub(super) fn write_violation_reports(
     directory: &Path,
     jobs: &[Job],
     summary: &Summary,

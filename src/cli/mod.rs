@@ -20,7 +20,7 @@ macro_rules! status {
 }
 
 mod again;
-mod campaign;
+pub(crate) mod campaign;
 mod check;
 mod cluster;
 mod compare;
@@ -57,7 +57,7 @@ use crate::exit::Exit;
 use crate::output::OutputKind;
 use run_options::scope;
 
-pub use campaign::rust_test::Test;
+pub use crate::rust_test::Test;
 pub use sim::seeds;
 
 /// The version and the commit, from `build.rs`.
@@ -146,7 +146,7 @@ pub fn run() -> Exit {
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Maelstrom(arguments) => maelstrom::run(&arguments),
         Command::Again(arguments) => again::run(&arguments),
-        Command::Campaign(arguments) => campaign::run(*arguments),
+        Command::Campaign(arguments) => campaign::run(&arguments),
         Command::Hunt(arguments) => hunt::run(&arguments),
         Command::Merge(arguments) => results::merge::run(&arguments),
         Command::Runs(arguments) => results::runs::run(&arguments),
@@ -330,7 +330,7 @@ fn print_parse_error(error: &clap::Error) {
 }
 
 /// Returns the characters to write for `text`. Secrets are hidden, and a string is escaped.
-fn for_display(text: impl Into<Styled>) -> String {
+pub(crate) fn for_display(text: impl Into<Styled>) -> String {
     redact(&text.into().into_ansi())
 }
 

@@ -7,6 +7,7 @@
 mod command_environment;
 mod profile;
 mod variation;
+mod virtual_time;
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -38,6 +39,8 @@ pub use profile::Profile;
 #[doc(hidden)]
 pub use variation::Variation;
 pub(crate) use variation::log_uniform;
+#[doc(hidden)]
+pub use virtual_time::{Pace, VirtualRun};
 
 /// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -319,7 +322,12 @@ pub trait System: Send + Sync {
     /// Executes and checks `plan`, if the system has [virtual time](Self::has_virtual_time), which
     /// needs a runtime of its own.
     #[doc(hidden)]
-    fn simulate(&self, _plan: &Plan, _directory: &RunDir) -> Option<Result<Finished, RunnerError>> {
+    fn simulate(
+        &self,
+        _plan: &Plan,
+        _directory: &RunDir,
+        _run: VirtualRun,
+    ) -> Option<Result<Finished, RunnerError>> {
         None
     }
 

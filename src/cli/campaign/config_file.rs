@@ -31,7 +31,8 @@ pub(in crate::cli) fn add_options(
     line: &mut Vec<OsString>,
 ) -> Result<(), Failure> {
     let is_given = |id: &&str| given.iter().any(|option| option.get_id() == id);
-    let is_overridden = |id: &str| is_overridden(id, given);
+    let given: Vec<&str> = given.iter().map(|option| option.get_id().as_str()).collect();
+    let is_overridden = |id: &str| is_overridden(id, &given);
     let name = file.display();
     if file.is_dir() {
         return Err(format!(
@@ -90,8 +91,8 @@ pub(in crate::cli) fn add_options(
 }
 
 /// Returns whether the option `id` gives way to one of those that are `given` later.
-pub(super) fn is_overridden(id: &str, given: &[&Arg]) -> bool {
-    let is_given = |id: &&str| given.iter().any(|option| option.get_id() == id);
+pub(super) fn is_overridden(id: &str, given: &[&str]) -> bool {
+    let is_given = |id: &&str| given.contains(id);
     let mut groups = ALTERNATIVES.iter().filter(|group| group.contains(&id));
     let is_for_random_faults = id == "nemesis_interval" && is_given(&"schedule");
     is_given(&id) || is_for_random_faults || groups.any(|group| group.iter().any(is_given))

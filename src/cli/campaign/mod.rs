@@ -3,10 +3,10 @@
 pub(super) mod config_file;
 pub(super) mod interrupts;
 mod jobs;
-pub(super) mod output;
-pub(super) mod pages;
+pub(crate) mod output;
+pub(crate) mod pages;
 mod progress;
-pub(super) mod rust_test;
+pub(crate) mod test_options;
 
 use std::fs;
 use std::num::NonZeroU16;
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
-use rashomon_harness::campaign::{Ending, Loaded, LogError, Plan, Shard, Summary, Triaged};
+use rashomon_harness::campaign::{Ending, Loaded, LogError, Plan, Shard, Triaged};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
@@ -29,10 +29,7 @@ use super::shared::known::KnownOption;
 use super::{fail, look, print, print_error, print_json};
 pub(super) use crate::campaign_runner::Failure;
 use crate::campaign_runner::jobs::{Job, fit_to_stores};
-use crate::campaign_runner::{
-    CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, open_log,
-    write_violation_reports,
-};
+use crate::campaign_runner::{Campaign, CampaignLimits, CampaignResult, CampaignSettings, Stored};
 use crate::exit::Exit;
 use crate::output::OutputKind;
 use interrupts::InterruptibleRuntime;
@@ -113,36 +110,47 @@ impl CampaignArguments {
         if self.options.sim { Mode::Sim } else { Mode::Live }
     }
 
-    /// Returns the campaign's limits. The time budget starts now.
-    fn limits(&self) -> CampaignLimits {
-        let default = CampaignLimits::for_campaign(self.mode());
-        CampaignLimits {
-            jobs: self.jobs.map_or(default.jobs, |jobs| jobs.get().into()),
+    /// Returns the campaign's settings, and notes on how they differ from what the user may expect.
+    /// The time budget starts now.
+    fn settings(&self) -> Result<(CampaignSettings, Vec<String>), Failure> {
+        let (jobs, mut notes) = expand_jobs(self)?;
+        let mut concurrent = self.jobs;
+        notes.extend(fit_to_stores(&jobs, &mut concurrent)?);
+        let default = match jobs.iter().any(Job::has_virtual_time) {
+            true => CampaignLimits::for_virtual_time(),
+            false => CampaignLimits::for_campaign(self.mode()),
+        };
+        let limits = CampaignLimits {
+            jobs: concurrent.map_or(default.jobs, |jobs| jobs.get().into()),
             deadline: self.time_budget.map(|budget| Instant::now() + budget),
             until_violation: self.until_violation,
             tries: self.retries.map_or(default.tries, |retries| u32::from(retries) + 1),
             keep_valid: self.keep_valid,
             recovery_timeout: self.options.recovery.timeout,
-        }
+            ..default
+        };
+        let shard = self.shard.unwrap_or(Shard::WHOLE);
+        let plan = campaign_plan(self, &jobs, shard);
+        let known = self.summary_options.known.issues();
+        Ok((CampaignSettings { jobs, plan, shard, limits, known }, notes))
     }
 }
 
-pub(super) fn run(mut arguments: CampaignArguments) -> Exit {
-    let resolved = expand_jobs(&arguments).and_then(|(jobs, mut notes)| {
-        notes.extend(fit_to_stores(&jobs, &mut arguments.jobs)?);
-        Ok((jobs, notes, arguments.summary_options.baseline()?))
-    });
-    let (jobs, notes, baseline) = match resolved {
+pub(super) fn run(arguments: &CampaignArguments) -> Exit {
+    let resolved = arguments
+        .settings()
+        .and_then(|(settings, notes)| Ok((settings, notes, arguments.summary_options.baseline()?)));
+    let (settings, notes, baseline) = match resolved {
         Ok(resolved) => resolved,
         Err(error) => return fail(Exit::Usage, &*error),
     };
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
-    if let Some(exit) = enter_sandbox(&jobs) {
+    if let Some(exit) = enter_sandbox(&settings.jobs) {
         return exit;
     }
     notes.iter().for_each(|note| print_stderr!("{note}"));
-    run_campaign(&arguments, &jobs, baseline.as_ref())
+    run_campaign(arguments, &settings, baseline.as_ref())
         .unwrap_or_else(|error| report_failure(&error))
 }
 
@@ -174,7 +182,7 @@ pub(super) fn prepare_output_directory(
 
 /// Writes `runs` as JUnit XML to `path`, if given. Together they have this `verdict`, for the
 /// reason `why`. Returns [`Exit::Valid`] unless writing fails.
-pub(super) fn write_junit(path: Option<&Path>, runs: &[&Line], verdict: Ending, why: &str) -> Exit {
+pub(crate) fn write_junit(path: Option<&Path>, runs: &[&Line], verdict: Ending, why: &str) -> Exit {
     let Some(path) = path else { return Exit::Valid };
     if let Some(refusal) = OutputKind::Junit.overwrite_error(path) {
         print_stderr!("error: {refusal}");
@@ -189,47 +197,22 @@ pub(super) fn write_junit(path: Option<&Path>, runs: &[&Line], verdict: Ending, 
 
 fn run_campaign(
     arguments: &CampaignArguments,
-    jobs: &[Job],
+    settings: &CampaignSettings,
     baseline: Option<&Triaged>,
 ) -> Result<Exit, Failure> {
     let directory =
         prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "campaign")?;
-    let shard = arguments.shard.unwrap_or(Shard::WHOLE);
-    let plan = campaign_plan(arguments, jobs, shard);
-    let bases = jobs.iter().map(|job| job.basis(arguments.options.recovery.timeout)).collect();
-    let (log, earlier_runs) = open_log(&directory, &plan, bases, shard)?;
-    earlier_runs.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
-    let (limits, known) = (arguments.limits(), arguments.summary_options.known.issues());
+    let shard = settings.shard;
+    let campaign = Campaign::open(settings, &directory)?;
+    campaign.earlier_runs.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
     let runtime = InterruptibleRuntime::start()?;
-    let earlier = Loaded::lines(&directory)?;
-    let progress = Progress::begin(&plan, shard, &directory);
-    let environment = runtime.environment(&progress);
-    let executor = CampaignExecutor::new(&directory, jobs, limits, known.clone(), environment);
-    let page = RunningPage { directory: &directory, plan: &plan, shard, known: &known };
-    let ShardRuns { lines, written } =
-        page.rewrite_during(|| executor.run_shard(&plan, shard, log, earlier));
-    progress.end();
-    let mut stored = Stored::of_campaign(plan, lines, known);
-    stored.uncounted = earlier_runs.uncounted_violations(&stored.plan);
-    executor.minimise(&mut stored, shard);
+    let progress = Progress::begin(&settings.plan, shard, &directory);
+    let CampaignResult { stored, triaged, stage, saved, .. } =
+        campaign.run(runtime.environment(&progress))?;
     let signal = runtime.signal_exit_code();
-    let mut triaged = stored.triage(Summary::of(&stored.plan, shard, &stored.records()), shard);
-    // Unlike a time budget, a signal does not say that the runs so far are enough.
-    if signal.is_some() && triaged.summary.left_out() > 0 {
-        triaged.summary.verdict = triaged.summary.verdict.max(Ending::Unknown);
-    }
-    let stage = pages::last_stage(signal.is_some() || written.is_err());
-    let saved = written.map_err(Failure::from).and_then(|()| {
-        if arguments.options.sim {
-            write_violation_reports(&directory, jobs, &triaged.summary)?;
-        }
-        report::link(&mut triaged.summary, &directory);
-        if signal.is_none() { Ok(triaged.summary.complete(&directory, shard)?) } else { Ok(()) }
-    });
     // A shard has only some of the results, so the index page of a sharded campaign is written by
     // `rashomon merge`.
-    let wider =
-        with_earlier_violations(&stored, &directory, arguments.summary_options.known.issues());
+    let wider = with_earlier_violations(&stored, &directory, settings.known.clone());
     let (on_page, its_runs) = wider.as_ref().map_or((&triaged, &stored), |(all, runs)| (all, runs));
     let write_page = || pages::write_index(&directory, on_page, baseline, its_runs, stage);
     let page = (shard == Shard::WHOLE).then(write_page).flatten();

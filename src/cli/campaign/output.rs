@@ -10,7 +10,7 @@ use crate::cli::{look, plain_look, print, write_stderr};
 
 /// Writes the entries of `view` to `directory`, and records in `view` where they are. A failure is
 /// only a warning, because `merge` must work on a read-only directory.
-pub(in crate::cli) fn save_entries(view: &mut SummaryView, directory: &Path, known: &KnownOption) {
+pub(crate) fn save_entries(view: &mut SummaryView, directory: &Path, known: &KnownOption) {
     let entries = Vec::from_iter(view.kinds.iter().map(|kind| &*kind.known_issue));
     let path = directory.join(ENTRIES_FILE);
     match update_entries_file(&path, &entries, known.path()) {

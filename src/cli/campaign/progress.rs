@@ -59,10 +59,6 @@ impl Progress {
         };
         Progress { bar, state: Mutex::new(state) }
     }
-
-    pub(super) fn end(&self) {
-        self.bar.finish_and_clear();
-    }
 }
 
 impl Observer for Progress {
@@ -102,6 +98,10 @@ impl Observer for Progress {
                 count(state.planned as usize)
             );
         }
+    }
+
+    fn all_runs_finished(&self) {
+        self.bar.finish_and_clear();
     }
 
     fn live_run_checked(&self, cell: &Cell, results: &Results) {

@@ -38,7 +38,7 @@ use cluster::EmbeddedCluster;
 use context::NodeContext;
 pub use network::Network;
 #[doc(hidden)]
-pub use tested::TestedStore;
+pub use tested::{TestSettings, TestedStore};
 
 /// An error from starting a node.
 pub type StartError = Box<dyn std::error::Error + Send + Sync>;

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::thread;
 use std::time::Duration;
 
+use rashomon_harness::system::Pace;
 use rashomon_nemesis::Node;
 use tokio::runtime::Builder;
 
@@ -27,15 +28,6 @@ const UNSUPPORTED: [(&str, &str); 2] = [
     ("IO is disabled", "opens a real socket; use `setup.network()`"),
     ("multi-threaded runtime", "needs a multi-threaded runtime; avoid `block_in_place`"),
 ];
-
-/// The ticks that are also waited for in real time. That lets threads keep up, and reveals them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Pace {
-    Fast,
-    /// The first ticks of the workload.
-    RealAtFirst,
-    Real,
-}
 
 /// The reason why a store cannot run in virtual time.
 #[derive(Debug, thiserror::Error)]

@@ -1,17 +1,20 @@
 //! `rashomon campaign` as a Rust test of an embedded store.
 
-mod options;
 mod run;
 
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::thread;
 
 use rashomon_checker::consistency::Clocks;
 use rashomon_harness::campaign::Ending;
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::own_program_command;
-use rashomon_systems::embedded::Embedded;
+use rashomon_systems::embedded::{Embedded, TestedStore};
+
+use crate::cli::campaign::test_options::{Setting, TestOptions};
+use run::Invocation;
 
 /// A campaign against nodes of type `E`, inside `cargo test`.
 ///
@@ -20,7 +23,8 @@ use rashomon_systems::embedded::Embedded;
 #[derive(Debug)]
 #[must_use = "a test does nothing until `run` is called"]
 pub struct Test<E> {
-    options: Vec<String>,
+    /// The options so far, or the first mistake in them.
+    options: Result<TestOptions, String>,
     is_simulated: bool,
     node: PhantomData<fn() -> E>,
 }
@@ -29,24 +33,31 @@ impl<E: Embedded> Test<E> {
     /// Returns a test with the defaults of `rashomon campaign`: ten seeds, each with 20 seconds of
     /// partitions in real time.
     pub fn new() -> Self {
-        Test { options: Vec::new(), is_simulated: false, node: PhantomData }
+        Test { options: Ok(TestOptions::default()), is_simulated: false, node: PhantomData }
     }
 
     /// Sets the seeds, each of which gives one run.
     pub fn seeds(self, seeds: RangeInclusive<u64>) -> Self {
-        self.options(&format!("--seeds {}..{}", seeds.start(), seeds.end()))
+        self.with(Setting::Seeds(seeds))
     }
 
     /// States how the store orders the writes to a key. Without this, a violation of the guarantees in
     /// `--expect` that needs perfect clocks is UNKNOWN.
     pub fn clocks(self, clocks: Clocks) -> Self {
-        self.options(&format!("--clocks {clocks}"))
+        self.with(Setting::Clocks(clocks))
     }
 
     /// Adds options of `rashomon campaign`, quoted as for a shell, such as
     /// `--nodes 5 --schedule 'at 1s kill leader for 2s'`. They override those of earlier calls.
     pub fn options(mut self, options: &str) -> Self {
-        self.options.push(options.to_owned());
+        self.options = self.options.and_then(|mut all| all.add(options).map(|()| all));
+        self
+    }
+
+    fn with(mut self, setting: Setting) -> Self {
+        if let Ok(options) = &mut self.options {
+            options.set(setting);
+        }
         self
     }
 
@@ -68,10 +79,14 @@ impl<E: Embedded> Test<E> {
     #[track_caller]
     pub fn run(self) {
         // Only this thread has the name of the test.
-        let test_command = own_program_command();
+        let command = own_program_command();
+        let Test { options, is_simulated, .. } = self;
         let campaign = || {
-            run::run::<E>(&self.options, self.is_simulated, test_command)
-                .unwrap_or_else(|error| (Ending::Unknown, with_causes(&*error)))
+            let ended = options.map_err(Into::into).and_then(|options| {
+                let new_store = |settings| Arc::new(TestedStore::<E>::new(settings)) as _;
+                run::run(Invocation { options, is_simulated, command, new_store })
+            });
+            ended.unwrap_or_else(|error| (Ending::Unknown, with_causes(&*error)))
         };
         // This thread may belong to a runtime, within which the campaign's own cannot block.
         let ended = thread::scope(|scope| scope.spawn(campaign).join());

@@ -1,0 +1,166 @@
+//! Executes one run of a store that has virtual time, and repeats its violation.
+//!
+//! The repetitions show whether the seed is deterministic, and whether the violation is due to virtual
+//! time running ahead of a thread or of the real clock.
+
+use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
+use std::{fmt, fs};
+
+use rashomon_checker::verdict::{FindingKind, VerdictKind};
+use rashomon_harness::plan::Plan;
+use rashomon_harness::results::Results;
+use rashomon_harness::run::live::RunError;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::run::{Finished, RunnerError};
+use rashomon_harness::system::{Pace, System, SystemError, VirtualRun};
+
+use super::CampaignExecutor;
+
+/// The number of identical repetitions after which a seed counts as deterministic.
+const IDENTICAL_RUNS: usize = 2;
+/// The number of repetitions from which the rate of any other violation is measured.
+const RATE_RUNS: usize = 5;
+
+/// What the repetitions of a violation showed.
+#[derive(Clone, Debug)]
+pub(crate) enum Repeated {
+    /// Each had the same history.
+    Identically,
+    /// The histories differed, and this many had a violation.
+    Differently { violations: usize },
+    /// One could not be executed, because of this error.
+    Failed(String),
+}
+
+impl fmt::Display for Repeated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Repeated::Identically => {
+                write!(f, "deterministic: {IDENTICAL_RUNS} more runs had the same history")
+            }
+            Repeated::Differently { violations } => write!(
+                f,
+                "not deterministic: {violations} of {RATE_RUNS} more runs had a violation. The usual \
+                 causes are a generator without `setup.seed()`, iteration over a `HashMap`, \
+                 `tokio::select!` without `biased`, `watch`, `spawn_blocking`, and `std::time`"
+            ),
+            Repeated::Failed(error) => write!(f, "not repeated, because of: {error}"),
+        }
+    }
+}
+
+/// The runs of one plan.
+pub(super) struct VirtualRuns<'a> {
+    system: &'a dyn System,
+    plan: &'a Plan,
+    settings: VirtualRun,
+}
+
+impl CampaignExecutor<'_> {
+    pub(super) fn virtual_runs<'r>(
+        &self,
+        system: &'r dyn System,
+        plan: &'r Plan,
+    ) -> VirtualRuns<'r> {
+        let settings =
+            VirtualRun { pace: Pace::Fast, recovery_timeout: self.limits.recovery_timeout };
+        VirtualRuns { system, plan, settings }
+    }
+
+    /// Executes the first of the `runs` of a seed in `directory`, and repeats any violation.
+    pub(super) fn simulate_and_repeat(
+        &self,
+        runs: &VirtualRuns<'_>,
+        directory: &RunDir,
+    ) -> Result<Finished, RunnerError> {
+        let has_looked = self.has_looked_for_threads.swap(true, Ordering::Relaxed);
+        let finished =
+            runs.run(directory, if has_looked { Pace::Fast } else { Pace::RealAtFirst })?;
+        let results = &finished.judged.results;
+        if results.verdict == VerdictKind::Violation {
+            let repeated = match runs.repeat_violation(directory, results) {
+                // A full disk must not hide a violation.
+                Err(RunnerError::Save(error)) => Repeated::Failed(error.to_string()),
+                repeated => repeated?,
+            };
+            let mut all = self.repeated.lock().unwrap_or_else(PoisonError::into_inner);
+            all.insert(directory.name(), repeated);
+        }
+        Ok(finished)
+    }
+}
+
+impl VirtualRuns<'_> {
+    pub(super) fn run(&self, directory: &RunDir, pace: Pace) -> Result<Finished, RunnerError> {
+        let settings = VirtualRun { pace, ..self.settings };
+        self.system.simulate(self.plan, directory, settings).expect("the system has virtual time")
+    }
+
+    /// Executes a run that is not kept. Returns whether it had a violation, and its history.
+    fn repeat(&self, pace: Pace) -> Result<(bool, Vec<u8>), RunnerError> {
+        let temporary = tempfile::tempdir().map_err(RunnerError::Save)?;
+        let directory = RunDir::open(temporary.path());
+        let results = self.run(&directory, pace)?.judged.results;
+        Ok((results.verdict == VerdictKind::Violation, self.history(&directory)?))
+    }
+
+    fn history(&self, directory: &RunDir) -> Result<Vec<u8>, RunnerError> {
+        fs::read(directory.new_history(self.plan.is_long())).map_err(RunnerError::Save)
+    }
+
+    /// Repeats the run in `directory`, whose `results` have a violation. Fails if virtual time may have
+    /// caused it.
+    fn repeat_violation(
+        &self,
+        directory: &RunDir,
+        results: &Results,
+    ) -> Result<Repeated, RunnerError> {
+        let original = self.history(directory)?;
+        let mut is_deterministic = true;
+        let mut violations = 0;
+        for run in 1..=RATE_RUNS {
+            let (is_violation, history) = self.repeat(Pace::Fast)?;
+            is_deterministic &= history == original;
+            violations += usize::from(is_violation);
+            if is_deterministic && run == IDENTICAL_RUNS {
+                break;
+            }
+        }
+        let is_only_late = is_only_late(results);
+        // One run says nothing about a wrong result that recurs only sometimes.
+        let must_recur = is_only_late || violations == RATE_RUNS || is_deterministic;
+        if must_recur && !self.recurs_in_real_time(is_deterministic || is_only_late)? {
+            let message = format!(
+                "the store cannot run in virtual time: a failure did not recur at the speed of real \
+                 time, so a node may depend on a thread or on `std::time`; use `tokio::time`. The \
+                 failure was: {}",
+                results.why
+            );
+            return Err(RunError::System(SystemError::Missing(message)).into());
+        }
+        Ok(match is_deterministic {
+            true => Repeated::Identically,
+            false => Repeated::Differently { violations },
+        })
+    }
+
+    /// Returns whether the plan has a violation at the speed of real time. Unless one run
+    /// `is_conclusive`, several are tried.
+    fn recurs_in_real_time(&self, is_conclusive: bool) -> Result<bool, RunnerError> {
+        for _ in 0..if is_conclusive { 1 } else { RATE_RUNS } {
+            if self.repeat(Pace::Real)?.0 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Returns whether the only violation in `results` is a missed deadline, which has no proof.
+fn is_only_late(results: &Results) -> bool {
+    let findings = results.findings();
+    let mut violations =
+        findings.iter().filter(|finding| finding.kind.verdict() == VerdictKind::Violation);
+    violations.all(|finding| finding.kind == FindingKind::NotRecovered)
+}
